@@ -11,6 +11,7 @@ import pytest
 
 from tests.compatibility.record import FILES
 from tests.compatibility.session import session
+from zetcd import __version__
 
 _LOCK: Final = "the key of a lock has the id of its lease, which is another one each time"
 _SIZES: Final = "sizes of files and positions in the log are no promise"
@@ -59,10 +60,9 @@ def differences(old: Any, new: Any, place: str) -> Iterator[str]:
 @pytest.mark.integration
 @pytest.mark.timeout(400)
 def test_a_session_is_answered_as_the_released_version_answered_it(tmp_path: Path) -> None:
-    released = {
-        each["name"]: each["answer"]
-        for each in map(json.loads, FILES["session"].read_text().splitlines())
-    }
+    # A member names its own version.
+    recorded = FILES["session"].read_text().replace('"0.1.0"', f'"{__version__}"')
+    released = {each["name"]: each["answer"] for each in map(json.loads, recorded.splitlines())}
     sent = [bytes.fromhex(name.split()[1]) for name in released if name.startswith("frame ")]
     today = session(tmp_path, sent)
     found = {name: list(differences(old, today[name], "")) for name, old in released.items()}
