@@ -34,9 +34,9 @@ def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return directory
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def cluster(packages: Path) -> Iterator[dict[str, Machine]]:
-    """Yield the machines of the manual."""
+    """Yield the machines of the manual; each file of tests gets new ones."""
     if (reason := why_not()) is not None:
         pytest.skip(reason)
     # Not within the tests' own directory, whose paths are long, and which is kept when a test fails.

@@ -16,6 +16,8 @@ from tests.manual.machines import Machine, deliver
 
 ROOT = Path(__file__).parents[2]
 CHAPTERS = chapters(MANUAL.read_text())
+#: It needs a cluster that an earlier version founded: test_roll_back.py types it.
+ROLL_BACK = CHAPTERS.pop("Roll back")
 #: The machines of the cluster; another one joins in a chapter of its own.
 MEMBERS = ("node1", "node2", "node3")
 

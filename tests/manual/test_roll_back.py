@@ -1,0 +1,92 @@
+"""The manual's way from the released version to today's and back, with the wheels of both."""
+
+from __future__ import annotations
+
+import sys
+import tarfile
+from pathlib import Path
+
+import pytest
+
+from tests.bounded import run_bounded
+from tests.compatibility import released
+from tests.manual.blocks import Block
+from tests.manual.machines import HOME, Machine
+from tests.manual.test_manual import CHAPTERS, MEMBERS, ROLL_BACK, ROOT, type_block
+from zetcd import __version__
+
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.slow,
+    pytest.mark.timeout(1200),
+    pytest.mark.skipif(not released.is_in_history(), reason="the clone lacks the released commit"),
+]
+
+
+def send_wheel(members: dict[str, Machine], sources: Path, directory: Path) -> None:
+    """Give each member a wheel of ``sources``, which is not compiled."""
+    build = [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", str(directory)]
+    code, said = run_bounded(build, sources, 300, {"ZETCD_COMPILE": "0"})
+    assert code == 0, said
+    for machine in members.values():
+        machine.copy(directory, HOME)
+
+
+def found_with_the_released_version(members: dict[str, Machine], directory: Path) -> None:
+    with released.open_archive() as archive:
+        archive.extraction_filter = getattr(tarfile, "fully_trusted_filter", None)
+        archive.extractall(directory / "sources")
+    send_wheel(members, directory / "sources", directory / "wheel")
+    for machine in members.values():
+        machine.copy(ROOT / "deploy", f"{HOME}/deploy")
+    _, install = CHAPTERS["Install"]
+    start, name_endpoints, _ = CHAPTERS["Start"]
+    for block in (install, *CHAPTERS["Secure"], start):
+        type_block(members, block)
+    members["node1"].run("zetcdctl put /1 founded")
+    type_block(members, name_endpoints)
+
+
+def upgrade(members: dict[str, Machine], directory: Path) -> None:
+    keep = "mkdir old; mv zetcd-*.whl old/; cp /etc/zetcd/config.toml old/"
+    type_block(members, Block("every", keep))
+    send_wheel(members, ROOT, directory)
+    for block in CHAPTERS["Upgrade and roll back"]:
+        type_block(members, block)
+
+
+def assert_serving(members: dict[str, Machine], version: str, values: list[str]) -> None:
+    """Each member runs ``version``, and has ``values`` in its store."""
+    for name, machine in members.items():
+        status = machine.run("zetcd status --config /etc/zetcd/config.toml -w json")
+        assert f'"version": "{version}"' in status
+        get = f"zetcdctl --endpoints https://{name}:2379 get --prefix / --print-value-only"
+        assert machine.run(get).split() == values
+
+
+def test_an_upgraded_cluster_goes_back_with_all_its_keys(
+    cluster: dict[str, Machine], tmp_path: Path
+) -> None:
+    members = {name: cluster[name] for name in MEMBERS}
+    first, second, third = members.values()
+    found_with_the_released_version(members, tmp_path / "old")
+    upgrade(members, tmp_path / "new")
+    first.run("zetcdctl put /2 upgraded")
+    # The released version refuses both: a later setting, and a log that today's version began.
+    first.run("sed -i '1i warning-apply-duration = \"1s\"' /etc/zetcd/config.toml")
+    third.run("systemctl stop zetcd; rm -r /var/lib/zetcd/data; systemctl start zetcd")
+    assert_serving(members, __version__, ["founded", "upgraded"])
+
+    keep_zetcdctl, go_back, replace = ROLL_BACK
+    type_block(members, keep_zetcdctl)
+    first.run(go_back.script)
+    first.run("zetcdctl put /3 mixed")
+    second.run(go_back.script)
+    _, said = third.type(go_back.script)
+    assert "failed with exit code 4" in said or "failed with exit code 7" in said, said
+    assert "log format version 2 is not supported" in third.run("journalctl -u zetcd")
+    type_block(members, replace)
+
+    first.run("zetcdctl put /4 back")
+    assert_serving(members, "0.1.0", ["founded", "upgraded", "mixed", "back"])
+    type_block(members, CHAPTERS["Back up and restore"][0])
