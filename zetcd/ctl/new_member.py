@@ -50,8 +50,6 @@ def lines(added: MemberAdded) -> Iterator[str]:
     yield 'ETCD_INITIAL_CLUSTER_STATE="existing"'
     for name in ("listen-peer-urls", "listen-client-urls", "advertise-client-urls"):
         yield f"ETCD_{name.upper().replace('-', '_')}={quote(','.join(chosen[name]))}"
-    if "=tcp://" in added.initial_cluster():
-        yield "# 'zetcd etcd' takes no tcp:// URLs: start this member with a configuration file."
     yield ""
     mark = "" if added.is_for_people else "# "
     yield "# For zetcd's configuration file:"

@@ -68,11 +68,11 @@ def test_both_forms_start_the_same_member(old: str, new: str, listens: str, tmp_
         assert len(config.listen_peer_urls) == len(new.split(","))
 
 
-def test_urls_of_the_native_kind_need_a_configuration_file(tmp_path: Path) -> None:
+def test_urls_of_the_native_kind_can_be_pasted_in_both_forms(tmp_path: Path) -> None:
     what = added("tcp://10.0.0.1:2380", "tcp://10.0.0.2:2380")
     config = pasted_configuration(what, tmp_path / "n2.toml")
     assert config.listen_peer_urls == ("tcp://10.0.0.2:2380",)
-    assert any("'zetcd etcd' takes no tcp:// URLs" in each for each in added_lines(what))
+    assert pasted_environment(what).initial_cluster == config.initial_cluster
 
 
 def test_what_tls_needs_beside_it_is_named(tmp_path: Path) -> None:
