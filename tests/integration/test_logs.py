@@ -59,3 +59,6 @@ def test_slow_requests_are_told_of_without_their_values(tmp_path: Path) -> None:
     (found,) = [each for each in stats if each["request content"] == put]
     assert found["remote"].startswith("127.0.0.1:")
     assert found["response type"] == "/etcdserverpb.KV/Put"
+    (compacted,) = [each for each in lines if each["event"] == "finished scheduled compaction"]
+    assert (compacted["level"], compacted["compact_revision"]) == ("info", 2)
+    assert compacted.keys() >= {"took", "current_db_size_bytes"}

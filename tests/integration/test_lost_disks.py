@@ -58,8 +58,8 @@ def test_an_empty_member_does_not_outvote_what_was_acknowledged(tmp_path: Path, 
         lost.start()
         if state == "new":
             wait_until(lambda: is_mute(lost), "the member knows that its log is new")
-            with pytest.raises(ZetcdError), Client(away.endpoint, timeout=4.0) as client:
-                client.get(b"acknowledged")
+        with pytest.raises(ZetcdError), Client(away.endpoint, timeout=4.0) as client:
+            client.get(b"acknowledged")
         kept.start()
         cluster.wait_serving()
         assert keys(lost) == {b"acknowledged"}

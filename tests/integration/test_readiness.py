@@ -71,3 +71,15 @@ def test_a_voter_that_is_ready_takes_writes(one: Cluster) -> None:
     with Client(voter.endpoint, timeout=_AT_ONCE_SECONDS) as client:
         client.put(b"k", b"v")
         assert client.get(b"k").kvs[0].value == b"v"
+
+
+def test_a_node_that_knows_only_one_member_joins(one: Cluster) -> None:
+    founder, node = one.nodes[0], new_node(one, "node1")
+    with Client(founder.endpoint, timeout=10.0) as client:
+        client.put(b"k", b"v")
+        client.member_add((node.peer_url,))
+    node.write_config(extra=f'join = ["{founder.peer_url}"]')
+    one.nodes.append(node)
+    node.start_serving()
+    with Client(node.endpoint, timeout=10.0) as client:
+        assert client.get(b"k").kvs[0].value == b"v"

@@ -537,6 +537,11 @@ def test_the_example_with_every_actor_shows_the_defaults() -> None:
     assert load_config(tuned) == config_from_table({"name": "tuned"})
 
 
+def test_the_examples_let_only_their_own_pages_call() -> None:
+    for config in (load_config(path) for path in EXAMPLES if path.stem != "tuned-node"):
+        assert config.cors == config.listen_client_urls
+
+
 def test_the_three_examples_form_one_cluster() -> None:
     trio = [load_config(path) for path in EXAMPLES if path.stem.startswith("three-nodes")]
     assert len(trio) == 3

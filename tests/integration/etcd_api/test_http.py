@@ -132,7 +132,7 @@ def test_a_snapshot_is_a_stream_of_lines(follower: HttpClient) -> None:
     with follower.lines("/v3/maintenance/snapshot", {}) as lines:
         for line in lines:
             result = line["result"]
-            assert set(result) <= {"header", "remaining_bytes", "blob", "version"}
+            assert set(result) <= {"remaining_bytes", "blob", "version"}
             octets += base64.b64decode(result["blob"])
             left.append(int(result.get("remaining_bytes", "0")))
     assert left == sorted(left, reverse=True)

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from rich.console import Console
 
 from zetcd.commands.local import LocalOptions, prepare
-from zetcd.commands.local_view import PlainView, WriteRates, cluster_table
+from zetcd.commands.local_view import LiveView, PlainView, WriteRates, cluster_table
 from zetcd.commands.status import NodeReply, ask, local_configs
 from zetcd.config import load_config
 from zetcd.errors import ConfigError, ExitCode
@@ -312,3 +312,19 @@ def test_a_narrow_terminal_gets_fewer_columns_and_whole_pids() -> None:
         head, row = capture.get().splitlines()
         assert row.rstrip().endswith("1234567")
         assert ("RSS MiB" in head) == has_memory
+
+
+def test_a_resized_terminal_is_cleared_and_drawn_again(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    clear = "\x1b[2J"
+    console = Console(force_terminal=True, width=120, height=40, _environ={"TERM": "xterm"})
+    monkeypatch.setattr("rich._console", console)
+    with LiveView() as view:
+        view.say("a line above")
+        view.show([NodeReply("node0", None)], 0.0)
+        assert clear not in capsys.readouterr().out
+        console.size = (60, 40)
+        view.show([NodeReply("node0", None)], 1.0)
+        drawn = capsys.readouterr().out.partition(clear)[2]
+    assert drawn.index("a line above") < drawn.index("node0")

@@ -64,6 +64,11 @@ def test_a_histogram_adds_its_buckets_up() -> None:
     ]
 
 
+def test_labels_are_in_alphabetical_order() -> None:
+    line = lines_of(figure("etcd_server_healthchecks_total", 1, "readyz", "read", "success"))[-1]
+    assert line == 'etcd_server_healthchecks_total{name="read",status="success",type="readyz"} 1'
+
+
 def test_labels_are_escaped() -> None:
     line = lines_of(figure("etcd_server_version", 1, 'a"b\\c\nd'))[-1]
     assert line == r'etcd_server_version{server_version="a\"b\\c\nd"} 1'

@@ -18,17 +18,17 @@ def test_processes_are_shown_alone_and_together() -> None:
             state="ready",
             cpu_seconds=1.5,
             rss_bytes=10,
-            memory_bytes=10,
+            memory_bytes=6,
             fds=3,
             restarts=2,
         ),
         ActorStatus(
-            "wal-0", state="starting", cpu_seconds=0.5, rss_bytes=20, memory_bytes=20, fds=4
+            "wal-0", state="starting", cpu_seconds=0.5, rss_bytes=20, memory_bytes=16, fds=4
         ),
     )
     found = node_figures(Config(), actors, uptime_seconds=100.0)
     assert value_of(found, "process_cpu_seconds_total") == 2.0
-    assert value_of(found, "process_resident_memory_bytes") == 30
+    assert value_of(found, "process_resident_memory_bytes") == 22
     assert value_of(found, "process_open_fds") == value_of(found, "os_fd_used") == 7
     assert value_of(found, "os_fd_limit") == value_of(found, "process_max_fds") > 7
     assert abs(value_of(found, "process_start_time_seconds") - (time.time() - 100)) < 60

@@ -63,6 +63,24 @@ def test_a_bad_flag_shows_the_usage_on_standard_error() -> None:
             "open /no/such: no such file or directory",
         ),
         (
+            ["--listen-peer-urls=unix://localhost:1"],
+            {},
+            "warn",
+            "failed to verify flags",
+            "must start with tcp:// or http:// or https://; write it as",
+        ),
+        (
+            [
+                "--listen-client-urls=http://127.0.0.1:1,https://127.0.0.1:1",
+                "--advertise-client-urls=http://127.0.0.1:1",
+                "--auto-tls",
+            ],
+            {},
+            "warn",
+            "failed to verify flags",
+            "give each its own port",
+        ),
+        (
             ["--name=a"],
             {"ETCD_NAME": "b"},
             "fatal",
@@ -90,3 +108,11 @@ def test_etcds_other_programs_are_not_there_and_others_do() -> None:
         done = run(name, "start")
         assert done.returncode == 1
         assert done.stderr.startswith(f"zetcd etcd {name} is not implemented; {instead}")
+
+
+def test_a_stage_of_v2_that_is_gone_is_refused_in_etcds_words() -> None:
+    done = run("--v2-deprecation=not-yet")
+    assert done.returncode == 2
+    assert done.stderr.startswith(
+        'invalid value "not-yet" for flag -v2-deprecation: invalid value "not-yet"\n'
+    )

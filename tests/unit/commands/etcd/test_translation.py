@@ -132,6 +132,8 @@ def test_what_is_ignored_is_warned_of_unless_it_is_the_default(name: str) -> Non
         ("--grpc-keepalive-min-time=0", "grpc_keepalive_min_time", 0),
         ("--compaction-batch-limit=-1", "compaction_batch_limit", 1000),
         ("--compaction-sleep-interval=5m", "compaction_sleep_interval", 300),
+        ("--warning-apply-duration=2s", "warning_apply_duration", 2),
+        ("--warning-unary-request-duration=3s", "warning_unary_request_duration", 3),
         ("--max-learners=0", "max_learners", 0),
         ("--max-txn-ops=100000", "max_txn_ops", 100_000),
         ("--max-request-bytes=20971520", "max_request_bytes", 20_971_520),

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import resource
 import shutil
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -13,7 +13,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.robustness.faults.mounts import Tmpfs
 from tests.unit.mvcc.small_store import SmallStore
 from zetcd.errors import NotCapable
 from zetcd.mvcc.backend import MULTI_VALUE_TABLES, Table, WriteTransaction
@@ -214,16 +213,6 @@ def test_a_reader_that_opens_in_the_middle_of_the_switch_is_told_to_come_back(
         LmdbBackend(tmp_path / "db", map_bytes=MAP_BYTES, readonly=True)
 
 
-@pytest.fixture
-def small_disk(tmp_path: Path) -> Iterator[Path]:
-    try:
-        disk = Tmpfs(tmp_path / "disk", 40 << 20)
-    except (OSError, subprocess.CalledProcessError) as error:
-        pytest.skip(f"a small disk cannot be mounted here: {error}")
-    yield disk.path
-    disk.close()
-
-
 def test_without_room_a_defragmentation_is_given_up_and_leaves_nothing(small_disk: Path) -> None:
     """At its beginning, and in the middle: log and store need what is left."""
     store = opened(small_disk / "db", slice_pairs_max=1)
@@ -247,5 +236,23 @@ def test_without_room_a_defragmentation_is_given_up_and_leaves_nothing(small_dis
     take(1 << 20)
     assert "No space left on device" in finish(store)
     assert sorted(each.name for each in small_disk.iterdir()) == ["db", "other"]
+    assert contents(store) == held
+    store.close()
+
+
+def test_a_copy_that_lmdb_cannot_write_is_given_up_and_leaves_nothing(tmp_path: Path) -> None:
+    """The disk shows room, and refuses the write all the same."""
+    store = opened(tmp_path / "db", slice_pairs_max=1)
+    SmallStore(store).put(b"k", bytes(1 << 20))
+    held = contents(store)
+    store.begin_defragmentation()
+    soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (300_000, hard))
+    try:
+        failure = finish(store)
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
+    assert failure
+    assert [each.name for each in tmp_path.iterdir()] == ["db"]
     assert contents(store) == held
     store.close()

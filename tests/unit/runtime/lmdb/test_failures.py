@@ -54,3 +54,10 @@ def test_too_many_open_files_are_no_matter_of_the_disk(tmp_path: Path) -> None:
     error = lmdb.Error("open")
     error.code = errno.EMFILE  # type: ignore[misc]
     assert disk_failure(error, tmp_path) is None
+
+
+def test_a_full_disk_is_called_full(small_disk: Path) -> None:
+    backend = LmdbBackend(small_disk, map_bytes=1 << 28)
+    with pytest.raises(DiskFailed, match="No space left on device"), backend.write() as transaction:
+        transaction.table(Table.META).put(b"a", bytes(50 << 20))
+    backend.close()

@@ -1,0 +1,127 @@
+"""One member, with the flags, files and directories that people bring from etcd."""
+
+from __future__ import annotations
+
+import json
+import signal
+import urllib.request
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.integration.launcher.members import READY, Member, cluster_arguments
+from tests.integration.launcher.test_cluster import client_of
+from tests.integration.launcher.test_force_new_cluster import everything, names, put, start_anew
+from zetcd.ctl.main import run as zetcdctl
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.utl.main import run as zetcdutl
+
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+
+ANY_PORTS = {
+    "listen-peer-urls": "http://127.0.0.1:0",
+    "listen-client-urls": "http://127.0.0.1:0",
+    "advertise-client-urls": "http://0.0.0.0:2379",
+}
+FLAGS = [f"--{name}={value}" for name, value in ANY_PORTS.items()]
+
+
+def url_of(member: Member) -> str:
+    """Return where the log says that clients are served."""
+    serving = "serving client traffic insecurely; this is strongly discouraged!"
+    member.wait_for(serving)
+    (line,) = [each for each in member.lines() if each["msg"] == serving]
+    return f"http://{line['address']}"
+
+
+@pytest.fixture(scope="module")
+def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Member]:
+    ignored = [
+        "--max-snapshots=3",
+        "--v2-deprecation=gone",
+        "--bootstrap-defrag-threshold-megabytes=100",
+    ]
+    with Member(tmp_path_factory.mktemp("member"), [*FLAGS, *ignored]) as member:
+        member.wait_for(READY)
+        yield member
+
+
+def test_ignored_flags_are_logged_in_etcds_words(member: Member) -> None:
+    lines = {each["msg"]: each for each in member.lines()}
+    snapshots = "--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8."
+    stage = (
+        "--v2-deprecation is deprecated and scheduled for removal in v3.8. "
+        "The default value is enforced, ignoring user input."
+    )
+    assert lines[snapshots]["level"] == lines[stage]["level"] == "warn"
+    assert lines["Skipping defragmentation"]["level"] == "info"
+    assert lines["starting an etcd server"]["v2-deprecation"] == "write-only"
+
+
+def test_the_log_names_the_port_that_was_free(member: Member) -> None:
+    assert put(url_of(member), b"a") > 1
+
+
+def test_advertising_every_interface_is_warned_of(member: Member) -> None:
+    (line,) = [each for each in member.lines() if "every interface" in str(each)]
+    assert line["level"] == "warn"
+    assert "advertise-client-urls" in str(line)
+
+
+def test_variables_are_served_without_a_flag(member: Member) -> None:
+    with urllib.request.urlopen(f"{url_of(member)}/debug/vars") as answer:
+        assert json.load(answer)["raft.status"]["raftState"] == "StateLeader"
+
+
+def test_transactions_nest_16_deep(member: Member) -> None:
+    request = pb.TxnRequest(success=[pb.RequestOp(request_put=pb.PutRequest(key=b"deep"))])
+    for _ in range(16):
+        request = pb.TxnRequest(success=[pb.RequestOp(request_txn=request)])
+    with client_of(url_of(member)) as client:
+        client.call("KV.Txn", request, pb.TxnResponse)
+    assert b"deep" in [each.key for each in everything(url_of(member))]
+
+
+def test_a_member_starts_from_what_was_restored_without_a_directory(
+    member: Member, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    put(url_of(member), b"saved")
+    monkeypatch.chdir(tmp_path)
+    assert zetcdctl(["--endpoints", url_of(member), "snapshot", "save", "backup.db"]) == 0
+    assert zetcdutl(["snapshot", "restore", "backup.db"]) == 0
+    with Member(tmp_path, FLAGS) as restored:
+        assert b"saved" in [each.key for each in everything(url_of(restored))]
+
+
+def test_a_member_with_data_ignores_another_name_and_initial_cluster(tmp_path: Path) -> None:
+    (arguments,), (url,) = cluster_arguments(size=1, extra=["--data-dir=data"])
+    with Member(tmp_path, arguments) as first:
+        first.wait_for(READY)
+        put(url, b"a")
+        first.end(signal.SIGTERM)
+    for changed in ("--name=other", "--initial-cluster=infra0=http://127.0.0.1:1"):
+        with start_anew(tmp_path, [*arguments, changed]) as again:
+            again.wait_for(READY)
+            assert [each.key for each in everything(url)] == [b"a"]
+            again.end(signal.SIGTERM)
+
+
+def test_data_and_log_may_be_links_to_volumes_of_a_group(tmp_path: Path) -> None:
+    for name in ("data", "wal"):
+        volume = tmp_path / f"{name}-volume"
+        volume.mkdir()
+        volume.chmod(0o2770)
+        (tmp_path / name).symlink_to(volume)
+    with Member(tmp_path, [*FLAGS, "--data-dir=data", "--wal-dir=wal"]) as member:
+        assert put(url_of(member), b"a") == 2
+    assert list(tmp_path.glob("wal-volume/*.wal"))
+
+
+def test_a_file_from_windows_is_read_in_a_locale_of_ascii(tmp_path: Path) -> None:
+    settings = {**ANY_PORTS, "name": "knöten", "data-dir": "data"}
+    text = "".join(f"{name}: {value}\r\n" for name, value in settings.items())
+    (tmp_path / "etcd.yml").write_bytes(text.encode("utf-8-sig"))
+    locale = {"LC_ALL": "C", "PYTHONUTF8": "0"}
+    with Member(tmp_path, ["--config-file=etcd.yml"], locale) as member:
+        assert names(url_of(member)) == ["knöten"]
