@@ -107,6 +107,13 @@ robustness: $(VENV)/.dev-stamp ## hurt real clusters and check every promise (RO
 protocol: $(VENV)/.dev-stamp ## play the protocol's dialogues to every client, or to one (DRIVER="node driver.js" MATCH=watch CLUSTER=1)
 	@exec $(BIN)/python -m protocol.conformance $(if $(CLUSTER),--cluster) $(if $(MATCH),--match "$(MATCH)") $(if $(DRIVER),-- $(DRIVER))
 
+.PHONY: generate
+generate: $(VENV)/.dev-stamp ## write tables, vectors and the clients' types after a change of protocol/schema.json (needs Go and Cargo)
+	@$(BIN)/python -m pytest -q --rewrite tests/tidy/test_tidy.py -k generated_files_of_the_protocol
+	$(BIN)/python clients/c/tools/messages.py
+	go -C clients/go generate
+	ZETCD_WRITE=1 exec cargo test --quiet --locked --all-features --manifest-path clients/rust/Cargo.toml --test schema
+
 .PHONY: bench
 bench: $(VENV)/.bench-stamp ## measure zetcd beside etcd on this machine, in ten minutes (WORKLOADS="put-100 get-100" ROUNDS=3)
 	@$(PREFER_COMPILED)

@@ -332,7 +332,7 @@ def test_the_synchronous_client_says_what_the_asyncio_client_says(name: str, rew
 
 
 @pytest.mark.parametrize("path", files.MADE, ids=relative)
-def test_the_files_of_the_protocol_say_what_the_code_does(path: Path, rewrite: bool) -> None:
+def test_the_generated_files_of_the_protocol_are_current(path: Path, rewrite: bool) -> None:
     text = files.MADE[path]()
     if rewrite:
         path.parent.mkdir(parents=True, exist_ok=True)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Final, NamedTuple
 
 import msgpack
 
-from tests.tidy.protocol.document import ROOT
 from tests.tidy.protocol.examples import (
     HEADER,
     KV,
@@ -31,7 +31,7 @@ from zetcd.messages.watch import (
     WatchCredit,
 )
 
-FILE: Final = ROOT / "protocol" / "vectors" / "codec.json"
+FILE: Final = Path(__file__).parents[3] / "protocol" / "vectors" / "codec.json"
 #: What every language can read as a number; anything beyond is written as text.
 _EXACT_MAX: Final = 2**53 - 1
 

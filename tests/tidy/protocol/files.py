@@ -1,4 +1,4 @@
-"""Names every file below protocol/ that is made from the code, with what makes it."""
+"""Names the generated files of the protocol, with what makes it."""
 
 from __future__ import annotations
 
@@ -6,8 +6,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-from tests.tidy.protocol import codec_vectors, schema, server_vectors
+from protocol import tables
+from tests.tidy.protocol import codec_vectors, server_vectors
 
 MADE: Final[dict[Path, Callable[[], str]]] = {
-    each.FILE: each.text for each in (schema, codec_vectors, server_vectors)
+    each.FILE: each.text for each in (tables, codec_vectors, server_vectors)
 }

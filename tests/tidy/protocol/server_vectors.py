@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Final, NamedTuple
 
 import msgpack
 
-from tests.tidy.protocol.document import ROOT
 from tests.tidy.protocol.examples import HEADER, UINT64_MAX
 from zetcd import errors
 from zetcd.messages.base import Message
@@ -37,7 +37,7 @@ from zetcd.messages.watch import (
     WatchCreateRequest,
 )
 
-FILE: Final = ROOT / "protocol" / "vectors" / "server.json"
+FILE: Final = Path(__file__).parents[3] / "protocol" / "vectors" / "server.json"
 
 #: Complete, so that it meets the same refusal wherever the decoder of a server gives up, if it does.
 _BOTTOMLESS = b"\x93\x04\x90\x91" * 4_000 + b"\x91\x04"

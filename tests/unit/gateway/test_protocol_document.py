@@ -1,21 +1,19 @@
-"""docs/protocol.md says what the code does: every tag, field, default, enum, frame type and error."""
+"""The Python messages are what protocol/schema.json defines, and the prose of docs/protocol.md agrees with them."""
 
 from __future__ import annotations
 
-import inspect
+import json
 import re
-from enum import IntEnum
 from typing import Final, get_args
 
-import msgspec
 import pytest
 
-from tests.tidy.protocol import document, schema
-from tests.tidy.protocol.document import rows, section
+from protocol.tables import FILE, SCHEMA
+from tests.tidy.protocol.schema import CLASSES, fields
+from zetcd.client.call import REPEATABLE
 from zetcd.errors import BY_NUMBER, RetryClass
 from zetcd.gateway.native import gateway
-from zetcd.messages import auth, client, cluster, kv, lease, watch
-from zetcd.messages.base import Message
+from zetcd.messages import client
 from zetcd.messages.client import (
     WATCH_CREDIT_INITIAL,
     FrameType,
@@ -24,12 +22,13 @@ from zetcd.messages.client import (
     WatchRequest,
 )
 
-DOCUMENT: Final = document.TEXT
+DOCUMENT: Final = FILE.read_text()
 #: Messages that live beside those of clients and never leave the node.
 INTERNAL: Final = {
     "AuthState",
     "Caller",
     "Role",
+    "StoredUse",
     "User",
     "PublishRequest",
     "LeaseExpireRequest",
@@ -38,78 +37,58 @@ INTERNAL: Final = {
 }
 
 
-def of_clients(kind: type) -> list[type]:
-    """Return the classes of a kind that a client can meet."""
-    found = {
-        each.__name__: each
-        for module in (auth, client, kv, lease, watch, cluster)
-        for each in vars(module).values()
-        if inspect.isclass(each)
-        and issubclass(each, kind)
-        and each.__module__ == module.__name__
-        and each.__name__ not in INTERNAL
+def names(union: object) -> list[str]:
+    return [each.__name__ for each in get_args(union)]
+
+
+def test_python_has_the_messages_of_the_schema_and_no_others() -> None:
+    assert set(CLASSES) - INTERNAL == {*SCHEMA["messages"], *SCHEMA["enums"], "FrameType"}
+
+
+@pytest.mark.parametrize("name", SCHEMA["messages"])
+def test_a_message_has_the_tag_fields_types_and_defaults_of_the_schema(name: str) -> None:
+    defined = SCHEMA["messages"][name]
+    expected = [
+        {key: field[key] for key in ("name", "type", "default") if key in field}
+        for field in defined["fields"]
+    ]
+    assert CLASSES[name].__struct_config__.tag == defined["tag"]
+    assert json.dumps(fields(CLASSES[name]), indent=1) == json.dumps(expected, indent=1)
+    assert all(field["about"] for field in defined["fields"]), "a field without a meaning"
+
+
+@pytest.mark.parametrize("name", SCHEMA["enums"])
+def test_an_enumeration_has_the_values_of_the_schema(name: str) -> None:
+    assert {each.name: each.value for each in CLASSES[name]} == SCHEMA["enums"][name]["values"]
+
+
+def test_the_frames_are_those_of_the_schema() -> None:
+    frames = {each["name"]: each for each in SCHEMA["frames"]}
+    assert {name: each["type"] for name, each in frames.items()} == dict(FrameType.__members__)
+    assert frames["REQ"]["client_sends"] == names(UnaryRequest)
+    assert frames["RES"]["server_sends"] == names(UnaryResponse)
+    assert frames["WATCH"]["client_sends"] == names(WatchRequest)
+
+
+def test_requests_are_answered_and_repeated_as_the_schema_says() -> None:
+    requests = SCHEMA["requests"]
+    assert [each["request"] for each in requests] == names(UnaryRequest)
+    assert [each["response"] for each in requests] == names(UnaryResponse)
+    repeated = {each["request"]: each["repeat"] for each in requests if each["repeat"] != "never"}
+    assert repeated.pop("TxnRequest") == "if it has ranges only"
+    assert repeated == {each.__name__: "always" for each in REPEATABLE}
+
+
+def test_the_constants_are_those_of_the_schema() -> None:
+    assert SCHEMA["protocol"] == {
+        "magic": client.MAGIC,
+        "major": client.MAJOR,
+        "minors": list(gateway.MINORS),
+        "features": list(gateway.FEATURES),
+        "header_bytes": client.HEADER_BYTES,
+        "watch_credit": dict(zip(("messages", "bytes"), WATCH_CREDIT_INITIAL, strict=True)),
+        "retry_classes": {each.name.lower(): each.value for each in RetryClass},
     }
-    return [found[name] for name in sorted(found)]
-
-
-MESSAGES: Final = [each for each in of_clients(Message) if each is not Message]
-ENUMS: Final = [each for each in of_clients(IntEnum) if each is not FrameType]
-
-
-def default_text(field: msgspec.structs.FieldInfo) -> str:
-    """Return a default as the document writes it."""
-    default = field.default
-    if default is msgspec.NODEFAULT:
-        return "required"
-    if default is None:
-        return "nil"
-    if default in ((), b"", ""):
-        return "empty"
-    if isinstance(default, bool):
-        return str(default).lower()
-    if isinstance(default, tuple):
-        return "[" + ", ".join(map(str, default)) + "]"
-    assert isinstance(default, int)
-    return str(int(default))
-
-
-@pytest.mark.parametrize("kind", MESSAGES, ids=lambda kind: kind.__name__)
-def test_every_field_is_in_the_tables_with_its_number_type_and_default(kind: type[Message]) -> None:
-    tag = kind.__struct_config__.tag
-    expected = [] if tag is None else [["0", "tag", "int", "required"]]
-    types = [schema.words(each["type"]) for each in schema.fields(kind)]
-    for field, words in zip(msgspec.structs.fields(kind), types, strict=True):
-        expected.append([str(len(expected)), field.name, words, default_text(field)])
-    text = section(kind.__name__)
-    table = rows(text)
-    assert [row[:4] for row in table] == expected
-    assert all(row[4] for row in table), "a field without a meaning"
-    assert text.lstrip().startswith("Untagged." if tag is None else f"Tag {tag}.")
-
-
-@pytest.mark.parametrize("kind", ENUMS, ids=lambda kind: kind.__name__)
-def test_every_enumeration_is_there_with_its_values(kind: type[IntEnum]) -> None:
-    expected = [[str(int(member)), member.name] for member in kind]
-    assert [row[:2] for row in rows(section(kind.__name__))] == expected
-
-
-def test_every_frame_type_is_there() -> None:
-    listed = re.findall(r"^\| (\d+) \| ([A-Z]+) \|", DOCUMENT, re.MULTILINE)
-    assert listed == [(str(int(each)), each.name) for each in FrameType]
-
-
-def test_every_request_is_listed_with_its_response() -> None:
-    listed = re.findall(r"^\| (\d+) (\w+) \| (\d+) (\w+) \|", DOCUMENT, re.MULTILINE)
-    pairs = zip(get_args(UnaryRequest), get_args(UnaryResponse), strict=True)
-    assert sorted(listed) == sorted(
-        (
-            str(request.__struct_config__.tag),
-            request.__name__,
-            str(response.__struct_config__.tag),
-            response.__name__,
-        )
-        for request, response in pairs
-    )
 
 
 def test_every_watch_request_is_listed() -> None:
@@ -117,15 +96,16 @@ def test_every_watch_request_is_listed() -> None:
         assert f"| [{request.__name__}](#{request.__name__.lower()}) | WATCH |" in DOCUMENT
 
 
-def test_every_error_is_listed_as_it_is() -> None:
-    listed = re.findall(
-        r"^\| (\d+) \| (\d+) ([A-Z_]+) \| (\w+) \| `(.*)` \|$", DOCUMENT, re.MULTILINE
-    )
-    for number, code, name, retry, text in listed:
-        error = BY_NUMBER[int(number)]
-        assert (int(code), name) == (int(error.code), error.code.name)
-        assert (retry, text) == (error.retry.name.lower(), error.text)
-    numbers = {int(row[0]) for row in listed}
+def test_the_errors_are_those_of_the_schema() -> None:
+    for each in SCHEMA["errors"]:
+        error = BY_NUMBER[each["number"]]
+        assert (error.__name__, error.retry, error.text) == (
+            each["name"],
+            each["retry"],
+            each["text"],
+        )
+        assert error.code == each["code"] == SCHEMA["codes"][error.code.name]
+    numbers = {each["number"] for each in SCHEMA["errors"]}
     # What a client or an operator meets elsewhere, never in an ERR frame.
     local = {107, 108, 111, 112, 113, 116, 117, 118, 119, 120, 130, 131, 150, 151, 152, 160, 161}
     assert set(BY_NUMBER) - numbers <= local

@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 import pytest
 
-from tests.tidy.protocol.schema import LIMITS
+from protocol.tables import SCHEMA
 from tests.unit.gateway.stage import ALICE, Stage
 from zetcd.errors import RetryClass
 from zetcd.messages.auth import RoleAddRequest, UserAddRequest
@@ -34,6 +34,13 @@ GOOD: Final[dict[str, Message]] = {
     "UserAddRequest": UserAddRequest("a", "secret"),
     "RoleAddRequest": RoleAddRequest("a"),
     "WatchCredit": WatchCredit(_STREAM, 1, 1),
+}
+_BOUNDS: Final = ("min", "max", "length_min", "length_max")
+LIMITS: Final = {
+    (name, field["name"]): limits
+    for name, message in SCHEMA["messages"].items()
+    for field in message["fields"]
+    if (limits := {bound: field[bound] for bound in _BOUNDS if bound in field})
 }
 
 

@@ -9,6 +9,7 @@ from typing import Any, Final
 import msgpack
 import pytest
 
+from protocol.tables import SCHEMA
 from tests.tidy.protocol import codec_vectors, schema, server_vectors
 from tests.unit.gateway.stage import ALICE, Stage, decoded, options_of
 from zetcd.errors import BY_NUMBER
@@ -34,10 +35,10 @@ def test_there_are_enough_of_both_kinds_and_no_name_twice() -> None:
 
 def test_every_message_is_in_a_vector() -> None:
     sent = {
-        (kind, each.__name__)
-        for kind, sides in schema.FRAMES.items()
-        for bodies in sides
-        for each in bodies or ()
+        (frame["type"], name)
+        for frame in SCHEMA["frames"]
+        for side in ("client_sends", "server_sends")
+        for name in frame[side] or ()
     }
     found = {(vector["header"]["type"], vector["message"]) for vector in _VECTORS["positive"]}
     assert sorted(sent - found) == []

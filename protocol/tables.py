@@ -1,0 +1,124 @@
+"""Writes the tables of docs/protocol.md from schema.json: `python -m protocol.tables`.
+
+It replaces the tables of frame types, requests and errors, and the section of each message and enumeration.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any, Final
+
+SCHEMA: Final = json.loads((Path(__file__).parent / "schema.json").read_text())
+FILE: Final = Path(__file__).parents[1] / "docs" / "protocol.md"
+_MESSAGES: Final = SCHEMA["messages"]
+_SECTION: Final = re.compile(r"^#### (\w+)\n.*?(?=^#{2,4} )", re.MULTILINE | re.DOTALL)
+#: What may name a numbered heading: "6.2", "see 12", "error catalogue".
+_REFERENCE: Final = re.compile(
+    r"(?<=[ (])\d+\.\d+\b(?!\.\d)|(?<=see )\d+|error catalogue|Retry class"
+)
+
+Rows = Iterable[tuple[object, ...]]
+
+
+def text() -> str:
+    """Return the document with the tables that the schema gives."""
+    document = FILE.read_text()
+    anchors = _anchors(document)
+
+    def linked(words: str) -> str:
+        return _REFERENCE.sub(lambda found: anchors.get(found[0], found[0]), words)
+
+    unplaced = {*_MESSAGES, *SCHEMA["enums"]} ^ set(_SECTION.findall(document))
+    assert not unplaced, f"each needs a heading and an entry in the schema: {sorted(unplaced)}"
+    document = _SECTION.sub(lambda found: linked(_section(found[1])), document)
+    for table in (
+        linked(_table("type | name | sent by | request id | body", _frames())),
+        _table("REQ | RES | etcd's RPC | path", _requests()),
+        _table("number | gRPC code | retry | text", _errors()),
+    ):
+        start = document.index(table.splitlines()[0])
+        document = document[:start] + table + document[document.index("\n\n", start) :]
+    return document
+
+
+def _anchors(document: str) -> dict[str, str]:
+    """Return the link for each reference."""
+    targets = {"error catalogue": "8-error-catalogue", "Retry class": "81-retry-classes"}
+    for heading in re.findall(r"^###? (\d.*)$", document, re.MULTILINE):
+        targets[heading.split()[0]] = re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+    return {words: f"[{words}](#{target})" for words, target in targets.items()}
+
+
+def _table(head: str, rows: Rows) -> str:
+    names = head.split(" | ")
+    lines = (names, ["---"] * len(names), *rows)
+    return "\n".join("| " + " | ".join(map(str, line)) + " |" for line in lines)
+
+
+def _link(name: str) -> str:
+    return f"[{name}](#{name.lower()})"
+
+
+def _frames() -> Rows:
+    for frame in SCHEMA["frames"]:
+        sides = [side for side in ("client", "server") if frame[f"{side}_sends"] is not None]
+        sender = "both" if len(sides) > 1 else "".join(sides) or "nobody"
+        words = re.split(r"(\w+)", frame["about"])
+        body = "".join(_link(word) if word in _MESSAGES else word for word in words)
+        yield frame["type"], frame["name"], sender, frame["request_id"], body
+
+
+def _requests() -> Rows:
+    for each in SCHEMA["requests"]:
+        pair = (f"{_MESSAGES[name]['tag']} {name}" for name in (each["request"], each["response"]))
+        yield *pair, each["etcd"] or "none", each["path"]
+
+
+def _errors() -> Rows:
+    codes = {number: name for name, number in SCHEMA["codes"].items()}
+    classes = {number: name for name, number in SCHEMA["protocol"]["retry_classes"].items()}
+    for each in SCHEMA["errors"]:
+        code = f"{each['code']} {codes[each['code']]}"
+        yield each["number"], code, classes[each["retry"]], f"`{each['text']}`"
+
+
+def _section(name: str) -> str:
+    if name in _MESSAGES:
+        described = _MESSAGES[name]
+        lead = f"Tag {described['tag']}. " if described["tag"] else "Untagged. "
+        table = _table("# | field | type | default | meaning", _fields(described))
+    else:
+        described, lead = SCHEMA["enums"][name], ""
+        meanings = described.get("meanings", {})
+        rows = (
+            (value, f"`{key}`", meanings.get(key, "")) for key, value in described["values"].items()
+        )
+        table = _table("value | name | meaning", rows)
+    return f"#### {name}\n\n{lead}{described['about']}\n\n{table}\n\n"
+
+
+def _fields(message: dict[str, Any]) -> Rows:
+    if message["tag"]:
+        yield 0, "*tag*", "int", "required", message["tag"]
+    for number, field in enumerate(message["fields"], 1 if message["tag"] else 0):
+        default = json.dumps(field["default"]) if "default" in field else "required"
+        default = {"null": "nil", '""': "empty", "[]": "empty"}.get(default, default)
+        yield number, f"`{field['name']}`", _type(field["type"]), default, field["about"]
+
+
+def _type(kind: str | dict[str, Any]) -> str:
+    if isinstance(kind, str):
+        return kind
+    ((shape, inner),) = kind.items()
+    if shape == "one_of":
+        return " or ".join(map(_type, inner))
+    if shape in {"message", "enum"}:
+        return _link(inner)
+    return f"array of {_type(inner)}" if shape == "array" else f"{_type(inner)} or nil"
+
+
+if __name__ == "__main__":
+    FILE.write_text(text())
