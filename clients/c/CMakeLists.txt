@@ -28,20 +28,25 @@ if(ZETCD_SANITIZE)
 endif()
 
 # Compiled once: the tests look inside, where the library shows its users nothing.
-add_library(objects OBJECT
+add_library(zetcd_objects OBJECT
   src/arena.c src/calls.c src/client.c src/decode.c src/encode.c src/errors.c src/keys.c src/lease.c src/messages.c
   src/parts.c src/recipes.c src/requests.c src/session.c src/streams.c src/transport.c)
-target_include_directories(objects PUBLIC include)
-target_link_libraries(objects PUBLIC PkgConfig::ZMQ Threads::Threads)
-set_target_properties(objects PROPERTIES C_VISIBILITY_PRESET hidden POSITION_INDEPENDENT_CODE ON)
+target_include_directories(zetcd_objects PUBLIC include)
+target_link_libraries(zetcd_objects PUBLIC PkgConfig::ZMQ Threads::Threads)
+set_target_properties(zetcd_objects PROPERTIES C_VISIBILITY_PRESET hidden POSITION_INDEPENDENT_CODE ON)
 
-add_library(zetcd $<TARGET_OBJECTS:objects>)
+add_library(zetcd $<TARGET_OBJECTS:zetcd_objects>)
 add_library(zetcd::zetcd ALIAS zetcd)
 target_include_directories(zetcd PUBLIC
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>)
 target_link_libraries(zetcd PRIVATE PkgConfig::ZMQ Threads::Threads)
 set_target_properties(zetcd PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 0)
 
+# The prefix is relative to the file, because `cmake --install --prefix` and CPack choose another one.
+file(RELATIVE_PATH PC_PREFIX ${CMAKE_INSTALL_FULL_LIBDIR}/pkgconfig ${CMAKE_INSTALL_PREFIX})
+if(BUILD_SHARED_LIBS)
+  set(PC_SCOPE .private)
+endif()
 configure_file(zetcd.pc.in zetcd.pc @ONLY)
 install(TARGETS zetcd)
 install(FILES include/zetcd.h include/zetcd_messages.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
@@ -58,6 +63,7 @@ if(CMAKE_SOURCE_DIR STREQUAL PROJECT_SOURCE_DIR)
   set(CPACK_PACKAGE_NAME libzetcd)
   set(CPACK_PACKAGE_CONTACT "the zetcd maintainers")
   set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+  set(CPACK_DEBIAN_PACKAGE_DEPENDS libzmq3-dev) # zetcd.pc names it.
   set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
   include(CPack)
 endif()

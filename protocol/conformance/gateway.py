@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import socket
 import struct
 from typing import Final
 
@@ -12,6 +13,10 @@ from protocol.conformance.messages import CREDIT, Frame, encode, pack_frame, unp
 _GREETING: Final = b"\xff" + bytes(8) + b"\x7f\x03\x00" + b"NULL".ljust(20, b"\0") + bytes(32)
 _READY: Final = b"\x05READY\x0bSocket-Type" + struct.pack(">I", 6) + b"ROUTER"
 _MORE, _LONG, _COMMAND = 1, 2, 4
+#: ZMTP's own heartbeat, and how many frames of a flood lie between two of them.
+_HEARTBEAT: Final = b"\x04PING\0\0"
+_HEARTBEAT_FRAMES: Final = 50
+_STALL_SECONDS: Final = 2.0
 #: More turns of the event loop than asyncio needs from accepting a connection to serving it.
 _ACCEPT_TURNS: Final = 8
 
@@ -92,9 +97,9 @@ class Connection:
         """Send a frame."""
         self._write(pack_frame(kind, request_id, body), 0)
 
-    def send_raw(self, frame: bytes) -> None:
+    def send_raw(self, frame: bytes, times: int = 1) -> None:
         """Send whatever this is."""
-        self._write(frame, 0)
+        self.send_bytes(_framed(frame, 0) * times)
 
     def send_bytes(self, data: bytes) -> None:
         """Send bytes that need not be ZMTP."""
@@ -109,6 +114,19 @@ class Connection:
                 self.send_bytes(wave)
                 await self._writer.drain()
                 await asyncio.sleep(0)
+
+    async def flood_and_reset(self, frames: list[bytes], times: int) -> None:
+        """Send these frames so many times, with heartbeats between them; then reset the connection."""
+        wave = b"".join(_framed(frame, 0) for frame in frames) * _HEARTBEAT_FRAMES
+        with contextlib.suppress(OSError):
+            own = self._writer.get_extra_info("socket")
+            own.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            # A reset drops what the kernel has not sent yet.
+            own.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 17)
+            self.send_bytes((wave + _framed(_HEARTBEAT, _COMMAND)) * (times // _HEARTBEAT_FRAMES))
+            # A client whose queue is full may never read again.
+            await asyncio.wait_for(self._writer.drain(), _STALL_SECONDS)
+        self.cut()
 
     def respond(self, stream: int, fields: dict[str, object]) -> int:
         """Send a response on a watch stream, numbered unless the fields say how; return the size of its body."""

@@ -97,5 +97,18 @@ def _named(message: str, values: list[Any]) -> dict[str, Any]:
     found = {}
     for position, field in enumerate(described["fields"]):
         value = values[position] if position < len(values) else field["default"]
-        found[field["name"]] = value.decode() if isinstance(value, bytes) else value
+        found[field["name"]] = _plain(field["type"], value)
     return found
+
+
+def _plain(kind: Any, value: Any) -> Any:
+    """Return a decoded value as dialogues write it: the reverse of `_wire`."""
+    if not isinstance(value, list) or isinstance(kind, str):
+        return value.decode() if isinstance(value, bytes) else value
+    ((shape, inner),) = kind.items()
+    if shape == "array":
+        return [_plain(inner, each) for each in value]
+    if shape == "one_of":
+        name = _NAMES[value[0]]
+        return {name: _named(name, value)}
+    return _named(inner, value) if shape == "message" else _plain(inner, value)

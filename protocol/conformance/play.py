@@ -54,6 +54,7 @@ class Stage:
         #: Names of the dialogue: answers of the client to come, and ids of its requests.
         self._answers: dict[str, asyncio.Future[dict[str, Any]]] = {}
         self._requests: dict[str, int] = {}
+        self._ignored: list[str] = []
 
     async def step(self, step: dict[str, Any]) -> None:
         """Do one step; its first key says which."""
@@ -129,10 +130,15 @@ class Stage:
         if len(asked) < len(self._gateways.endpoints):
             raise Failed("the client has not asked every member")
 
-    async def _flood(self, frames: list[str], until: str) -> None:
+    async def _flood(self, frames: list[str], until: str, reset_after: int = 0) -> None:
+        wave = [bytes.fromhex(frame) for frame in frames]
+
         async def flood(connection: Connection) -> None:
             connection.send("WELCOME", 0, encode("Welcome", _WELCOME))
-            await connection.flood([bytes.fromhex(frame) for frame in frames])
+            if reset_after:
+                await connection.flood_and_reset(wave, reset_after)
+            else:
+                await connection.flood(wave)
 
         await self._serve_until(until, flood)
 
@@ -155,7 +161,10 @@ class Stage:
         frame = await self._session.frames.get()
         if frame is None:
             raise Failed(self._gateways.failure or "the client has left")
-        return frame
+        return await self._next() if frame.message in self._ignored else frame
+
+    async def _ignore(self, messages: list[str]) -> None:
+        self._ignored = messages
 
     async def _receive(self, message: str, name: str = "", **fields: object) -> None:
         frame = await self._next()
@@ -221,8 +230,8 @@ class Stage:
     async def _bytes(self, data: str) -> None:
         self._session.send_bytes(bytes.fromhex(data))
 
-    async def _frame(self, frame: str) -> None:
-        self._session.send_raw(bytes.fromhex(frame))
+    async def _frame(self, frame: str, times: int = 1) -> None:
+        self._session.send_raw(bytes.fromhex(frame), times)
 
     async def _cut(self, _: object) -> None:
         self._session.cut()

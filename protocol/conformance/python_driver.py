@@ -7,7 +7,8 @@ import json
 import sys
 from typing import Any
 
-from zetcd.client import AsyncClient, AsyncWatch
+from zetcd.client import AsyncClient, AsyncLeaseSession, AsyncLock, AsyncWatch, ClientOptions
+from zetcd.client.curve import CurveOptions
 from zetcd.errors import UnknownOutcome, ZetcdError
 from zetcd.messages.kv import Event, EventType
 
@@ -15,8 +16,18 @@ from zetcd.messages.kv import Event, EventType
 class Session:
     """The client of one dialogue."""
 
-    def __init__(self, endpoints: list[str], timeout_ms: int, **login: str) -> None:
-        self.client = AsyncClient(endpoints, timeout=timeout_ms / 1000, **login)
+    def __init__(
+        self,
+        endpoints: list[str],
+        timeout_ms: int,
+        server_keys_file: str = "",
+        key_file: str = "",
+        **login: str,
+    ) -> None:
+        curve = CurveOptions(server_keys_file=server_keys_file, key_file=key_file)
+        self.client = AsyncClient(
+            endpoints, timeout=timeout_ms / 1000, options=ClientOptions(curve=curve), **login
+        )
         self._watch: AsyncWatch | None = None
         self._unread: list[Event] = []
 
@@ -37,6 +48,16 @@ class Session:
             key.encode(), start_revision=start, need_leader=need_leader
         )
         return {}
+
+    async def lock(self, key: str) -> dict[str, Any]:
+        lock = AsyncLock(await AsyncLeaseSession.open(self.client, 3600), key.encode())
+        await lock.acquire()
+        return {"token": str(lock.fencing_token)}
+
+    async def try_lock(self, key: str) -> dict[str, Any]:
+        lock = AsyncLock(await AsyncLeaseSession.open(self.client, 3600), key.encode())
+        await lock.try_acquire()
+        return {"token": str(lock.fencing_token)}
 
     async def events(self, count: int) -> dict[str, Any]:
         assert self._watch is not None
@@ -68,7 +89,7 @@ async def answer(session: Session, number: int, do: str, arguments: dict[str, An
 
 async def main() -> None:
     """Take commands until the input ends."""
-    reader = asyncio.StreamReader()
+    reader = asyncio.StreamReader(limit=1 << 24)
     loop = asyncio.get_running_loop()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
     session: Session | None = None

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Sequence
 
 import pytest
 
+from protocol.conformance import matrix
 from protocol.conformance.matrix import built, clients_here, results
 from protocol.conformance.play import DIALOGUES
 
@@ -23,3 +25,10 @@ def test_a_client_does_what_the_dialogues_say(command: Sequence[str]) -> None:
     assert not reason
     found = asyncio.run(results(command, DIALOGUES))
     assert not {dialogue: why for dialogue, why in found.items() if why}
+
+
+@pytest.mark.parametrize("language", CLIENTS)
+def test_the_overview_has_the_example_that_is_tried_after_installation(language: str) -> None:
+    readme = (matrix.CLIENTS / language / "README.md").read_text()
+    example = re.findall(r"^```.*?\n(.*?)^```", readme, re.MULTILINE | re.DOTALL)[0]
+    assert example in (matrix.CLIENTS / "README.md").read_text()

@@ -10,6 +10,7 @@ its own only, so that a release wakes one waiter, not all.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Generator
 from dataclasses import dataclass
 from typing import Final, NamedTuple, TypeAlias
@@ -25,9 +26,10 @@ from zetcd.client.requests import (
 )
 from zetcd.client.txn import Conditions, create_revision
 from zetcd.errors import (
+    Compacted,
     ElectionNoLeader,
     ElectionNotLeader,
-    RetryClass,
+    LeaseNotFound,
     SessionExpired,
     UnknownOutcome,
     ZetcdError,
@@ -115,7 +117,12 @@ def acquire(contender: Contender, value: bytes = b"") -> Generator[Step, StepRes
 
 def try_acquire(contender: Contender) -> Generator[Step, StepResult, Ownership | None]:
     """Own the name if nobody else does; None, and no trace, if somebody does."""
-    own, is_owner = yield from _enqueue(contender, b"")
+    try:
+        own, is_owner = yield from _enqueue(contender, b"")
+    except UnknownOutcome:
+        with contextlib.suppress(ZetcdError):
+            yield from abandon(contender)
+        raise
     if is_owner:
         return own
     yield from release(own)
@@ -245,7 +252,8 @@ def _wait_for_predecessors(
         )
         if not found.kvs:
             return
-        yield from _wait_deleted(found.kvs[0].key, found.header.revision)
+        with contextlib.suppress(Compacted):
+            yield from _wait_deleted(found.kvs[0].key, found.header.revision)
 
 
 def _wait_deleted(key: bytes, revision: Revision) -> Generator[Step, StepResult, None]:
@@ -287,8 +295,8 @@ def _transact(request: TxnRequest) -> Generator[Step, StepResult, TxnResponse]:
         except UnknownOutcome as error:
             unknown = error
         except ZetcdError as error:
-            if unknown is not None and error.retry is RetryClass.SAFE:
-                # This attempt did nothing, but an earlier one may have.
+            if unknown is not None and not isinstance(error, LeaseNotFound):
+                # This attempt did nothing, but an earlier one may have. Without the lease, its key is gone.
                 raise unknown from error
             raise
         else:

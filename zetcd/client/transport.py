@@ -26,8 +26,10 @@ Pollable: TypeAlias = "zmq.Socket[bytes] | sockets.socket | NameLookups"
 
 #: Frames read in one turn, so that timers and the application get their turn too.
 RECEIVE_FRAMES_MAX: Final = 2_000
-#: Frames that wait unread in the process; past it, TCP pushes back on the server.
-_RECEIVE_QUEUE_FRAMES: Final = 10_000
+#: Frames that may wait unread. libzmq can abort when it reads again from a connection whose queue was full.
+#: So the limit moves ahead of the frames read, and a full queue stays stopped: docs/protocol.md, 2.3.
+_UNREAD_FRAMES: Final = 1 << 19
+_LIMIT_STEP: Final = 1 << 12
 #: Time a farewell has to leave the process.
 _LINGER_MS: Final = 50
 
@@ -112,6 +114,7 @@ class Transport:
         #: What is to be sent once the address is known; None = it is.
         self._held: list[bytes] | None = None
         self._is_proven = True
+        self._frames_read = 0
 
     def open(self, number: int, endpoint: str) -> None:
         """Begin to connect to ``endpoint``, instead of what was connected before."""
@@ -120,7 +123,8 @@ class Transport:
         # A frame that cannot be sent now would have to be kept elsewhere: the server's limit of
         # requests in flight bounds what lies here.
         socket.setsockopt(zmq.SNDHWM, 0)
-        socket.setsockopt(zmq.RCVHWM, _RECEIVE_QUEUE_FRAMES)
+        socket.setsockopt(zmq.RCVHWM, 2 * (_UNREAD_FRAMES + _LIMIT_STEP))
+        self._frames_read = 0
         socket.setsockopt(zmq.LINGER, 0)
         socket.setsockopt(zmq.RECONNECT_IVL, -1)
         socket.setsockopt(zmq.TCP_KEEPALIVE, 1)
@@ -201,6 +205,10 @@ class Transport:
                 frames.append(receive(_NOBLOCK))
         except zmq.Again:
             pass
+        read = self._frames_read = self._frames_read + len(frames)
+        if read >= _UNREAD_FRAMES and read % _LIMIT_STEP < len(frames):
+            limit = read + _UNREAD_FRAMES
+            self._socket.setsockopt(zmq.RCVHWM, limit if limit < 1 << 30 else 0)
         if self._verdict:
             frames.append(not_connected(f"{self._endpoint}: {self._verdict}"))
             self._verdict = ""

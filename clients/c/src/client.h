@@ -131,6 +131,8 @@ typedef struct endpoint {
     bool is_refused;
     /** It asked not to be called before. */
     int64_t not_before;
+    /** Which of the members' keys is shown to it next. */
+    size_t key_position;
 } endpoint;
 
 struct zetcd {

@@ -183,7 +183,7 @@ static int wait_turn(const contender *self, int64_t revision, int64_t until, zet
         if (!is_first)
             wait_deleted(self, found->kvs[0].key, found->header.revision, until, error);
         zetcd_free(found);
-        if (is_first || error->number != 0)
+        if (is_first || (error->number != 0 && error->number != ZETCD_ERROR_COMPACTED))
             return error->number;
     }
 }

@@ -81,7 +81,8 @@ void session_connect(zetcd *client)
     client->state = CONNECTING;
     client->received_at = client->now;
     client->timer_at = add(client->now, client->options.connect_timeout_ms);
-    transport_open(&client->transport, url_of(client), &client->options);
+    endpoint *member = &client->endpoints[client->position];
+    transport_open(&client->transport, member->url, &member->key_position, &client->options);
     static const int64_t minors[] = {0};
     static const zetcd_bytes features[] = {{"partial-range", 13}};
     zetcd_client_hello hello = {minors, 1, features, 1, zetcd_text(client->options.name),

@@ -16,8 +16,10 @@
 enum {
     EVENTS = ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_CLOSED | ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL |
              ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL | ZMQ_EVENT_HANDSHAKE_FAILED_AUTH,
-    /* Frames that wait unread in the process; past it, TCP pushes back on the server. */
-    RECEIVE_FRAMES = 1000
+    /* Frames that may wait unread. libzmq can abort when it reads again from a connection whose queue was full.
+     * So the limit moves ahead of the frames read, and a full queue stays stopped: docs/protocol.md, 2.3. */
+    UNREAD_FRAMES = 1 << 19,
+    LIMIT_STEP = 1 << 12
 };
 
 int64_t clock_ms(void)
@@ -90,7 +92,7 @@ static bool set_keys(transport *link, const zetcd_options *options)
     } else if (keys_read(options->key_file, "curve-secret", own, 1) != 1 || zmq_curve_public(public, own[0]) != 0) {
         return fail(link, options->key_file, "holds no secret key");
     }
-    const char *server = servers[link->key_position % (size_t)count];
+    const char *server = servers[*link->key_position % (size_t)count];
     bool is_set = zmq_setsockopt(link->socket, ZMQ_CURVE_SERVERKEY, server, KEY_TEXT_BYTES) == 0 &&
                   zmq_setsockopt(link->socket, ZMQ_CURVE_PUBLICKEY, public, KEY_TEXT_BYTES) == 0 &&
                   zmq_setsockopt(link->socket, ZMQ_CURVE_SECRETKEY, own[0], KEY_TEXT_BYTES) == 0;
@@ -101,7 +103,7 @@ static bool set_options(transport *link, const char *url, const zetcd_options *o
 {
     void *socket = link->socket;
     /* The server's limit of requests bounds what waits here to be sent. */
-    bool is_set = set_int(socket, ZMQ_SNDHWM, 0) && set_int(socket, ZMQ_RCVHWM, RECEIVE_FRAMES) &&
+    bool is_set = set_int(socket, ZMQ_SNDHWM, 0) && set_int(socket, ZMQ_RCVHWM, 2 * (UNREAD_FRAMES + LIMIT_STEP)) &&
                   set_int(socket, ZMQ_LINGER, 0) && set_int(socket, ZMQ_RECONNECT_IVL, -1) &&
                   set_int(socket, ZMQ_TCP_KEEPALIVE, 1) && set_int(socket, ZMQ_IPV6, strchr(url, '[') != NULL) &&
                   zmq_setsockopt(socket, ZMQ_MAXMSGSIZE, &options->frame_bytes_max, sizeof(int64_t)) == 0;
@@ -118,9 +120,11 @@ static bool open_monitor(transport *link)
            watch_fd(link, fd_of(link->socket));
 }
 
-void transport_open(transport *link, const char *url, const zetcd_options *options)
+void transport_open(transport *link, const char *url, size_t *key_position, const zetcd_options *options)
 {
     transport_shut(link, 0);
+    link->key_position = key_position;
+    link->frames_read = 0;
     link->socket = zmq_socket(link->context, ZMQ_DEALER);
     if (link->socket == NULL || !open_monitor(link)) {
         fail(link, "no socket can be made", zmq_strerror(zmq_errno()));
@@ -185,6 +189,10 @@ int transport_receive(transport *link, zmq_msg_t *frame)
 {
     if (link->socket == NULL || zmq_msg_recv(frame, link->socket, ZMQ_DONTWAIT) < 0)
         return 0;
+    if (++link->frames_read >= UNREAD_FRAMES && link->frames_read % LIMIT_STEP == 0) {
+        int64_t limit = link->frames_read + UNREAD_FRAMES;
+        set_int(link->socket, ZMQ_RCVHWM, limit < 1 << 30 ? (int)limit : 0);
+    }
     if (!zmq_msg_more(frame))
         return 1;
     while (zmq_msg_more(frame) && zmq_msg_recv(frame, link->socket, ZMQ_DONTWAIT) >= 0)
@@ -208,7 +216,7 @@ static const char *verdict(transport *link, int event, uint32_t value, bool *is_
     case ZMQ_EVENT_DISCONNECTED:
         return "the connection was lost";
     case ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL:
-        link->key_position++;
+        ++*link->key_position;
         return "the handshake failed: the member stops, or has another key";
     case ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL:
         *is_for_ever = value == ZMQ_PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH;

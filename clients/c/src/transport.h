@@ -19,8 +19,9 @@ typedef struct transport {
     int64_t armed_at;
     /** Counts connections, to name their monitors. */
     unsigned number;
-    /** Which of the members' keys is shown next. */
-    size_t key_position;
+    /** Which of the members' keys is shown next; it belongs to the endpoint. */
+    size_t *key_position;
+    int64_t frames_read;
     /** Why the connection could not begin; empty = it could. */
     char failure[160];
 } transport;
@@ -31,7 +32,7 @@ bool transport_init(transport *link, zetcd_error *error);
 void transport_free(transport *link);
 
 /** Begin to connect; a failure is told by transport_loss. */
-void transport_open(transport *link, const char *url, const zetcd_options *options);
+void transport_open(transport *link, const char *url, size_t *key_position, const zetcd_options *options);
 
 /** End the connection, if there is one. */
 void transport_shut(transport *link, int linger_ms);

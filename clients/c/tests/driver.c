@@ -15,6 +15,7 @@
 typedef struct driver {
     zetcd *client;
     zetcd_watch *watch;
+    zetcd_lease *lease;
     /** Ids of the commands that wait for the watch, -1 = none does. */
     long opening;
     long reading;
@@ -113,6 +114,11 @@ static void look_at_watch(driver *self)
 
 static void shut(driver *self)
 {
+    if (self->lease != NULL) {
+        /* A dialogue that is over answers nothing. */
+        zetcd_set_timeout(self->client, 1);
+        zetcd_lease_end(self->client, self->lease, NULL);
+    }
     zetcd_close(self->client);
     free(self->events);
     *self = (driver){.opening = -1, .reading = -1};
@@ -132,9 +138,29 @@ static void open_client(driver *self, long id, const json *command)
         options.user = json_text(command, "user");
         options.password = json_text(command, "password");
     }
+    if (json_get(command, "server_keys_file") != NULL)
+        options.server_keys_file = json_text(command, "server_keys_file");
+    if (json_get(command, "key_file") != NULL)
+        options.key_file = json_text(command, "key_file");
     self->client = zetcd_open(urls, &options, &error);
     if (self->client != NULL)
         printf("{\"id\": %ld, \"ok\": {}}\n", id);
+    else
+        answer_error(id, &error);
+}
+
+/** Take a lock. This blocks the loop: no dialogue gives a command meanwhile. */
+static void lock(driver *self, long id, zetcd_bytes name, int64_t timeout_ms)
+{
+    zetcd_error error = {0};
+    int64_t token = 0;
+    if (self->lease == NULL)
+        self->lease = zetcd_lease_keep(self->client, 3600, &error);
+    if (self->lease != NULL)
+        zetcd_lock(self->client, self->lease, name, timeout_ms, &token, &error);
+    bool is_taken = timeout_ms == 0 && error.number == ZETCD_ERROR_DEADLINE_EXCEEDED && !error.may_have_happened;
+    if (error.number == 0 || is_taken)
+        printf("{\"id\": %ld, \"ok\": {\"token\": \"%" PRId64 "\"}}\n", id, token);
     else
         answer_error(id, &error);
 }
@@ -163,6 +189,10 @@ static void command_of(driver *self, const json *command)
         zetcd_watch_create_request request = {
             .key = key, .start_revision = start, .need_leader = strcmp(json_text(command, "need_leader"), "true") == 0};
         self->watch = zetcd_watch_begin(self->client, &request, NULL, NULL, &error);
+    } else if (strcmp(does, "lock") == 0) {
+        lock(self, id, key, -1);
+    } else if (strcmp(does, "try_lock") == 0) {
+        lock(self, id, key, 0);
     } else if (strcmp(does, "events") == 0) {
         self->reading = id;
         self->wanted = (size_t)atol(json_text(command, "count"));

@@ -8,12 +8,13 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use zetcd::messages::EventType;
-use zetcd::{Client, Error, Events, Options, Result};
+use zetcd::{Client, Error, Events, Key, Lock, Options, Result};
 
 /// The client of one dialogue.
 struct Stage {
     client: Client,
     events: Mutex<Option<Events>>,
+    locks: Mutex<Vec<Lock>>,
 }
 
 fn text(command: &Value, name: &str) -> String {
@@ -24,6 +25,10 @@ fn number(command: &Value, name: &str) -> u64 {
     command[name].as_u64().unwrap_or_default()
 }
 
+fn file(command: &Value, name: &str) -> Option<String> {
+    command[name].as_str().map(|path| std::fs::read_to_string(path).expect("a file of keys"))
+}
+
 impl Stage {
     fn open(command: &Value) -> Result<Self> {
         let endpoints = command["endpoints"].as_array().into_iter().flatten();
@@ -31,8 +36,11 @@ impl Stage {
         let timeout = Duration::from_millis(number(command, "timeout_ms"));
         let options =
             options.timeout(timeout).user(text(command, "user"), text(command, "password"));
+        let members = file(command, "server_keys_file").map(|text| Key::public_keys(&text));
+        let own = file(command, "key_file").map(|text| Key::secret_key(&text));
+        let options = options.keys(members.transpose()?.unwrap_or_default(), own.transpose()?);
         let client = Client::with(options)?;
-        Ok(Self { client, events: Mutex::new(None) })
+        Ok(Self { client, events: Mutex::default(), locks: Mutex::default() })
     }
 
     async fn obey(&self, command: &Value) -> Result<Value> {
@@ -62,9 +70,19 @@ impl Stage {
                 *self.events.lock().await = Some(watch.events());
                 Ok(json!({}))
             }
+            Some("lock") => self.lock(key, true).await,
+            Some("try_lock") => self.lock(key, false).await,
             Some("events") => self.events(number(command, "count")).await,
             other => panic!("unknown command: {other:?}"),
         }
+    }
+
+    async fn lock(&self, name: String, waits: bool) -> Result<Value> {
+        let lease = self.client.lease(Duration::from_secs(3600)).await?;
+        let lock = if waits { Some(lease.lock(name).await?) } else { lease.try_lock(name).await? };
+        let token = lock.as_ref().map_or(0, Lock::fencing_token);
+        self.locks.lock().await.extend(lock);
+        Ok(json!({"token": token.to_string()}))
     }
 
     async fn events(&self, count: u64) -> Result<Value> {

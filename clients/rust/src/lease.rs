@@ -3,6 +3,7 @@
 use crate::client::{Client, whole_seconds};
 use crate::error::{Error, ErrorKind, Result};
 use crate::messages::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, Reason};
+use crate::place::BusyKeys;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -29,6 +30,7 @@ struct Renewal {
     /// When the lease ends if it is not renewed any more; `None` = it has ended.
     expiry: Arc<watch::Sender<Option<Instant>>>,
     task: AbortHandle,
+    busy_keys: Arc<BusyKeys>,
 }
 
 impl Drop for Renewal {
@@ -71,7 +73,11 @@ impl Lease {
         let expiry = Arc::new(watch::Sender::new(Some(begun + ttl)));
         let renewing = keep_alive(client.clone(), id, ttl, Arc::clone(&expiry));
         let task = client.runtime.spawn(renewing).abort_handle();
-        Self { renewal: Arc::new(Renewal { client, id, expiry, task }) }
+        Self { renewal: Arc::new(Renewal { client, id, expiry, task, busy_keys: Arc::default() }) }
+    }
+
+    pub(crate) fn busy_keys(&self) -> &Arc<BusyKeys> {
+        &self.renewal.busy_keys
     }
 
     /// Its number, for keys that shall end with it: `client.put("a", "1").lease(lease.id())`.

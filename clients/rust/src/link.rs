@@ -155,6 +155,10 @@ impl Link {
             return Ok(());
         }
         match stream.try_read(&mut self.buffer) {
+            Ok(0) if !self.zmtp.is_open() => {
+                let reason = "the member has ended the handshake: it needs other keys, or it stops";
+                return Err(Broken(reason.into()));
+            }
             Ok(0) => return Err(Broken("the member has closed the connection".into())),
             Ok(count) => {
                 self.taken += count;

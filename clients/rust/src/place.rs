@@ -12,7 +12,8 @@ use crate::messages::{
     SortTarget, TxnRequest, TxnResponse, WatchFilter,
 };
 use crate::request::prefix_range;
-use tokio::sync::oneshot;
+use std::sync::Arc;
+use tokio::sync::{oneshot, watch};
 
 /// Times that a transaction of unknown outcome is made before its caller hears of it.
 const ATTEMPTS: usize = 3;
@@ -25,6 +26,36 @@ pub(crate) struct Place {
     /// Create revision of the key: it grows with every owner.
     pub token: i64,
     is_left: bool,
+}
+
+/// Keys of a lease that tasks in the background are writing or deleting. All attempts at a name share one key.
+/// So a new attempt waits: otherwise it could take a key for its own that is deleted a moment later.
+#[derive(Debug)]
+pub(crate) struct BusyKeys(watch::Sender<Vec<Vec<u8>>>);
+
+impl Default for BusyKeys {
+    fn default() -> Self {
+        Self(watch::Sender::new(Vec::new()))
+    }
+}
+
+impl BusyKeys {
+    async fn wait_free(&self, key: &Vec<u8>) {
+        let _ = self.0.subscribe().wait_for(|keys| !keys.contains(key)).await;
+    }
+
+    /// Marks a key at once, until the returned future has done the work.
+    fn during<F: Future>(self: Arc<Self>, key: Vec<u8>, work: F) -> impl Future<Output = ()> {
+        self.0.send_modify(|keys| keys.push(key.clone()));
+        async move {
+            work.await;
+            self.0.send_modify(|keys| {
+                if let Some(position) = keys.iter().position(|each| *each == key) {
+                    keys.swap_remove(position);
+                }
+            });
+        }
+    }
 }
 
 /// Makes a transaction, again if its outcome is unknown. Each one here tests what it is about to change, so doing it
@@ -68,9 +99,11 @@ impl Place {
         }
         let (sender, receiver) = oneshot::channel();
         let (lease, name) = (lease.clone(), name.to_vec());
+        let key = [&name[..], format!("/{:x}", lease.id()).as_bytes()].concat();
+        let busy = Arc::clone(lease.busy_keys());
+        busy.wait_free(&key).await;
         // In a task of its own: if nobody waits any more, the place is dropped as soon as it is there.
-        lease.client().runtime.clone().spawn(async move {
-            let key = [&name[..], format!("/{:x}", lease.id()).as_bytes()].concat();
+        lease.client().runtime.clone().spawn(busy.during(key.clone(), async move {
             let result = Self::enqueue(lease.clone(), &name, key.clone(), value).await;
             let leave = TxnRequest {
                 success: vec![DeleteRangeRequest::new(key).into()],
@@ -81,7 +114,7 @@ impl Place {
             if may_be_there {
                 let _ = transact(lease.client(), leave).await;
             }
-        });
+        }));
         receiver.await.map_err(|_| Error::closed())?
     }
 
@@ -169,7 +202,9 @@ impl Drop for Place {
         if !self.is_left {
             let request = self.if_kept(DeleteRangeRequest::new(self.key.clone()));
             let client = self.lease.client().clone();
-            client.runtime.clone().spawn(async move { transact(&client, request).await });
+            let leave = async move { transact(&client, request).await };
+            let leave = Arc::clone(self.lease.busy_keys()).during(self.key.clone(), leave);
+            self.lease.client().runtime.spawn(leave);
         }
     }
 }

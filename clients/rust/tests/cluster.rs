@@ -107,6 +107,25 @@ async fn a_lock_has_one_owner_and_its_token_grows() -> Result<()> {
     other.revoke().await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a cluster"]
+async fn a_dropped_lock_does_not_release_the_next_one() -> Result<()> {
+    let (client, name) = (client(), unique("again"));
+    let lease = client.lease(Duration::from_secs(600)).await?;
+    // A worker of tokio runs the task that was spawned last first.
+    let rounds = tokio::spawn(async move {
+        for _ in 0..10 {
+            let _ = tokio::time::timeout(Duration::ZERO, lease.lock(&name)).await;
+            let lock = lease.lock(&name).await?;
+            let fenced =
+                client.txn().when(create_revision(lock.key()).equals(lock.fencing_token()));
+            assert!(fenced.then(PutRequest::new(&*name, "1")).await?.succeeded, "the key is gone");
+        }
+        lease.revoke().await
+    });
+    rounds.await.expect("the task")
+}
+
 #[tokio::test]
 #[ignore = "needs a cluster"]
 async fn an_election_has_one_leader_that_others_observe() -> Result<()> {

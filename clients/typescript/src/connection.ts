@@ -12,8 +12,12 @@ import type { Settings } from "./options.js";
 
 /** A longer frame ends the connection. */
 const FRAME_BYTES_MAX = 2 ** 30;
-/** Frames that wait unread in the process; beyond them the server has to wait. */
-const UNREAD_FRAMES_MAX = 1000;
+/**
+ * Frames that may wait unread. libzmq can abort when it reads again from a connection whose queue was full.
+ * So the limit moves ahead of the frames read, and a full queue stays stopped: docs/protocol.md, 2.3.
+ */
+const UNREAD_FRAMES = 2 ** 19;
+const LIMIT_STEP = 2 ** 12;
 /** Time that a farewell has to leave the process. */
 const LINGER_MS = 50;
 
@@ -56,12 +60,13 @@ export class Dialer {
     return new Connection(endpoint, listener, this);
   }
 
-  /** One address of the endpoint: the next one after each failure. */
+  /** One address of the endpoint: the next one after each key has failed. */
   async address(endpoint: string): Promise<string> {
     const [, host = "", port = ""] = /^tcp:\/\/(.*):(\d+)$/.exec(endpoint) ?? [];
     if (host === "") return endpoint;
     const found = await lookup(host.replace(/^\[|\]$/g, ""), { all: true });
-    const { address, family } = found[this.#failuresOf(endpoint) % found.length] ?? { address: host, family: 4 };
+    const round = Math.floor(this.#failuresOf(endpoint) / (this.#curve?.serverKeys.length ?? 1));
+    const { address, family } = found[round % found.length] ?? { address: host, family: 4 };
     return family === 6 ? `tcp://[${address}]:${port}` : `tcp://${address}:${port}`;
   }
 
@@ -119,7 +124,7 @@ class Connection implements Link {
       linger: LINGER_MS,
       reconnectInterval: -1,
       maxMessageSize: FRAME_BYTES_MAX,
-      receiveHighWaterMark: UNREAD_FRAMES_MAX,
+      receiveHighWaterMark: 2 * (UNREAD_FRAMES + LIMIT_STEP),
       // What may be sent is bounded by the server's limit of unanswered requests.
       sendHighWaterMark: 0,
       tcpKeepalive: 1,
@@ -147,9 +152,14 @@ class Connection implements Link {
   }
 
   async #listen(socket: Dealer): Promise<void> {
+    let read = 0;
     for await (const [frame, ...others] of socket) {
       if (this.#isClosed) return;
       this.#isProven = true;
+      if (++read >= UNREAD_FRAMES && read % LIMIT_STEP === 0) {
+        const limit = read + UNREAD_FRAMES;
+        socket.receiveHighWaterMark = limit < 2 ** 30 ? limit : 0;
+      }
       if (others.length > 0) {
         this.#end("a message has several frames", false);
         return;

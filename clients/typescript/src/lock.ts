@@ -142,12 +142,12 @@ export class Contender {
     // After an unknown outcome the key may be there already.
     const response = await transact(
       this.#client,
-      { if: [isNew], then: [write, oldest], else: [op.get(key), write, oldest] },
+      { if: [isNew], then: [write, oldest], else: [op.get(key), oldest, write] },
       end,
     );
     const token = response.succeeded ? response.header.revision : firstOf(response, 0)?.createRevision;
     if (token === undefined) throw new ZetcdError("BadFrame", "the answer of the server lacks the key");
-    return { token, isFirst: firstOf(response, response.succeeded ? 1 : 2)?.createRevision === token };
+    return { token, isFirst: firstOf(response, 1)?.createRevision === token };
   }
 
   async #waitForOthers(token: bigint, end: CallOptions): Promise<void> {

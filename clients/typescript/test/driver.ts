@@ -1,7 +1,8 @@
 /** The driver of protocol/conformance/README.md: commands in, answers out, a line of JSON each. */
+import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 
-import { Client, ZetcdError, type Event } from "../src/index.js";
+import { Client, ZetcdError, type CurveOptions, type Event } from "../src/index.js";
 
 interface Command {
   readonly id: number;
@@ -15,6 +16,8 @@ interface Command {
   readonly user?: string;
   readonly password?: string;
   readonly need_leader?: boolean;
+  readonly server_keys_file?: string;
+  readonly key_file?: string;
 }
 
 let client = new Client();
@@ -29,6 +32,7 @@ async function carryOut(command: Command): Promise<object> {
         timeout: command.timeout_ms,
         user: command.user ?? "",
         password: command.password ?? "",
+        ...curveOf(command),
       });
       return {};
     case "put":
@@ -48,12 +52,31 @@ async function carryOut(command: Command): Promise<object> {
     }
     case "events":
       return { events: await read(command.count) };
+    case "lock":
+    case "try_lock": {
+      const options = { lease: await client.lease(3600) };
+      const lock = await client[command.do === "lock" ? "lock" : "tryLock"](command.key, options);
+      return { token: String(lock?.fencingToken ?? 0) };
+    }
     case "close":
       client.close();
       return {};
     default:
       throw new Error(`${command.do} is no command`);
   }
+}
+
+function keysIn(file: string): string[] {
+  return readFileSync(file, "utf8").match(/(?<=^curve-\w+ )\S+/gm) ?? [];
+}
+
+function curveOf({ server_keys_file: servers, key_file: own }: Command): { curve?: CurveOptions } {
+  if (servers === undefined) return {};
+  const serverKeys = keysIn(servers);
+  if (own === undefined) return { curve: { serverKeys } };
+  const [secretKey = ""] = keysIn(own);
+  const [publicKey = ""] = keysIn(own.replace(/key$/, "pub"));
+  return { curve: { serverKeys, publicKey, secretKey } };
 }
 
 async function read(count: number): Promise<object[]> {

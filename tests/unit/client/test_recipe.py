@@ -18,6 +18,7 @@ from zetcd.client.recipe import (
 from zetcd.errors import (
     ElectionNoLeader,
     ElectionNotLeader,
+    LeaseNotFound,
     NoLeader,
     SessionExpired,
     Timeout,
@@ -145,6 +146,8 @@ def test_an_unknown_outcome_is_repeated_because_the_transaction_looks_first() ->
 def test_an_outcome_stays_unknown_if_the_repetition_is_refused() -> None:
     with pytest.raises(UnknownOutcome):
         play(recipe.acquire(NAME), UnknownOutcome(), NoLeader())
+    with pytest.raises(LeaseNotFound):
+        play(recipe.acquire(NAME), UnknownOutcome(), LeaseNotFound())
     with pytest.raises(NoLeader):
         play(recipe.acquire(NAME), NoLeader())
 

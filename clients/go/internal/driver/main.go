@@ -5,6 +5,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"zetcd"
+	"zetcd/curve"
 )
 
 // command is a line of the input, with the arguments of all commands.
@@ -27,6 +29,8 @@ type command struct {
 	User          string   `json:"user"`
 	Password      string   `json:"password"`
 	NeedLeader    bool     `json:"need_leader"`
+	ServerKeys    string   `json:"server_keys_file"`
+	KeyFile       string   `json:"key_file"`
 }
 
 // object is an object of JSON.
@@ -74,10 +78,18 @@ func main() {
 }
 
 func open(c command) (*client, error) {
-	opened, err := zetcd.New(zetcd.Config{
+	config := zetcd.Config{
 		Endpoints: c.Endpoints, Timeout: time.Duration(c.TimeoutMS) * time.Millisecond, Name: "conformance",
 		Username: c.User, Password: c.Password,
-	})
+	}
+	if c.ServerKeys != "" {
+		keys, err := curve.Load(c.ServerKeys, c.KeyFile)
+		if err != nil {
+			return nil, err
+		}
+		config.Security = keys
+	}
+	opened, err := zetcd.New(config)
 	ctx, end := context.WithCancel(context.Background())
 	return &client{Client: opened, Context: ctx, end: end}, err
 }
@@ -108,10 +120,31 @@ func (c *client) do(do command) (object, error) {
 		watch, err := c.Watch(c, do.Key, options...)
 		c.watch = watch
 		return object{}, err
+	case "lock", "try_lock":
+		return c.lock(do)
 	case "events":
 		return c.events(do.Count)
 	}
 	return nil, fmt.Errorf("unknown command %q", do.Do)
+}
+
+func (c *client) lock(do command) (object, error) {
+	lease, err := c.Lease(c, time.Hour)
+	if err != nil {
+		return nil, err
+	}
+	take := lease.Lock
+	if do.Do == "try_lock" {
+		take = lease.TryLock
+	}
+	lock, err := take(c, do.Key)
+	if errors.Is(err, zetcd.ErrLocked) {
+		return object{"token": "0"}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return object{"token": text(lock.Token)}, nil
 }
 
 func (c *client) get(key string) (object, error) {

@@ -96,7 +96,9 @@ func (c *Conn) handshake(socket string, m Mechanism) error {
 	if _, err := c.net.Write(greeting); err != nil {
 		return err
 	}
-	if err := c.readGreeting(own); err != nil {
+	if err := c.readGreeting(own); errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return fmt.Errorf("it has ended the handshake: only one side encrypts, or it stops: %w", err)
+	} else if err != nil {
 		return err
 	}
 	metadata := AppendProperty(AppendProperty(nil, "Socket-Type", socket), "Identity", "")

@@ -14,9 +14,9 @@ import zetcd.messages.TxnResponse;
 import zetcd.messages.WatchFilter;
 
 /**
- * What lock and election have in common; it is as in etcd. Everybody who wants a name writes the key
- * {@code name/<lease in hexadecimal>} with his lease, and the oldest key owns the name. Each waits for the
- * key before his own only, so that a release wakes one and not all.
+ * What lock and election have in common; it is as in etcd. Each contender for a name writes the key
+ * {@code name/<lease in hexadecimal>} with its lease, and the oldest key owns the name. Each waits for the
+ * key before its own only, so that a release wakes one and not all.
  */
 final class Contest {
     private static final int ATTEMPTS = 3;
@@ -30,6 +30,8 @@ final class Contest {
     private final Bytes key;
     /** Completes when the last attempt has its place or has left the queue: all attempts share one key. */
     private CompletableFuture<Void> last = CompletableFuture.completedFuture(null);
+    /** The fencing token; 0 = the name is not owned. It is set before the caller hears of it. */
+    private volatile long token;
 
     Contest(ZetcdClient client, Lease lease, Bytes name) {
         this.client = client;
@@ -42,8 +44,9 @@ final class Contest {
         return key;
     }
 
-    boolean isLost() {
-        return lease.isLost();
+    /** Returns the fencing token; 0 if the name is not owned, or the lease is lost. */
+    long token() {
+        return lease.isLost() ? 0 : token;
     }
 
     /** Waits for the name; returns the create revision of the key. Cancelling leaves the queue. */
@@ -51,20 +54,17 @@ final class Contest {
         CompletableFuture<Long> owned = new CompletableFuture<>();
         lease.guard(owned);
         CompletableFuture<Void> over = new CompletableFuture<>();
-        CompletableFuture<Void> earlier;
-        synchronized (this) {
-            earlier = last;
-            last = over;
-        }
-        earlier.thenCompose(done -> enqueue(value))
+        turnUntil(over).thenCompose(done -> enqueue(value))
                 .thenCompose(place -> place.isFirst
                         ? CompletableFuture.completedFuture(place.revision)
                         : waitForTurn(place.revision, owned).thenCompose(done -> check(place.revision)))
                 .whenComplete((revision, error) -> {
+                    token = error == null ? revision : 0;
                     boolean isTaken = error == null && owned.complete(revision);
                     if (isTaken) {
                         over.complete(null);
                     } else {
+                        token = 0;
                         // Without an error it was done already: somebody gave up.
                         owned.completeExceptionally(error == null ? new CancellationException() : cause(error));
                         leave().whenComplete((done, failure) -> over.complete(null));
@@ -73,17 +73,43 @@ final class Contest {
         return owned;
     }
 
-    /** Takes the name if nobody else has it; returns 0 if somebody has. */
-    CompletableFuture<Long> tryAcquire() {
-        return enqueue(Bytes.EMPTY).thenCompose(place -> place.isFirst
-                ? CompletableFuture.completedFuture(place.revision)
-                : leave().thenApply(done -> 0L));
+    /** Returns the end of the attempt before this one. The next one waits for {@code over}. */
+    private synchronized CompletableFuture<Void> turnUntil(CompletableFuture<Void> over) {
+        CompletableFuture<Void> earlier = last;
+        last = over;
+        return earlier;
     }
 
-    CompletableFuture<Void> release(long revision) {
+    /** Takes the name if nobody else has it, and says whether. */
+    CompletableFuture<Boolean> tryAcquire() {
+        CompletableFuture<Void> over = new CompletableFuture<>();
+        return turnUntil(over)
+                .thenCompose(done -> enqueue(Bytes.EMPTY))
+                .exceptionallyCompose(error -> cause(error) instanceof UnknownOutcomeException
+                        ? leave().exceptionally(later -> null).thenCompose(done -> CompletableFuture.failedFuture(error))
+                        : CompletableFuture.failedFuture(error))
+                .thenCompose(place -> {
+                    token = place.isFirst ? place.revision : 0;
+                    return place.isFirst ? CompletableFuture.completedFuture(true) : leave().thenApply(done -> false);
+                })
+                .whenComplete((isTaken, error) -> over.complete(null))
+                .copy(); // Cancelling must not skip the step above.
+    }
+
+    /** Gives the name up; does nothing if it is not owned. */
+    CompletableFuture<Void> release() {
+        long held = token;
+        token = 0;
+        if (held == 0) {
+            return CompletableFuture.completedFuture(null);
+        }
+        // A new attempt must not find the key that is about to be deleted.
+        CompletableFuture<Void> over = new CompletableFuture<>();
+        CompletableFuture<Void> earlier = turnUntil(over);
         return transact(client.transaction()
-                        .when(Condition.createRevision(key).is(revision))
+                        .when(Condition.createRevision(key).is(held))
                         .then(Requests.delete(key)))
+                .whenComplete((done, error) -> earlier.thenRun(() -> over.complete(null)))
                 .thenApply(done -> null);
     }
 
@@ -112,6 +138,7 @@ final class Contest {
     }
 
     private CompletableFuture<Void> leave() {
+        token = 0;
         return transact(client.transaction().then(Requests.delete(key))).thenApply(done -> null);
     }
 
@@ -143,6 +170,9 @@ final class Contest {
         return client.call(before, RangeResponse.class).thenCompose(found -> found.kvs().isEmpty()
                 ? CompletableFuture.completedFuture(null)
                 : waitForDeletion(first(found).key(), found.header().revision(), owned)
+                        .exceptionallyCompose(error -> cause(error) instanceof WatchCompactedException
+                                ? CompletableFuture.completedFuture(null)
+                                : CompletableFuture.failedFuture(error))
                         .thenCompose(done -> waitForTurn(revision, owned)));
     }
 

@@ -9,7 +9,6 @@ import zetcd.messages.KeyValue;
 /** One leader among those who campaign for a name. Make it with {@link Lease#election}. */
 public final class Election {
     private final Contest contest;
-    private volatile long token;
 
     Election(Contest contest) {
         this.contest = contest;
@@ -17,18 +16,17 @@ public final class Election {
 
     /** Waits until this candidate leads; others can read the value. The result is the fencing token. */
     public CompletableFuture<Long> campaign(String value) {
-        CompletableFuture<Long> owned = contest.acquire(Bytes.of(value));
-        owned.whenComplete((revision, error) -> token = error == null ? revision : 0);
-        return owned;
+        return contest.acquire(Bytes.of(value));
     }
 
     /** Grows with every leader; 0 while this candidate does not lead. */
     public long fencingToken() {
-        return contest.isLost() ? 0 : token;
+        return contest.token();
     }
 
     /** Changes what the leader says. Fails if this candidate does not lead. */
     public CompletableFuture<Void> proclaim(String value) {
+        long token = contest.token();
         // No key has the revision -1.
         return contest.write(token == 0 ? -1 : token, Bytes.of(value)).thenCompose(isDone -> isDone
                 ? CompletableFuture.completedFuture(null)
@@ -38,9 +36,7 @@ public final class Election {
 
     /** Lets another one lead. */
     public CompletableFuture<Void> resign() {
-        long held = token;
-        token = 0;
-        return held == 0 ? CompletableFuture.completedFuture(null) : contest.release(held);
+        return contest.release();
     }
 
     /** Returns the key of the leader and what it says, if there is one. */

@@ -6,7 +6,6 @@ import zetcd.messages.Bytes;
 /** A lock with a name in the cluster. Make it with {@link Lease#lock}. */
 public final class Lock implements AutoCloseable {
     private final Contest contest;
-    private volatile long token;
 
     Lock(Contest contest) {
         this.contest = contest;
@@ -18,34 +17,27 @@ public final class Lock implements AutoCloseable {
      * {@link CompletableFuture#orTimeout}.
      */
     public CompletableFuture<Long> acquire() {
-        CompletableFuture<Long> owned = contest.acquire(Bytes.EMPTY);
-        owned.whenComplete((revision, error) -> token = error == null ? revision : 0);
-        return owned;
+        return contest.acquire(Bytes.EMPTY);
     }
 
     /** Takes the lock if it is free, and says whether. */
     public CompletableFuture<Boolean> tryAcquire() {
-        return contest.tryAcquire().thenApply(revision -> {
-            token = revision;
-            return revision != 0;
-        });
+        return contest.tryAcquire();
     }
 
     /** The token of {@link #acquire}; 0 while the lock is not held. */
     public long fencingToken() {
-        return isHeld() ? token : 0;
+        return contest.token();
     }
 
     /** Says whether it is held, as far as this process knows. */
     public boolean isHeld() {
-        return token != 0 && !contest.isLost();
+        return contest.token() != 0;
     }
 
     /** Lets the next one have it. */
     public CompletableFuture<Void> release() {
-        long held = token;
-        token = 0;
-        return held == 0 ? CompletableFuture.completedFuture(null) : contest.release(held);
+        return contest.release();
     }
 
     /**

@@ -7,6 +7,6 @@ public final class NotConnectedException extends ZetcdException {
     private static final long serialVersionUID = 1;
 
     NotConnectedException(String detail) {
-        super(ErrorKind.UNRECOGNIZED, "not connected", 14, Retry.SAFE, detail);
+        super(ErrorKind.UNRECOGNIZED, "not connected", 14, Retry.SAFE, detail.replaceFirst("^not connected: ", ""));
     }
 }

@@ -5,6 +5,8 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
@@ -15,6 +17,8 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import zetcd.client.ClientOptions;
+import zetcd.client.CurveKeys;
+import zetcd.client.Lock;
 import zetcd.client.Requests;
 import zetcd.client.Watch;
 import zetcd.client.WatchUpdate;
@@ -59,14 +63,26 @@ public final class Driver {
         System.exit(0);
     }
 
-    private static ZetcdClient open(Map<?, ?> command) {
+    private static ZetcdClient open(Map<?, ?> command) throws IOException {
         String[] endpoints = ((List<?>) command.get("endpoints")).toArray(String[]::new);
         Duration timeout = Duration.ofMillis((Long) command.get("timeout_ms"));
         ClientOptions options = new ClientOptions(endpoints).withTimeout(timeout);
         if (command.get("user") instanceof String user) {
             options = options.withUser(user, (String) command.get("password"));
         }
+        if (command.get("server_keys_file") instanceof String members) {
+            options = options.withCurve(command.get("key_file") instanceof String own
+                    ? new CurveKeys(keysIn(members), keysIn(own.replaceAll("key$", "pub")).get(0), keysIn(own).get(0))
+                    : new CurveKeys(keysIn(members), "", ""));
+        }
         return new ZetcdClient(options);
+    }
+
+    private static List<String> keysIn(String file) throws IOException {
+        return Files.readAllLines(Path.of(file)).stream()
+                .filter(line -> line.startsWith("curve-"))
+                .map(line -> line.split(" ")[1])
+                .toList();
     }
 
     private static void answer(Object id, Object result, Throwable error) {
@@ -95,6 +111,7 @@ public final class Driver {
             case "watch" -> watch(Requests.watch(key)
                     .withStartRevision(command.get("start_revision") instanceof String start ? Long.parseLong(start) : 0)
                     .withNeedLeader(command.get("need_leader") == Boolean.TRUE));
+            case "lock", "try_lock" -> lock(key, what.equals("lock"));
             case "events" -> events(((Long) command.get("count")).intValue());
             default -> CompletableFuture.failedFuture(new IllegalArgumentException("unknown command " + what));
         };
@@ -106,6 +123,14 @@ public final class Driver {
             kvs.add(Map.of("key", kv.key().toString(), "value", kv.value().toString()));
         }
         return Map.of("revision", Long.toString(found.header().revision()), "kvs", kvs);
+    }
+
+    private CompletableFuture<?> lock(String name, boolean waits) {
+        return client.lease(Duration.ofHours(1)).thenCompose(lease -> {
+            Lock lock = lease.lock(name);
+            CompletableFuture<?> taken = waits ? lock.acquire() : lock.tryAcquire();
+            return taken.thenApply(done -> Map.of("token", Long.toString(lock.fencingToken())));
+        });
     }
 
     private CompletableFuture<?> watch(WatchCreateRequest request) {
