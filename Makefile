@@ -36,7 +36,7 @@ CODE   := hatch_build.py zetcd tests protocol clients $(if $(wildcard bench/*.py
 
 .PHONY: help
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
 
 .PHONY: run
 run: $(VENV)/.run-stamp ## start a local cluster of three nodes, try it, and say what to type next (BASE_PORT=5000 moves its ports)
@@ -106,6 +106,14 @@ robustness: $(VENV)/.dev-stamp ## hurt real clusters and check every promise (RO
 .PHONY: protocol
 protocol: $(VENV)/.dev-stamp ## play the protocol's dialogues to every client, or to one (DRIVER="node driver.js" MATCH=watch CLUSTER=1)
 	@exec $(BIN)/python -m protocol.conformance $(if $(CLUSTER),--cluster) $(if $(MATCH),--match "$(MATCH)") $(if $(DRIVER),-- $(DRIVER))
+
+.PHONY: test-clients
+test-clients: $(VENV)/.dev-stamp ## run the own tests and linters of clients/, and try keys and users (part of `make test`; MATCH=rust)
+	@exec $(BIN)/python -m pytest -v tests/integration/native_clients $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
+
+.PHONY: test-install
+test-install: $(VENV)/.dev-stamp ## install each of clients/ into a new project by its README, and run its example (MATCH=rust)
+	@exec $(BIN)/python -m pytest -v -m "built or clients" tests/integration/native_clients $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
 
 .PHONY: generate
 generate: $(VENV)/.dev-stamp ## write tables, vectors and the clients' types after a change of protocol/schema.json (needs Go and Cargo)
