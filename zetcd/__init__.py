@@ -22,7 +22,7 @@ Cores, which decide and never wait
 
 What all of them use
     messages, config, metrics, errors, scalars, version, compiled, varint, name_lookup, curve_keys, encryption_keys,
-    unreadable, http2
+    unreadable, process_list, http2
 
 `docs/architecture.md` says how they work together.
 """

@@ -17,14 +17,14 @@ from typing import Final
 
 import structlog
 
+from zetcd.process_list import show_command_line, stat_fields
+
 _PR_SET_PDEATHSIG: Final = 1
 _PR_SET_NAME: Final = 15
 #: Bytes of a name the kernel keeps.
 _NAME_BYTES_MAX: Final = 15
 #: Position of starttime in /proc/self/stat, after the command's closing bracket.
 _START_FIELD: Final = 19
-#: Positions of arg_start and arg_end.
-_ARGUMENT_FIELDS: Final = slice(45, 47)
 
 #: States in /proc/<pid>/stat: stopped by a signal, ended and not collected, being removed.
 _STOPPED_STATES: Final = ("T", "Z", "X")
@@ -52,15 +52,7 @@ def set_process_name(name: str, arguments: str) -> None:
         arguments: shown as the command line, cut to the length of the original one.
     """
     _LIBC.prctl(_PR_SET_NAME, name.encode()[:_NAME_BYTES_MAX])
-    with contextlib.suppress(OSError, ValueError, IndexError):
-        _overwrite_arguments(arguments.encode())
-
-
-def _overwrite_arguments(text: bytes) -> None:
-    """Write over the memory from which the kernel reads ``/proc/<pid>/cmdline``."""
-    start, end = (int(each) for each in _stat_fields()[_ARGUMENT_FIELDS])
-    if 0 < start < end:
-        ctypes.memmove(start, text[: end - start - 1].ljust(end - start, b"\0"), end - start)
+    show_command_line(arguments)
 
 
 def raise_priority(nice: int) -> None:
@@ -113,15 +105,10 @@ def is_stopped(pid: int) -> bool:
 def process_age_seconds() -> float:
     """Return how long ago this process was forked, to the hundredth; 0 if the kernel does not say."""
     try:
-        started = int(_stat_fields()[_START_FIELD]) / os.sysconf("SC_CLK_TCK")
+        started = int(stat_fields()[_START_FIELD]) / os.sysconf("SC_CLK_TCK")
     except (OSError, ValueError, IndexError):
         return 0.0
     return max(0.0, time.clock_gettime(time.CLOCK_BOOTTIME) - started)
-
-
-def _stat_fields() -> list[str]:
-    stat = Path("/proc/self/stat").read_text(encoding="utf-8", errors="replace")
-    return stat.rpartition(")")[2].split()
 
 
 def sibling_command(name: str) -> str:
