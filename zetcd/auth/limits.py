@@ -22,6 +22,7 @@ NUMBER_MAX: Final = 2**62
 
 _OF_USERS: Final = ("requests", "watches", "leases")
 _OF_PREFIXES: Final = ("requests", "watches", "keys", "stored_bytes")
+_FOR_A_PREFIX: Final = "a prefix: keys have no owner, so limit the prefixes that the user may write"
 
 
 def set_limit(records: WritableRecords, limit: Limit) -> Limit | None:
@@ -74,6 +75,6 @@ def check_limit(limit: Limit) -> bool:
         if not 0 <= number <= NUMBER_MAX:
             raise InvalidArgument(field=name, value=number, limit=f"in 0..{NUMBER_MAX}")
         if number and name not in allowed:
-            whose = "a prefix" if limit.user else "a user"
+            whose = _FOR_A_PREFIX if limit.user else "a user"
             raise InvalidArgument(field=name, value=number, limit=f"given for {whose}")
     return not any(numbers.values())

@@ -47,6 +47,11 @@ class Login:
         # With a token, it is the name in the request that is empty.
         return not (isinstance(error, UserEmpty) and self.token)
 
+    def is_void(self, error: ZetcdError, attempts: int) -> bool:
+        """Say whether a token that no password can replace was called old so often that it is no race."""
+        is_given = bool(self.token) and not self.user
+        return is_given and isinstance(error, AuthOldRevision) and attempts >= _LOGINS_MAX
+
 
 def is_needless(error: ZetcdError) -> bool:
     """Say whether a refused log-in means that everybody is served."""

@@ -405,6 +405,7 @@ class ClientSession:
                 "the version of the member that was asked does not know this request"
             )
         is_safe = error.retry is RetryClass.SAFE and error.code is not Code.UNAUTHENTICATED
+        is_safe = is_safe and not self._login.is_void(error, call.attempts)
         is_repeatable = error.retry is RetryClass.AMBIGUOUS and call.is_repeatable
         if call.is_retried and (is_safe or is_repeatable):
             call.is_sent = False

@@ -50,6 +50,8 @@ LEASE_COST_BYTES: Final = 64
 _AUTH_CHANGES: Final = frozenset(get_args(AuthChange))
 #: Longest TTL in seconds, as in etcd.
 LEASE_TTL_MAX: Final = 9_000_000_000
+#: Begins the detail that names members with an earlier version.
+UPGRADE_FIRST: Final = "first upgrade"
 
 
 def _check_revision(field: str, revision: int) -> None:
@@ -157,7 +159,7 @@ def check_versions(request: Message, table: MemberTable) -> None:
         return
     if table.without_users:
         names = [each.name for each in table.members if each.id in table.without_users]
-        raise NotCapable(f"first upgrade {', '.join(names)}, whose version has no {lacking}")
+        raise NotCapable(f"{UPGRADE_FIRST} {', '.join(names)}, whose version has no {lacking}")
 
 
 def txn_cost_bytes(request: TxnRequest) -> int:

@@ -9,6 +9,7 @@ from zetcd.client.call import Call
 from zetcd.errors import (
     AuthFailed,
     AuthNotEnabled,
+    AuthOldRevision,
     InvalidAuthToken,
     PermissionDenied,
     RequestTooManyRequests,
@@ -168,6 +169,16 @@ def test_without_a_password_a_token_is_used_until_it_ends() -> None:
     (sent,) = dialogue.sent()
     dialogue.refuse(sent.request_id, InvalidAuthToken())
     assert isinstance(call.error, InvalidAuthToken)
+
+
+def test_a_given_token_that_stays_old_is_not_tried_until_the_deadline() -> None:
+    dialogue = Dialogue(token="given")
+    call = dialogue.call(PUT)
+    dialogue.connect()
+    for _ in range(4):
+        dialogue.refuse(dialogue.sent()[-1].request_id, AuthOldRevision())
+        dialogue.wait(0.2)
+    assert isinstance(call.error, AuthOldRevision)
 
 
 def test_a_watch_refused_for_its_token_is_opened_again() -> None:

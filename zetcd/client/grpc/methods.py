@@ -166,9 +166,10 @@ def error_body(status: Status, *, is_untouched: bool = False) -> ErrorBody:
     """
     text, detail = status.message, ""
     known = BY_TEXT.get(text)
-    if known is None and text.startswith("zetcd: "):
-        name, _, rest = text.removeprefix("zetcd: ").partition(": ")
-        known = BY_TEXT.get(f"zetcd: {name}")
+    if known is None and text.startswith(("zetcd: ", "etcdserver: not capable: ")):
+        source, _, rest = text.partition(": ")
+        name, _, rest = rest.partition(": ")
+        known = BY_TEXT.get(f"{source}: {name}")
         if known is not None:
             text, detail = known.text, rest
     if is_untouched:

@@ -68,7 +68,7 @@ from zetcd.messages.client import (
 from zetcd.messages.cluster import SnapshotReadRequest, SnapshotReadResponse, StatusResponse
 from zetcd.messages.codec import UnionDecoder, decoder_of
 from zetcd.messages.codec import encode as pack_body
-from zetcd.messages.kv import ResponseHeader
+from zetcd.messages.kv import PutTTLRequest, ResponseHeader
 from zetcd.messages.watch import (
     WatchCloseRequest,
     WatchCreateRequest,
@@ -215,8 +215,9 @@ class Translation:
             return
         method = METHODS.get(type(request))
         if method is None:
-            # The one request that etcd has nothing for; of two calls only the first might succeed.
-            detail = "a put with a time to live needs zetcd's native protocol: a tcp:// endpoint"
+            # etcd has no call for these. Of a grant and a put, only the first might succeed.
+            what = "a put with a time to live" if isinstance(request, PutTTLRequest) else "a limit"
+            detail = f"{what} needs zetcd's native protocol: a tcp:// endpoint"
             error = NotCapable
             self._refuse(
                 header.request_id,
