@@ -78,6 +78,7 @@ class Authority:
         hosts: tuple[str, ...] = (),
         addresses: tuple[str, ...] = (),
         uses: tuple[x509.ObjectIdentifier, ...] = _USES,
+        subject: str = "",
     ) -> Issued:
         """Make a certificate for ``name``; it may serve and connect, unless ``uses`` says otherwise."""
         key = ec.generate_private_key(ec.SECP256R1())
@@ -86,7 +87,7 @@ class Authority:
         names += [x509.IPAddress(ipaddress.ip_address(each)) for each in addresses]
         builder = (
             x509.CertificateBuilder()
-            .subject_name(_name(name))
+            .subject_name(x509.Name.from_rfc4514_string(subject) if subject else _name(name))
             .issuer_name(self._name)
             .public_key(key.public_key())
             .serial_number(x509.random_serial_number())

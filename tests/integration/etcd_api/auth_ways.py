@@ -1,158 +1,336 @@
-"""The calls of `auth_cases`, made in other ways than gRPC: JSON, the native protocol and etcdctl.
+"""The same calls and watches through gRPC, JSON and the native protocol; `auth_etcdctl` is the fourth way.
 
-Each way returns how a case ends, or None if it cannot say such a call.
+Requests and answers are etcd's messages in every way.
 """
 
 from __future__ import annotations
 
 import http.client
 import json
-import os
+import queue
 import re
-import subprocess
-from collections.abc import Iterator
-from contextlib import closing
-from typing import Any
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Generator, Iterator
+from contextlib import AbstractContextManager, closing, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, NamedTuple, Self, cast
 
-from google.protobuf.json_format import MessageToJson
+import grpc
+from google.protobuf.json_format import MessageToJson, ParseDict
+from google.protobuf.message import Message
+from google.protobuf.message_factory import GetMessageClass
 
-from tests.integration.cluster import PATIENCE_SECONDS, Node
-from tests.integration.etcd_api.auth_cases import NOBODY, OK, STRANGER, Case, Status
-from tests.integration.etcd_api.go_programs import program
-from tests.integration.etcd_api.stubs import METHODS
-from zetcd.client import Client
+from tests.certificates import client_context
+from tests.integration.cluster import PATIENCE_SECONDS, wait_until
+from tests.integration.etcd_api.auth_cases import OK, Status
+from tests.integration.etcd_api.stubs import METHODS, EtcdClient, Metadata
+from zetcd.client import Client, ClientOptions, recipe
+from zetcd.client.curve import CurveOptions
+from zetcd.client.watch import Watch
 from zetcd.errors import Code, ZetcdError
 from zetcd.gateway.etcd import requests
 from zetcd.gateway.etcd.auth_messages import AUTH_REQUESTS
 from zetcd.gateway.etcd.json_paths import PATHS
-from zetcd.gateway.etcd.proto import auth_pb2
-from zetcd.messages.cluster import SnapshotReadRequest
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.gateway.etcd.responses import Responses
+from zetcd.messages.cluster import SnapshotReadRequest, SnapshotReadResponse
 
 
-def in_json(node: Node, case: Case, token: str) -> Status | None:
-    method = METHODS[case.method]
-    path = PATHS[method.containing_service.full_name][method.name][0]
-    headers = {"Authorization": token} if token else {}
-    connection = http.client.HTTPConnection("127.0.0.1", node.client_port, timeout=PATIENCE_SECONDS)
-    with closing(connection):
-        connection.request("POST", path, MessageToJson(case.request), headers)
-        with connection.getresponse() as response:
-            answer = json.loads(response.read().splitlines()[0])
-    error = answer.get("error", answer) if method.server_streaming else answer
-    return (Code(error["code"]).name, error["message"]) if "code" in error else OK
+class Who(NamedTuple):
+    """What a caller shows. etcdctl logs in with name and password; the other ways send the token."""
+
+    name: str = ""
+    password: str = ""
+    token: str = ""
+    #: Names the files of a certificate, or of a key of the native protocol.
+    certificate: str = ""
 
 
-def natively(node: Node, case: Case, token: str) -> Status | None:
-    service, name = case.method.split(".")
-    # Native clients make locks and elections of other requests. A session with a bad token does not open.
-    if service in ("Lock", "Election") or name == "Downgrade":
-        return None
-    if name == "Authenticate" and case.user == STRANGER:
-        return None
-    try:
-        with Client(node.endpoint, token=token, timeout=PATIENCE_SECONDS) as client:
-            client.call_any(_native_request(name, case))
-    except ZetcdError as error:
-        return error.code.name, error.text
-    return OK
+class Ports(NamedTuple):
+    """Where a member listens on 127.0.0.1."""
+
+    plain: int
+    tls: int = 0
+    native: int = 0
 
 
-def _native_request(name: str, case: Case) -> Any:
-    if name in AUTH_REQUESTS:
-        return AUTH_REQUESTS[name](case.request.SerializeToString())
-    if name == "Snapshot":
-        return SnapshotReadRequest()
-    words = re.findall("KV|[A-Z][a-z]+", type(case.request).__name__)
-    return getattr(requests, "_".join(words).lower())(case.request)
+class Refused(Exception):
+    """A call has ended with an error. The exception's text is all that the caller was told."""
+
+    def __init__(self, status: Status, said: str = "") -> None:
+        super().__init__(said or status[1])
+        self.status = status
 
 
-#: Command lines; ``r`` is the request. Those of `_WITH_KEYS` go on with its keys and flags.
-_COMMANDS = {
-    "KV.Range": "get -w fields",
-    "KV.Put": "put",
-    "KV.DeleteRange": "del",
-    "KV.Compact": "compaction {r.revision}",
-    "Lease.LeaseGrant": "lease grant {r.TTL}",
-    "Lease.LeaseRevoke": "lease revoke {r.ID:x}",
-    "Lease.LeaseTimeToLive": "lease timetolive {r.ID:x} --keys={r.keys}",
-    "Lease.LeaseLeases": "lease list",
-    "Cluster.MemberList": "member list",
-    "Cluster.MemberAdd": "member add new --peer-urls={r.peerURLs[0]}",
-    "Cluster.MemberRemove": "member remove {r.ID:x}",
-    "Cluster.MemberPromote": "member promote {r.ID:x}",
-    "Cluster.MemberUpdate": "member update {r.ID:x} --peer-urls={r.peerURLs[0]}",
-    "Maintenance.Status": "endpoint status",
-    "Maintenance.HashKV": "endpoint hashkv",
-    "Maintenance.Defragment": "defrag",
-    "Maintenance.Snapshot": "snapshot save snapshot.db",
-    "Lock.Lock": "lock foo true",
-    "Auth.AuthStatus": "auth status",
-    "Auth.AuthEnable": "auth enable",
-    "Auth.AuthDisable": "auth disable",
-    "Auth.UserAdd": "user add {r.name} --new-user-password={r.password}",
-    "Auth.UserGet": "user get {r.name}",
-    "Auth.UserList": "user list",
-    "Auth.UserDelete": "user delete {r.name}",
-    "Auth.UserChangePassword": "user passwd {r.name} --interactive=false",
-    "Auth.UserGrantRole": "user grant-role {r.user} {r.role}",
-    "Auth.UserRevokeRole": "user revoke-role {r.name} {r.role}",
-    "Auth.RoleAdd": "role add {r.name}",
-    "Auth.RoleGet": "role get {r.role}",
-    "Auth.RoleList": "role list",
-    "Auth.RoleDelete": "role delete {r.role}",
-    "Auth.RoleGrantPermission": "role grant-permission {r.name}",
-    "Auth.RoleRevokePermission": "role revoke-permission {r.role}",
-}
-_WITH_KEYS = ("KV.Range", "KV.Put", "KV.DeleteRange", "Auth.RoleRevokePermission")
+class Inexpressible(Exception):
+    """This way has no command or field for a call. The text says why."""
 
 
-def with_etcdctl(node: Node, case: Case, _token: str) -> Status | None:
-    words = _command_of(case)
-    # etcdctl takes no token, and a command line cannot hold a zero byte.
-    if not words or case.user == STRANGER or "\0" in "".join(words):
-        return None
-    if case.user != NOBODY:
-        words.append(f"--user={case.user}:{case.user}")
-    flags = (
-        f"--endpoints=127.0.0.1:{node.client_port}",
-        "--command-timeout=60s",
-        "--dial-timeout=60s",
-    )
-    done = subprocess.run(
-        [program("etcdctl"), *flags, *words],
-        cwd=node.directory,
-        input="x\n",
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    if not done.returncode:
+class Watches(NamedTuple):
+    """Watches that share a stream or a session."""
+
+    #: Takes key, end of the range, and first revision.
+    add: Callable[[bytes, bytes, int], object]
+    #: Waits for the key of the next event, or for the reason why a watch was refused or has ended.
+    next: Callable[[], bytes | Status]
+
+
+@dataclass(frozen=True)
+class Way(ABC):
+    """A way to call one member. Each call has a connection of its own."""
+
+    ports: Ports
+    #: Holds certificates and keys.
+    directory: Path
+
+    @abstractmethod
+    def call(self, who: Who, method: str, request: Any) -> Any:
+        """Return the first answer, or a whole snapshot as bytes; raises `Refused` or `Inexpressible`."""
+
+    @abstractmethod
+    def watches(self, who: Who) -> AbstractContextManager[Watches]:
+        """Open a stream for watches."""
+
+    def at(self, ports: Ports) -> Self:
+        return type(self)(ports, self.directory)
+
+    def ask(self, who: Who, method: str, request: Message) -> Status:
+        """Return how a call ends."""
+        try:
+            self.call(who, method, request)
+        except Refused as refusal:
+            return refusal.status
         return OK
-    # It shows the text of an error, and no code.
-    is_expected = case.expected != OK and case.expected[1] in done.stderr
-    return case.expected if is_expected else ("", done.stderr)
+
+    def get(self, who: Who, key: bytes) -> Status:
+        return self.ask(who, "KV.Range", pb.RangeRequest(key=key))
+
+    def put(self, who: Who, key: bytes, lease: int = 0) -> Status:
+        return self.ask(who, "KV.Put", pb.PutRequest(key=key, lease=lease))
+
+    def try_login(self, name: str, password: str) -> Status:
+        request = pb.AuthenticateRequest(name=name, password=password)
+        return self.ask(Who(), "Auth.Authenticate", request)
+
+    def log_in(self, name: str, password: str = "") -> Who:
+        """Log in; the password is the name unless it is given."""
+        request = pb.AuthenticateRequest(name=name, password=password or name)
+        return Who(name, request.password, self.call(Who(), "Auth.Authenticate", request).token)
+
+    def tls_files(self, who: Who) -> list[Path]:
+        """Return the files of the authority, the key and the certificate."""
+        names = ("authority", f"{who.certificate}-key", who.certificate)
+        return [self.directory / f"{name}.pem" for name in names]
 
 
-def _command_of(case: Case) -> list[str]:
-    request: Any = case.request
-    words = [each.format(r=request) for each in _COMMANDS.get(case.method, "").split()]
-    if case.method == "Auth.UserAdd" and not request.name:
-        # The answer is that of a caller without a user, so etcdctl logs in and asks again, a hundred times.
-        return []
-    if case.method == "Auth.RoleGrantPermission":
-        kind = auth_pb2.Permission.Type.Name(request.perm.permType)
-        return [*words, kind, *_keys_and_flags(request.perm)] if request.perm.key else []
-    return [*words, *_keys_and_flags(request)] if case.method in _WITH_KEYS else words
+def empty_answer(method: str) -> Any:
+    return GetMessageClass(METHODS[method].output_type)()
 
 
-def _keys_and_flags(request: Any) -> Iterator[str]:
-    yield os.fsdecode(request.key.removeprefix(b"\0"))
-    for field, value in request.ListFields():
-        if field.name == "range_end":
-            yield "--from-key" if value == b"\0" else os.fsdecode(value)
-        elif field.name == "lease":
-            yield f"--lease={value:x}"
-        elif field.name == "serializable":
-            yield "--consistency=s"
-        elif value is True:
-            yield "--" + field.name.replace("_", "-")
+def _creation(key: bytes, end: bytes, revision: int) -> pb.WatchRequest:
+    create = pb.WatchCreateRequest(key=key, range_end=end, start_revision=revision)
+    return pb.WatchRequest(create_request=create)
+
+
+def _news(responses: Iterator[pb.WatchResponse]) -> Iterator[bytes | Status]:
+    for response in responses:
+        yield from (event.kv.key for event in response.events)
+        if response.canceled:
+            # A refused watch is "created" and has no id; one that ends later has its id.
+            assert response.created is (response.watch_id == -1)
+            reason = re.fullmatch(r"rpc error: code = (\w+) desc = (.*)", response.cancel_reason)
+            assert reason, response
+            yield re.sub(r"\B(?=[A-Z])", "_", reason[1]).upper(), reason[2]
+
+
+class Grpc(Way):
+    """grpcio."""
+
+    def connect(self, who: Who) -> closing[EtcdClient]:
+        if not who.certificate:
+            return closing(EtcdClient(f"127.0.0.1:{self.ports.plain}"))
+        shown = grpc.ssl_channel_credentials(*map(Path.read_bytes, self.tls_files(who)))
+        return closing(EtcdClient(f"127.0.0.1:{self.ports.tls}", shown))
+
+    def call(self, who: Who, method: str, request: Any) -> Any:
+        kind, metadata = type(empty_answer(method)), _metadata(who)
+        try:
+            with self.connect(who) as client:
+                if not METHODS[method].server_streaming:
+                    return client.call(method, request, kind, metadata=metadata)
+                sent = iter([request]) if METHODS[method].client_streaming else request
+                answers = client.stream(method, sent, kind, metadata=metadata)
+                if method == "Maintenance.Snapshot":
+                    return b"".join(part.blob for part in answers)
+                return next(answers, None)
+        except grpc.RpcError as error:
+            status = cast(grpc.Call, error)
+            raise Refused((status.code().name, status.details() or "")) from None
+
+    @contextmanager
+    def watches(self, who: Who) -> Iterator[Watches]:
+        sent: queue.SimpleQueue[pb.WatchRequest | None] = queue.SimpleQueue()
+        with self.connect(who) as client:
+            stream = client.stream(
+                "Watch.Watch", iter(sent.get, None), pb.WatchResponse, metadata=_metadata(who)
+            )
+            try:
+                yield Watches(lambda *what: sent.put(_creation(*what)), _news(stream).__next__)
+            finally:
+                sent.put(None)
+
+
+def _metadata(who: Who) -> Metadata:
+    return (("token", who.token),) if who.token else ()
+
+
+class Json(Way):
+    """JSON over HTTP/1.1."""
+
+    def connect(self, who: Who) -> closing[http.client.HTTPConnection]:
+        if not who.certificate:
+            return closing(
+                http.client.HTTPConnection("127.0.0.1", self.ports.plain, timeout=PATIENCE_SECONDS)
+            )
+        authority, key, certificate = self.tls_files(who)
+        context = client_context(authority)
+        context.load_cert_chain(certificate, key)
+        return closing(
+            http.client.HTTPSConnection(
+                "127.0.0.1", self.ports.tls, timeout=PATIENCE_SECONDS, context=context
+            )
+        )
+
+    def call(self, who: Who, method: str, request: Any) -> Any:
+        path = PATHS[METHODS[method].containing_service.full_name][METHODS[method].name][0]
+        with self.connect(who) as connection:
+            connection.request("POST", path, MessageToJson(request), _headers(who))
+            with closing(_json_answers(connection, method)) as answers:
+                if method == "Maintenance.Snapshot":
+                    return b"".join(part.blob for part in answers)
+                return next(answers)
+
+    @contextmanager
+    def watches(self, who: Who) -> Iterator[Watches]:
+        def add(key: bytes, end: bytes, revision: int) -> None:
+            body = MessageToJson(_creation(key, end, revision)).encode()
+            link.sendall(b"%x\r\n%s\r\n" % (len(body), body))
+
+        with self.connect(who) as connection:
+            headers = _headers(who) | {"Transfer-Encoding": "chunked"}
+            connection.request("POST", "/v3/watch", headers=headers)
+            # http.client lets go of its socket when the answer begins.
+            link = connection.sock
+            with closing(_json_answers(connection, "Watch.Watch")) as answers:
+                yield Watches(add, _news(answers).__next__)
+
+
+def _headers(who: Who) -> dict[str, str]:
+    return {"Authorization": who.token} if who.token else {}
+
+
+def _json_answers(connection: http.client.HTTPConnection, method: str) -> Generator[Any]:
+    is_stream = METHODS[method].server_streaming
+    with connection.getresponse() as response:
+        for line in response:
+            if not line.startswith(b"{"):
+                raise Refused((str(response.status), line.decode().strip()))
+            answer = json.loads(line)
+            error = answer.get("error", answer) if is_stream else answer
+            if "code" in error:
+                assert not response.read(), "an error ends the stream"
+                raise Refused((Code(error["code"]).name, error["message"]))
+            yield ParseDict(answer["result"] if is_stream else answer, empty_answer(method))
+
+
+class Native(Way):
+    """The Python client. Its key takes the place of a certificate."""
+
+    def connect(self, who: Who) -> Client:
+        curve = CurveOptions()
+        if who.certificate:
+            curve = CurveOptions(
+                server_keys_file=str(self.directory / "members.pub"),
+                key_file=str(self.directory / f"{who.certificate}.key"),
+            )
+        options = ClientOptions(curve=curve, token=who.token, timeout=PATIENCE_SECONDS)
+        return Client(f"tcp://127.0.0.1:{self.ports.native}", options=options)
+
+    def call(self, who: Who, method: str, request: Any) -> Any:
+        service, name = method.split(".")
+        if name in ("Downgrade", "Hash"):
+            raise Inexpressible(f"no request for {name}")
+        try:
+            with self.connect(who) as client:
+                if service in ("Lock", "Election"):
+                    return _run_recipe(client, name, request)
+                if name == "Snapshot":
+                    return _read_snapshot(client)
+                answer = client.call_any(_native_request(name, request))
+        except ZetcdError as error:
+            raise Refused((error.code.name, error.text), str(error)) from None
+        return empty_answer(method).FromString(Responses(0, 0).encode(answer))
+
+    @contextmanager
+    def watches(self, who: Who) -> Iterator[Watches]:
+        with self.connect(who) as client:
+            watches = _NativeWatches(client)
+            yield Watches(watches.add, watches.next)
+
+
+class _NativeWatches:
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._open: list[Watch] = []
+        self._news: list[bytes | Status] = []
+
+    def add(self, key: bytes, end: bytes, revision: int) -> None:
+        try:
+            self._open.append(self._client.watch(key, range_end=end, start_revision=revision))
+        except ZetcdError as error:
+            self._news.append((error.code.name, error.text))
+
+    def next(self) -> bytes | Status:
+        wait_until(self._has_news, "a watch has news")
+        return self._news.pop(0)
+
+    def _has_news(self) -> bool:
+        for watch in self._open.copy():
+            try:
+                response = watch.next(0.01)
+            except ZetcdError as error:
+                self._open.remove(watch)
+                self._news.append((error.code.name, error.text))
+            else:
+                self._news += [event.kv.key for event in response.events] if response else []
+        return bool(self._news)
+
+
+def _native_request(name: str, request: Message) -> Any:
+    if name in AUTH_REQUESTS:
+        return AUTH_REQUESTS[name](request.SerializeToString())
+    words = re.findall("KV|[A-Z][a-z]+", type(request).__name__)
+    return getattr(requests, "_".join(words).lower())(request)
+
+
+def _run_recipe(client: Client, name: str, request: Any) -> object:
+    """Native clients make locks and elections of other requests."""
+    if name == "Unlock":
+        return client.run(recipe.release(recipe.Ownership(request.key, 1)))
+    if name == "Leader":
+        return client.run(recipe.find_leader(request.name))
+    if name == "Observe":
+        return next(client.observe(recipe.observe(request.name)))
+    contender = recipe.Contender(request.name, client.lease_grant(600).id)
+    return client.run(recipe.acquire(contender), PATIENCE_SECONDS)
+
+
+def _read_snapshot(client: Client) -> bytes:
+    part = client.call(SnapshotReadRequest(), SnapshotReadResponse)
+    content = part.blob
+    while len(content) < part.total_bytes:
+        content += client.call(
+            SnapshotReadRequest(part.id, len(content)), SnapshotReadResponse
+        ).blob
+    return content

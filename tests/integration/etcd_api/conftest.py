@@ -7,6 +7,8 @@ from collections.abc import Iterator
 import pytest
 
 from tests.integration.cluster import Cluster
+from tests.integration.etcd_api.auth_scene import Scene
+from tests.integration.etcd_api.auth_ways import Way
 from tests.integration.etcd_api.etcdctl import Etcdctl
 from tests.integration.etcd_api.stubs import EtcdClient
 
@@ -39,3 +41,10 @@ def leader_client(etcd_cluster: Cluster) -> Iterator[EtcdClient]:
 def etcdctl(etcd_cluster: Cluster) -> Etcdctl:
     """Return etcdctl for all members."""
     return Etcdctl(etcd_cluster)
+
+
+@pytest.fixture
+def way(request: pytest.FixtureRequest, scene: Scene) -> Way:
+    """Return a way to the ``scene`` of the test's file; `auth_scene.case` says which."""
+    kind: type[Way] = request.param
+    return scene.way(kind)

@@ -1,317 +1,338 @@
-"""Users, roles and permissions through gRPC: who may do what, and what a change does at once."""
+"""Who may do what, and what a change does at once: through gRPC, JSON, the native protocol and etcdctl."""
 
 from __future__ import annotations
 
-import queue
+import importlib
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
+from tests.integration.cluster import PATIENCE_SECONDS, wait_until
 from tests.integration.etcd_api.auth_cases import (
-    BAD_LOGIN,
     BAD_TOKEN,
     DENIED,
-    NOBODY,
     NOT_LOGGED_IN,
     OK,
     READ,
     READWRITE,
+    ROLES,
     ROOT,
-    STRANGER,
     TABLES,
-    People,
-    ask_ok,
+    USERS,
     grant,
-    set_up,
 )
-from tests.integration.etcd_api.stubs import EtcdClient
+from tests.integration.etcd_api.auth_etcdctl import NO_TOKEN, Etcdctl
+from tests.integration.etcd_api.auth_scene import (
+    MARKS,
+    Scene,
+    as_root,
+    auth_revision,
+    caller,
+    case,
+    new_name,
+    new_user,
+    renew_keys,
+    revoke,
+    rounds,
+)
+from tests.integration.etcd_api.auth_ways import (
+    Grpc,
+    Inexpressible,
+    Native,
+    Way,
+    Who,
+)
+from zetcd.errors import PermissionDenied
+from zetcd.gateway.etcd.proto import auth_pb2, v3election_pb2, v3lock_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.etcd.proto import v3election_pb2, v3lock_pb2
+from zetcd.messages.cluster import SnapshotReadRequest, SnapshotReadResponse
+from zetcd.messages.limits import Limit, LimitSetRequest, LimitSetResponse
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = MARKS
+
+#: Calls of the tables that a way cannot express, with the reasons. gRPC makes them in its place.
+LEFT_OUT: dict[tuple[type[Way], int], set[str]] = {
+    (Native, 39): {"no request for Hash", "no request for Downgrade"},
+    (Etcdctl, 1): {NO_TOKEN},
+    (Etcdctl, 3): {"no zero byte in a command line"},
+    (Etcdctl, 9): {NO_TOKEN},
+    (Etcdctl, 17): {"no transaction in a transaction"},
+    (Etcdctl, 38): {"no command for this Alarm"},
+    (Etcdctl, 39): {"no command for this Hash"},
+    (Etcdctl, 41): {"no command for this Unlock"},
+    (Etcdctl, 42): {"no command for this Leader"},
+    (Etcdctl, 48): {"no log-in with an empty password"},
+    (Etcdctl, 49): {NO_TOKEN},
+    (Etcdctl, 67): {"no permission without a key"},
+}
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Yield three members of their own: with authentication on, nobody else could use them."""
-    with Cluster(tmp_path_factory.mktemp("auth"), extra="bcrypt-cost = 4\n") as cluster:
-        yield cluster
+def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
+    """Yield three members. A follower is called."""
+    with Scene(tmp_path_factory.mktemp("auth"), size=3).running() as scene:
+        scene.node = scene.leader_first()[-1]
+        yield scene
 
 
-@pytest.fixture(scope="module")
-def leader(cluster: Cluster) -> Node:
-    """Return the leader as it was before anybody needed a user to ask for it."""
-    return cluster.leader()
+def test_every_case_has_a_test() -> None:
+    files = ("auth", "auth_members", "logins", "passwords", "tokens", "client_certificates")
+    modules = [importlib.import_module(f"tests.integration.etcd_api.test_{each}") for each in files]
+    tests = [
+        test for each in modules for name, test in vars(each).items() if name.startswith("test_")
+    ]
+    assert {number for test in tests for number in getattr(test, "cases", ())} == {*range(1, 94)}
 
 
-@pytest.fixture(scope="module")
-def everywhere(cluster: Cluster, leader: Node) -> Iterator[list[People]]:
-    """Yield the users of the tables at each member, with the tokens that they got at a follower."""
-    nodes = [*(node for node in cluster.nodes if node is not leader), leader]
-    people = [People(EtcdClient(f"127.0.0.1:{node.client_port}")) for node in nodes]
-    set_up(people[0])
-    for each in people[1:]:
-        each.tokens = people[0].tokens
-    yield people
-    for each in people:
-        each.client.close()
+@case(*TABLES)
+@pytest.mark.parametrize("number", TABLES)
+def test_users_may_do_what_the_tables_say(scene: Scene, way: Way, number: int) -> None:
+    renew_keys(scene.admin)
+    left_out = set()
+    for call in TABLES[number]:
+        is_for_leader = call.method == "Maintenance.MoveLeader"
+        there = way.at(scene.ports(scene.leader_first()[0])) if is_for_leader else way
+        try:
+            status = there.ask(caller(way, call.user), call.method, call.request)
+        except Inexpressible as reason:
+            left_out.add(str(reason))
+            there = scene.way(Grpc)
+            status = there.ask(caller(there, call.user), call.method, call.request)
+        assert status == call.expected, call
+    assert left_out == LEFT_OUT.get((type(way), number), set())
 
 
-@pytest.fixture
-def people(everywhere: list[People]) -> People:
-    """Return the users at a follower."""
-    return everywhere[0]
+@case(8)
+def test_old_revisions_are_read_by_the_rights_of_today(scene: Scene, way: Way) -> None:
+    user = new_user(way, (READ, b"/old", b""))
+    request = pb.RangeRequest(key=b"/old", revision=scene.write(b"/old"))
+    scene.write(b"/old")
+    assert way.call(user, "KV.Range", request).kvs[0].mod_revision == request.revision
+    as_root(way)("Auth.RoleRevokePermission", revoke(user.name, b"/old"))
+    assert way.ask(user, "KV.Range", request) == DENIED
 
 
-def user(people: People, name: str, *grants: pb.AuthRoleGrantPermissionRequest) -> None:
-    """Make a user with a role of the same name, and log him in."""
-    ask_ok(people, "Auth.RoleAdd", pb.AuthRoleAddRequest(name=name), ROOT)
-    for each in grants:
-        ask_ok(people, "Auth.RoleGrantPermission", each, ROOT)
-    ask_ok(people, "Auth.UserAdd", pb.AuthUserAddRequest(name=name, password=name), ROOT)
-    ask_ok(people, "Auth.UserGrantRole", pb.AuthUserGrantRoleRequest(user=name, role=name), ROOT)
-    people.log_in(name)
+@case(24)
+def test_keep_alives_are_judged_at_every_member(scene: Scene, way: Way) -> None:
+    renew_keys(scene.admin)
+    for node in scene.cluster.nodes:
+        there = way.at(scene.ports(node))
+        for call in TABLES[24]:
+            assert there.ask(caller(way, call.user), call.method, call.request) == call.expected
 
 
-def revoke(role: str, key: bytes, end: bytes = b"") -> pb.AuthRoleRevokePermissionRequest:
-    return pb.AuthRoleRevokePermissionRequest(role=role, key=key, range_end=end)
+# --- watches -----------------------------------------------------------------------------------------
 
 
-def auth_revision(people: People) -> int:
-    answer = people.client.call(
-        "Auth.AuthStatus",
-        pb.AuthStatusRequest(),
-        pb.AuthStatusResponse,
-        metadata=people.metadata(ROOT),
-    )
-    return answer.authRevision
+@case(28, 29, 30)
+def test_a_refused_watcher_leaves_the_others_of_its_stream_alone(scene: Scene, way: Way) -> None:
+    with way.watches(caller(way, "al")) as watches:
+        watches.add(b"foo", b"", scene.write(b"foo"))
+        assert watches.next() == b"foo"
+        for key, end in ((b"bar", b""), (b"foo", b"\0"), (b"", b"\0"), (b"", b"")):
+            watches.add(key, end, 0)
+            assert watches.next() == DENIED, (key, end)
+        scene.write(b"foo1")
+        revision = scene.write(b"foo")
+        assert watches.next() == b"foo"
+        watches.add(b"foo", b"", revision)
+        assert watches.next() == b"foo"
 
 
-class Watch:
-    """A stream of watches of one user."""
-
-    def __init__(self, people: People, name: str) -> None:
-        self.requests: queue.SimpleQueue[pb.WatchRequest | None] = queue.SimpleQueue()
-        self.stream = people.client.stream(
-            "Watch.Watch",
-            iter(self.requests.get, None),
-            pb.WatchResponse,
-            metadata=people.metadata(name),
-        )
-
-    def create(self, key: bytes, end: bytes = b"", watch_id: int = 0) -> None:
-        create = pb.WatchCreateRequest(key=key, range_end=end, watch_id=watch_id)
-        self.requests.put(pb.WatchRequest(create_request=create))
-
-    def next(self) -> tuple[int, bool, bool, str]:
-        """Return the next response that is no event: id, created, canceled, reason."""
-        response = next(self.stream)
-        assert not response.events
-        return response.watch_id, response.created, response.canceled, response.cancel_reason
-
-    def close(self) -> None:
-        self.requests.put(None)
-        self.stream.cancel()
+@case(31)
+def test_a_watcher_needs_a_user(way: Way) -> None:
+    for who, expected in ((Who(), NOT_LOGGED_IN), (caller(way, "ev"), DENIED)):
+        with way.watches(who) as watches:
+            watches.add(b"foo", b"", 0)
+            assert watches.next() == expected
 
 
-def reason(status: tuple[str, str]) -> str:
-    code = "".join(word.capitalize() for word in status[0].split("_"))
-    return f"rpc error: code = {code} desc = {status[1]}"
+@case(31, etcdctl=NO_TOKEN)
+def test_a_watcher_needs_a_good_token(way: Way) -> None:
+    with way.watches(Who(token="x.1")) as watches:
+        watches.add(b"foo", b"", 0)
+        assert watches.next() == BAD_TOKEN
 
 
-def test_users_may_do_what_the_tables_say(people: People) -> None:
-    wrong = [line for cases in TABLES.values() for line in people.wrong(cases)]
-    assert not wrong, "\n".join(wrong)
+@case(32)
+def test_etcdctl_ends_with_the_right_to_read(scene: Scene) -> None:
+    way = scene.way(Etcdctl)
+    user = new_user(way, (READ, b"foo", b""))
+    with way.running(user, ["watch", "foo", f"--rev={scene.write(b'foo')}"]) as process:
+        assert process.stdout
+        assert '"Events"' in process.stdout.readline()
+        loss = pb.AuthUserRevokeRoleRequest(name=user.name, role=user.name)
+        as_root(way)("Auth.UserRevokeRole", loss)
+        scene.write(b"foo")
+        assert process.stdout.read() == "Error: watch is canceled by the server\n"
 
 
-def test_a_refused_watcher_leaves_the_others_of_its_stream_alone(people: People) -> None:
-    watch = Watch(people, "al")
-    watch.create(b"foo", watch_id=1)
-    watch.create(b"bar", watch_id=2)
-    watch.create(b"foo", b"\0", watch_id=3)
-    watch.create(b"", b"\0", watch_id=4)
-    watch.create(b"", b"", watch_id=4)
-    watch.create(b"foo", watch_id=5)
-    assert watch.next() == (1, True, False, "")
-    for _ in range(4):
-        assert watch.next() == (-1, True, True, reason(DENIED))
-    assert watch.next() == (5, True, False, "")
-    ask_ok(people, "KV.Put", pb.PutRequest(key=b"foo1"), ROOT)
-    ask_ok(people, "KV.Put", pb.PutRequest(key=b"foo"), "al")
-    assert [event.kv.key for event in next(watch.stream).events] == [b"foo"]
-    watch.close()
+@case(32, etcdctl="etcd's Go client drops the reason: see the test above")
+def test_a_watcher_ends_with_the_right_to_read(scene: Scene, way: Way) -> None:
+    root, user = as_root(way), new_user(way, (READ, b"/1", b""), (READ, b"/2", b""))
+    root("Auth.UserGrantRole", pb.AuthUserGrantRoleRequest(user=user.name, role="ra"))
+    losses = {
+        b"foo": ("Auth.UserRevokeRole", pb.AuthUserRevokeRoleRequest(name=user.name, role="ra")),
+        b"/1": ("Auth.RoleRevokePermission", revoke(user.name, b"/1")),
+        b"/2": ("Auth.UserDelete", pb.AuthUserDeleteRequest(name=user.name)),
+    }
+    with way.watches(user) as watches:
+        for key in losses:
+            watches.add(key, b"", scene.write(key))
+            assert watches.next() == key
+        for key, loss in losses.items():
+            scene.write(key)
+            assert watches.next() == key
+            root(*loss)
+            scene.write(key)
+            assert watches.next() == DENIED
 
 
-@pytest.mark.parametrize(
-    ("name", "expected"), [(NOBODY, NOT_LOGGED_IN), (STRANGER, BAD_TOKEN), ("ev", DENIED)]
-)
-def test_a_watcher_needs_a_user(people: People, name: str, expected: tuple[str, str]) -> None:
-    watch = Watch(people, name)
-    watch.create(b"foo")
-    assert watch.next() == (-1, True, True, reason(expected))
-    watch.close()
+# --- snapshots, locks and elections ------------------------------------------------------------------
+
+_ONE_CALL = "a snapshot is one call"
 
 
-def test_a_watcher_ends_with_the_right_to_read(people: People) -> None:
-    user(people, "wa", grant("wa", READ, b"/wa/", b"/wa0"), grant("wa", READ, b"/other"))
-    watch = Watch(people, "wa")
-    watch.create(b"/wa/", b"/wa0", watch_id=1)
-    watch.create(b"/other", watch_id=2)
-    assert [watch.next()[0], watch.next()[0]] == [1, 2]
-    ask_ok(people, "Auth.RoleRevokePermission", revoke("wa", b"/wa/", b"/wa0"), ROOT)
-    assert watch.next() == (1, False, True, reason(DENIED))
-    ask_ok(people, "KV.Put", pb.PutRequest(key=b"/wa/1"), ROOT)
-    ask_ok(people, "KV.Put", pb.PutRequest(key=b"/other"), ROOT)
-    assert [event.kv.key for event in next(watch.stream).events] == [b"/other"]
-    ask_ok(people, "Auth.UserDelete", pb.AuthUserDeleteRequest(name="wa"), ROOT)
-    assert watch.next() == (2, False, True, reason(DENIED))
-    watch.close()
+@case(40, grpc=_ONE_CALL, json=_ONE_CALL, etcdctl=_ONE_CALL)
+def test_each_part_of_a_snapshot_is_judged(scene: Scene, way: Native) -> None:
+    for _ in range(3):
+        scene.admin("KV.Put", pb.PutRequest(key=b"/large", value=bytes(1_000_000)))
+    with way.connect(caller(way, ROOT)) as root, way.connect(caller(way, "ev")) as other:
+        first = root.call(SnapshotReadRequest(), SnapshotReadResponse)
+        second = SnapshotReadRequest(first.id, len(first.blob))
+        with pytest.raises(PermissionDenied):
+            other.call_any(second)
+        assert root.call(second, SnapshotReadResponse).blob
 
 
-def test_keep_alives_need_the_right_to_write_the_keys(everywhere: list[People]) -> None:
-    people = everywhere[0]
-    leases = {b"/ka/own": 201, b"/foreign": 202}
-    for key, lease in leases.items():
-        ask_ok(people, "Lease.LeaseGrant", pb.LeaseGrantRequest(TTL=600, ID=lease), ROOT)
-        ask_ok(people, "KV.Put", pb.PutRequest(key=key, lease=lease), ROOT)
-    user(people, "ka", grant("ka", READWRITE, b"/ka/", b"/ka0"))
-    for member in everywhere:
-        for name, lease, expected in (
-            ("ka", 201, OK),
-            ("ka", 202, DENIED),
-            (NOBODY, 201, NOT_LOGGED_IN),
-        ):
-            asked = iter([pb.LeaseKeepAliveRequest(ID=lease)])
-            assert member.ask(name, "Lease.LeaseKeepAlive", asked) == expected
+@case(41)
+def test_a_lock_needs_its_prefix(way: Way) -> None:
+    name = new_name().encode()
+    user, lock = new_user(way, (READWRITE, name, b"")), v3lock_pb2.LockRequest(name=name)
+    assert way.ask(user, "Lock.Lock", lock) == DENIED
+    as_root(way)("Auth.RoleGrantPermission", grant(user.name, READWRITE, name + b"/", name + b"0"))
+    assert way.ask(user, "Lock.Lock", lock) == OK
 
 
-def test_old_revisions_are_read_by_the_rights_of_today(people: People) -> None:
-    user(people, "old", grant("old", READWRITE, b"/old"))
-    ask_ok(people, "KV.Put", pb.PutRequest(key=b"/old"), "old")
-    answer = people.client.call(
-        "KV.Range", pb.RangeRequest(key=b"/old"), pb.RangeResponse, metadata=people.metadata("old")
-    )
-    ask_ok(people, "Auth.RoleRevokePermission", revoke("old", b"/old"), ROOT)
-    request = pb.RangeRequest(key=b"/old", revision=answer.header.revision)
-    assert people.ask("old", "KV.Range", request) == DENIED
-
-
-def test_locks_and_elections_run_as_their_caller(people: People) -> None:
-    user(people, "lo", grant("lo", READWRITE, b"lo/", b"lo0"))
-    user(people, "lp", grant("lp", READWRITE, b"lo/", b"lo0"))
-    lock = v3lock_pb2.LockRequest(name=b"lo")
-    key = people.client.call(
-        "Lock.Lock", lock, v3lock_pb2.LockResponse, metadata=people.metadata("lo")
-    ).key
+@case(43)
+@pytest.mark.parametrize("method", ["Election.Campaign", "Lock.Lock"])
+def test_one_user_waits_for_another(scene: Scene, way: Way, method: str) -> None:
+    name = new_name().encode()
+    queue = pb.RangeRequest(key=name + b"/", range_end=name + b"0")
+    first, second = (new_user(way, (READWRITE, queue.key, queue.range_end)) for _ in range(2))
+    kind = v3lock_pb2.LockRequest if method == "Lock.Lock" else v3election_pb2.CampaignRequest
+    way.call(first, method, kind(name=name))
+    (held,) = scene.admin("KV.Range", queue).kvs
+    # etcdctl has ended, and its short lease would follow.
+    scene.write(held.key)
     with ThreadPoolExecutor(1) as pool:
-        waiting = pool.submit(people.ask, "lp", "Lock.Lock", lock)
-        ask_ok(people, "Lock.Unlock", v3lock_pb2.UnlockRequest(key=key), "lo")
+        waiting = pool.submit(way.ask, second, method, kind(name=name))
+        wait_until(lambda: scene.admin("KV.Range", queue).count == 2, "the second one waits")
+        assert way.ask(second, "Election.Observe", v3election_pb2.LeaderRequest(name=name)) == OK
+        assert not waiting.done()
+        way.call(first, "KV.DeleteRange", pb.DeleteRangeRequest(key=held.key))
         assert waiting.result(PATIENCE_SECONDS) == OK
-    campaign = v3election_pb2.CampaignRequest(name=b"lo/e", value=b"v")
-    ask_ok(people, "Election.Campaign", campaign, "lo")
-    ask_ok(people, "Election.Leader", v3election_pb2.LeaderRequest(name=b"lo/e"), "lp")
 
 
-def test_a_new_password_and_a_deletion_end_tokens(people: People) -> None:
-    user(people, "pw", grant("pw", READ, b"/pw"))
-    read = pb.RangeRequest(key=b"/pw")
-    change = pb.AuthUserChangePasswordRequest(name="pw", password="other")
-    ask_ok(people, "Auth.UserChangePassword", change, ROOT)
-    assert people.ask("pw", "KV.Range", read) == BAD_TOKEN
-    assert people.ask("pw", "KV.Put", pb.PutRequest(key=b"/pw")) == BAD_TOKEN
-    login = pb.AuthenticateRequest(name="pw", password="pw")
-    assert people.ask(NOBODY, "Auth.Authenticate", login) == BAD_LOGIN
-    people.log_in("pw", "other")
-    ask_ok(people, "KV.Range", read, "pw")
-    ask_ok(people, "Auth.UserDelete", pb.AuthUserDeleteRequest(name="pw"), ROOT)
-    assert people.ask("pw", "KV.Range", read) == BAD_TOKEN
-    # Somebody else of the same name does not inherit it.
-    ask_ok(people, "Auth.UserAdd", pb.AuthUserAddRequest(name="pw", password="new"), ROOT)
-    assert people.ask("pw", "KV.Range", read) == BAD_TOKEN
+def test_elections_count_for_their_prefix(scene: Scene) -> None:
+    way = scene.way(Grpc)
+    user = caller(way, "da")
+    with scene.way(Native).connect(caller(way, ROOT)) as client:
+        client.call(LimitSetRequest(Limit(prefix=b"z/", requests=1)), LimitSetResponse)
+
+    def is_limited(name: bytes) -> bool:
+        _, text = way.ask(user, "Election.Leader", v3election_pb2.LeaderRequest(name=name))
+        return "at most 1 requests a second below z/" in text
+
+    wait_until(lambda: is_limited(b"z"), "a call is one too many")
+    assert not is_limited(b"zz")
 
 
-def test_what_changes_nothing_raises_no_revision(people: People) -> None:
-    user(people, "same")
-    before = auth_revision(people)
-    again = pb.AuthUserGrantRoleRequest(user="same", role="same")
-    ask_ok(people, "Auth.UserGrantRole", again, ROOT)
-    ask_ok(people, "Auth.AuthEnable", pb.AuthEnableRequest(), ROOT)
-    assert auth_revision(people) == before
-    ask_ok(people, "Auth.RoleGrantPermission", grant("same", READ, b"a"), ROOT)
-    assert auth_revision(people) == before + 1
+# --- changes of users and roles ----------------------------------------------------------------------
 
 
-def test_a_permission_for_the_same_range_is_replaced(people: People) -> None:
-    user(
-        people,
-        "re",
-        grant("re", READWRITE, b"/re/k", b"/re/m"),
-        grant("re", READ, b"/re/k"),
-        grant("re", READ, b"/re/k", b"/re/m"),
-    )
-    assert people.ask("re", "KV.Put", pb.PutRequest(key=b"/re/l")) == DENIED
-    ask_ok(people, "KV.Range", pb.RangeRequest(key=b"/re/l"), "re")
+@case(44, 61)
+def test_what_changes_nothing_raises_no_revision(way: Way) -> None:
+    root = as_root(way)
+    before = auth_revision(root)
+    root("Auth.UserGrantRole", pb.AuthUserGrantRoleRequest(user="al", role="ra"))
+    root("Auth.AuthEnable", pb.AuthEnableRequest())
+    assert auth_revision(root) == before
+    root("Auth.RoleAdd", pb.AuthRoleAddRequest(name=new_name()))
+    assert auth_revision(root) == before + 1
 
 
-def test_no_member_refuses_what_another_one_has_granted(everywhere: list[People]) -> None:
-    here, *others = everywhere
-    user(here, "gr")
-    for number in range(60):
-        there = others[number % len(others)]
-        key = b"/gr/%d" % number
-        ask_ok(here, "Auth.RoleGrantPermission", grant("gr", READWRITE, key), ROOT)
-        ask_ok(there, "KV.Put", pb.PutRequest(key=key), "gr")
-        ask_ok(there, "KV.Range", pb.RangeRequest(key=key), "gr")
-        ask_ok(here, "Auth.RoleRevokePermission", revoke("gr", key), ROOT)
-        assert there.ask("gr", "KV.Range", pb.RangeRequest(key=key)) == DENIED
-        assert there.ask("gr", "KV.Put", pb.PutRequest(key=key)) == DENIED
+@case(60)
+def test_lists_are_sorted(way: Way) -> None:
+    root = as_root(way)
+    users = root("Auth.UserList", pb.AuthUserListRequest()).users
+    assert list(users) == sorted({*users, *USERS})
+    roles = root("Auth.RoleList", pb.AuthRoleListRequest()).roles
+    assert list(roles) == sorted({*roles, *ROLES})
 
 
-def test_admins_do_not_disturb_each_other_nor_anybody_else(everywhere: list[People]) -> None:
-    user(everywhere[0], "busy", grant("busy", READWRITE, b"/busy"))
+@case(65)
+def test_a_deleted_role_is_taken_from_its_users(way: Way) -> None:
+    user = new_user(way, (READ, b"foo", b""))
+    question = pb.AuthUserGetRequest(name=user.name)
+    assert way.call(user, "Auth.UserGet", question).roles == [user.name]
+    as_root(way)("Auth.RoleDelete", pb.AuthRoleDeleteRequest(role=user.name))
+    assert way.call(user, "Auth.UserGet", question).roles == []
+    assert way.get(user, b"foo") == DENIED
 
-    def change(people: People, admin: str) -> list[tuple[str, str]]:
-        role = pb.AuthRoleAddRequest(name=f"r{admin}")
-        delete = pb.AuthRoleDeleteRequest(role=f"r{admin}")
-        return [
-            people.ask(admin, method, request)
-            for _ in range(20)
-            for method, request in (("Auth.RoleAdd", role), ("Auth.RoleDelete", delete))
+
+@case(68)
+def test_a_permission_for_the_same_range_is_replaced(way: Way) -> None:
+    user = new_user(way, (READWRITE, b"k", b"m"), (READ, b"k", b""), (READ, b"k", b"m"))
+    assert (way.get(user, b"l"), way.put(user, b"l")) == (OK, DENIED)
+
+
+@case(70)
+def test_the_role_root_always_shows_everything(way: Way) -> None:
+    root = as_root(way)
+    root("Auth.RoleGrantPermission", grant(ROOT, READ, b"a"))
+    shown = root("Auth.RoleGet", pb.AuthRoleGetRequest(role=ROOT)).perm
+    assert list(shown) == [auth_pb2.Permission(permType=READWRITE, range_end=b"\0")]
+
+
+@case(71)
+def test_answers_have_the_revision_of_the_keys(scene: Scene, way: Way) -> None:
+    # No lease is left whose end could make a revision.
+    renew_keys(scene.admin)
+    revision = scene.write(b"a")
+    added = as_root(way)("Auth.UserAdd", pb.AuthUserAddRequest(name=new_name(), password="x"))
+    assert added.header.revision == revision
+
+
+@case(72, 73)
+def test_a_change_holds_at_once_at_the_other_members(scene: Scene, way: Way) -> None:
+    root, user = as_root(way), new_user(way)
+    others = [way.at(scene.ports(node)) for node in scene.cluster.nodes if node is not scene.node]
+    for number in rounds(4 if isinstance(way, Etcdctl) else 30, 1000):
+        there, key = others[number % 2], b"/race/%d" % number
+        root("Auth.RoleGrantPermission", grant(user.name, READWRITE, key))
+        assert there.put(user, key) == OK
+        root("Auth.RoleRevokePermission", revoke(user.name, key))
+        assert there.get(user, key) == DENIED
+
+
+@case(74)
+def test_admins_do_not_disturb_each_other_nor_anybody_else(scene: Scene, way: Way) -> None:
+    first, second, third = (way.at(scene.ports(node)) for node in scene.cluster.nodes)
+
+    def change(there: Way, admin: Who, name: str) -> None:
+        for _ in rounds(8, 50):
+            there.call(admin, "Auth.UserAdd", pb.AuthUserAddRequest(name=name, password="x"))
+            there.call(admin, "Auth.UserDelete", pb.AuthUserDeleteRequest(name=name))
+
+    writer = caller(way, "al")
+    with ThreadPoolExecutor(2) as pool:
+        admins = [
+            pool.submit(change, first, caller(way, ROOT), new_name()),
+            pool.submit(change, second, caller(way, "adm"), new_name()),
         ]
-
-    def write(people: People) -> list[tuple[str, str]]:
-        return [people.ask("busy", "KV.Put", pb.PutRequest(key=b"/busy")) for _ in range(100)]
-
-    with ThreadPoolExecutor(3) as pool:
-        running = [
-            pool.submit(change, everywhere[0], ROOT),
-            pool.submit(change, everywhere[1], "adm"),
-            pool.submit(write, everywhere[2]),
-        ]
-        answers = [answer for each in running for answer in each.result(PATIENCE_SECONDS)]
-    assert set(answers) == {OK}
-
-
-@pytest.mark.parametrize("actor", ["apply-0", "etcd-gateway-0", "password-0"])
-def test_rights_and_tokens_outlive_a_process(
-    leader: Node, everywhere: list[People], actor: str
-) -> None:
-    people = everywhere[-1]
-    revision = auth_revision(people)
-    leader.wait_actor_back(actor, leader.kill_actor(actor))
-    wait_until(lambda: people.ask("al", "KV.Put", pb.PutRequest(key=b"foo")) == OK, "al writes")
-    assert people.ask("al", "KV.Put", pb.PutRequest(key=b"bar")) == DENIED
-    assert auth_revision(people) == revision
-    people.log_in("al")
-
-
-def test_rights_and_tokens_outlive_a_member(leader: Node, everywhere: list[People]) -> None:
-    people = everywhere[-1]
-    revision = auth_revision(people)
-    assert leader.stop() == 0
-    leader.start()
-    wait_until(lambda: people.ask("al", "KV.Put", pb.PutRequest(key=b"foo")) == OK, "al writes")
-    assert people.ask("al", "KV.Put", pb.PutRequest(key=b"bar")) == DENIED
-    assert auth_revision(people) == revision
+        while not all(each.done() for each in admins):
+            assert third.put(writer, b"foo") == OK
+    for each in admins:
+        each.result()

@@ -1,350 +1,266 @@
-"""Turning authentication on and off, and every way to say who one is: passwords, tokens, certificates."""
+"""Turning authentication on and off, where a token goes, and what needs none."""
 
 from __future__ import annotations
 
+import base64
 import http.client
 import json
+import re
 import resource
+import socket
 import subprocess
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
-from typing import Any
 
-import grpc
+import lmdb
+import msgspec
 import pytest
 
-from tests.certificates import Authority, client_context
-from tests.integration.cluster import Cluster, Node, free_ports, wait_until
+from tests.integration.cluster import PATIENCE_SECONDS, Node, wait_until
 from tests.integration.etcd_api.auth_cases import (
+    BAD_LOGIN,
     BAD_TOKEN,
     DENIED,
-    NOBODY,
     NOT_LOGGED_IN,
     OK,
-    READWRITE,
     ROOT,
-    People,
-    ask_ok,
-    grant,
+    Status,
 )
-from tests.integration.etcd_api.stubs import EtcdClient
-from tests.integration.etcd_api.test_http import b64
-from zetcd.gateway.etcd.proto import auth_pb2, health_pb2
+from tests.integration.etcd_api.auth_etcdctl import Etcdctl
+from tests.integration.etcd_api.auth_scene import (
+    MARKS,
+    Scene,
+    as_root,
+    auth_revision,
+    caller,
+    case,
+    new_name,
+    new_user,
+)
+from tests.integration.etcd_api.auth_ways import (
+    Grpc,
+    Json,
+    Native,
+    Way,
+    Who,
+)
+from tests.integration.etcd_api.stubs import refusal
+from zetcd.errors import UserEmpty
+from zetcd.gateway.etcd.proto import health_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.messages.auth import AuthenticateRequest, AuthState
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = MARKS
 
 NO_ROOT = ("FAILED_PRECONDITION", "etcdserver: root user does not exist")
 NO_ROOT_ROLE = ("FAILED_PRECONDITION", "etcdserver: root user does not have root role")
 OFF = ("FAILED_PRECONDITION", "etcdserver: authentication is not enabled")
-#: A put that is larger than what the quota leaves.
+COMPACTED = ("OUT_OF_RANGE", "etcdserver: mvcc: required revision has been compacted")
 QUOTA_BYTES = 1_000_000
-TOO_MUCH = pb.PutRequest(key=b"/al/big", value=bytes(QUOTA_BYTES))
-SECRET = "correct-horse-battery"
+_NO_HEADERS = "no headers to choose"
 
 
 @pytest.fixture(scope="module")
-def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
-    return Authority(tmp_path_factory.mktemp("authority"))
+def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
+    extra = f'quota-backend-bytes = {QUOTA_BYTES}\nauto-compaction-retention = "1s"'
+    with Scene(tmp_path_factory.mktemp("logins"), extra=extra).running() as scene:
+        yield scene
 
 
-@pytest.fixture(scope="module")
-def tls_port() -> int:
-    """Return the port that wants a certificate of every client."""
-    return free_ports(1)[0]
+def page(scene: Scene, path: str) -> bytes:
+    """Return what a caller without a user sees."""
+    with scene.way(Json).connect(Who()) as connection:
+        connection.request("GET", path)
+        with connection.getresponse() as response:
+            assert response.status == 200, path
+            return response.read()
 
 
-@pytest.fixture(scope="module")
-def node(
-    tmp_path_factory: pytest.TempPathFactory, authority: Authority, tls_port: int
-) -> Iterator[Node]:
-    """Yield one member that listens with and without TLS."""
-    server = authority.issue("server", addresses=("127.0.0.1",))
-    extra = f"""
-bcrypt-cost = 4
-quota-backend-bytes = {QUOTA_BYTES}
-[client-transport-security]
-cert-file = "{server.certificate}"
-key-file = "{server.key}"
-trusted-ca-file = "{authority.file}"
-client-cert-auth = true
-"""
-    cluster = Cluster(tmp_path_factory.mktemp("logins"), size=1, extra=extra)
-    (node,) = cluster.nodes
-    plain = f'"http://127.0.0.1:{node.client_port}"'
-    config = node.config_path.read_text()
-    both = f'{plain}, "https://127.0.0.1:{tls_port}"'
-    node.config_path.write_text(config.replace(plain, both))
-    with cluster:
-        yield node
+@case(46, 47, 50)
+def test_without_authentication_everybody_may_do_everything(scene: Scene, way: Way) -> None:
+    al, anybody = caller(way, "al"), partial(way.call, Who())
+    as_root(way)("Auth.AuthDisable", pb.AuthDisableRequest())
+    for who in (Who(), al, Who("al", "wrong", "x.1")):
+        assert way.put(who, b"bar") == OK
+    before = auth_revision(anybody)
+    anybody("Auth.AuthDisable", pb.AuthDisableRequest())
+    assert auth_revision(anybody) == before
+    # etcdctl takes this answer, and no other, as leave to go on without a token.
+    assert way.try_login("al", "wrong") == (OK if isinstance(way, Etcdctl) else OFF)
+    anybody("Auth.AuthEnable", pb.AuthEnableRequest())
+    assert auth_revision(scene.admin) == before
+    # Tokens of the time before are void.
+    assert way.put(al, b"bar") == (BAD_TOKEN if al.token else DENIED)
 
 
-@pytest.fixture(scope="module")
-def people(node: Node) -> Iterator[People]:
-    """Yield clients without TLS, before there are any users."""
-    client = EtcdClient(f"127.0.0.1:{node.client_port}")
-    yield People(client)
-    client.close()
-
-
-def auth_revision(people: People) -> int:
-    answer = people.client.call(
-        "Auth.AuthStatus",
-        pb.AuthStatusRequest(),
-        pb.AuthStatusResponse,
-        metadata=people.metadata(ROOT),
-    )
-    return answer.authRevision
-
-
-def test_authentication_begins_with_a_root(people: People) -> None:
-    """The users that the other tests of this file need are made here."""
-    login = pb.AuthenticateRequest(name=ROOT, password=ROOT)
-    assert people.ask(NOBODY, "Auth.Authenticate", login) == OFF
-    before = auth_revision(people)
-    ask_ok(people, "Auth.AuthDisable", pb.AuthDisableRequest())
-    assert auth_revision(people) == before
-    assert people.ask(NOBODY, "Auth.AuthEnable", pb.AuthEnableRequest()) == NO_ROOT
-    ask_ok(people, "Auth.UserAdd", pb.AuthUserAddRequest(name=ROOT, password=ROOT))
-    assert people.ask(NOBODY, "Auth.AuthEnable", pb.AuthEnableRequest()) == NO_ROOT_ROLE
-    ask_ok(people, "Auth.RoleAdd", pb.AuthRoleAddRequest(name="ra"))
-    ask_ok(people, "Auth.RoleGrantPermission", grant("ra", READWRITE, b"/al/", b"/al0"))
-    options = auth_pb2.UserAddOptions(no_password=True)
-    ask_ok(people, "Auth.UserAdd", pb.AuthUserAddRequest(name="al", password=SECRET))
-    ask_ok(people, "Auth.UserAdd", pb.AuthUserAddRequest(name="cn", options=options))
+@case(44, 53, 63)
+def test_authentication_begins_with_a_root(scene: Scene, way: Way) -> None:
+    user, anybody, enable = new_user(way), partial(way.call, Who()), pb.AuthEnableRequest()
+    as_root(way)("Auth.AuthDisable", pb.AuthDisableRequest())
+    anybody("Auth.UserDelete", pb.AuthUserDeleteRequest(name=ROOT))
+    anybody("Auth.RoleDelete", pb.AuthRoleDeleteRequest(role=ROOT))
     # The role root needs no record.
-    for user, role in ((ROOT, ROOT), ("al", "ra"), ("cn", "ra")):
-        ask_ok(people, "Auth.UserGrantRole", pb.AuthUserGrantRoleRequest(user=user, role=role))
-    before = auth_revision(people)
-    ask_ok(people, "Auth.AuthEnable", pb.AuthEnableRequest())
-    people.log_in(ROOT)
-    people.log_in("al", SECRET)
-    assert auth_revision(people) == before
+    anybody("Auth.UserGrantRole", pb.AuthUserGrantRoleRequest(user=user.name, role=ROOT))
+    assert way.ask(Who(), "Auth.AuthEnable", enable) == NO_ROOT
+    anybody("Auth.UserAdd", pb.AuthUserAddRequest(name=ROOT, password=ROOT))
+    # etcdctl makes and grants the role by itself when it gets this answer.
+    if not isinstance(way, Etcdctl):
+        assert way.ask(Who(), "Auth.AuthEnable", enable) == NO_ROOT_ROLE
+        anybody("Auth.UserGrantRole", pb.AuthUserGrantRoleRequest(user=ROOT, role=ROOT))
+    anybody("Auth.AuthEnable", enable)
+    assert way.call(caller(way, user.name), "Auth.AuthStatus", pb.AuthStatusRequest()).enabled
+    if not isinstance(way, Etcdctl):
+        scene.admin("Auth.RoleAdd", pb.AuthRoleAddRequest(name=ROOT))
 
 
-def with_certificate(authority: Authority, port: int, name: str) -> People:
-    shown = authority.issue(name)
-    credentials = grpc.ssl_channel_credentials(
-        authority.file.read_bytes(), shown.key.read_bytes(), shown.certificate.read_bytes()
-    )
-    return People(EtcdClient(f"127.0.0.1:{port}", credentials))
+@case(21)
+def test_automatic_compaction_needs_no_user(scene: Scene) -> None:
+    old = pb.RangeRequest(key=b"foo", revision=scene.write(b"foo"))
+    scene.write(b"foo")
+
+    def answers() -> set[Status]:
+        return {way.ask(caller(way, "al"), "KV.Range", old) for way in scene.ways()}
+
+    wait_until(lambda: answers() == {COMPACTED}, "the history is compacted")
+    assert "actor crashed" not in scene.node.log()
 
 
+@case(82, native=_NO_HEADERS, etcdctl=_NO_HEADERS)
 @pytest.mark.parametrize(
-    ("name", "expected"), [("al", OK), ("cn", OK), ("root", OK), ("stranger", DENIED)]
+    ("header", "text", "status"),
+    [
+        ("authorization", "{}", 200),
+        ("authorization", "Bearer {}", 200),
+        ("authorization", "x.1", 401),
+        ("cookie", "token={}", 400),
+    ],
 )
-def test_a_certificate_says_who_it_is(
-    people: People, authority: Authority, tls_port: int, name: str, expected: tuple[str, str]
-) -> None:
-    certified = with_certificate(authority, tls_port, name)
-    assert certified.ask(NOBODY, "KV.Put", pb.PutRequest(key=b"/al/1")) == expected
-    assert certified.ask(NOBODY, "KV.Range", pb.RangeRequest(key=b"/al/1")) == expected
-    others = OK if name == "root" else DENIED
-    assert certified.ask(NOBODY, "KV.Put", pb.PutRequest(key=b"/other")) == others
-    # Tokens count more, even those that are none.
-    certified.tokens = people.tokens
-    assert certified.ask("al", "KV.Put", pb.PutRequest(key=b"/other")) == DENIED
-    assert certified.ask("?", "KV.Put", pb.PutRequest(key=b"/al/1")) == BAD_TOKEN
-    certified.client.close()
-
-
-def test_kube_apiserver_needs_no_more_than_a_certificate(
-    people: People, authority: Authority, tls_port: int
-) -> None:
-    options = auth_pb2.UserAddOptions(no_password=True)
-    ask_ok(people, "Auth.UserAdd", pb.AuthUserAddRequest(name="kube", options=options), ROOT)
-    role = pb.AuthUserGrantRoleRequest(user="kube", role=ROOT)
-    ask_ok(people, "Auth.UserGrantRole", role, ROOT)
-    kube = with_certificate(authority, tls_port, "kube")
-    key, end = b"/registry/pods/1", b"/registry/pods0"
-    lease = kube.client.call(
-        "Lease.LeaseGrant", pb.LeaseGrantRequest(TTL=60), pb.LeaseGrantResponse
-    )
-    created = pb.Compare(key=key, target=pb.Compare.MOD, mod_revision=0)
-    put = pb.RequestOp(request_put=pb.PutRequest(key=key, value=b"pod", lease=lease.ID))
-    get = pb.RequestOp(request_range=pb.RangeRequest(key=key))
-    create = pb.TxnRequest(compare=[created], success=[put], failure=[get])
-    revision = kube.client.call("KV.Txn", create, pb.TxnResponse).header.revision
-    watch = pb.WatchRequest(
-        create_request=pb.WatchCreateRequest(
-            key=b"/registry/pods/", range_end=end, start_revision=revision, prev_kv=True
+def test_headers_that_carry_a_token(way: Grpc | Json, header: str, text: str, status: int) -> None:
+    value = text.format(caller(way, "al").token)
+    if isinstance(way, Json):
+        with way.connect(Who()) as connection:
+            connection.request("POST", "/v3/kv/put", '{"key": "Zm9v"}', {header: value})
+            with connection.getresponse() as response:
+                assert response.status == status
+        return
+    with way.connect(Who()) as client:
+        put = partial(
+            client.call,
+            "KV.Put",
+            pb.PutRequest(key=b"foo"),
+            pb.PutResponse,
+            metadata=((header, value),),
         )
-    )
-    stream = kube.client.stream("Watch.Watch", iter([watch]), pb.WatchResponse)
-    assert next(stream).created
-    assert next(stream).events[0].kv.value == b"pod"
-    stream.cancel()
-    page = pb.RangeRequest(key=b"/registry/pods/", range_end=end, limit=500, revision=revision)
-    for name, request in (
-        ("KV.Range", page),
-        ("KV.Compact", pb.CompactionRequest(revision=revision)),
-        ("Maintenance.Status", pb.StatusRequest()),
-    ):
-        assert kube.ask(NOBODY, name, request) == OK, name
-    kube.client.close()
-    ask_ok(people, "Auth.UserDelete", pb.AuthUserDeleteRequest(name="kube"), ROOT)
+        if status == 200:
+            put()
+        else:
+            assert refusal(put)[1] == (BAD_TOKEN if status == 401 else NOT_LOGGED_IN)[1]
 
 
-def posted(
-    connection: http.client.HTTPConnection,
-    body: object,
-    headers: Mapping[str, str],
-    path: str = "/v3/kv/put",
-) -> tuple[int, str]:
-    connection.request("POST", path, json.dumps(body), dict(headers))
-    with connection.getresponse() as response:
-        return response.status, response.read().decode()
-
-
-def test_json_calls_have_their_token_in_a_header(people: People, node: Node) -> None:
-    connection = http.client.HTTPConnection("127.0.0.1", node.client_port, timeout=30)
-    body = {"key": b64(b"/al/json")}
-    token = people.tokens["al"]
-    for headers, expected in (
-        ({}, 400),
-        ({"Authorization": token}, 200),
-        ({"Authorization": f"Bearer {token}"}, 200),
-        ({"Cookie": f"token={token}"}, 400),
-        ({"Authorization": "x.1"}, 401),
-    ):
-        status, text = posted(connection, body, headers)
-        assert status == expected, (headers, text)
-    connection.close()
-
-
-#: Path, request, and what is in the answer beside the header.
-IN_JSON: tuple[tuple[str, dict[str, object], dict[str, object]], ...] = (
-    ("user/add", {"name": "js", "password": "x"}, {}),
-    ("role/add", {"name": "js"}, {}),
-    ("role/grant", {"name": "js", "perm": {"permType": "WRITE", "key": "anM="}}, {}),
-    ("user/grant", {"user": "js", "role": "js"}, {}),
-    ("user/get", {"name": "js"}, {"roles": ["js"]}),
-    ("role/get", {"role": "js"}, {"perm": [{"permType": "WRITE", "key": "anM="}]}),
-    ("user/list", {}, {"users": ["al", "cn", "js", "root"]}),
-    ("role/list", {}, {"roles": ["js", "ra"]}),
-    ("user/changepw", {"name": "js", "password": "y"}, {}),
-    ("role/revoke", {"role": "js", "key": "anM="}, {}),
-    ("user/revoke", {"name": "js", "role": "js"}, {}),
-    ("role/delete", {"role": "js"}, {}),
-    ("enable", {}, {}),
+@case(82)
+@pytest.mark.parametrize(
+    ("header", "reason"),
+    [("Sec-WebSocket-Protocol: Bearer, {}", ""), ("Cookie: token={}", NOT_LOGGED_IN[1])],
 )
+def test_a_web_socket_has_its_token_as_a_protocol(scene: Scene, header: str, reason: str) -> None:
+    head = (
+        "GET /v3/watch HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+        f"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: {'A' * 22}==\r\n{header}\r\n\r\n"
+    ).format(caller(scene.way(Json), "al").token)
+    create = b'{"create_request": {"key": "Zm9v"}}'
+    address = ("127.0.0.1", scene.node.client_port)
+    with socket.create_connection(address, PATIENCE_SECONDS) as link, link.makefile("rb") as heard:
+        link.sendall(head.encode())
+        assert b" 101 " in heard.readline()
+        assert http.client.parse_headers(heard)["Sec-WebSocket-Protocol"] == (
+            None if reason else "Bearer"
+        )
+        # A text frame whose mask is zero.
+        link.sendall(bytes([0x81, 0x80 | len(create), 0, 0, 0, 0]) + create)
+        size = heard.read(2)[1]
+        answer = json.loads(heard.read(size if size < 126 else int.from_bytes(heard.read(2))))
+    assert answer["result"]["created"]
+    assert answer["result"].get("cancel_reason", "").partition("desc = ")[2] == reason
 
 
-def test_users_are_managed_in_json(people: People, node: Node) -> None:
-    connection = http.client.HTTPConnection("127.0.0.1", node.client_port, timeout=30)
-
-    def ask(path: str, body: object, token: str = people.tokens[ROOT]) -> dict[str, Any]:
-        headers = {"Authorization": token}
-        status, text = posted(connection, body, headers, f"/v3/auth/{path}")
-        assert status == 200, (path, text)
-        answer: dict[str, Any] = json.loads(text)
-        assert answer.pop("header")
-        return answer
-
-    for path, body, expected in IN_JSON:
-        assert ask(path, body) == expected, path
-    assert ask("status", {})["enabled"] is True
-    token = ask("authenticate", {"name": "js", "password": "y"}, "")["token"]
-    assert ask("user/get", {"name": "js"}, token) == {}
-    assert ask("user/delete", {"name": "js"}) == {}
-    connection.close()
-
-
-def test_json_calls_cannot_count_on_a_certificate(
-    people: People, authority: Authority, tls_port: int
-) -> None:
-    context = client_context(authority.file)
-    shown = authority.issue("al")
-    context.load_cert_chain(shown.certificate, shown.key)
-    connection = http.client.HTTPSConnection("127.0.0.1", tls_port, timeout=30, context=context)
-    token = {"Authorization": people.tokens["al"]}
-    status, text = posted(connection, {"key": b64(b"/al/json")}, token)
-    assert status == 400
-    assert text.startswith("CommonName of client sending a request against gateway")
-    connection.close()
-
-
-def page(node: Node, path: str) -> str:
-    """Return what somebody without a user gets to see."""
-    connection = http.client.HTTPConnection("127.0.0.1", node.client_port, timeout=30)
-    connection.request("GET", path)
-    with connection.getresponse() as response:
-        assert response.status == 200, path
-        text = response.read().decode()
-    connection.close()
-    return text
-
-
-def test_probes_need_no_user(people: People, node: Node) -> None:
+@case(83, native="no request for probes", etcdctl="`endpoint health` reads a key, as a user")
+def test_probes_need_no_user(scene: Scene, way: Way) -> None:
+    if isinstance(way, Grpc):
+        assert way.ask(Who(), "Health.Check", health_pb2.HealthCheckRequest()) == OK
+        return
     for path in ("/health", "/livez", "/readyz", "/metrics", "/version", "/debug/vars"):
-        assert page(node, path)
-    ask_ok(people, "Health.Check", health_pb2.HealthCheckRequest())
-    # Two in the first test, one in JSON; figures are reported at intervals.
-    logins = 'zetcd_auth_logins_total{result="success"} 3\n'
-    wait_until(lambda: logins in page(node, "/metrics"), "the logins are counted")
+        assert page(scene, path)
 
 
-def test_nobody_fills_the_store_without_the_right_to_write(people: People) -> None:
-    assert people.ask(NOBODY, "KV.Put", TOO_MUCH) == NOT_LOGGED_IN
-    assert people.ask("al", "KV.Put", pb.PutRequest(key=b"/other", value=TOO_MUCH.value)) == DENIED
-    alarms = people.client.call(
-        "Maintenance.Alarm", pb.AlarmRequest(), pb.AlarmResponse, metadata=people.metadata(ROOT)
+def test_logins_are_counted(scene: Scene) -> None:
+    scene.way(Grpc).log_in("al")
+    counted = re.compile(rb'zetcd_auth_logins_total\{result="success"\} [1-9]')
+    wait_until(lambda: bool(counted.search(page(scene, "/metrics"))), "the log-in is counted")
+
+
+_NO_SESSION = "no session: each call has its token, as in case 9"
+
+
+@case(88, grpc=_NO_SESSION, json=_NO_SESSION, etcdctl=_NO_SESSION)
+def test_a_session_belongs_to_the_user_who_logs_in(way: Native) -> None:
+    with way.connect(Who()) as client:
+        with pytest.raises(UserEmpty):
+            client.put(b"foo", b"")
+        # Unlike `authenticate`, this leaves the client without password and token.
+        client.call_any(AuthenticateRequest("al", "al"))
+        client.put(b"foo", b"")
+
+
+@case(89)
+def test_nobody_fills_the_store_without_the_right_to_write(scene: Scene, way: Way) -> None:
+    too_much = pb.PutRequest(key=b"bar", value=b"x" * QUOTA_BYTES)
+    assert way.ask(Who(), "KV.Put", too_much) == NOT_LOGGED_IN
+    assert way.ask(caller(way, "al"), "KV.Put", too_much) == DENIED
+    assert not scene.admin("Maintenance.Alarm", pb.AlarmRequest()).alarms
+
+
+def token_key(node: Node) -> bytes:
+    """Return the key that signs tokens."""
+    with (
+        lmdb.open(str(node.config.store_dir()), max_dbs=8, readonly=True) as environment,
+        environment.begin(environment.open_db(b"auth", create=False)) as transaction,
+    ):
+        return msgspec.msgpack.decode(transaction.get(b"s") or b"", type=AuthState).token_key
+
+
+@case(91)
+def test_no_secret_is_written_down(scene: Scene, way: Way) -> None:
+    root, name = as_root(way), new_name()
+    root("Auth.UserAdd", pb.AuthUserAddRequest(name=name, password="sesame-1"))
+    root(
+        "Auth.UserChangePassword", pb.AuthUserChangePasswordRequest(name=name, password="sesame-2")
     )
-    assert not alarms.alarms
+    assert way.try_login(name, "sesame-3") == BAD_LOGIN
+    user = way.log_in(name, "sesame-2")
+    assert way.put(user, b"foo") == DENIED
+    shown = root("Maintenance.Snapshot", pb.SnapshotRequest()) + scene.node.log().encode()
+    shown += page(scene, "/metrics") + page(scene, "/debug/vars")
+    # Members learn the key through the Raft log, so the data directory holds it.
+    key = token_key(scene.node)
+    assert not [
+        form
+        for form in (key, key.hex().encode(), base64.b64encode(key), repr(key).encode())
+        if form in shown
+    ]
+    (scene.node.directory / "shown").write_bytes(shown)
+
+    def files_with(text: str) -> str:
+        command = ["grep", "-rlaF", "--", text, str(scene.node.directory)]
+        return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+
+    assert "/wal/" in files_with(name)
+    assert not files_with("sesame-")
+    assert not (user.token and files_with(user.token))
 
 
-def test_leases_end_without_anybody_logged_in(people: People) -> None:
-    ask_ok(people, "Lease.LeaseGrant", pb.LeaseGrantRequest(TTL=1, ID=7), ROOT)
-    ask_ok(people, "KV.Put", pb.PutRequest(key=b"/al/short", lease=7), ROOT)
-
-    def is_gone() -> bool:
-        request = pb.RangeRequest(key=b"/al/short")
-        token = people.metadata("al")
-        return not people.client.call("KV.Range", request, pb.RangeResponse, metadata=token).kvs
-
-    wait_until(is_gone, "the lease ends")
-
-
-def test_no_secret_is_written_down(people: People, node: Node, tmp_path: Path) -> None:
-    snapshot = tmp_path / "snapshot"
-    parts = people.client.stream(
-        "Maintenance.Snapshot",
-        pb.SnapshotRequest(),
-        pb.SnapshotResponse,
-        metadata=people.metadata(ROOT),
-    )
-    snapshot.write_bytes(b"".join(part.blob for part in parts))
-    pages = tmp_path / "pages"
-    with pages.open("wb") as kept:
-        for path in ("/metrics", "/debug/vars"):
-            connection = http.client.HTTPConnection("127.0.0.1", node.client_port, timeout=30)
-            connection.request("GET", path)
-            kept.write(connection.getresponse().read())
-            connection.close()
-    for secret in (SECRET, people.tokens["al"]):
-        found = subprocess.run(
-            ["grep", "-rlaF", "--", secret, node.directory, snapshot, pages],
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        assert found.stdout == ""
-
-
-def test_no_process_would_leave_its_memory_in_a_core_file(node: Node) -> None:
-    for pid in node.actors().values():
+def test_no_process_would_leave_its_memory_in_a_core_file(scene: Scene) -> None:
+    for pid in scene.node.actors().values():
         assert resource.prlimit(pid, resource.RLIMIT_CORE)[0] == 0
         kept = Path(f"/proc/{pid}/coredump_filter")
         assert not kept.exists() or int(kept.read_text(), 16) == 0
-
-
-def test_without_authentication_everybody_may_do_everything_again(people: People) -> None:
-    assert people.ask("al", "Auth.AuthDisable", pb.AuthDisableRequest()) == DENIED
-    ask_ok(people, "Auth.AuthDisable", pb.AuthDisableRequest(), ROOT)
-    for user in (NOBODY, "al", "?"):
-        ask_ok(people, "KV.Put", pb.PutRequest(key=b"/other"), user)
-    token: Any = people.tokens["al"]
-    ask_ok(people, "Auth.AuthEnable", pb.AuthEnableRequest())
-    # Tokens of the time before are void.
-    assert people.tokens["al"] == token
-    assert people.ask("al", "KV.Put", pb.PutRequest(key=b"/al/1")) == BAD_TOKEN

@@ -1,0 +1,210 @@
+"""Rights and tokens while members restart, join, lead, or come from etcd or an earlier version."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from tests.compatibility import released
+from tests.compatibility.test_earlier_member import upgrade
+from tests.differential.servers import started_etcd
+from tests.integration.cluster import PATIENCE_SECONDS, Node, wait_until
+from tests.integration.etcd_api.auth_cases import (
+    BAD_LOGIN,
+    DENIED,
+    FOREIGN,
+    OK,
+    ROOT,
+    TABLES,
+)
+from tests.integration.etcd_api.auth_scene import (
+    MARKS,
+    Scene,
+    as_root,
+    auth_revision,
+    caller,
+    case,
+    new_name,
+    rounds,
+    set_up,
+)
+from tests.integration.etcd_api.auth_ways import (
+    Grpc,
+    Ports,
+    Refused,
+    Way,
+    Who,
+)
+from tests.integration.etcd_api.go_programs import program
+from tests.integration.tampering import discard_store
+from tests.integration.test_etcd_snapshots import auth_buckets, make_member
+from tests.integration.test_membership import new_node
+from tests.integration.test_restart_paths import events, fact, frequent, newest_checkpoint
+from zetcd.client import Client
+from zetcd.errors import NotCapable
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+
+pytestmark = MARKS
+
+
+@pytest.fixture(scope="module")
+def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
+    """Yield three members with short logs, which compare their stores often."""
+    extra = 'corrupt-check-time = "1s"\nstrict-reconfig-check = false' + frequent()
+    with Scene(tmp_path_factory.mktemp("members"), size=3, extra=extra).running() as scene:
+        yield scene
+
+
+@contextmanager
+def rights_kept(scene: Scene, node: Node) -> Iterator[None]:
+    """Log in before the block. After it, demand the same rights and revision at ``node``, in every way."""
+    revision = auth_revision(scene.admin)
+    callers = [caller(way, "al") for way in scene.ways()]
+    yield
+    ways = scene.ways(node)
+    wait_until(lambda: ways[0].put(callers[0], b"foo") == OK, f"{node.name} serves")
+    for way, al in zip(ways, callers, strict=True):
+        assert (way.put(al, b"foo"), way.put(al, b"bar"), way.get(al, b"bar")) == (
+            OK,
+            DENIED,
+            DENIED,
+        ), way
+        assert auth_revision(as_root(way)) == revision, way
+
+
+def write_until(scene: Scene, condition: Callable[[], bool], what: str) -> None:
+    def holds() -> bool:
+        for _ in range(10):
+            scene.admin("KV.Put", pb.PutRequest(key=b"filler", value=bytes(1800)))
+        return condition()
+
+    wait_until(holds, what)
+
+
+@case(75)
+@pytest.mark.parametrize("actor", ["apply-0", "etcd-gateway-0", "gateway-0", "password-0"])
+def test_rights_and_tokens_outlive_a_process(scene: Scene, actor: str) -> None:
+    with rights_kept(scene, scene.node):
+        scene.node.wait_actor_back(actor, scene.node.kill_actor(actor))
+
+
+@case(75, 76)
+def test_refused_entries_then_a_checkpoint_and_a_restart(scene: Scene) -> None:
+    def has_applied(index: int) -> bool:
+        return bool(scene.status(node).raftAppliedIndex >= index)
+
+    node = scene.node
+    for way in scene.ways():
+        al, before = caller(way, "al"), scene.status(node)
+        # Only apply knows the keys of a lease, so these puts reach the log.
+        refused = [way.put(al, b"foo", FOREIGN) for _ in rounds(15, 2000)]
+        assert set(refused) == {DENIED}
+        wait_until(
+            partial(has_applied, before.raftAppliedIndex + len(refused)), "the index moves on"
+        )
+        after = scene.status(node)
+        assert after.header.revision == before.header.revision
+    write_until(
+        scene, lambda: newest_checkpoint(node) > after.raftAppliedIndex, "a checkpoint is made"
+    )
+    with rights_kept(scene, node):
+        assert node.stop() == 0
+        discard_store(node)
+        node.start()
+    question = pb.HashKVRequest(revision=scene.write(b"a"))
+    for each in scene.cluster.nodes:
+        scene.wait_serving(each)
+    assert (
+        len(
+            {scene.admin("Maintenance.HashKV", question, each).hash for each in scene.cluster.nodes}
+        )
+        == 1
+    )
+    assert not scene.admin("Maintenance.Alarm", pb.AlarmRequest()).alarms
+
+
+@case(39)
+def test_root_moves_the_leader(scene: Scene, way: Way) -> None:
+    leader, target, _ = scene.leader_first()
+    request = pb.MoveLeaderRequest(targetID=scene.status(target).header.member_id)
+    as_root(way.at(scene.ports(leader)))("Maintenance.MoveLeader", request)
+    wait_until(lambda: scene.leader_first()[0] is target, "the other member leads")
+
+
+@case(35, 36, 77)
+def test_a_member_joins_by_a_snapshot(scene: Scene, way: Way) -> None:
+    leader, _, follower = scene.leader_first()
+    write_until(
+        scene, lambda: fact(leader, "wal-0", "first_index") > 1, "the log loses its beginning"
+    )
+    way, node = way.at(scene.ports(follower)), new_node(scene.cluster, new_name())
+    node.peer_scheme = "http"
+    root, urls = caller(way, ROOT), [node.peer_url]
+    members = ",".join(f"{each.name}={each.peer_url}" for each in (*scene.cluster.nodes, node))
+    node.write_config(members, 'initial-cluster-state = "existing"' + frequent())
+    with rights_kept(scene, node):
+        added = way.call(
+            root, "Cluster.MemberAdd", pb.MemberAddRequest(peerURLs=urls, isLearner=True)
+        ).member.ID
+        way.call(root, "Cluster.MemberUpdate", pb.MemberUpdateRequest(ID=added, peerURLs=urls))
+        scene.cluster.nodes.append(node)
+        node.start()
+        wait_until(lambda: bool(events(node, "snapshot fetched")), "it gets a snapshot")
+        promote = pb.MemberPromoteRequest(ID=added)
+        wait_until(lambda: way.ask(root, "Cluster.MemberPromote", promote) == OK, "it is promoted")
+    processes = node.processes()
+    way.call(root, "Cluster.MemberRemove", pb.MemberRemoveRequest(ID=added))
+    node.wait_exit(processes)
+    scene.cluster.nodes.remove(node)
+
+
+@case(87)
+def test_users_come_from_etcd_and_go_back_unchanged(tmp_path: Path) -> None:
+    """`test_etcd_snapshots` starts an etcd on such a snapshot."""
+    program("etcd")
+    first, second = tmp_path / "from-etcd.db", tmp_path / "from-zetcd.db"
+    with started_etcd(tmp_path / "etcd") as target:
+        etcd = Grpc(Ports(int(target.rpartition(":")[2])), tmp_path)
+        set_up(partial(etcd.call, Who()))
+        first.write_bytes(as_root(etcd)("Maintenance.Snapshot", pb.SnapshotRequest()))
+    scene = Scene(tmp_path)
+    make_member(scene.node, "snapshot", "restore", first)
+    with scene.running(has_users=True):
+        wait_until(lambda: scene.way(Grpc).try_login("al", "al") == OK, "tokens have a key")
+        for way in scene.ways():
+            assert way.try_login("al", "wrong") == BAD_LOGIN
+            for call in (*TABLES[4], *TABLES[6], *TABLES[12]):
+                assert way.ask(caller(way, call.user), call.method, call.request) == call.expected
+            second.write_bytes(as_root(way)("Maintenance.Snapshot", pb.SnapshotRequest()))
+            assert auth_buckets(second) == auth_buckets(first), way
+
+
+@case(92)
+def test_an_earlier_member_keeps_authentication_off(tmp_path: Path) -> None:
+    if not released.is_in_history():
+        pytest.skip("the released version is not in this clone's history")
+    (tmp_path / "released").mkdir()
+    scene = Scene(tmp_path, size=2)
+    today, earlier = scene.cluster.nodes
+    for node in (today, earlier):
+        node.write_config(f"{today.name}={today.peer_url},{earlier.name}={earlier.peer_url}")
+    today.environment = earlier.environment = released.unpack(tmp_path / "released")
+
+    def names_it(way: Way) -> bool:
+        with pytest.raises(Refused, match="not capable") as caught:
+            way.call(Who(), "Auth.AuthEnable", pb.AuthEnableRequest())
+        return f"first upgrade {earlier.name}," in str(caught.value)
+
+    with scene.cluster:
+        upgrade(today)
+        for way in scene.ways():
+            wait_until(partial(names_it, way), f"{way} names the earlier member alone")
+        with (
+            Client(f"http://127.0.0.1:{today.client_port}", timeout=PATIENCE_SECONDS) as client,
+            pytest.raises(NotCapable, match=earlier.name),
+        ):
+            client.auth_enable()

@@ -1,0 +1,127 @@
+"""Callers that a certificate names. In the native protocol, a key names them."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from collections.abc import Iterator
+from functools import partial
+
+import pytest
+
+from tests.integration.etcd_api.auth_cases import (
+    BAD_LOGIN,
+    BAD_TOKEN,
+    DENIED,
+    NOT_LOGGED_IN,
+    OK,
+    ROOT,
+    WITHOUT_PASSWORD,
+    Status,
+)
+from tests.integration.etcd_api.auth_etcdctl import Etcdctl
+from tests.integration.etcd_api.auth_scene import (
+    MARKS,
+    Scene,
+    caller,
+    case,
+    new_name,
+)
+from tests.integration.etcd_api.auth_ways import (
+    Grpc,
+    Json,
+    Way,
+    Who,
+)
+from zetcd.gateway.etcd.proto import auth_pb2
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+
+pytestmark = MARKS
+
+_NOT_IN_JSON = "a certificate never names the caller: case 81"
+_ONLY_JSON = "a certificate names the caller: case 78"
+_NAMES = (ROOT, "al", WITHOUT_PASSWORD, "stranger", "kube")
+
+
+@pytest.fixture(scope="module")
+def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
+    """Yield a member whose native port is encrypted."""
+    directory = tmp_path_factory.mktemp("certificates")
+    keys = directory / "keys"
+    extra = f'native-key-file = "{keys}/members.key"\nnative-client-keys-file = "{keys}/clients"'
+    scene = Scene(directory, extra=extra)
+    command = [sys.executable, "-m", "zetcd", "keys", "--dir", str(keys), "members", *_NAMES]
+    subprocess.run(command, check=True, capture_output=True)
+    (keys / "clients").write_text("".join((keys / f"{name}.pub").read_text() for name in _NAMES))
+    for name in _NAMES:
+        scene.authority.issue(name)
+    scene.authority.issue("no-name", subject="O=root")
+    scene.authority.issue("two-names", subject="CN=al,CN=root")
+    with scene.running():
+        options = auth_pb2.UserAddOptions(no_password=True)
+        scene.admin("Auth.UserAdd", pb.AuthUserAddRequest(name="kube", options=options))
+        scene.admin("Auth.UserGrantRole", pb.AuthUserGrantRoleRequest(user="kube", role=ROOT))
+        yield scene
+
+
+@case(78, json=_NOT_IN_JSON)
+@pytest.mark.parametrize(
+    ("name", "own", "foreign"),
+    [
+        ("al", OK, DENIED),
+        (WITHOUT_PASSWORD, OK, DENIED),
+        (ROOT, OK, OK),
+        ("stranger", DENIED, DENIED),
+    ],
+)
+def test_a_certificate_says_who_it_is(way: Way, name: str, own: Status, foreign: Status) -> None:
+    who = Who(certificate=name)
+    assert (way.get(who, b"foo"), way.put(who, b"foo"), way.put(who, b"bar")) == (own, own, foreign)
+
+
+@case(78, native="a key has exactly one name")
+@pytest.mark.parametrize("name", ["no-name", "two-names"])
+def test_a_certificate_without_one_name_stands_for_nobody(way: Way, name: str) -> None:
+    """etcd says "permission denied" without a name. A client with a password logs in only after zetcd's answer."""
+    assert way.put(Who(certificate=name), b"foo") == NOT_LOGGED_IN
+    assert way.put(caller(way, "al")._replace(certificate=name), b"foo") == OK
+
+
+@case(79, 80, json=_NOT_IN_JSON)
+def test_a_token_wins_over_a_certificate(scene: Scene, way: Way) -> None:
+    al = scene.way(Grpc).log_in("al")._replace(certificate=ROOT)
+    assert (way.put(al, b"foo"), way.put(al, b"bar")) == (OK, DENIED)
+    # etcdctl takes no token. The nearest thing is a wrong password.
+    expected = BAD_LOGIN if isinstance(way, Etcdctl) else BAD_TOKEN
+    assert way.put(al._replace(token="x.1", password="wrong"), b"foo") == expected
+
+
+@case(81, grpc=_ONLY_JSON, native=_ONLY_JSON, etcdctl=_ONLY_JSON)
+def test_json_calls_cannot_count_on_a_certificate(way: Way) -> None:
+    for who in (Who(), caller(way, "al"), Who(token="x.1")):
+        status, text = way.put(who._replace(certificate=ROOT), b"foo")
+        assert status == "400"
+        assert text.startswith("CommonName of client sending a request against gateway")
+
+
+@case(21, 93)
+def test_the_calls_of_kube_apiserver(way: Way) -> None:
+    # JSON needs a token, so another user with the role root makes the calls there.
+    who = caller(way, "adm") if isinstance(way, Json) else Who(certificate="kube")
+    kube, key = partial(way.call, who), b"/registry/pods/" + new_name().encode()
+    lease = kube("Lease.LeaseGrant", pb.LeaseGrantRequest(TTL=600)).ID
+    create = pb.TxnRequest(
+        compare=[pb.Compare(key=key, target=pb.Compare.MOD, mod_revision=0)],
+        success=[pb.RequestOp(request_put=pb.PutRequest(key=key, value=b"pod", lease=lease))],
+        failure=[pb.RequestOp(request_range=pb.RangeRequest(key=key))],
+    )
+    revision = kube("KV.Txn", create).header.revision
+    page = pb.RangeRequest(
+        key=b"/registry/pods/", range_end=b"/registry/pods0", limit=500, revision=revision
+    )
+    with way.watches(who) as watches:
+        watches.add(page.key, page.range_end, revision)
+        assert watches.next() == key
+    assert (key, lease) in [(each.key, each.lease) for each in kube("KV.Range", page).kvs]
+    kube("KV.Compact", pb.CompactionRequest(revision=revision))
+    kube("Maintenance.Status", pb.StatusRequest())
