@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -37,12 +38,18 @@ func TestManyCallersShareASession(t *testing.T) {
 
 func TestAPutWithoutAnswerMayHaveHappened(t *testing.T) {
 	canceled := make(chan uint64, 1)
-	g := startGateway(t, func(_ *peer, h frameHeader, _ Message) {
+	g := startGateway(t, func(p *peer, h frameHeader, m Message) {
+		if _, ok := m.(*DeleteRangeRequest); ok {
+			p.send(frameRes, h.requestID, &DeleteRangeResponse{Header: testHeader})
+		}
 		if h.kind == frameCancel {
 			canceled <- h.requestID
 		}
 	})
 	c := startClient(t, Config{}, g)
+	if _, err := c.Delete(t.Context(), "a"); err != nil { // This opens the session.
+		t.Fatal(err)
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	_, err := c.Put(ctx, "a", "1")
@@ -67,10 +74,21 @@ func TestWhatWasNeverSentChangedNothing(t *testing.T) {
 	if _, err := c.Put(t.Context(), "a", strings.Repeat("x", 1000)); !errors.Is(err, ErrRequestTooLarge) || MayHaveHappened(err) {
 		t.Errorf("a large put says %v", err)
 	}
-	gone := startClient(t, Config{Timeout: 100 * time.Millisecond, Endpoints: []string{"127.0.0.1:1"}})
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	go func() {
+		for connection, err := listener.Accept(); err == nil; connection, err = listener.Accept() {
+			_ = connection.Close()
+		}
+	}()
+	address := listener.Addr().String()
+	gone := startClient(t, Config{Timeout: time.Second, Endpoints: []string{address}})
 	if _, err := gone.Put(t.Context(), "a", "1"); !errors.Is(err, ErrNotConnected) || MayHaveHappened(err) {
 		t.Errorf("without a member a put says %v", err)
-	} else if strings.Count(err.Error(), "not connected") != 1 || !strings.Contains(err.Error(), "127.0.0.1:1") {
+	} else if strings.Count(err.Error(), "not connected") != 1 || !strings.Contains(err.Error(), address) {
 		t.Errorf("it is not clear why: %v", err)
 	}
 }

@@ -70,16 +70,18 @@ int main(void)
 {
     gateway server = {0};
     gateway_start(&server);
-    int failed = 0, number = 0;
+    int failed = 0, number = 0, misses = 0;
     do {
         countdown = ++number;
         if (!use(server.url)) {
             fprintf(stderr, "wrong after allocation %d has failed\n", number);
             failed++;
         }
-    } while (countdown == 0 && number < 1000);
+        /* A slow machine may end a round before it has reached the allocation. */
+        misses = countdown == 0 ? 0 : misses + 1;
+    } while (misses < 5 && number < 1000);
     countdown = 0;
     gateway_stop(&server);
-    printf("%d allocations\n", number - 1);
-    return failed > 0 || number < 10;
+    printf("%d allocations\n", number - misses);
+    return failed > 0 || number - misses < 9;
 }

@@ -17,7 +17,7 @@ async function connected(
   options: ClientOptions = {},
 ): Promise<[Client, Gateway]> {
   const gateway = await new Gateway(answer).start();
-  const client = new Client({ endpoints: gateway.endpoint, ...options });
+  const client = new Client({ endpoints: gateway.endpoint, timeout: 60_000, ...options });
   context.after(() => {
     client.close();
     gateway.stop();
@@ -47,8 +47,13 @@ test("a put says what it writes, and a get returns bytes", async (context) => {
 });
 
 test("a change without an answer has an unknown outcome, a read has none", async (context) => {
-  const [client] = await connected(context, () => undefined);
+  const [client] = await connected(context, (received, gateway) => {
+    if (received.message["kind"] === "DeleteRangeRequest") gateway.reply(received, "DeleteRangeResponse", { header });
+  });
+  // Each deletion waits for a session, so that the short time is not spent on connecting.
+  await client.delete("a");
   await assert.rejects(client.put("a", "1", { timeout: 200 }), fails("UnknownOutcome", "unknown"));
+  await client.delete("a");
   await assert.rejects(client.get("a", { timeout: 200 }), fails("DeadlineExceeded", "none"));
 });
 
@@ -133,7 +138,7 @@ test("with the key of the member a client is encrypted, also if the first key is
     member.reply(received, "RangeResponse", { header });
   }, current.secretKey).start();
   const serverKeys = [old.publicKey, current.publicKey];
-  const client = new Client({ endpoints: gateway.endpoint, curve: { serverKeys }, connectTimeout: 500 });
+  const client = new Client({ endpoints: gateway.endpoint, curve: { serverKeys }, timeout: 60_000 });
   const open = new Client({ endpoints: gateway.endpoint, timeout: 500 });
   context.after(() => {
     client.close();

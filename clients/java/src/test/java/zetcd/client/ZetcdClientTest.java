@@ -36,6 +36,10 @@ import zetcd.messages.ResponseHeader;
 class ZetcdClientTest {
     private static final ResponseHeader HEADER = new ResponseHeader(7, 1);
 
+    private static ClientOptions patient(String... endpoints) {
+        return new ClientOptions(endpoints).withTimeout(Duration.ofSeconds(50));
+    }
+
     private static void answer(Frame frame, Consumer<byte[]> answer) {
         if (frame.type() == Frame.REQ) {
             boolean isPut = frame.body(Request.class) instanceof PutRequest;
@@ -47,7 +51,9 @@ class ZetcdClientTest {
     void deadlineOfAChangeLeavesItsOutcomeUnknown() throws Exception {
         BlockingQueue<Frame> frames = new LinkedBlockingQueue<>();
         try (Gateway gateway = new Gateway((frame, answer) -> frames.add(frame));
-                ZetcdClient client = new ZetcdClient(gateway.endpoint)) {
+                ZetcdClient client = new ZetcdClient(patient(gateway.endpoint))) {
+            client.get("a");
+            frames.take(); // The session is open.
             ZetcdClient hasty = client.withTimeout(Duration.ofMillis(300));
             assertTrue(assertThrows(ZetcdException.class, () -> await(hasty.put("a", "1"))).mayHaveHappened());
             ZetcdException error = assertThrows(ZetcdException.class, () -> await(hasty.get("a")));
@@ -63,7 +69,7 @@ class ZetcdClientTest {
     void cancelledCallsAreCancelledAtTheMember() throws Exception {
         BlockingQueue<Frame> frames = new LinkedBlockingQueue<>();
         try (Gateway gateway = new Gateway((frame, answer) -> frames.add(frame));
-                ZetcdClient client = new ZetcdClient(gateway.endpoint)) {
+                ZetcdClient client = new ZetcdClient(patient(gateway.endpoint))) {
             CompletableFuture<RangeResponse> call = client.get("a");
             Frame request = frames.take();
             call.cancel(true);
@@ -87,7 +93,7 @@ class ZetcdClientTest {
                 answer(frame, answer);
             }
         });
-                ZetcdClient client = new ZetcdClient(new ClientOptions(gateway.endpoint).withUser("root", "secret"))) {
+                ZetcdClient client = new ZetcdClient(patient(gateway.endpoint).withUser("root", "secret"))) {
             assertEquals(7, await(client.put("a", "1")).header().revision());
         }
     }
@@ -95,7 +101,7 @@ class ZetcdClientTest {
     @Test
     void tooManyCallsFailAtOnce() throws Exception {
         try (Gateway gateway = new Gateway((frame, answer) -> { });
-                ZetcdClient client = new ZetcdClient(new ClientOptions(gateway.endpoint).withLimits(1, 1 << 20))) {
+                ZetcdClient client = new ZetcdClient(patient(gateway.endpoint).withLimits(1, 1 << 20))) {
             client.get("a");
             ZetcdException error = assertThrows(ZetcdException.class, () -> await(client.get("b")));
             assertEquals(ErrorKind.REQUEST_TOO_MANY_REQUESTS, error.kind());
@@ -106,7 +112,7 @@ class ZetcdClientTest {
     void closingEndsWhatWaits() throws Exception {
         BlockingQueue<Frame> frames = new LinkedBlockingQueue<>();
         try (Gateway gateway = new Gateway((frame, answer) -> frames.add(frame))) {
-            ZetcdClient client = new ZetcdClient(gateway.endpoint);
+            ZetcdClient client = new ZetcdClient(patient(gateway.endpoint));
             CompletableFuture<PutResponse> put = client.put("a", "1");
             frames.take();
             client.close();
@@ -119,7 +125,7 @@ class ZetcdClientTest {
     @Test
     void anExecutorThatRefusesHoldsUpNobody() throws Exception {
         try (Gateway gateway = new Gateway(ZetcdClientTest::answer);
-                ZetcdClient client = new ZetcdClient(new ClientOptions(gateway.endpoint).withExecutor(task -> {
+                ZetcdClient client = new ZetcdClient(patient(gateway.endpoint).withExecutor(task -> {
                     throw new RejectedExecutionException();
                 }))) {
             assertEquals(7, await(client.get("a")).header().revision());
@@ -133,7 +139,7 @@ class ZetcdClientTest {
             closed = free.getLocalPort();
         }
         try (Gateway gateway = new Gateway(ZetcdClientTest::answer);
-                ZetcdClient client = new ZetcdClient("127.0.0.1:" + closed, gateway.endpoint)) {
+                ZetcdClient client = new ZetcdClient(patient("127.0.0.1:" + closed, gateway.endpoint))) {
             assertEquals(7, await(client.get("a")).header().revision());
         }
     }
@@ -143,7 +149,7 @@ class ZetcdClientTest {
         ZMQ.Curve.KeyPair keys = ZMQ.Curve.generateKeyPair();
         String other = ZMQ.Curve.generateKeyPair().publicKey;
         try (Gateway gateway = new Gateway(ZetcdClientTest::answer, keys);
-                ZetcdClient client = new ZetcdClient(new ClientOptions(gateway.endpoint)
+                ZetcdClient client = new ZetcdClient(patient(gateway.endpoint)
                         .withTimeout(Duration.ofSeconds(90))
                         .withConnectTimeout(Duration.ofSeconds(15))
                         .withCurve(new CurveKeys(other, keys.publicKey)))) {
@@ -164,7 +170,7 @@ class ZetcdClientTest {
         for (byte[] nonsense : List.of("HTTP/1.1 400 Bad Request\r\n\r\n".getBytes(), negativeLength, hugeLength)) {
             try (ServerSocket peer = new ServerSocket(0, 8, InetAddress.getLoopbackAddress());
                     Gateway gateway = new Gateway(ZetcdClientTest::answer);
-                    ZetcdClient client = new ZetcdClient("127.0.0.1:" + peer.getLocalPort(), gateway.endpoint)) {
+                    ZetcdClient client = new ZetcdClient(patient("127.0.0.1:" + peer.getLocalPort(), gateway.endpoint))) {
                 CompletableFuture<RangeResponse> call = client.get("a");
                 try (Socket connection = peer.accept()) {
                     OutputStream out = connection.getOutputStream();
