@@ -33,13 +33,13 @@ _RECEIVE_FRAMES_MAX: Final = 1_024
 #: Connections the kernel keeps until they are accepted: a reconnect storm of a few thousand
 #: clients.
 _BACKLOG_CONNECTIONS: Final = 4_096
-#: ZMTP heartbeats free the connection of a client whose host vanished; sessions end by PING (the
-#: protocol's own).
-_HEARTBEAT_MS: Final = 5_000
-_HEARTBEAT_TIMEOUT_MS: Final = 15_000
+#: TCP frees the connection of a client whose host vanished; sessions end by the protocol's own PING.
+#: No ZMTP heartbeats: libzmq 4.3.5 aborts if one is due on a connection that filled its pipe and then broke.
 _KEEPALIVE_IDLE_SECONDS: Final = 30
 _KEEPALIVE_INTERVAL_SECONDS: Final = 10
 _KEEPALIVE_PROBES: Final = 3
+#: Keepalive does not probe while answers wait for the client. This ends such a connection after the same time.
+_UNSENT_MS_MAX: Final = 60_000
 
 #: Type of a session's first frame, where a frame has it.
 _HELLO: Final = bytes([FrameType.HELLO])
@@ -120,8 +120,7 @@ class ZmqClientSocket:
         socket.setsockopt(zmq.MAXMSGSIZE, frame_bytes_max)
         socket.setsockopt(zmq.HANDSHAKE_IVL, int(handshake_seconds * 1000))
         socket.setsockopt(zmq.BACKLOG, _BACKLOG_CONNECTIONS)
-        socket.setsockopt(zmq.HEARTBEAT_IVL, _HEARTBEAT_MS)
-        socket.setsockopt(zmq.HEARTBEAT_TIMEOUT, _HEARTBEAT_TIMEOUT_MS)
+        socket.setsockopt(zmq.TCP_MAXRT, _UNSENT_MS_MAX)
         socket.setsockopt(zmq.TCP_KEEPALIVE, 1)
         socket.setsockopt(zmq.TCP_KEEPALIVE_IDLE, _KEEPALIVE_IDLE_SECONDS)
         socket.setsockopt(zmq.TCP_KEEPALIVE_INTVL, _KEEPALIVE_INTERVAL_SECONDS)

@@ -49,6 +49,9 @@ SHARED_FATES: Final = ((ActorRole.RAFT, ActorRole.WAL),)
 #: Roles that are restarted however often they die: without them the member serves all but log-ins.
 EXPENDABLE: Final = frozenset({ActorRole.PASSWORD, ActorRole.AUDIT})
 
+#: A native client can make libzmq abort the gateway (SIGABRT). That must not stop the member, however often it happens.
+_CAUSED_BY_CLIENT: Final = (ActorRole.GATEWAY, -6)
+
 #: Exit codes after which a restart could only make it worse, or the same again.
 FATAL_EXIT_CODES: Final = frozenset(
     {
@@ -164,6 +167,8 @@ class RestartPolicy:
         elif exit_code == ExitCode.RESTORE:
             # No failure: it begins anew from a checkpoint.
             self._group_of[key].start_at = now
+        elif (key[0], exit_code) == _CAUSED_BY_CLIENT:
+            self._group_of[key].start_at = now + self._config.restart_pause_seconds_max
         elif not was_expected:
             self._count_death(key, _ended(exit_code), now)
 

@@ -171,3 +171,11 @@ def test_an_address_in_use_is_an_error(server: ZmqClientSocket, clients: Clients
     with pytest.raises(zmq.ZMQError) as caught:
         ZmqClientSocket(clients.context, server.endpoints, frame_bytes_max=FRAME_BYTES_MAX)
     assert caught.value.errno == zmq.EADDRINUSE
+
+
+def test_tcp_finds_dead_clients_because_a_heartbeat_could_abort_libzmq(
+    server: ZmqClientSocket,
+) -> None:
+    assert server.inbox.getsockopt(zmq.HEARTBEAT_IVL) == 0
+    assert server.inbox.getsockopt(zmq.TCP_KEEPALIVE) == 1
+    assert server.inbox.getsockopt(zmq.TCP_MAXRT) > 0

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import signal
 
 import pytest
 
@@ -131,6 +132,12 @@ def test_the_member_serves_on_however_often_passwords_end_their_actor(node: Node
     for _ in range(3 * CONFIG.restarts_max):
         assert node.exit(PASSWORD, KILLED) == Actions(gone=(PASSWORD,))
         assert node.wait(CONFIG.restart_pause_seconds_max).start == (PASSWORD,)
+
+
+def test_clients_that_make_libzmq_abort_do_not_stop_the_member(node: Node) -> None:
+    for _ in range(3 * CONFIG.restarts_max):
+        assert node.exit(GATEWAY, -signal.SIGABRT) == Actions(gone=(GATEWAY,))
+        assert node.wait(CONFIG.restart_pause_seconds_max).start == (GATEWAY,)
 
 
 def test_a_costly_hash_is_not_taken_for_a_stuck_actor_too_soon(node: Node) -> None:
