@@ -8,6 +8,7 @@ it measures is the server, not a client library.
 from __future__ import annotations
 
 import random
+import select
 import sys
 import time
 from collections.abc import Callable
@@ -129,11 +130,18 @@ class _Run:
                 cpu[0] = time.process_time()
             if not cpu[1] and now >= self.until:
                 cpu[1] = time.process_time()
-            for socket, _ in poller.poll(int(1000 * self._wait(schedule, now))):
+            for socket, _ in self._poll(poller, self._wait(schedule, now)):
                 self._drain(number_of[socket])
             if schedule is not None:
                 self._send_due(schedule)
         return self._report(max(0.0, (cpu[1] or time.process_time()) - cpu[0]))
+
+    def _poll(self, poller: zmq.Poller, seconds: float) -> list[tuple[zmq.Socket[bytes], int]]:
+        """Wait for answers. ZeroMQ waits whole milliseconds, and spinning for the rest would take half a core."""
+        ready = poller.poll(int(1000 * seconds))
+        if not ready and seconds < 0.001:
+            select.select([each.socket for each in self.sockets], [], [], seconds)
+        return ready
 
     def _wait(self, schedule: OpenLoop | None, now: float) -> float:
         due = schedule.next_due if schedule is not None else None
@@ -141,10 +149,10 @@ class _Run:
 
     def _send_due(self, schedule: OpenLoop) -> None:
         now = time.monotonic()
-        for number, due in enumerate(schedule.take_due(now)):
+        for due in schedule.take_due(now):
             if due >= self.measure_from:
                 self.lateness.record(int(1e6 * (now - due)))
-            self._send(number, due)
+            self._send(self.rng.randrange(self.spec.clients), due)
 
     def _send(self, client: int, due: float) -> None:
         number = client % len(self.sockets)
