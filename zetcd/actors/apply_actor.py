@@ -514,8 +514,8 @@ class ApplyActor(Actor):
         )
 
     def _send_results(self, due: ResultsDue) -> None:
-        """Answer the incarnation that proposed the batch; what an own proposal became shows in the store."""
-        if due.origin.role is not ActorRole.APPLY:
+        """Answer the gateway that proposed the batch. Other actors see their results in the store."""
+        if due.origin.role in GATEWAY_ROLES:
             self._send_to_origin(due.origin, due.results)
 
     def _send_to_origin(self, origin: Origin, message: ApplyResults | MemberChanged) -> None:

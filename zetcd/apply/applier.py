@@ -28,7 +28,7 @@ from zetcd.errors import InvariantViolation
 from zetcd.lease import Lessor
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of
-from zetcd.messages.node import ActorRole, ApplyResults, MemberChanged, Origin, ProposalBatch
+from zetcd.messages.node import ApplyResults, MemberChanged, Origin, ProposalBatch
 from zetcd.messages.raft import ConfChange, ConfState, EntryType, LogEntry
 from zetcd.mvcc.backend import Backend, WriteTransaction
 from zetcd.mvcc.compaction import CompactionStep, compact_step, is_compacting
@@ -303,8 +303,7 @@ class Applier:
                 failed[kind] = failed.get(kind, 0) + 1
         output.counts.requests += len(bodies)
         output.counts.errors += len(errors)
-        # The snapshot actor takes no results: it sees its compactions and alarms in the store.
-        if wants_responses and batch.origin.role is not ActorRole.SNAPSHOT:
+        if wants_responses:
             results = ApplyResults(batch.batch_id, tuple(map(msgspec.Raw, bodies)), tuple(errors))
             output.results.append(ResultsDue(batch.origin, results, execution.compact_revision))
 
