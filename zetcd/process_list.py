@@ -1,4 +1,4 @@
-"""Responsible for this process's line in the process list: its fields, and the command line that others see.
+"""Responsible for the process list: reads the fields of a process, and sets this one's command line.
 
 Linux only.
 """
@@ -14,9 +14,9 @@ from typing import Final
 _ARGUMENT_FIELDS: Final = slice(45, 47)
 
 
-def stat_fields() -> list[bytes]:
-    """Return the fields of ``/proc/self/stat`` after the command's closing bracket."""
-    return Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split()
+def stat_fields(pid: int | str = "self") -> list[bytes]:
+    """Return the fields of ``/proc/<pid>/stat`` after the command's closing bracket."""
+    return Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
 
 
 def show_command_line(text: str) -> None:

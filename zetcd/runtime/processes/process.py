@@ -27,7 +27,7 @@ _NAME_BYTES_MAX: Final = 15
 _START_FIELD: Final = 19
 
 #: States in /proc/<pid>/stat: stopped by a signal, ended and not collected, being removed.
-_STOPPED_STATES: Final = ("T", "Z", "X")
+_STOPPED_STATES: Final = (b"T", b"Z", b"X")
 
 _LIBC: Final = ctypes.CDLL(None)
 
@@ -96,10 +96,9 @@ def is_stopped(pid: int) -> bool:
     One that waits for a disk is neither, nor is one that a debugger holds.
     """
     try:
-        stat = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8", errors="replace")
+        return stat_fields(pid)[0] in _STOPPED_STATES
     except OSError:
         return True
-    return stat.rpartition(")")[2].split()[0] in _STOPPED_STATES
 
 
 def process_age_seconds() -> float:
