@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from collections.abc import Iterator
 from functools import partial
 
@@ -33,6 +31,7 @@ from tests.integration.etcd_api.auth_ways import (
     Way,
     Who,
 )
+from zetcd.curve_keys import write_keys
 from zetcd.gateway.etcd.proto import auth_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
@@ -50,8 +49,8 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
     keys = directory / "keys"
     extra = f'native-key-file = "{keys}/members.key"\nnative-client-keys-file = "{keys}/clients"'
     scene = Scene(directory, extra=extra)
-    command = [sys.executable, "-m", "zetcd", "keys", "--dir", str(keys), "members", *_NAMES]
-    subprocess.run(command, check=True, capture_output=True)
+    for name in ("members", *_NAMES):
+        write_keys(keys, name)
     (keys / "clients").write_text("".join((keys / f"{name}.pub").read_text() for name in _NAMES))
     for name in _NAMES:
         scene.authority.issue(name)
