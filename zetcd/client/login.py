@@ -48,7 +48,7 @@ class Login:
         return not (isinstance(error, UserEmpty) and self.token)
 
     def is_void(self, error: ZetcdError, attempts: int) -> bool:
-        """Say whether a token that no password can replace was called old so often that it is no race."""
+        """Say whether to give up a token: it was refused as old several times, and no password can renew it."""
         is_given = bool(self.token) and not self.user
         return is_given and isinstance(error, AuthOldRevision) and attempts >= _LOGINS_MAX
 

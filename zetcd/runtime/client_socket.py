@@ -38,7 +38,7 @@ _BACKLOG_CONNECTIONS: Final = 4_096
 _KEEPALIVE_IDLE_SECONDS: Final = 30
 _KEEPALIVE_INTERVAL_SECONDS: Final = 10
 _KEEPALIVE_PROBES: Final = 3
-#: Keepalive does not probe while answers wait for the client. This ends such a connection after the same time.
+#: Keepalive does not probe while answers wait for the client. TCP ends such a connection after this time.
 _UNSENT_MS_MAX: Final = 60_000
 
 #: Type of a session's first frame, where a frame has it.
