@@ -674,13 +674,15 @@ type Limit struct {
 	Watches int64
 	// Leases that the user was granted and that have not ended; not for a prefix.
 	Leases int64
-	// Keys; not for a user.
+	// Keys below the prefix, or in the ranges that the roles of the user may write.
 	Keys int64
-	// Bytes of the keys and their newest values; not for a user.
+	// Bytes of these keys and their newest values.
 	StoredBytes int64
+	// Bytes that puts may write a second, at each gateway.
+	WriteRate int64
 }
 
-func (*Limit) layout() layout { return layout{0, 0, 7} }
+func (*Limit) layout() layout { return layout{0, 0, 8} }
 
 func (m *Limit) walk(c *coder) {
 	c.text(&m.User)
@@ -690,6 +692,7 @@ func (m *Limit) walk(c *coder) {
 	c.int(&m.Leases)
 	c.int(&m.Keys)
 	c.int(&m.StoredBytes)
+	c.int(&m.WriteRate)
 }
 
 // LimitListRequest: asks for all limits.
@@ -749,7 +752,7 @@ type LimitUse struct {
 	Limit Limit
 	// Leases of the user, if they have a limit.
 	Leases int64
-	// Keys below the prefix, if keys or bytes have a limit.
+	// Keys that count for the limit, if keys or bytes have a limit.
 	Keys int64
 	// Their bytes.
 	StoredBytes int64

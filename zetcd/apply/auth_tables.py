@@ -13,6 +13,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from msgspec import msgpack
+from msgspec.structs import astuple
+
 from zetcd.messages.auth import AuthState, Role, User
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.limits import Limit, StoredUse
@@ -38,6 +41,11 @@ _ROLE_DECODER: Final = decoder_of(Role)
 _LIMIT_DECODER: Final = decoder_of(Limit)
 _USE_DECODER: Final = decoder_of(StoredUse)
 _KINDS: Final = {_USER: "user", _ROLE: "role", _USER_LIMIT: "limit of user"}
+
+
+def encode_limit(limit: Limit) -> bytes:
+    """Return the record of a limit. Without a write rate, every version stores the same bytes."""
+    return encode(limit) if limit.write_rate else msgpack.encode(astuple(limit)[:-1])
 
 
 def record_name(key: bytes) -> str:
@@ -150,7 +158,7 @@ class WritableAuthTables(AuthTables):
 
     def save_limit(self, limit: Limit) -> None:
         """See `WritableRecords.save_limit`."""
-        self._table.put(_limit_key(limit), encode(limit))
+        self._table.put(_limit_key(limit), encode_limit(limit))
 
     def delete_limit(self, limit: Limit) -> None:
         """See `WritableRecords.delete_limit`."""

@@ -14,6 +14,7 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.messages.auth import AuthDisableRequest, AuthEnableRequest, AuthQuestion
+from zetcd.messages.client import WRITE_RATE
 from zetcd.messages.cluster import (
     AlarmRequest,
     HashKVRequest,
@@ -27,6 +28,7 @@ from zetcd.messages.lease import (
     LeaseLeasesRequest,
     LeaseTimeToLiveRequest,
 )
+from zetcd.messages.limits import LimitSetRequest
 
 #: Requests that change nothing, or nothing that once more would change again (keep-alive, alarm, auth).
 REPEATABLE: Final = frozenset(
@@ -70,6 +72,7 @@ class Call:
         "body",
         "deadline",
         "error",
+        "feature",
         "is_done",
         "is_repeatable",
         "is_retried",
@@ -93,6 +96,10 @@ class Call:
         self.is_repeatable = is_repeatable(request)
         #: Refusals are not waited out: who asked wants to hear that this member does not lead.
         self.is_retried = type(request) is not MoveLeaderRequest
+        #: A member without this feature would ignore a part of the request; "" = none is needed.
+        self.feature = ""
+        if type(request) is LimitSetRequest and request.limit.write_rate:
+            self.feature = WRITE_RATE
         self.request_id = 0
         self.is_sent = False
         self.sent_at = 0.0

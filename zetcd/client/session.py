@@ -210,6 +210,9 @@ class ClientSession:
                 call, RequestTooLarge(f"{len(call.body)} bytes, at most {limit} are allowed")
             )
             return
+        if call.feature and call.feature not in self.welcome.features:
+            self._fail(call, NotCapable(f"the version of the member does not know {call.feature}"))
+            return
         self._last_id = call.request_id = self._last_id + 1
         call.is_sent = True
         call.sent_at = now

@@ -109,6 +109,7 @@ _SHOWN: Final[Mapping[type[Message], tuple[str, ...]]] = {
         "leases:leases_max",
         "keys:keys_max",
         "stored_bytes:bytes_max",
+        "write_rate:write_rate_max",
     ),
 }
 _FIELDS: Final = {

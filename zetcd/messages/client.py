@@ -92,6 +92,8 @@ HEADER_BYTES: Final = _HEADER.size
 WATCH_CREDIT_INITIAL: Final = (1024, 4 * 1024 * 1024)
 #: Feature of a server that knows ``need_leader`` of `WatchCreateRequest`.
 NEED_LEADER: Final = "need-leader"
+#: Feature of a server that knows ``write_rate`` of `zetcd.messages.limits.Limit`.
+WRITE_RATE: Final = "write-rate"
 
 
 class FrameType(IntEnum):
@@ -276,6 +278,7 @@ __all__ = [
     "MAJOR",
     "NEED_LEADER",
     "WATCH_CREDIT_INITIAL",
+    "WRITE_RATE",
     "ClientHello",
     "ErrorBody",
     "FrameHeader",

@@ -18,10 +18,12 @@ class Limit(Message, frozen=True):
     watches: int = 0
     #: Of a user: those that he was granted and that have not ended.
     leases: int = 0
-    #: Below a prefix.
+    #: Below the prefix, or in the ranges that the roles of the user may write.
     keys: int = 0
-    #: Below a prefix: keys with their newest values.
+    #: Of these keys with their newest values.
     stored_bytes: int = 0
+    #: Bytes that puts may write a second, at each gateway.
+    write_rate: int = 0
 
 
 class LimitUse(Message, frozen=True):

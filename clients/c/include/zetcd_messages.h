@@ -1212,10 +1212,12 @@ struct zetcd_limit {
     int64_t watches;
     /** Leases that the user was granted and that have not ended; not for a prefix. */
     int64_t leases;
-    /** Keys; not for a user. */
+    /** Keys below the prefix, or in the ranges that the roles of the user may write. */
     int64_t keys;
-    /** Bytes of the keys and their newest values; not for a user. */
+    /** Bytes of these keys and their newest values. */
     int64_t stored_bytes;
+    /** Bytes that puts may write a second, at each gateway. */
+    int64_t write_rate;
 };
 
 /** Sets the limit of a user or a prefix, in place of an earlier one. See 5.9. */
@@ -1253,7 +1255,7 @@ struct zetcd_limit_use {
     zetcd_limit limit;
     /** Leases of the user, if they have a limit. */
     int64_t leases;
-    /** Keys below the prefix, if keys or bytes have a limit. */
+    /** Keys that count for the limit, if keys or bytes have a limit. */
     int64_t keys;
     /** Their bytes. */
     int64_t stored_bytes;

@@ -644,8 +644,9 @@ static const message_field fields_limit[] = {
     FIELD(zetcd_limit, leases, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
     FIELD(zetcd_limit, keys, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
     FIELD(zetcd_limit, stored_bytes, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_limit, write_rate, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
 };
-const message_type type_limit = {"Limit", 0, sizeof(zetcd_limit), fields_limit, 7};
+const message_type type_limit = {"Limit", 0, sizeof(zetcd_limit), fields_limit, 8};
 
 static const message_field fields_limit_use[] = {
     FIELD(zetcd_limit_use, limit, REQUIRED, KIND_MESSAGE, SHAPE_ONE, &type_limit),

@@ -151,10 +151,12 @@ parts! {
         watches: i64 = 0,
         /// Leases that the user was granted and that have not ended; not for a prefix.
         leases: i64 = 0,
-        /// Keys; not for a user.
+        /// Keys below the prefix, or in the ranges that the roles of the user may write.
         keys: i64 = 0,
-        /// Bytes of the keys and their newest values; not for a user.
+        /// Bytes of these keys and their newest values.
         stored_bytes: i64 = 0,
+        /// Bytes that puts may write a second, at each gateway.
+        write_rate: i64 = 0,
     }
 
     /// A limit, and how much of it is used.
@@ -163,7 +165,7 @@ parts! {
         limit: Limit,
         /// Leases of the user, if they have a limit.
         leases: i64 = 0,
-        /// Keys below the prefix, if keys or bytes have a limit.
+        /// Keys that count for the limit, if keys or bytes have a limit.
         keys: i64 = 0,
         /// Their bytes.
         stored_bytes: i64 = 0,

@@ -128,7 +128,7 @@ UINT64_MAX = 2**64 - 1
 INT63_MAX = 2**63 - 1
 
 _ALL_BYTES = bytes(range(256))
-_LIMIT = Limit("ann", requests=100, watches=9, leases=5)
+_LIMIT = Limit("ann", requests=100, watches=9, leases=5, write_rate=4096)
 _PERMISSION = Permission(PermissionType.READWRITE, b"a", b"b")
 _NESTED = TxnRequest(
     (

@@ -31,6 +31,7 @@ from zetcd.messages.kv import (
     ResponseHeader,
     TxnRequest,
 )
+from zetcd.messages.limits import Limit, LimitSetRequest
 
 HEADER = ResponseHeader(7, 2)
 PUT = PutRequest(b"k", b"v")
@@ -170,6 +171,14 @@ def test_a_request_that_an_older_member_does_not_know_says_so() -> None:
     dialogue.refuse(dialogue.sent()[0].request_id, UnknownMessage("message 6"))
     with pytest.raises(NotCapable, match="the version of the member that was asked"):
         call.unwrap()
+
+
+def test_a_write_rate_is_not_sent_to_a_member_that_would_ignore_it() -> None:
+    dialogue = ready()
+    call = dialogue.call(LimitSetRequest(Limit("al", write_rate=9)))
+    with pytest.raises(NotCapable, match="does not know write-rate"):
+        call.unwrap()
+    assert FrameType.REQ not in dialogue.sent_kinds()
 
 
 def test_a_mutation_that_was_not_begun_is_tried_again_until_it_works() -> None:

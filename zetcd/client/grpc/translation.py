@@ -54,6 +54,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.client import (
     HEADER_BYTES,
     NEED_LEADER,
+    WRITE_RATE,
     ClientHello,
     ErrorBody,
     FrameHeader,
@@ -351,7 +352,8 @@ class Translation:
         ids = dict(read_fields(header))
         welcome = Welcome(
             minor=0,
-            features=(NEED_LEADER,),
+            # `_request` refuses every limit, and says why.
+            features=(NEED_LEADER, WRITE_RATE),
             cluster_id=cast(int, ids.get(1, 0)),
             member_id=cast(int, ids.get(2, 0)),
             member_name="",

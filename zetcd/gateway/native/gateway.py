@@ -45,6 +45,7 @@ from zetcd.messages.client import (
     HEADER_BYTES,
     MAGIC,
     NEED_LEADER,
+    WRITE_RATE,
     ClientHello,
     FrameHeader,
     FrameType,
@@ -67,7 +68,7 @@ from zetcd.metrics import figure
 #: Minor versions this server speaks.
 MINORS: Final = (0,)
 #: Features both sides may rely on if both name them.
-FEATURES: Final = ("partial-range", NEED_LEADER)
+FEATURES: Final = ("partial-range", NEED_LEADER, WRITE_RATE)
 #: How often silent sessions are looked for, as a share of the ping interval.
 _LIVENESS_SHARE: Final = 0.25
 #: Frames kept for a client whose pipe is full are tried again.
