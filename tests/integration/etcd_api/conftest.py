@@ -7,9 +7,11 @@ from collections.abc import Iterator
 import pytest
 
 from tests.integration.cluster import Cluster
+from tests.integration.etcd_api import auth_etcdctl
 from tests.integration.etcd_api.auth_scene import Scene
 from tests.integration.etcd_api.auth_ways import Way
 from tests.integration.etcd_api.etcdctl import Etcdctl
+from tests.integration.etcd_api.go_programs import program
 from tests.integration.etcd_api.stubs import EtcdClient
 
 
@@ -47,4 +49,7 @@ def etcdctl(etcd_cluster: Cluster) -> Etcdctl:
 def way(request: pytest.FixtureRequest, scene: Scene) -> Way:
     """Return a way to the ``scene`` of the test's file; `auth_scene.case` says which."""
     kind: type[Way] = request.param
+    if kind is auth_etcdctl.Etcdctl:
+        # A test that is skipped halfway would leave its changes in the shared scene.
+        program("etcdctl")
     return scene.way(kind)
