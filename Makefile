@@ -182,6 +182,7 @@ $(RELEASE)/.stamp: $(VENV)/.dev-stamp $(shell find zetcd -name '*.c' -o -name '*
 	ZETCD_COMPILE=1 $(PIP) wheel --no-deps --no-build-isolation --wheel-dir build/wheel .
 	$(BIN)/python -m zipfile -e build/wheel/*.whl $(RELEASE)
 	mkdir -p dist
+	rm -f dist/*.whl
 	cp build/wheel/*.whl dist/
 	touch $@
 

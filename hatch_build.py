@@ -77,7 +77,7 @@ class CustomBuildHook(BuildHookInterface[Any]):
         shutil.rmtree(target, ignore_errors=True)
         _say("compiling the busiest modules, which takes some minutes; ZETCD_COMPILE=0 skips it")
         try:
-            tagging = {"tag": _use_zig(machine)} if machine else {"infer_tag": True}
+            tagging = {"tag": _use_zig(machine, target)} if machine else {"infer_tag": True}
             libraries = compile_modules(root, target, sources)
         except (Exception, SystemExit) as error:  # noqa: BLE001 - the sources work whatever failed
             return f"compiling failed with {error!r}; pip --verbose shows the details"
@@ -112,14 +112,13 @@ def _machine() -> str:
     return machine
 
 
-def _use_zig(machine: str) -> str:
+def _use_zig(machine: str, target: Path) -> str:
     """Let setuptools compile for ``machine``; return the tag of the wheel.
 
     The headers of this Python serve for both machines: their C types have the same sizes and byte order.
     """
-    zig = shlex.join(
-        [str(files("ziglang") / "zig"), "cc", "-target", f"{machine}-linux-gnu.2.{_GLIBC}"]
-    )
+    options = ["-target", f"{machine}-linux-gnu.2.{_GLIBC}", f"-I{_own_headers(machine, target)}"]
+    zig = shlex.join([str(files("ziglang") / "zig"), "cc", *options])
     python = sysconfig.get_config_var("py_version_nodot")
     os.environ.update(
         CC=zig,
@@ -127,6 +126,15 @@ def _use_zig(machine: str) -> str:
         SETUPTOOLS_EXT_SUFFIX=f".cpython-{python}-{machine}-linux-gnu.so",
     )
     return f"cp{python}-cp{python}-manylinux_2_{_GLIBC}_{machine}"
+
+
+def _own_headers(machine: str, target: Path) -> Path:
+    """Return a folder that has this Python's pyconfig.h where Debian's headers look for that of ``machine``."""
+    headers, folder = Path(sysconfig.get_path("include")), target / "include"
+    own = headers.parent / (sysconfig.get_config_var("MULTIARCH") or "") / headers.name
+    if own.is_dir():
+        shutil.copytree(own, folder / f"{machine}-linux-gnu" / headers.name)
+    return folder
 
 
 def _say(text: str) -> None:
