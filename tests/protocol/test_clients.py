@@ -11,6 +11,7 @@ import pytest
 from protocol.conformance import matrix
 from protocol.conformance.matrix import built, clients_here, results
 from protocol.conformance.play import DIALOGUES
+from zetcd import __version__
 
 CLIENTS = clients_here()
 
@@ -32,3 +33,28 @@ def test_the_overview_has_the_example_that_is_tried_after_installation(language:
     readme = (matrix.CLIENTS / language / "README.md").read_text()
     example = re.findall(r"^```.*?\n(.*?)^```", readme, re.MULTILINE | re.DOTALL)[0]
     assert example in (matrix.CLIENTS / "README.md").read_text()
+
+
+def test_the_c_example_is_the_one_that_is_compiled() -> None:
+    example = (matrix.CLIENTS / "c/examples/hello.c").read_text().partition("\n")[2]
+    assert example in (matrix.CLIENTS / "c/README.md").read_text()
+
+
+#: File → what stands before the client's version. A Go module has none in its files.
+_BEFORE_VERSION = {
+    "c/CMakeLists.txt": r"project\(zetcd VERSION ",
+    "java/pom.xml": r"zetcd[\w-]*</artifactId>\s*<version>",
+    "java/README.md": r"<version>",
+    "rust/Cargo.toml": r'name = "zetcd"\nversion = "',
+    "rust/Cargo.lock": r'name = "zetcd"\nversion = "',
+    "typescript/package.json": r'"zetcd",\s*"version": "',
+    "typescript/package-lock.json": r'"zetcd",\s*"version": "',
+    "typescript/README.md": r"zetcd-",
+    "typescript/src/options.ts": r"zetcd-node/",
+}
+
+
+@pytest.mark.parametrize("file", _BEFORE_VERSION)
+def test_a_client_has_the_version_of_zetcd(file: str) -> None:
+    text = (matrix.CLIENTS / file).read_text()
+    assert set(re.findall(_BEFORE_VERSION[file] + r"(\d+\.\d+\.\d+)", text)) == {__version__}

@@ -6,13 +6,12 @@ int main(void)
 {
     zetcd_error error;
     zetcd_range_response *found = NULL;
+    zetcd_bytes key = zetcd_text("greeting");
     zetcd *client = zetcd_open("tcp://127.0.0.1:2382", NULL, &error);
-    if (client == NULL || zetcd_put(client, zetcd_text("greeting"), zetcd_text("hello"), &error) != 0 ||
-        zetcd_get(client, zetcd_text("greeting"), &found, &error) != 0)
-        fprintf(stderr, "%s%s\n", error.text, error.may_have_happened ? " (it may have happened)" : "");
-    else
-        printf("%s at revision %lld\n", found->kvs[0].value.data, (long long)found->header.revision);
+    bool ok = client != NULL && zetcd_put(client, key, zetcd_text("hello"), &error) == 0;
+    ok = ok && zetcd_get(client, key, &found, &error) == 0;
+    puts(ok ? found->kvs[0].value.data : error.text);
     zetcd_free(found);
     zetcd_close(client);
-    return error.number != 0;
+    return ok ? 0 : 1;
 }
