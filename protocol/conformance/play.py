@@ -23,6 +23,8 @@ _NEVER_MS: Final = 600_000
 _FIRST_PING: Final = 2**40
 #: A client rounds up, and may have looked at its clock a moment before the call.
 _ROUNDING_MS: Final = 100
+#: A client need not hold more than 4096 unread frames that it has not asked for.
+_BURST_FRAMES: Final = 4_000
 _WELCOME: Final = {
     "minor": 0,
     "features": FEATURES,
@@ -231,7 +233,10 @@ class Stage:
         self._session.send_bytes(bytes.fromhex(data))
 
     async def _frame(self, frame: str, times: int = 1) -> None:
-        self._session.send_raw(bytes.fromhex(frame), times)
+        for sent in range(0, times, _BURST_FRAMES):
+            if sent:
+                await self._ping(sent)
+            self._session.send_raw(bytes.fromhex(frame), min(times - sent, _BURST_FRAMES))
 
     async def _cut(self, _: object) -> None:
         self._session.cut()

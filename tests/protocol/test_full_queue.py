@@ -1,4 +1,4 @@
-"""libzmq does not end a client whose receive queue was full when the connection was reset (docs/protocol.md, 2.3)."""
+"""The Python client's receive queue has a bound, and libzmq does not abort when it is full (docs/protocol.md, 2.3)."""
 
 from __future__ import annotations
 
@@ -6,34 +6,58 @@ import asyncio
 import sys
 from typing import Final
 
-from protocol.conformance.gateway import Gateways
+import pytest
 
-#: Reads nothing until its input ends. Then it reads what has come, up to a full queue.
+from protocol.conformance.gateway import Gateways
+from zetcd.client.transport import CONNECTION_FRAMES_MAX, LIMIT_STEP, queue_limit
+
+#: Reads nothing until its input ends. Then it reads what has come, and prints how many frames.
 _SLEEPER: Final = """
 import sys
+from zetcd.client import ClientOptions
 from zetcd.client.transport import Transport
-transport = Transport()
+from zetcd.messages.client import FrameType, pack_frame
+owed = int(sys.argv[2])
+transport = Transport(ClientOptions(), lambda: owed)
 transport.open(1, sys.argv[1])
+transport.send([pack_frame(FrameType.GOAWAY, 0)])
 sys.stdin.read()
 read = 0
-while read < 2**20 and not transport.loss():
-    read += len(transport.receive())
+while (frames := transport.receive()) or (read < owed + 4096 and not transport.loss()):
+    read += len(frames)
 transport.close()
+print(read)
 """
 
 
-async def _flooded() -> tuple[int | None, bytes]:
+async def _flooded(owed: int) -> int:
     gateways = Gateways()
     await gateways.start(1)
     pipe = asyncio.subprocess.PIPE
-    command = (sys.executable, "-c", _SLEEPER, gateways.endpoints[0])
-    process = await asyncio.create_subprocess_exec(*command, stdin=pipe, stderr=pipe)
+    command = (sys.executable, "-c", _SLEEPER, gateways.endpoints[0], str(owed))
+    process = await asyncio.create_subprocess_exec(*command, stdin=pipe, stdout=pipe, stderr=pipe)
     connection = await gateways.connections.get()
+    await connection.frames.get()
     await connection.flood_and_reset([bytes(16)], 2_000_000)
     await gateways.stop()
-    _, errors = await process.communicate(b"")
-    return process.returncode, errors
+    read, errors = await process.communicate(b"")
+    assert (process.returncode, errors) == (0, b"")
+    return int(read)
 
 
-def test_the_python_client_outlives_it() -> None:
-    assert asyncio.run(_flooded()) == (0, b"")
+@pytest.mark.parametrize("owed", [0, 30_000])
+def test_a_flood_and_a_reset_fill_the_queue_up_to_its_bound(owed: int) -> None:
+    assert owed + 4096 <= asyncio.run(_flooded(owed)) <= owed + 16_384
+
+
+@pytest.mark.parametrize("owed", [0, 1, 1024, 30_001])
+def test_the_limit_keeps_its_distance_and_never_lets_libzmq_resume(owed: int) -> None:
+    for read in (*range(50_000), 2**30 - 1, 2**30, CONNECTION_FRAMES_MAX):
+        limit, end = queue_limit(read, owed), read + LIMIT_STEP
+        assert end + owed + 4096 <= limit <= read + owed + 16_384
+        half = (limit + 1) // 2
+        assert read // half == end // half
+
+
+def test_the_limit_fits_into_31_bits() -> None:
+    assert queue_limit(CONNECTION_FRAMES_MAX + 2 * LIMIT_STEP, 2**40) < 2**31 - 1

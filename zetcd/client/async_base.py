@@ -54,7 +54,7 @@ class AsyncClientBase(ABC):
             options, endpoints, timeout, user=user, password=password, token=token
         )
         self._session = ClientSession(self._options, random.Random())  # noqa: S311 - jitter
-        self._transport = transport_for(self._options)
+        self._transport = transport_for(self._options, self._session.frames_owed)
 
     async def __aenter__(self) -> Self:
         return self

@@ -20,6 +20,9 @@ RENEW_SHARE: Final = 1 / 3
 #: Pause before a renewal that failed is tried again, in seconds.
 RENEW_RETRY_SECONDS: Final = 0.5
 
+#: Every client must take frames of this size: docs/protocol.md, 9.
+_FRAME_BYTES_MIN: Final = 4 << 20
+
 _HOST_AND_PORT: Final = re.compile(
     r"(?P<host>\[[0-9A-Fa-f:.%]+\]|[^\s:/\[\]]+)(?::(?P<port>\d{1,5}))?"
 )
@@ -56,6 +59,8 @@ class ClientOptions:
     tls: TlsOptions = field(default_factory=TlsOptions)
     #: Keys for ``tcp://`` endpoints; without them they speak clear text.
     curve: CurveOptions = field(default_factory=CurveOptions)
+    #: A longer frame from a ``tcp://`` endpoint ends the connection. A range comes in many frames.
+    frame_bytes_max: int = 1 << 30
 
     def __post_init__(self) -> None:
         """Refuse options with which no call could ever succeed."""
@@ -65,6 +70,9 @@ class ClientOptions:
             value = getattr(self, name)
             if not value > 0:
                 raise InvalidArgument(field=name, value=value, limit="positive")
+        if not _FRAME_BYTES_MIN <= self.frame_bytes_max < 1 << 63:
+            limit = f"at least {_FRAME_BYTES_MIN} and below 2**63"
+            raise InvalidArgument(field="frame_bytes_max", value=self.frame_bytes_max, limit=limit)
         if len({is_web(each) for each in self.endpoints}) > 1:
             limit = "all of the native protocol (tcp://) or all of the etcd API (http://, https://)"
             raise InvalidArgument(field="endpoints", value=",".join(self.endpoints), limit=limit)

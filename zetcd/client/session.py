@@ -58,6 +58,7 @@ from zetcd.messages.auth import AuthenticateResponse
 from zetcd.messages.client import (
     HEADER_BYTES,
     NEED_LEADER,
+    WATCH_CREDIT_INITIAL,
     ClientHello,
     ErrorBody,
     FrameHeader,
@@ -179,6 +180,10 @@ class ClientSession:
             FrameType.PONG: self._on_pong,
             FrameType.GOAWAY: self._on_goaway,
         }
+
+    def frames_owed(self) -> int:
+        """Return how many answers and watch responses the member may send without another request."""
+        return len(self._inflight) + WATCH_CREDIT_INITIAL[0] * len(self._streams)
 
     # --- calls ------------------------------------------------------------------------------------
 

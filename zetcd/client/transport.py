@@ -10,11 +10,12 @@ from __future__ import annotations
 
 import socket as sockets
 import struct
+from collections.abc import Callable
 from typing import Final, Protocol, TypeAlias
 
 import zmq
 
-from zetcd.client.curve import CurveOptions, Keyring
+from zetcd.client.curve import Keyring
 from zetcd.client.endpoint_names import EndpointNames, has_name
 from zetcd.client.options import ClientOptions, is_web
 from zetcd.errors import InvalidArgument, NotConnected, RetryClass
@@ -26,10 +27,13 @@ Pollable: TypeAlias = "zmq.Socket[bytes] | sockets.socket | NameLookups"
 
 #: Frames read in one turn, so that timers and the application get their turn too.
 RECEIVE_FRAMES_MAX: Final = 2_000
-#: Frames that may wait unread. libzmq can abort when it reads again from a connection whose queue was full.
-#: So the limit moves ahead of the frames read, and a full queue stays stopped: docs/protocol.md, 2.3.
-_UNREAD_FRAMES: Final = 1 << 19
-_LIMIT_STEP: Final = 1 << 12
+#: Frames that may wait unread beyond those that the member owes: pings, parts of ranges, late answers.
+_SPARE_FRAMES: Final = 4_096
+#: Frames that may be read before the limit of the queue must move.
+LIMIT_STEP: Final = 4_096
+#: The limit counts all frames of a connection in 31 bits. These two keep it within them.
+CONNECTION_FRAMES_MAX: Final = 2_000_000_000
+_OWED_FRAMES_MAX: Final = 100_000_000
 #: Time a farewell has to leave the process.
 _LINGER_MS: Final = 50
 
@@ -74,10 +78,10 @@ class Link(Protocol):
         """End everything."""
 
 
-def transport_for(options: ClientOptions) -> Link:
+def transport_for(options: ClientOptions, frames_owed: Callable[[], int]) -> Link:
     """Return the transport that the endpoints ask for."""
     if not is_web(options.endpoints[0]):
-        return Transport(options.curve)
+        return Transport(options, frames_owed)
     from zetcd.client.grpc.transport import GrpcTransport  # noqa: PLC0415 - costs time to load
 
     return GrpcTransport(options)
@@ -90,16 +94,29 @@ def not_connected(detail: str) -> bytes:
     return pack_frame(FrameType.ERR, 0, encode(body))
 
 
+def queue_limit(read: int, owed: int) -> int:
+    """Return the RCVHWM for the next `LIMIT_STEP` frames: docs/protocol.md, 2.3.
+
+    libzmq can abort when it resumes a connection whose queue was full. It resumes when half of
+    the limit has been read, so that half must not lie within the step.
+    """
+    end = read + LIMIT_STEP
+    limit = end + _SPARE_FRAMES + min(owed, _OWED_FRAMES_MAX)
+    return max(limit, 2 * end + 1) if limit > 2 * read else limit
+
+
 class Transport:
     """The sockets of at most one connection."""
 
-    def __init__(self, curve: CurveOptions | None = None) -> None:
-        """Start without a socket.
+    def __init__(self, options: ClientOptions, frames_owed: Callable[[], int]) -> None:
+        """Start without a socket; ``frames_owed`` says how many frames the session has asked for.
 
         Raises:
             InvalidArgument: a file of keys cannot be used.
         """
-        self._keyring = Keyring(curve or CurveOptions())
+        self._keyring = Keyring(options.curve)
+        self._frame_bytes_max = options.frame_bytes_max
+        self._frames_owed = frames_owed
         self._endpoint = ""
         #: Why there is no use in trying this endpoint again; to be told to the session.
         self._verdict = ""
@@ -115,6 +132,10 @@ class Transport:
         self._held: list[bytes] | None = None
         self._is_proven = True
         self._frames_read = 0
+        #: The most frames that the member has owed at once on this connection.
+        self._owed_peak = 0
+        #: Frames read when the limit of the queue was last set.
+        self._moved_at = 0
 
     def open(self, number: int, endpoint: str) -> None:
         """Begin to connect to ``endpoint``, instead of what was connected before."""
@@ -123,8 +144,9 @@ class Transport:
         # A frame that cannot be sent now would have to be kept elsewhere: the server's limit of
         # requests in flight bounds what lies here.
         socket.setsockopt(zmq.SNDHWM, 0)
-        socket.setsockopt(zmq.RCVHWM, 2 * (_UNREAD_FRAMES + _LIMIT_STEP))
-        self._frames_read = 0
+        self._frames_read = self._owed_peak = 0
+        self._move_limit(socket)
+        socket.setsockopt(zmq.MAXMSGSIZE, self._frame_bytes_max)
         socket.setsockopt(zmq.LINGER, 0)
         socket.setsockopt(zmq.RECONNECT_IVL, -1)
         socket.setsockopt(zmq.TCP_KEEPALIVE, 1)
@@ -148,6 +170,14 @@ class Transport:
             self._connect(found)
         else:
             self._held = []
+
+    def _move_limit(self, socket: zmq.Socket[bytes]) -> None:
+        self._moved_at = self._frames_read
+        socket.setsockopt(zmq.RCVHWM, queue_limit(self._frames_read, self._owed_peak))
+        if self._frames_read >= CONNECTION_FRAMES_MAX:
+            self._failure = (
+                f"the connection has reached its limit of {CONNECTION_FRAMES_MAX} frames"
+            )
 
     def _connect(self, endpoint: str) -> None:
         assert self._socket is not None
@@ -185,6 +215,10 @@ class Transport:
         if self._held is not None:
             self._held += frames
             return
+        owed = self._frames_owed()
+        if owed > self._owed_peak:
+            self._owed_peak = owed
+            self._move_limit(self._socket)
         send = self._socket.send
         try:
             for frame in frames:
@@ -199,16 +233,15 @@ class Transport:
         frames: list[bytes] = []
         if self._socket is None:
             return frames
+        if self._frames_read + RECEIVE_FRAMES_MAX > self._moved_at + LIMIT_STEP:
+            self._move_limit(self._socket)
         receive = self._socket.recv
         try:
             while len(frames) < RECEIVE_FRAMES_MAX:
                 frames.append(receive(_NOBLOCK))
         except zmq.Again:
             pass
-        read = self._frames_read = self._frames_read + len(frames)
-        if read >= _UNREAD_FRAMES and read % _LIMIT_STEP < len(frames):
-            limit = read + _UNREAD_FRAMES
-            self._socket.setsockopt(zmq.RCVHWM, limit if limit < 1 << 30 else 0)
+        self._frames_read += len(frames)
         if self._verdict:
             frames.append(not_connected(f"{self._endpoint}: {self._verdict}"))
             self._verdict = ""

@@ -101,6 +101,7 @@ static bool send_call(zetcd *client, call *each)
     int64_t left = each->deadline - client->now;
     uint32_t deadline = left < 1 ? 1 : left > UINT32_MAX ? UINT32_MAX : (uint32_t)left;
     uint64_t id = client->last_id + 1;
+    transport_expect(&client->transport, client->in_flight.count + 1, client->watches_count);
     if (!transport_send(&client->transport, FRAME_REQ, id, deadline, each->body.data, each->body.size))
         return false;
     client->last_id = id;

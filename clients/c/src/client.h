@@ -177,6 +177,7 @@ struct zetcd {
     call_list paused;
     call_list finished;
     zetcd_watch *watches;
+    size_t watches_count;
     /** Those that have news nobody was told of. */
     zetcd_watch *woken;
 

@@ -61,6 +61,7 @@ static void open_stream(zetcd_watch *watch)
     request.stream_id = client->last_id + 1;
     /* Before it was created once, "from now on" still means the moment of creation. */
     request.start_revision = watch->is_created ? watch->next_revision : watch->request->start_revision;
+    transport_expect(&client->transport, client->in_flight.count, client->watches_count);
     if (!send_message(client, FRAME_WATCH, request.stream_id, &type_watch_create_request, &request))
         return; /* The connection has just ended. */
     id_set(client, &watch->named, ++client->last_id);
@@ -261,6 +262,7 @@ zetcd_watch *zetcd_watch_begin(zetcd *client, const zetcd_watch_create_request *
     if (client->watches != NULL)
         client->watches->previous = watch;
     client->watches = watch;
+    client->watches_count++;
     open_stream(watch);
     client_hurry(client);
     return watch;
@@ -353,6 +355,7 @@ void zetcd_watch_close(zetcd_watch *watch)
     }
     suspend(watch);
     *(watch->previous != NULL ? &watch->previous->next : &client->watches) = watch->next;
+    client->watches_count--;
     if (watch->next != NULL)
         watch->next->previous = watch->previous;
     zetcd_watch **woken = &client->woken;

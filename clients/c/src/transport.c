@@ -16,10 +16,13 @@
 enum {
     EVENTS = ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_CLOSED | ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL |
              ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL | ZMQ_EVENT_HANDSHAKE_FAILED_AUTH,
-    /* Frames that may wait unread. libzmq can abort when it reads again from a connection whose queue was full.
-     * So the limit moves ahead of the frames read, and a full queue stays stopped: docs/protocol.md, 2.3. */
-    UNREAD_FRAMES = 1 << 19,
-    LIMIT_STEP = 1 << 12
+    /* Frames that may wait unread beyond those that the member owes: pings, parts of ranges, late answers. */
+    SPARE_FRAMES = 4096,
+    /* Frames that may be read before the limit of the queue must move. */
+    LIMIT_STEP = 4096,
+    /* The limit counts all frames of a connection in 31 bits. These two keep it within them. */
+    CONNECTION_FRAMES_MAX = 2000000000,
+    OWED_FRAMES_MAX = 100000000
 };
 
 int64_t clock_ms(void)
@@ -77,6 +80,31 @@ static bool fail(transport *link, const char *what, const char *detail)
     return false;
 }
 
+/**
+ * Set the limit of the queue for the next LIMIT_STEP frames: docs/protocol.md, 2.3.
+ * libzmq can abort when it resumes a connection whose queue was full. It resumes when half of the limit has been read,
+ * so that half must not lie within the step.
+ */
+static bool move_limit(transport *link)
+{
+    if (link->frames_read >= CONNECTION_FRAMES_MAX)
+        return fail(link, "the connection has reached its limit", "2000000000 frames");
+    int64_t end = link->frames_read + LIMIT_STEP;
+    int64_t limit = end + SPARE_FRAMES + link->owed_peak;
+    if (limit > 2 * link->frames_read && limit <= 2 * end)
+        limit = 2 * end + 1;
+    return set_int(link->socket, ZMQ_RCVHWM, (int)limit);
+}
+
+void transport_expect(transport *link, size_t requests, size_t watches)
+{
+    int64_t owed = (int64_t)requests + (int64_t)watches * CREDIT_MESSAGES;
+    if (link->socket == NULL || owed <= link->owed_peak)
+        return;
+    link->owed_peak = owed < OWED_FRAMES_MAX ? owed : OWED_FRAMES_MAX;
+    move_limit(link);
+}
+
 /** Show the next key of the members, and the client's own or a new one. */
 static bool set_keys(transport *link, const zetcd_options *options)
 {
@@ -103,9 +131,9 @@ static bool set_options(transport *link, const char *url, const zetcd_options *o
 {
     void *socket = link->socket;
     /* The server's limit of requests bounds what waits here to be sent. */
-    bool is_set = set_int(socket, ZMQ_SNDHWM, 0) && set_int(socket, ZMQ_RCVHWM, 2 * (UNREAD_FRAMES + LIMIT_STEP)) &&
-                  set_int(socket, ZMQ_LINGER, 0) && set_int(socket, ZMQ_RECONNECT_IVL, -1) &&
-                  set_int(socket, ZMQ_TCP_KEEPALIVE, 1) && set_int(socket, ZMQ_IPV6, strchr(url, '[') != NULL) &&
+    bool is_set = set_int(socket, ZMQ_SNDHWM, 0) && move_limit(link) && set_int(socket, ZMQ_LINGER, 0) &&
+                  set_int(socket, ZMQ_RECONNECT_IVL, -1) && set_int(socket, ZMQ_TCP_KEEPALIVE, 1) &&
+                  set_int(socket, ZMQ_IPV6, strchr(url, '[') != NULL) &&
                   zmq_setsockopt(socket, ZMQ_MAXMSGSIZE, &options->frame_bytes_max, sizeof(int64_t)) == 0;
     return is_set || fail(link, "a socket cannot be set up", zmq_strerror(zmq_errno()));
 }
@@ -124,7 +152,7 @@ void transport_open(transport *link, const char *url, size_t *key_position, cons
 {
     transport_shut(link, 0);
     link->key_position = key_position;
-    link->frames_read = 0;
+    link->frames_read = link->owed_peak = 0;
     link->socket = zmq_socket(link->context, ZMQ_DEALER);
     if (link->socket == NULL || !open_monitor(link)) {
         fail(link, "no socket can be made", zmq_strerror(zmq_errno()));
@@ -189,10 +217,8 @@ int transport_receive(transport *link, zmq_msg_t *frame)
 {
     if (link->socket == NULL || zmq_msg_recv(frame, link->socket, ZMQ_DONTWAIT) < 0)
         return 0;
-    if (++link->frames_read >= UNREAD_FRAMES && link->frames_read % LIMIT_STEP == 0) {
-        int64_t limit = link->frames_read + UNREAD_FRAMES;
-        set_int(link->socket, ZMQ_RCVHWM, limit < 1 << 30 ? (int)limit : 0);
-    }
+    if (++link->frames_read % LIMIT_STEP == 0)
+        move_limit(link);
     if (!zmq_msg_more(frame))
         return 1;
     while (zmq_msg_more(frame) && zmq_msg_recv(frame, link->socket, ZMQ_DONTWAIT) >= 0)

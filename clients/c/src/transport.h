@@ -22,6 +22,8 @@ typedef struct transport {
     /** Which of the members' keys is shown next; it belongs to the endpoint. */
     size_t *key_position;
     int64_t frames_read;
+    /** The most frames that the member has owed at once on this connection. */
+    int64_t owed_peak;
     /** Why the connection could not begin; empty = it could. */
     char failure[160];
 } transport;
@@ -36,6 +38,9 @@ void transport_open(transport *link, const char *url, size_t *key_position, cons
 
 /** End the connection, if there is one. */
 void transport_shut(transport *link, int linger_ms);
+
+/** Make room in the queue for the answers to so many requests, and for the credit of so many watches. */
+void transport_expect(transport *link, size_t requests, size_t watches);
 
 /** Send a frame; what cannot be sent ends the connection. */
 bool transport_send(transport *link, int type, uint64_t id, uint32_t deadline_ms, const void *body, size_t size);

@@ -142,6 +142,45 @@ static void test_keys(void)
     gateway_stop(&server);
 }
 
+static int64_t queue_room(const zetcd *client)
+{
+    int limit = 0;
+    size_t size = sizeof(limit);
+    zmq_getsockopt(client->transport.socket, ZMQ_RCVHWM, &limit, &size);
+    return limit - client->transport.frames_read;
+}
+
+/** The receive queue is small, grows with the open watches, and is never without a limit. */
+static void test_queue(void)
+{
+    enum { WATCHES = 40 };
+    gateway server = {0};
+    gateway_start(&server);
+    zetcd *client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = 60000}, NULL);
+    const zetcd_watch_create_request request = {.key = KEY};
+    zetcd_error error;
+    check(zetcd_put(client, KEY, VALUE, &error) == 0, "a session opens");
+    for (int i = 0; i < WATCHES; i++)
+        zetcd_watch_close(zetcd_watch_begin(client, &request, NULL, NULL, NULL));
+    check(queue_room(client) >= 4096 && queue_room(client) <= 16384, "closed watches take no room");
+    zetcd_watch *watches[WATCHES];
+    for (int i = 0; i < WATCHES; i++)
+        watches[i] = zetcd_watch_begin(client, &request, NULL, NULL, NULL);
+    check(queue_room(client) > (int64_t)WATCHES * CREDIT_MESSAGES, "the credit of open watches has room");
+    for (int i = 0; i < WATCHES; i++)
+        zetcd_watch_close(watches[i]);
+    uint64_t connection = client->connection;
+    client->transport.frames_read = (2000000000 / 4096 + 1) * 4096 - 1;
+    for (int i = 0; i < 2; i++) {
+        zetcd_range_response *found = NULL;
+        check(zetcd_get(client, KEY, &found, &error) == 0, "a read outlives the last frame of a connection");
+        zetcd_free(found);
+    }
+    check(client->connection > connection, "a connection ends before its limit overflows");
+    zetcd_close(client);
+    gateway_stop(&server);
+}
+
 /** Whatever the gateway sends, every call ends, and puts are not repeated. */
 static void test_madness(uint64_t seed)
 {
@@ -175,6 +214,7 @@ int main(int count, char **arguments)
     test_calls();
     test_watch();
     test_flood();
+    test_queue();
     test_callback();
     test_login();
     test_keys();

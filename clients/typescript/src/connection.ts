@@ -12,12 +12,13 @@ import type { Settings } from "./options.js";
 
 /** A longer frame ends the connection. */
 const FRAME_BYTES_MAX = 2 ** 30;
-/**
- * Frames that may wait unread. libzmq can abort when it reads again from a connection whose queue was full.
- * So the limit moves ahead of the frames read, and a full queue stays stopped: docs/protocol.md, 2.3.
- */
-const UNREAD_FRAMES = 2 ** 19;
-const LIMIT_STEP = 2 ** 12;
+/** Frames that may wait unread beyond those that the member owes: pings, parts of ranges, late answers. */
+const SPARE_FRAMES = 4096;
+/** Frames that may be read before the limit of the queue must move. */
+const LIMIT_STEP = 4096;
+/** The limit counts all frames of a connection in 31 bits. These two keep it within them. */
+const CONNECTION_FRAMES_MAX = 2_000_000_000;
+const OWED_FRAMES_MAX = 100_000_000;
 /** Time that a farewell has to leave the process. */
 const LINGER_MS = 50;
 
@@ -32,6 +33,18 @@ const REFUSALS: Readonly<Record<string, string>> = {
   "handshake:error:protocol": "one side encrypts and the other does not, or it does not speak ZeroMQ",
 };
 
+/**
+ * The limit of the queue for the next `LIMIT_STEP` frames: docs/protocol.md, 2.3.
+ *
+ * libzmq can abort when it resumes a connection whose queue was full. It resumes when half of the limit has been read,
+ * so that half must not lie within the step.
+ */
+function queueLimit(read: number, owed: number): number {
+  const end = read + LIMIT_STEP;
+  const limit = end + SPARE_FRAMES + Math.min(owed, OWED_FRAMES_MAX);
+  return limit > 2 * read ? Math.max(limit, 2 * end + 1) : limit;
+}
+
 export interface Listener {
   /** A frame has come. */
   frame(frame: Buffer): void;
@@ -41,7 +54,8 @@ export interface Listener {
 
 /** What a session needs of a connection. */
 export interface Link {
-  send(frame: Buffer): void;
+  /** `owed`: frames that the member may send once it has this one. The queue gets room for them. */
+  send(frame: Buffer, owed?: number): void;
   /** Ends it; the listener hears nothing more. */
   close(): void;
 }
@@ -95,6 +109,9 @@ class Connection implements Link {
   #isSending = false;
   #isClosed = false;
   #isProven = false;
+  #read = 0;
+  /** The most frames that the member has owed at once. */
+  #owedPeak = 0;
 
   constructor(endpoint: string, listener: Listener, dialer: Dialer) {
     this.#endpoint = endpoint;
@@ -105,7 +122,11 @@ class Connection implements Link {
     });
   }
 
-  send(frame: Buffer): void {
+  send(frame: Buffer, owed = 0): void {
+    if (owed > this.#owedPeak) {
+      this.#owedPeak = owed;
+      if (this.#socket?.closed === false) this.#socket.receiveHighWaterMark = queueLimit(this.#read, owed);
+    }
     this.#outbox.push(frame);
     if (!this.#isSending) void this.#flush();
   }
@@ -124,7 +145,7 @@ class Connection implements Link {
       linger: LINGER_MS,
       reconnectInterval: -1,
       maxMessageSize: FRAME_BYTES_MAX,
-      receiveHighWaterMark: 2 * (UNREAD_FRAMES + LIMIT_STEP),
+      receiveHighWaterMark: queueLimit(0, this.#owedPeak),
       // What may be sent is bounded by the server's limit of unanswered requests.
       sendHighWaterMark: 0,
       tcpKeepalive: 1,
@@ -152,19 +173,18 @@ class Connection implements Link {
   }
 
   async #listen(socket: Dealer): Promise<void> {
-    let read = 0;
     for await (const [frame, ...others] of socket) {
       if (this.#isClosed) return;
       this.#isProven = true;
-      if (++read >= UNREAD_FRAMES && read % LIMIT_STEP === 0) {
-        const limit = read + UNREAD_FRAMES;
-        socket.receiveHighWaterMark = limit < 2 ** 30 ? limit : 0;
-      }
+      if (++this.#read % LIMIT_STEP === 0) socket.receiveHighWaterMark = queueLimit(this.#read, this.#owedPeak);
       if (others.length > 0) {
         this.#end("a message has several frames", false);
         return;
       }
       this.#listener.frame(frame as Buffer);
+      if (this.#read >= CONNECTION_FRAMES_MAX) {
+        this.#end(`the connection has reached its limit of ${CONNECTION_FRAMES_MAX} frames`, false);
+      }
     }
   }
 

@@ -76,8 +76,8 @@ export class Connector {
     this.#owner = owner;
   }
 
-  send(frame: Buffer): void {
-    this.#link?.send(frame);
+  send(frame: Buffer, owed = 0): void {
+    this.#link?.send(frame, owed);
   }
 
   /** Something needs a session. */

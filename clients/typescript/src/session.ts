@@ -9,7 +9,7 @@ import { backoff, Connector, now, type Owner } from "./connector.js";
 import { notConnected, refusalOf, refused, UNAVAILABLE, unknownOutcome, ZetcdError, type Refusal } from "./errors.js";
 import { address, bodyOf, DEADLINE_MS_MAX, HEADER_BYTES, packFrame } from "./frame.js";
 import { Login } from "./login.js";
-import { FRAMES, type KeyValue, type Messages } from "./messages.js";
+import { FRAMES, PROTOCOL, type KeyValue, type Messages } from "./messages.js";
 import { CodecError } from "./msgpack.js";
 import type { Settings } from "./options.js";
 import type { WatchStream } from "./stream.js";
@@ -91,6 +91,11 @@ export class Session implements Owner {
     }
   }
 
+  /** Answers and watch responses that the member may send without another request. */
+  #framesOwed(): number {
+    return this.#inflight.size + PROTOCOL.watch_credit.messages * this.#streams.size;
+  }
+
   #send(call: Call): void {
     const limit = Number(this.connector.welcome?.requestBytesMax ?? 0);
     if (call.bodyBytes > limit) {
@@ -107,7 +112,7 @@ export class Session implements Owner {
     this.#inflight.set(call.requestId, call);
     const remaining = Math.max(Math.ceil(call.deadline - call.sentAt), 1);
     address(frame, call.requestId, Math.min(remaining, DEADLINE_MS_MAX));
-    this.connector.send(frame);
+    this.connector.send(frame, this.#framesOwed());
   }
 
   /** Forgets a call. If the server has yet to answer it, it is told not to; says whether that was so. */
@@ -204,7 +209,7 @@ export class Session implements Owner {
     }
     const request = stream.open((this.#lastId += 1));
     this.#streams.set(stream.id, stream);
-    this.connector.send(packFrame(FRAMES.WATCH, stream.id, request.kind, request));
+    this.connector.send(packFrame(FRAMES.WATCH, stream.id, request.kind, request), this.#framesOwed());
   }
 
   #streamEnded(stream: WatchStream, error: ZetcdError): void {

@@ -149,6 +149,25 @@ test("with the key of the member a client is encrypted, also if the first key is
   await assert.rejects(open.get("a"), fails("NotConnected", "none"));
 });
 
+test("many watches may use their credit while the client has no turn", async (context) => {
+  const creates: Received[] = [];
+  const [client] = await connected(context, (received, gateway) => {
+    if (received.message["kind"] === "WatchCreateRequest") {
+      creates.push(received);
+      gateway.reply(received, "WatchResponse", { header, sequence: 1, watchId: 0, created: true }, FRAMES.WATCH);
+    } else if (received.type === FRAMES.REQ) {
+      for (const create of creates) {
+        for (let sequence = 2; sequence < 1000; sequence++) {
+          gateway.reply(create, "WatchResponse", { header, sequence, watchId: 0 }, FRAMES.WATCH);
+        }
+      }
+      gateway.reply(received, "PutResponse", { header });
+    }
+  });
+  for (let count = 0; count < 30; count++) await client.watch("a");
+  await client.put("a", "1");
+});
+
 test("a closed client ends what waits for it", async (context) => {
   const sent = resolvable<undefined>();
   const [client] = await connected(context, () => {

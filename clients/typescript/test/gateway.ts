@@ -39,7 +39,7 @@ export class Gateway {
   /** With `secretKey` it encrypts. */
   constructor(answer: (received: Received, gateway: Gateway) => void, secretKey?: string) {
     const curve = secretKey === undefined ? {} : { curveServer: true, curveSecretKey: secretKey };
-    this.#socket = new Router({ linger: 0, ...curve });
+    this.#socket = new Router({ linger: 0, sendHighWaterMark: 100_000, sendTimeout: 0, ...curve });
     this.#answer = answer;
   }
 

@@ -92,6 +92,8 @@ class ScriptedServer:
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         self._socket = self._context.socket(zmq.ROUTER)
         self._socket.setsockopt(zmq.LINGER, 0)
+        # A ROUTER drops what does not fit.
+        self._socket.setsockopt(zmq.SNDHWM, 100_000)
         self._doorkeeper = None if keys is None else Doorkeeper(self._context, keys, self._socket)
         self._socket.bind(f"tcp://127.0.0.1:{port or '*'}")
         self.endpoint = (

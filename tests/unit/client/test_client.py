@@ -29,6 +29,7 @@ from zetcd.errors import (
 from zetcd.messages.client import FrameType
 from zetcd.messages.cluster import MemberAddRequest, MemberAddResponse
 from zetcd.messages.kv import (
+    KeyValue,
     PutRequest,
     PutResponse,
     RangeRequest,
@@ -349,3 +350,43 @@ def test_an_address_the_system_refuses_is_an_endpoint_that_cannot_be_reached() -
         endpoints = ["ipc:///" + "x" * 300, server.endpoint]
         with Client(endpoints, options=options) as client:
             assert client.put(b"k").header.revision == 2
+
+
+def test_a_frame_beyond_the_limit_ends_the_connection() -> None:
+    large = KeyValue(b"k", value=bytes(5 << 20))
+
+    def answer(server: ScriptedServer, received: Received) -> None:
+        server.send(received, FrameType.RES, PutResponse(server.header(), large))
+
+    with ScriptedServer(answer) as server:
+        with Client(server.endpoint, timeout=60) as client:
+            assert client.put(b"k", b"v").prev_kv == large
+        small = ClientOptions(frame_bytes_max=4 << 20, timeout=60)
+        with Client(server.endpoint, options=small) as client, pytest.raises(UnknownOutcome):
+            client.put(b"k", b"v")
+    with pytest.raises(InvalidArgument, match="frame_bytes_max"):
+        ClientOptions(frame_bytes_max=0)
+
+
+def test_many_watches_may_use_their_credit_while_nobody_reads() -> None:
+    creates: list[Received] = []
+
+    def answer(server: ScriptedServer, received: Received) -> None:
+        answer_store(server, received)
+        if isinstance(received.body, WatchCreateRequest):
+            creates.append(received)
+        elif isinstance(received.body, WatchCloseRequest):
+            while creates:
+                create = creates.pop()
+                for each in range(2, 1002):
+                    server.send(create, FrameType.WATCH, watch_events(each, put_event(b"k", each)))
+
+    hello = welcome(dead_after_ms=600_000)
+    with (
+        ScriptedServer(answer, hello=hello) as server,
+        Client(server.endpoint, timeout=30) as client,
+    ):
+        watches = [client.watch(b"k") for _ in range(30)]
+        watches[0].close()
+        server.expect(FrameType.WATCH, WatchCloseRequest)
+        assert client.put(b"k", b"v").header.revision == 2
