@@ -23,19 +23,25 @@ type vector struct {
 	Body      json.RawMessage
 	Canonical bool
 	Refused   string
+
+	CanonicalBody string `json:"canonical_body"`
 }
 
-func readVectors(t testing.TB, name string) []vector {
+func readVectors(t testing.TB, name, list string) []vector {
 	t.Helper()
 	text, err := os.ReadFile("../../protocol/vectors/" + name)
 	if os.IsNotExist(err) {
 		t.Skip("the vectors are in zetcd's repository, and this is a copy of the module alone")
 	}
-	var found struct{ Vectors []vector }
-	if err := json.Unmarshal(text, &found); err != nil || len(found.Vectors) == 0 {
+	var file map[string]json.RawMessage
+	if err := json.Unmarshal(text, &file); err != nil {
+		t.Fatal(err)
+	}
+	var found []vector
+	if err := json.Unmarshal(file[list], &found); err != nil || len(found) == 0 {
 		t.Fatal("no vectors: ", err)
 	}
-	return found.Vectors
+	return found
 }
 
 func (v *vector) bytes(t testing.TB) []byte {
@@ -48,7 +54,7 @@ func (v *vector) bytes(t testing.TB) []byte {
 }
 
 func TestFramesMeanWhatTheVectorsSay(t *testing.T) {
-	for _, v := range readVectors(t, "codec.json") {
+	for _, v := range readVectors(t, "codec.json", "vectors") {
 		t.Run(v.Name, func(t *testing.T) {
 			frame := v.bytes(t)
 			header, body, err := parseFrame(frame)
@@ -63,11 +69,28 @@ func TestFramesMeanWhatTheVectorsSay(t *testing.T) {
 			if v.Message != "" {
 				found := checkBody(t, v.Body, body)
 				encoded = appendMessage(encoded, found)
+				if again := hex.EncodeToString(encoded[headerBytes:]); !v.Canonical && again != v.CanonicalBody {
+					t.Errorf("the body, encoded again: %s", again)
+				}
 			}
 			if v.Canonical && !bytes.Equal(encoded, frame) {
 				t.Errorf("encoded again: %x", encoded)
 			}
 		})
+	}
+}
+
+func TestUnreadableFramesAreRefused(t *testing.T) {
+	for _, v := range readVectors(t, "codec.json", "unreadable") {
+		_, body, err := parseFrame(v.bytes(t))
+		if err != nil {
+			continue
+		}
+		for tag := range int64(128) {
+			if found := newMessage(tag); found != nil && decode(body, found) == nil {
+				t.Errorf("%s was read as %+v", v.Name, found)
+			}
+		}
 	}
 }
 
@@ -158,7 +181,7 @@ func TestWhatCannotBeReadIsAnError(t *testing.T) {
 // FuzzDecode looks for a body that crashes the client, or that changes when it is written and read again.
 func FuzzDecode(f *testing.F) {
 	for _, file := range []string{"codec.json", "server.json"} {
-		for _, v := range readVectors(f, file) {
+		for _, v := range readVectors(f, file, "vectors") {
 			if frame := v.bytes(f); len(frame) > headerBytes && len(frame) < 1000 {
 				f.Add(frame[headerBytes:])
 			}

@@ -437,7 +437,7 @@ func (m *Event) walk(c *coder) {
 	optional(c, &m.PrevKV)
 }
 
-// goAway: ends a session: the member stops, or the client broke the protocol.
+// goAway: ends a session: the member stops, or the client is silent or does not read.
 type goAway struct {
 	// For people and logs.
 	Reason string

@@ -24,6 +24,8 @@ typedef struct message_field {
     size_t offset;
     size_t count_offset;
     const message_type *type;
+    /** Of KIND_ANY: the tags that may stand here, and then 0. */
+    const int *tags;
 } message_field;
 
 struct message_type {
@@ -75,5 +77,8 @@ size_t size_of_value(const message_field *field);
 
 /** Whether these bytes are UTF-8. */
 bool is_utf8(const uint8_t *data, size_t size);
+
+/** Whether a frame begins with a header of this protocol. */
+bool has_header(const uint8_t *frame, size_t size);
 
 #endif

@@ -2,8 +2,9 @@
 #include <string.h>
 
 #include "arena.h"
+#include "messages.h"
 
-/* A transaction may be nested in 32 levels, and each takes two of these. */
+/* Messages within messages. A member sends at most 66 levels. */
 enum { DEPTH_MAX = 100 };
 
 typedef struct reader {
@@ -148,16 +149,17 @@ static enum codec_result take_message(
     reader *in, const message_type *type, const token *head, void *message, int depth);
 
 /** Read one of several messages: its tag says which. */
-static enum codec_result take_any(reader *in, const token *head, zetcd_any *any, int depth)
+static enum codec_result take_any(reader *in, const int *tags, const token *head, zetcd_any *any, int depth)
 {
     const uint8_t *begin = in->next;
     token tag;
     if (head->kind != TOKEN_ARRAY || head->number == 0 || !read_token(in, &tag))
         return CODEC_MALFORMED;
-    const message_type *type =
-        tag.kind == TOKEN_UINT && tag.number <= INT32_MAX ? type_of_tag((int64_t)tag.number) : NULL;
-    if (type == NULL)
+    while (*tags != 0 && (tag.kind != TOKEN_UINT || tag.number != (uint64_t)*tags))
+        tags++;
+    if (*tags == 0)
         return CODEC_MALFORMED;
+    const message_type *type = type_of_tag(*tags);
     void *message = message_allocate(in->root, type->size);
     if (message == NULL)
         return CODEC_NO_MEMORY;
@@ -195,7 +197,7 @@ static enum codec_result take_value(reader *in, const message_field *field, cons
     case KIND_MESSAGE:
         return take_message(in, field->type, head, place, depth);
     case KIND_ANY:
-        return take_any(in, head, place, depth);
+        return take_any(in, field->tags, head, place, depth);
     case KIND_OPERAND:
         operand->is_bytes = head->kind == TOKEN_BIN;
         return operand->is_bytes ? take_bytes(in, head, &operand->bytes) : take_integer(head, true, &operand->number);
@@ -302,6 +304,11 @@ enum codec_result decode_message(const message_type *type, const uint8_t *body, 
     else
         zetcd_free(in.root);
     return result;
+}
+
+bool has_header(const uint8_t *frame, size_t size)
+{
+    return size >= HEADER_BYTES && frame[0] == FRAME_MAGIC && frame[1] == FRAME_MAJOR;
 }
 
 bool is_utf8(const uint8_t *data, size_t size)

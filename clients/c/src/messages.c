@@ -3,9 +3,12 @@
 #include "messages.h"
 
 #define FIELD(message, name, need, kind, shape, type) \
-    {#name, kind, shape, need, offsetof(message, name), 0, type}
+    {#name, kind, shape, need, offsetof(message, name), 0, type, NULL}
 #define ARRAY(message, name, need, kind, type) \
-    {#name, kind, SHAPE_ARRAY, need, offsetof(message, name), offsetof(message, name##_count), type}
+    {#name, kind, SHAPE_ARRAY, need, offsetof(message, name), offsetof(message, name##_count), type, NULL}
+#define ARRAY_OF_ANY(message, name, need, kind, ...) \
+    {#name, kind, SHAPE_ARRAY, need, offsetof(message, name), offsetof(message, name##_count), NULL, \
+        (const int[]){__VA_ARGS__, 0}}
 
 static const message_field fields_client_hello[] = {
     ARRAY(zetcd_client_hello, minors, OPTIONAL, KIND_INT, NULL),
@@ -146,15 +149,15 @@ const message_type type_compare = {"Compare", 0, sizeof(zetcd_compare), fields_c
 
 static const message_field fields_txn_request[] = {
     ARRAY(zetcd_txn_request, compare, OPTIONAL, KIND_MESSAGE, &type_compare),
-    ARRAY(zetcd_txn_request, success, OPTIONAL, KIND_ANY, NULL),
-    ARRAY(zetcd_txn_request, failure, OPTIONAL, KIND_ANY, NULL),
+    ARRAY_OF_ANY(zetcd_txn_request, success, OPTIONAL, KIND_ANY, 1, 2, 3, 4),
+    ARRAY_OF_ANY(zetcd_txn_request, failure, OPTIONAL, KIND_ANY, 1, 2, 3, 4),
 };
 const message_type type_txn_request = {"TxnRequest", 4, sizeof(zetcd_txn_request), fields_txn_request, 3};
 
 static const message_field fields_txn_response[] = {
     FIELD(zetcd_txn_response, header, REQUIRED, KIND_MESSAGE, SHAPE_ONE, &type_response_header),
     FIELD(zetcd_txn_response, succeeded, OPTIONAL, KIND_BOOL, SHAPE_ONE, NULL),
-    ARRAY(zetcd_txn_response, responses, OPTIONAL, KIND_ANY, NULL),
+    ARRAY_OF_ANY(zetcd_txn_response, responses, OPTIONAL, KIND_ANY, 64, 65, 66, 67),
 };
 const message_type type_txn_response = {"TxnResponse", 67, sizeof(zetcd_txn_response), fields_txn_response, 3};
 

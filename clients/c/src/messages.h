@@ -111,7 +111,7 @@ struct zetcd_error_body {
     zetcd_bytes detail;
 };
 
-/** Ends a session: the member stops, or the client broke the protocol. */
+/** Ends a session: the member stops, or the client is silent or does not read. */
 struct zetcd_go_away {
     /** For people and logs. */
     zetcd_bytes reason;

@@ -313,7 +313,7 @@ static void on_answer(zetcd *client, int kind, uint64_t id, const uint8_t *body,
 void session_frame(zetcd *client, const uint8_t *frame, size_t size)
 {
     client->received_at = client->now;
-    if (size < HEADER_BYTES || frame[0] != FRAME_MAGIC || frame[1] != FRAME_MAJOR) {
+    if (!has_header(frame, size)) {
         session_lost(client, "it sent a frame that is none of this protocol");
         return;
     }

@@ -17,6 +17,14 @@ static size_t from_hex(const char *text, uint8_t *bytes)
     return size;
 }
 
+static bool is_hex(const void *data, size_t size, const char *hex)
+{
+    uint8_t *bytes = malloc(strlen(hex) / 2 + 1);
+    bool is_same = bytes != NULL && from_hex(hex, bytes) == size && memcmp(data, bytes, size) == 0;
+    free(bytes);
+    return is_same;
+}
+
 static bool is_message(const message_type *type, const char *message, const json *expected);
 
 static bool is_bytes(const zetcd_bytes *found, const json *expected)
@@ -24,11 +32,7 @@ static bool is_bytes(const zetcd_bytes *found, const json *expected)
     if (expected->kind != JSON_OBJECT)
         return expected->kind == JSON_TEXT && found->size == strlen(expected->text) &&
                memcmp(found->data, expected->text, found->size) == 0;
-    const char *hex = json_text(expected, "hex");
-    uint8_t *bytes = malloc(strlen(hex) / 2 + 1);
-    bool is_same = bytes != NULL && from_hex(hex, bytes) == found->size && memcmp(found->data, bytes, found->size) == 0;
-    free(bytes);
-    return is_same;
+    return is_hex(found->data, found->size, json_text(expected, "hex"));
 }
 
 static bool is_number(const char *place, bool is_signed, const json *expected)
@@ -126,9 +130,9 @@ static bool is_read(const json *vector)
     bool is_good =
         decode_message(type, frame + HEADER_BYTES, size, &message) == CODEC_OK && is_message(type, message, expected);
     buffer again = {0};
-    if (is_good && *json_text(vector, "canonical") == 't')
-        is_good = encode_message(&again, type, message) == CODEC_OK && again.size == size &&
-                  memcmp(again.data, frame + HEADER_BYTES, size) == 0;
+    bool is_canonical = *json_text(vector, "canonical") == 't';
+    const char *wanted = is_canonical ? hex + 2 * HEADER_BYTES : json_text(vector, "canonical_body");
+    is_good = is_good && encode_message(&again, type, message) == CODEC_OK && is_hex(again.data, again.size, wanted);
     free(again.data);
     /* A body that breaks off is never read. */
     for (size_t cut = 0; is_good && cut < size; cut++) {
@@ -140,20 +144,41 @@ static bool is_read(const json *vector)
     return is_good;
 }
 
-int main(int count, char **arguments)
+static bool is_refused(const json *vector)
 {
-    char *text = read_file(count > 1 ? arguments[1] : "codec.json");
-    json *file = json_read(text);
-    const json *vectors = json_get(file, "vectors");
+    const char *hex = json_text(vector, "frame");
+    const message_type *type = type_of_name(json_text(vector, "message"));
+    uint8_t *frame = malloc(strlen(hex) / 2 + 1);
+    if (frame == NULL)
+        return false;
+    size_t size = from_hex(hex, frame);
+    void *message = NULL;
+    bool is_bad = !has_header(frame, size) ||
+                  decode_message(type, frame + HEADER_BYTES, size - HEADER_BYTES, &message) == CODEC_MALFORMED;
+    zetcd_free(message);
+    free(frame);
+    return is_bad;
+}
+
+static bool all_pass(const json *vectors, bool (*passes)(const json *))
+{
     int failed = 0, read = 0;
     for (const json *each = vectors != NULL ? vectors->first : NULL; each != NULL; each = each->next, read++) {
-        if (!is_read(each)) {
+        if (!passes(each)) {
             fprintf(stderr, "wrong: %s\n", json_text(each, "name"));
             failed++;
         }
     }
     printf("%d frames, %d wrong\n", read, failed);
+    return failed == 0 && read > 0;
+}
+
+int main(int count, char **arguments)
+{
+    char *text = read_file(count > 1 ? arguments[1] : "codec.json");
+    json *file = json_read(text);
+    bool is_good = all_pass(json_get(file, "vectors"), is_read) && all_pass(json_get(file, "unreadable"), is_refused);
     json_free(file);
     free(text);
-    return failed > 0 || read == 0;
+    return !is_good;
 }

@@ -36,9 +36,12 @@ SCALARS = {
     "bin": "zetcd_bytes",
 }
 FIELD = """#define FIELD(message, name, need, kind, shape, type) \\
-    {#name, kind, shape, need, offsetof(message, name), 0, type}
+    {#name, kind, shape, need, offsetof(message, name), 0, type, NULL}
 #define ARRAY(message, name, need, kind, type) \\
-    {#name, kind, SHAPE_ARRAY, need, offsetof(message, name), offsetof(message, name##_count), type}
+    {#name, kind, SHAPE_ARRAY, need, offsetof(message, name), offsetof(message, name##_count), type, NULL}
+#define ARRAY_OF_ANY(message, name, need, kind, ...) \\
+    {#name, kind, SHAPE_ARRAY, need, offsetof(message, name), offsetof(message, name##_count), NULL, \\
+        (const int[]){__VA_ARGS__, 0}}
 
 """
 #: The requests of the protocol as typed functions.
@@ -78,7 +81,8 @@ def element(kind: object) -> tuple[str, str, str]:
         return c_type(inner), "KIND_MESSAGE", f"&type_{snake(inner)}"
     if inner == ["int", "bin"]:
         return "zetcd_operand", "KIND_OPERAND", "NULL"
-    return "zetcd_any", "KIND_ANY", "NULL"
+    tags = ", ".join(str(MESSAGES[each["message"]]["tag"]) for each in inner)
+    return "zetcd_any", "KIND_ANY", tags
 
 
 def parts(kind: object) -> tuple[str, object]:
@@ -204,6 +208,7 @@ def table(name: str) -> str:
         need = "OPTIONAL" if "default" in field else "REQUIRED"
         need = "OPTIONAL_TRUE" if field.get("default") is True else need
         macro = "ARRAY" if shape == "array" else "FIELD"
+        macro += "_OF_ANY" if kind == "KIND_ANY" else ""
         kind = f"{kind}, SHAPE_NULLABLE" if shape == "nullable" else kind
         kind = f"{kind}, SHAPE_ONE" if shape == "one" else kind
         rows += f"    {macro}({c_type(name)}, {field['name']}, {need}, {kind}, {reference}),\n"

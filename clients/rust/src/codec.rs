@@ -1,7 +1,8 @@
 //! Bodies of frames: MessagePack arrays, read without trust in any length that they claim.
 
 /// Transactions within transactions, which are the only nesting without an end of its own.
-const DEPTH_MAX: u32 = 64;
+/// A member sends at most 64 of them, and one more response inside.
+const DEPTH_MAX: u32 = 100;
 
 /// A body that is not what it should be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

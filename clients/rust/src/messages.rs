@@ -369,7 +369,7 @@ messages! {
         detail: String = Default::default(),
     }
 
-    /// Ends a session: the member stops, or the client broke the protocol.
+    /// Ends a session: the member stops, or the client is silent or does not read.
     GoAway = 123 {
         /// For people and logs.
         reason: String,

@@ -59,16 +59,32 @@ fn frames_mean_what_the_vectors_say() {
             assert!(format!("{read:?}").starts_with(&format!("{message}(")), "{name}: {read:?}");
             body.clear();
             read.write(&mut body);
-            let found = described(&mut Reader::new(&body), &body);
-            let (found, expected) = (found.as_array().unwrap(), vector["body"].as_array().unwrap());
-            let common = found.len().min(expected.len());
-            assert_eq!(found[..common], expected[..common], "{name}");
+            if vector["canonical"] == true {
+                assert_eq!(described(&mut Reader::new(&body), &body), vector["body"], "{name}");
+            } else {
+                assert_eq!(vector["canonical_body"], hex_of(&body), "{name}");
+            }
         }
         if vector["canonical"] == true {
             let written = Frame { body: &body, ..frame }.pack();
             assert_eq!(hex_of(&written), vector["frame"].as_str().unwrap(), "{name}");
         }
     }
+}
+
+#[test]
+fn unreadable_frames_are_refused() {
+    let file: Value = serde_json::from_str(&std::fs::read_to_string(VECTORS).unwrap()).unwrap();
+    for vector in file["unreadable"].as_array().unwrap() {
+        let bytes = bytes_of(vector["frame"].as_str().unwrap());
+        assert!(Frame::unpack(&bytes).and_then(|frame| frame.message()).is_err(), "{vector}");
+    }
+}
+
+#[test]
+fn the_deepest_answer_of_a_member_is_read() {
+    let body = bytes_of(&("9443920702c391".repeat(64) + "93409207029191c40161"));
+    Frame { kind: 4, id: 1, deadline_ms: 0, body: &body }.message().unwrap();
 }
 
 #[test]

@@ -16,10 +16,14 @@ interface Vector {
   readonly message: string | null;
   readonly body: readonly unknown[];
   readonly canonical: boolean;
+  readonly canonical_body?: string;
 }
 
 const path = new URL("../../../../protocol/vectors/codec.json", import.meta.url);
-const { vectors } = JSON.parse(readFileSync(path, "utf8")) as { vectors: Vector[] };
+const { vectors, unreadable } = JSON.parse(readFileSync(path, "utf8")) as {
+  vectors: Vector[];
+  unreadable: { name: string; frame: string; message: string }[];
+};
 
 /** A value of a vector as the client has it. */
 function value(type: FieldType, given: unknown): unknown {
@@ -54,15 +58,22 @@ for (const vector of vectors) {
     assert.equal(String(pongTo(frame).readBigUInt64BE(4)), vector.header.request_id);
     if (vector.message === null) return;
     const found = decode(vector.message, frame, HEADER_BYTES);
-    const expected = message(vector.message, vector.body);
-    assert.deepEqual(Object.fromEntries(Object.keys(expected).map((key) => [key, found[key]])), expected);
     const again = packFrame(vector.header.type, BigInt(vector.header.request_id), vector.message, found);
     if (vector.canonical) {
+      assert.deepEqual(found, message(vector.message, vector.body));
       again.writeUInt32BE(vector.header.deadline_ms, HEADER_BYTES - 4);
       assert.equal(again.toString("hex"), vector.frame);
     } else {
+      assert.equal(again.toString("hex", HEADER_BYTES), vector.canonical_body);
       assert.deepEqual(decode(vector.message, again, HEADER_BYTES), found);
     }
+  });
+}
+
+for (const vector of unreadable) {
+  test(`refused: ${vector.name}`, () => {
+    const frame = Buffer.from(vector.frame, "hex");
+    assert.throws(() => [frameType(frame), decode(vector.message, frame, HEADER_BYTES)], CodecError);
   });
 }
 

@@ -8,7 +8,9 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 import msgpack
+import msgspec
 
+from protocol.tables import SCHEMA
 from tests.tidy.protocol.examples import (
     HEADER,
     KV,
@@ -23,9 +25,10 @@ from zetcd.messages.client import ClientHello, ErrorBody, FrameType, GoAway, Wel
 from zetcd.messages.cluster import (
     StatusRequest,
 )
-from zetcd.messages.codec import TAGS, encode
+from zetcd.messages.codec import TAGS, decoder_of, encode
 from zetcd.messages.kv import (
     RangeResponse,
+    TxnResponse,
 )
 from zetcd.messages.watch import (
     WatchCredit,
@@ -34,6 +37,9 @@ from zetcd.messages.watch import (
 FILE: Final = Path(__file__).parents[3] / "protocol" / "vectors" / "codec.json"
 #: What every language can read as a number; anything beyond is written as text.
 _EXACT_MAX: Final = 2**53 - 1
+#: Fields of a later version.
+_FUTURE: Final = ("new", [1, [b"x", None]], -(2**63))
+_SERVER_SENDS: Final = {name for frame in SCHEMA["frames"] for name in frame["server_sends"] or ()}
 
 
 class Frame(NamedTuple):
@@ -88,8 +94,8 @@ def variant_frames() -> Iterator[Frame]:
     yield Frame("ping with a body", FrameType.PING, 1, b"ignored", canonical=False)
 
 
-def all_frames() -> Iterator[Frame]:
-    """Yield every positive vector."""
+def canonical_frames() -> Iterator[Frame]:
+    """Yield frames that have all their fields, in the shortest form."""
     yield from session_frames()
     for name, message in REQUESTS.items():
         yield Frame(f"request: {name}", FrameType.REQ, 1 << 33, encode(message), 5_000)
@@ -101,7 +107,94 @@ def all_frames() -> Iterator[Frame]:
         yield Frame(f"request: {name}", FrameType.WATCH, 4, encode(message))
     for name, message in WATCH_RESPONSES.items():
         yield Frame(f"response: {name}", FrameType.WATCH, 4, encode(message))
-    yield from variant_frames()
+    deep = TxnResponse(HEADER, succeeded=True, responses=(RangeResponse(HEADER, (KV,)),))
+    for _ in range(31):
+        deep = TxnResponse(HEADER, succeeded=True, responses=(deep,))
+    yield Frame("response: transactions of 32 levels", FrameType.RES, 5, encode(deep))
+
+
+def message_of(body: bytes) -> msgspec.Struct:
+    """Decode a body by its tag."""
+    return decoder_of(TAGS[msgpack.unpackb(body)[0]]).decode(body)
+
+
+def reshaped(value: object, *, is_longer: bool) -> object:
+    """Return a message as arrays: with unknown fields at every level, or without trailing defaults."""
+    if isinstance(value, tuple):
+        return [reshaped(each, is_longer=is_longer) for each in value]
+    if not isinstance(value, msgspec.Struct):
+        return value
+    fields = list(msgspec.structs.fields(value))
+    while not is_longer and fields and getattr(value, fields[-1].name) == fields[-1].default:
+        fields.pop()
+    tag = value.__struct_config__.tag
+    found = [reshaped(getattr(value, each.name), is_longer=is_longer) for each in fields]
+    return [*([] if tag is None else [tag]), *found, *(_FUTURE if is_longer else ())]
+
+
+def reshaped_frames() -> Iterator[Frame]:
+    """Yield the server's frames as an earlier or a later version could send them."""
+    for frame in canonical_frames():
+        message = message_of(frame.body) if frame.body else None
+        if message is None or type(message).__name__ not in _SERVER_SENDS:
+            continue
+        if message.__struct_fields__ == ("header",):
+            continue
+        for is_longer, how in ((False, "without trailing defaults"), (True, "with unknown fields")):
+            body = msgpack.packb(reshaped(message, is_longer=is_longer))
+            if body != frame.body:
+                yield frame._replace(name=f"{frame.name}, {how}", body=body, canonical=False)
+
+
+def unreadable_bodies() -> Iterator[tuple[str, str, bytes]]:
+    """Yield what is wrong, the message that a client expects, and the body."""
+    pack, header = msgpack.packb, [7, 2]
+    put, found = pack([65, header]), b"\x93\x40\x92\x07\x02"
+    yield "no body", "PutResponse", b""
+    yield "a body that breaks off", "PutResponse", put[:-1]
+    yield "a byte behind the body", "PutResponse", put + b"\0"
+    yield "a map for a body", "PutResponse", pack({"header": header})
+    yield "no tag", "PutResponse", pack([])
+    yield "an unknown tag", "PutResponse", pack([60_000, header])
+    yield "a required field is missing", "PutResponse", pack([65])
+    yield "a required field of a nested message is missing", "PutResponse", pack([65, [7]])
+    yield "nil for a required message", "PutResponse", pack([65, None])
+    yield "str for int", "PutResponse", pack([65, ["7", 2]])
+    yield "a float for int", "PutResponse", pack([65, [7.0, 2]])
+    yield "an unknown field that breaks off", "PutResponse", pack([65, header, None, "new"])[:-1]
+    yield "an unknown field that is no MessagePack", "PutResponse", b"\x94" + put[1:] + b"\xc0\xc1"
+    yield "a KeyValue without a key", "RangeResponse", pack([64, header, [[]]])
+    yield "str for bin", "RangeResponse", pack([64, header, [["a"]]])
+    yield "int for bool", "RangeResponse", pack([64, header, [], 1])
+    yield "nil for an array", "RangeResponse", pack([64, header, None])
+    yield "an array that claims 2^32 - 1 elements", "RangeResponse", found + b"\xdd\xff\xff\xff\xff"
+    yield "a key that claims 4 GiB", "RangeResponse", found + b"\x91\x91\xc6\xff\xff\xff\xff"
+    yield "a request among responses", "TxnResponse", pack([67, header, True, [[2, b"a"]]])
+    event = [84, header, 1, 0, False, False, 0, "", False, [[0]]]
+    yield "an event without its KeyValue", "WatchResponse", pack(event)
+    yield "an error without its retry class", "ErrorBody", pack([122, 1, 3, "x"])
+    yield "bin for str", "ErrorBody", pack([122, 1, 3, b"x", 2])
+    yield "a text that is not UTF-8", "ErrorBody", b"\x95\x7a\x01\x03\xa1\xff\x02"
+    yield "a welcome without its limits", "Welcome", pack([121, 0, [], 1, 1])
+
+
+def unreadable() -> Iterator[dict[str, object]]:
+    """Yield the vectors that a client must refuse."""
+    good = pack_frame(FrameType.RES, 1, msgpack.packb([65, [7, 2]]))
+    headers = {
+        "an empty frame": b"",
+        "a header of 15 bytes": good[:15],
+        "another magic": b"\x5b" + good[1:],
+        "another major version": b"\x5a\x02" + good[2:],
+    }
+    for name, frame in headers.items():
+        yield {"name": name, "frame": frame.hex(), "message": "PutResponse"}
+    for name, message, body in unreadable_bodies():
+        kinds = [
+            each["type"] for each in SCHEMA["frames"] if message in (each["server_sends"] or ())
+        ]
+        frame = pack_frame(kinds[0], int(message != "Welcome"), body)
+        yield {"name": name, "frame": frame.hex(), "message": message}
 
 
 def plain(value: object) -> object:
@@ -121,7 +214,7 @@ def positive(frame: Frame) -> dict[str, object]:
     packed[3] = frame.flags
     is_array = bool(frame.body) and frame.kind not in {FrameType.PING, FrameType.PONG}
     body = msgpack.unpackb(frame.body, strict_map_key=False) if is_array else None
-    return {
+    vector: dict[str, object] = {
         "name": frame.name,
         "frame": packed.hex(),
         "header": {
@@ -134,10 +227,15 @@ def positive(frame: Frame) -> dict[str, object]:
         "body": plain(body),
         "canonical": frame.canonical,
     }
+    if is_array and not frame.canonical:
+        vector["canonical_body"] = encode(message_of(frame.body)).hex()
+    return vector
 
 
 def text() -> str:
     """Return the file's text: one vector per line."""
-    lines = ",\n".join("  " + json.dumps(positive(frame)) for frame in all_frames())
+    frames = (*canonical_frames(), *variant_frames(), *reshaped_frames())
+    refused = ",\n".join("  " + json.dumps(each) for each in unreadable())
+    lines = ",\n".join("  " + json.dumps(positive(frame)) for frame in frames)
     about = "Frames, and what they mean. See protocol/README.md."
-    return f'{{\n "about": {json.dumps(about)},\n "vectors": [\n{lines}\n ]\n}}\n'
+    return f'{{\n "about": {json.dumps(about)},\n "vectors": [\n{lines}\n ],\n "unreadable": [\n{refused}\n ]\n}}\n'

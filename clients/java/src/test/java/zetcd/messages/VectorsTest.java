@@ -23,14 +23,26 @@ class VectorsTest {
     private static final int HEADER_BYTES = 16;
 
     private static Stream<Map<?, ?>> vectors(String file) throws IOException {
+        return vectors(file, "vectors");
+    }
+
+    private static Stream<Map<?, ?>> vectors(String file, String list) throws IOException {
         Path path = Path.of(System.getProperty("protocol"), "vectors", file);
         Map<?, ?> content = (Map<?, ?>) Json.parse(Files.readString(path));
-        return ((List<?>) content.get("vectors")).stream().map(each -> (Map<?, ?>) each);
+        return ((List<?>) content.get(list)).stream().map(each -> (Map<?, ?>) each);
     }
 
     @TestFactory
     Stream<DynamicTest> frames() throws IOException {
         return vectors("codec.json").map(each -> dynamicTest((String) each.get("name"), () -> check(each)));
+    }
+
+    @TestFactory
+    Stream<DynamicTest> unreadable() throws IOException {
+        return vectors("codec.json", "unreadable").map(each -> dynamicTest((String) each.get("name"), () -> {
+            byte[] bytes = HexFormat.of().parseHex((String) each.get("frame"));
+            assertThrows(MalformedException.class, () -> Frame.decode(bytes).body(Message.class), each.toString());
+        }));
     }
 
     private static void check(Map<?, ?> vector) {
@@ -48,6 +60,9 @@ class VectorsTest {
             pack(vector.get("body"), meaning);
             assertEquals(Messages.read(new Unpacker(meaning.toBytes(), 0), Message.class), message);
             body = message.toBytes();
+            if (Boolean.FALSE.equals(vector.get("canonical"))) {
+                assertEquals(vector.get("canonical_body"), HexFormat.of().formatHex(body));
+            }
         }
         if (Boolean.TRUE.equals(vector.get("canonical"))) {
             assertArrayEquals(bytes, Frame.encode(frame.type(), frame.requestId(), frame.deadlineMillis(), body));
