@@ -248,7 +248,8 @@ async fn serve(options: Options, mut commands: mpsc::UnboundedReceiver<Command>)
             });
             match next {
                 Some(Command::Close) => is_closed = true,
-                Some(command) => obey(&mut session, command, now),
+                // A call can be younger than this turn. An older time would lengthen its deadline.
+                Some(command) => obey(&mut session, command, Instant::now()),
                 None => break,
             }
         }

@@ -64,7 +64,7 @@ final class Loop implements AutoCloseable {
     void execute(Task task) {
         tasks.add(task);
         if (isOver) {
-            runTasks(now());
+            runTasks();
         } else if (Thread.currentThread() != thread) {
             transport.wake();
         }
@@ -127,7 +127,7 @@ final class Loop implements AutoCloseable {
                 session.close();
             }
             isOver = true;
-            runTasks(now());
+            runTasks();
             flush();
             transport.close();
         }
@@ -158,17 +158,18 @@ final class Loop implements AutoCloseable {
             session.receive(frame, now);
         }
         session.turn(now);
-        runTasks(now);
+        runTasks();
         if (now >= session.wakeAt()) {
             session.handleTimer(now);
         }
         flush();
     }
 
-    private void runTasks(long now) {
+    private void runTasks() {
         synchronized (session) {
             for (Task task = tasks.poll(); task != null; task = tasks.poll()) {
-                task.run(session, now);
+                // A call can be younger than this turn. An older time would lengthen its deadline.
+                task.run(session, now());
             }
         }
     }
