@@ -276,6 +276,11 @@ class Translation:
                 self._leave(f"the server's answer is not protobuf: {error}")
         return self.take_frames()
 
+    @property
+    def has_frames(self) -> bool:
+        """Whether `take_frames` has something to return."""
+        return bool(self._frames)
+
     def take_frames(self) -> list[bytes]:
         """Return the frames that are there without anything having been received."""
         frames, self._frames = self._frames, []

@@ -36,6 +36,9 @@ class GrpcTransport:
         self._connection: Connection | None = None
         self._translation: Translation | None = None
         self._fault = ""
+        #: A pair of sockets. The first is readable while frames wait that needed no answer of the server.
+        self._wakeup: tuple[socket.socket, ...] = ()
+        self._is_woken = False
 
     def open(self, number: int, endpoint: str) -> None:
         """Begin to connect to ``endpoint``, instead of what was connected before."""
@@ -44,6 +47,7 @@ class GrpcTransport:
         address = parse_web_address(endpoint)
         tls = self._tls if address.scheme == "https" else None
         self._carrier = Carrier(address, tls, options.connect_timeout)
+        self._wakeup, self._is_woken = socket.socketpair(), False
         self._connection = Connection(
             authority=address.authority,
             scheme=address.scheme,
@@ -57,13 +61,16 @@ class GrpcTransport:
     @property
     def sockets(self) -> tuple[socket.socket, ...]:
         """What to poll for input."""
-        return () if self._carrier is None else (self._carrier.socket,)
+        return () if self._carrier is None else (self._carrier.socket, self._wakeup[0])
 
     def send(self, frames: list[bytes]) -> None:
         """Send frames, in order."""
         if self._translation is not None:
             self._translation.send(frames)
             self._flush()
+            if self._translation.has_frames and not self._is_woken:
+                self._wakeup[1].send(b"\0")
+                self._is_woken = True
 
     def _flush(self) -> None:
         """Hand on what the connection wants to say; the carrier always takes it."""
@@ -79,6 +86,9 @@ class GrpcTransport:
         """Return the frames that have arrived."""
         if self._carrier is None or self._translation is None:
             return []
+        if self._is_woken:
+            self._wakeup[0].recv(1)
+            self._is_woken = False
         try:
             octets = self._carrier.socket.recv(_READ_BYTES, socket.MSG_DONTWAIT)
         except BlockingIOError:
@@ -117,6 +127,8 @@ class GrpcTransport:
         """End the connection, if there is one."""
         if self._carrier is not None:
             self._carrier.close()
+            for end in self._wakeup:
+                end.close()
             self._carrier = self._connection = self._translation = None
             self.number = 0
 

@@ -3,22 +3,29 @@
 from __future__ import annotations
 
 import asyncio
+import select
 import socket
 import ssl
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 import pytest
 
 from tests.certificates import Authority
 from zetcd.client import AsyncClient, Client, ClientOptions
+from zetcd.client.grpc.transport import GrpcTransport
 from zetcd.client.web import TlsOptions
 from zetcd.errors import NotConnected, UnknownOutcome
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.grpc import Call, Transport
+from zetcd.messages.client import FrameType, pack_frame, unpack_header
+from zetcd.messages.cluster import SnapshotReadRequest
+from zetcd.messages.codec import encode
+from zetcd.messages.kv import PutTTLRequest
+from zetcd.messages.limits import LimitListRequest
 
 HOST = "127.0.0.1"
 HEADER = pb.ResponseHeader(cluster_id=1, member_id=2, revision=3, raft_term=4)
@@ -146,3 +153,18 @@ def test_nobody_listens_and_a_name_that_does_not_exist() -> None:
     ):
         with Client(url, timeout=0.5) as client, pytest.raises(NotConnected, match=reason):
             client.get(b"k")
+
+
+def test_an_answer_that_needs_no_server_wakes_the_client() -> None:
+    requests = (PutTTLRequest(b"k", b"", 9), LimitListRequest(), SnapshotReadRequest(id=7))
+    dialogue = [(pack_frame(FrameType.REQ, 1, encode(each)), FrameType.ERR) for each in requests]
+    dialogue.append((pack_frame(FrameType.PING, 0), FrameType.PONG))
+    with socket.create_server((HOST, 0)) as silent:
+        endpoint = f"http://{HOST}:{silent.getsockname()[1]}"
+        with closing(GrpcTransport(ClientOptions(endpoints=(endpoint,)))) as transport:
+            transport.open(1, endpoint)
+            for frame, answer in dialogue:
+                transport.send([frame])
+                assert select.select(transport.sockets, (), (), 0)[0]
+                assert [unpack_header(each).type for each in transport.receive()] == [answer]
+                assert not select.select(transport.sockets, (), (), 0)[0]
