@@ -55,6 +55,8 @@ class Status(NamedTuple):
     message: str = ""
     #: Serialized ``google.rpc.Status`` for ``grpc-status-details-bin``; empty: none.
     details: bytes = b""
+    #: For people, where ``message`` must be exactly etcd's; it travels in the trailer ``zetcd-hint``.
+    hint: str = ""
 
 
 OK: Final = Status(Code.OK)

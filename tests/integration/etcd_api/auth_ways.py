@@ -166,7 +166,8 @@ class Grpc(Way):
                 return next(answers, None)
         except grpc.RpcError as error:
             status = cast(grpc.Call, error)
-            raise Refused((status.code().name, status.details() or "")) from None
+            hint = dict(status.trailing_metadata() or ()).get("zetcd-hint", "")
+            raise Refused((status.code().name, status.details() or ""), str(hint)) from None
 
     @contextmanager
     def watches(self, who: Who) -> Iterator[Watches]:
@@ -240,7 +241,7 @@ def _json_answers(connection: http.client.HTTPConnection, method: str) -> Genera
             error = answer.get("error", answer) if is_stream else answer
             if "code" in error:
                 assert not response.read(), "an error ends the stream"
-                raise Refused((Code(error["code"]).name, error["message"]))
+                raise Refused((Code(error["code"]).name, error["message"]), error.get("hint", ""))
             yield ParseDict(answer["result"] if is_stream else answer, empty_answer(method))
 
 

@@ -21,6 +21,7 @@ from tests.integration.etcd_api.auth_cases import (
     ROOT,
     TABLES,
 )
+from tests.integration.etcd_api.auth_etcdctl import Etcdctl
 from tests.integration.etcd_api.auth_scene import (
     MARKS,
     Scene,
@@ -195,9 +196,11 @@ def test_an_earlier_member_keeps_authentication_off(tmp_path: Path) -> None:
     today.environment = earlier.environment = released.unpack(tmp_path / "released")
 
     def names_it(way: Way) -> bool:
-        with pytest.raises(Refused, match="not capable") as caught:
+        with pytest.raises(Refused) as caught:
             way.call(Who(), "Auth.AuthEnable", pb.AuthEnableRequest())
-        return f"first upgrade {earlier.name}," in str(caught.value)
+        assert caught.value.status == ("FAILED_PRECONDITION", "etcdserver: not capable")
+        # etcdctl shows no trailers.
+        return isinstance(way, Etcdctl) or f"first upgrade {earlier.name}," in str(caught.value)
 
     with scene.cluster:
         upgrade(today)

@@ -392,4 +392,5 @@ def _status_of(fields: Mapping[bytes, bytes]) -> Status:
         return Status(Code.UNIMPLEMENTED, f"no gRPC: HTTP status {http or 'missing'}")
     number = int(code)
     message = unquote(fields.get(b"grpc-message", b"").decode("latin-1"))
-    return Status(Code(number) if number <= max(Code) else Code.UNKNOWN, message)
+    hint = unquote(fields.get(b"zetcd-hint", b"").decode("latin-1"))
+    return Status(Code(number) if number <= max(Code) else Code.UNKNOWN, message, hint=hint)

@@ -163,8 +163,9 @@ def error_body(status: Status, *, is_untouched: bool = False) -> ErrorBody:
     """Return an error of the etcd API as the native protocol has it.
 
     etcd's errors are known by their texts. zetcd's own have a detail behind it.
+    Earlier members send one behind ``not capable``, too.
     """
-    text, detail = status.message, ""
+    text, detail = status.message, status.hint
     known = BY_TEXT.get(text)
     if known is None and text.startswith(("zetcd: ", "etcdserver: not capable: ")):
         source, _, rest = text.partition(": ")

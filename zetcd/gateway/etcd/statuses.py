@@ -1,7 +1,7 @@
 """Responsible for turning errors into gRPC statuses as etcd's clients expect them.
 
 etcd's clients know an error by its code and *exact* text, so the detail that zetcd adds for people
-goes along only with errors that etcd does not have, and where it names the members to upgrade.
+is part of the text only for errors that etcd does not have. ``not capable`` has it as a hint beside the text.
 """
 
 from __future__ import annotations
@@ -10,8 +10,7 @@ from typing import Final
 
 import msgspec
 
-from zetcd.errors import Code, ZetcdError, from_wire
-from zetcd.gateway.checks import UPGRADE_FIRST
+from zetcd.errors import Code, NotCapable, ZetcdError, from_wire
 from zetcd.gateway.grpc import Status
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.codec import decoder_of
@@ -26,8 +25,10 @@ _decode_error: Final = decoder_of(ErrorBody).decode
 def status_of(error: ZetcdError) -> Status:
     """Return the status that ends a call with ``error``."""
     is_own = error.number >= _OWN_NUMBERS_FROM and error.text.startswith("zetcd:")
-    if (is_own and error.detail) or error.detail.startswith(UPGRADE_FIRST):
+    if is_own and error.detail:
         return Status(error.code, f"{error.text}: {error.detail[:_DETAIL_CHARACTERS_MAX]}")
+    if isinstance(error, NotCapable):
+        return Status(error.code, error.text, hint=error.detail[:_DETAIL_CHARACTERS_MAX])
     return Status(error.code, error.text)
 
 

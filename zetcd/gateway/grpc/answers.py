@@ -42,6 +42,8 @@ def _trailers(status: Status) -> bytes:
     block = pack_field(b"grpc-status", b"%d" % status.code)
     if status.message:
         block += pack_field(b"grpc-message", percent_encode(status.message))
+    if status.hint:
+        block += pack_field(b"zetcd-hint", percent_encode(status.hint))
     if status.details:
         details = base64.b64encode(status.details).rstrip(b"=")
         detailed = block + pack_field(b"grpc-status-details-bin", details)

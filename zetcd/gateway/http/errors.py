@@ -40,7 +40,8 @@ def error_body(status: Status) -> bytes:
     """Return the body of an answer that is an error."""
     # `error` is what etcd had up to 3.5; clients of both look at what they know.
     text, code = status.message, int(status.code)
-    return msgspec.json.encode({"error": text, "code": code, "message": text})
+    hint = {"hint": status.hint} if status.hint else {}
+    return msgspec.json.encode({"error": text, "code": code, "message": text, **hint})
 
 
 def stream_error(status: Status) -> bytes:
