@@ -14,8 +14,8 @@ CLUSTER_VERSION: Final = f"{API_MINOR}.0"
 STORAGE_VERSION: Final = "3.6.0"
 
 #: Raised when entries of the log hold what earlier versions cannot execute: 1 = users and roles,
-#: puts with a time to live, and limits.
-LOG_VERSION: Final = 1
+#: puts with a time to live, and limits; 2 = write rates, and limits on the keys and bytes of a user.
+LOG_VERSION: Final = 2
 
 
 def minor_of(version: str) -> tuple[int, int] | None:

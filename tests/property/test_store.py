@@ -446,7 +446,7 @@ class StoreMachine(RuleBasedStateMachine):
     def limits_know_how_much_there_is(self) -> None:
         with self.backend.read() as transaction:
             view = View(transaction)
-            for prefix, use in AuthTables(transaction).uses().items():
+            for (_, prefix), use in AuthTables(transaction).uses().items():
                 found = [each for each in view.live(b"\0", b"\0") if each[0].startswith(prefix)]
                 size = sum(len(each.key) + len(each.value) for each in view.kvs(found))
                 assert use == StoredUse(len(found), size)

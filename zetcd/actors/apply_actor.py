@@ -465,16 +465,18 @@ class ApplyActor(Actor):
     def _member_table(self) -> MemberTable:
         applier = self._applier
         return MemberTable(
-            applier.members, applier.removed, applier.without_users, applier.encryption_keys
+            applier.members,
+            applier.removed,
+            applier.without_users,
+            applier.encryption_keys,
+            applier.outdated,
         )
 
     def _members_changed(self) -> None:
         """Follow the member table: what is published of this one, and which key all have."""
         applier = self._applier
         own = applier.abilities_of(self._publication.wanted.id)
-        self._publication.members_changed(
-            applier.members, applier.without_users, own.encryption_keys
-        )
+        self._publication.members_changed(applier.members, applier.outdated, own.encryption_keys)
         if self._encryption is not None:
             self._encryption.agree(applier.encryption_keys)
 

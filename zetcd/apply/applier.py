@@ -37,6 +37,7 @@ from zetcd.mvcc.state import StoreState, load_state, save_state
 from zetcd.mvcc.store import StoreWriter
 from zetcd.raft.membership import next_conf_state
 from zetcd.scalars import NodeID
+from zetcd.version import LOG_VERSION
 
 _BATCH_DECODER: Final = decoder_of(ProposalBatch)
 _CONF_CHANGE_DECODER: Final = decoder_of(ConfChange)
@@ -106,6 +107,12 @@ class Applier:
         return tuple(
             [each.id for each in self._serving() if not self.abilities_of(each.id).log_version]
         )
+
+    @property
+    def outdated(self) -> tuple[NodeID, ...]:
+        """Members that serve and did not say that they can execute all that this one can, ascending."""
+        ids = [each.id for each in self._serving()]
+        return tuple([each for each in ids if self.abilities_of(each).log_version < LOG_VERSION])
 
     @property
     def encryption_keys(self) -> tuple[int, ...]:

@@ -6,6 +6,7 @@ r + name   → encoded `Role`
 m + name   → encoded `Limit` of a user
 p + prefix → encoded `Limit` of a prefix
 n + prefix → encoded `StoredUse`: how much lies below a prefix whose keys or bytes have a limit
+k + name   → encoded `StoredUse`: the same for the ranges that a user may write
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from msgspec.structs import astuple
 
 from zetcd.messages.auth import AuthState, Role, User
 from zetcd.messages.codec import decoder_of, encode
-from zetcd.messages.limits import Limit, StoredUse
+from zetcd.messages.limits import Holder, Limit, StoredUse
 from zetcd.messages.request_text import request_text
 from zetcd.mvcc.backend import ReadTransaction, Table, WriteTransaction
 
@@ -33,6 +34,8 @@ _PREFIX_LIMIT: Final = b"p"
 _PREFIX_LIMITS_STOP: Final = b"q"
 _USE: Final = b"n"
 _USES_STOP: Final = b"o"
+_USER_USE: Final = b"k"
+_USER_USES_STOP: Final = b"l"
 
 
 _STATE_DECODER: Final = decoder_of(AuthState)
@@ -40,7 +43,12 @@ _USER_DECODER: Final = decoder_of(User)
 _ROLE_DECODER: Final = decoder_of(Role)
 _LIMIT_DECODER: Final = decoder_of(Limit)
 _USE_DECODER: Final = decoder_of(StoredUse)
-_KINDS: Final = {_USER: "user", _ROLE: "role", _USER_LIMIT: "limit of user"}
+_KINDS: Final = {
+    _USER: "user",
+    _ROLE: "role",
+    _USER_LIMIT: "limit of user",
+    _USER_USE: "number of keys of user",
+}
 
 
 def encode_limit(limit: Limit) -> bytes:
@@ -72,7 +80,7 @@ def record_text(key: bytes, packed: bytes) -> str:
         return f"roles {', '.join(user.roles) or 'none'}, password of revision {user.since}"
     if key[:1] in (_USER_LIMIT, _PREFIX_LIMIT):
         return request_text(_LIMIT_DECODER.decode(packed))
-    if key[:1] == _USE:
+    if key[:1] in (_USE, _USER_USE):
         return request_text(_USE_DECODER.decode(packed))
     texts = [
         f"{each.type.name} {each.key!r} to {each.range_end!r}"
@@ -122,10 +130,14 @@ class AuthTables:
             for _, packed in self._stored.scan(start, stop):
                 yield _LIMIT_DECODER.decode(packed)
 
-    def uses(self) -> dict[bytes, StoredUse]:
-        """Return how much lies below the prefixes whose keys or bytes have a limit, ascending."""
-        stored = self._stored.scan(_USE, _USES_STOP)
-        return {key[1:]: _USE_DECODER.decode(packed) for key, packed in stored}
+    def uses(self) -> dict[Holder, StoredUse]:
+        """Return what counts for each limit on keys or bytes."""
+        uses: dict[Holder, StoredUse] = {}
+        for key, packed in self._stored.scan(_USE, _USES_STOP):
+            uses["", key[1:]] = _USE_DECODER.decode(packed)
+        for key, packed in self._stored.scan(_USER_USE, _USER_USES_STOP):
+            uses[key[1:].decode(), b""] = _USE_DECODER.decode(packed)
+        return uses
 
 
 class WritableAuthTables(AuthTables):
@@ -164,12 +176,14 @@ class WritableAuthTables(AuthTables):
         """See `WritableRecords.delete_limit`."""
         self._table.delete(_limit_key(limit))
 
-    def save_use(self, prefix: bytes, use: StoredUse | None) -> None:
-        """Store how much lies below a prefix; None: its keys have no limit any more."""
+    def save_use(self, holder: Holder, use: StoredUse | None) -> None:
+        """Store what counts for a limit; None: keys and bytes have no limit any more."""
+        user, prefix = holder
+        key = _USER_USE + user.encode() if user else _USE + prefix
         if use is None:
-            self._table.delete(_USE + prefix)
+            self._table.delete(key)
         else:
-            self._table.put(_USE + prefix, encode(use))
+            self._table.put(key, encode(use))
 
 
 def _limit_key(limit: Limit) -> bytes:

@@ -17,7 +17,7 @@ from zetcd.apply.alarms import Alarms, check_alarm
 from zetcd.apply.auth_tables import WritableAuthTables
 from zetcd.apply.limits import Limits
 from zetcd.apply.output import ApplyOutput, AuthChanging
-from zetcd.auth import Rights, change, set_limit
+from zetcd.auth import Rights, change, limit_of, set_limit
 from zetcd.errors import InvariantViolation, LeaseNotFound, MemberNotFound, ZetcdError
 from zetcd.lease import Lease, Lessor
 from zetcd.messages.auth import (
@@ -80,7 +80,7 @@ from zetcd.messages.lease import (
     LeaseRevokeRequest,
     LeaseRevokeResponse,
 )
-from zetcd.messages.limits import LimitSetRequest, LimitSetResponse
+from zetcd.messages.limits import ExtendedLimitSetRequest, LimitSetRequest, LimitSetResponse
 from zetcd.messages.node import Proposal
 from zetcd.mvcc.backend import Table, WriteTransaction
 from zetcd.mvcc.compaction import schedule_compaction
@@ -181,6 +181,10 @@ class BatchExecution:
         is_known = lease_id in self._lessor.leases
         return self._writer.keys_of_lease(lease_id) if is_known else []
 
+    def _user(self) -> str:
+        """Return the user who makes the current request; "" = nobody is known."""
+        return self._caller.user if self._rights.is_enabled and not self.is_internal else ""
+
     def _header(self) -> ResponseHeader:
         """Return the header after a request."""
         return ResponseHeader(self._state.current_revision, self.term)
@@ -203,7 +207,7 @@ class BatchExecution:
         if request.lease or request.ignore_value or request.ignore_lease:
             check_put_state(self._writer.view, request, self._lessor.leases)
         if self._writer.usage is not None:
-            self._writer.usage.check(self._writer.view, (request,))
+            self._writer.usage.check(self._writer.view, (request,), user=self._user())
         before = self._writer.execute_put(request)
         self._end()
         if not self.wants_responses:
@@ -217,7 +221,7 @@ class BatchExecution:
         check_put(put)
         check_put_state(self._writer.view, put, self._lessor.leases)
         if self._writer.usage is not None:
-            self._writer.usage.check(self._writer.view, (put,))
+            self._writer.usage.check(self._writer.view, (put,), user=self._user())
         lease = self._grant(request.id, request.ttl, key=key)
         before = self._writer.execute_put(replace(put, lease=lease.id))
         self._end()
@@ -245,7 +249,8 @@ class BatchExecution:
         path = choose_path(view, request)
         check_path(view, request, path, self._lessor.leases)
         if self._writer.usage is not None:
-            self._writer.usage.check(view, *writes_of(request, path))
+            puts, deletes = writes_of(request, path)
+            self._writer.usage.check(view, puts, deletes, self._user())
         responses = execute_path(self._writer, request, path, wants_responses=self.wants_responses)
         self._end()
         if not self.wants_responses:
@@ -267,7 +272,7 @@ class BatchExecution:
 
     def _grant(self, lease_id: LeaseID, ttl: int, key: bytes = b"") -> Lease:
         """Grant a lease; one for a key ends with it."""
-        owner = self._caller.user if self._rights.is_enabled and not self.is_internal else ""
+        owner = self._user()
         if owner in self._limits.leases:
             used = self._lessor.owned.get(owner, 0)
             self._limits.check_leases(owner, used - self._ends_lease(key, owner))
@@ -353,7 +358,7 @@ class BatchExecution:
         request = cast(LimitSetRequest, proposal)
         stored = WritableAuthTables(self._transaction)
         before = stored.state()
-        limit = set_limit(stored, request.limit)
+        limit = set_limit(stored, limit_of(request))
         if stored.state() != before:
             self._auth_changed(request, stored, before)
         return encode(LimitSetResponse(self._header(), limit))
@@ -422,5 +427,6 @@ _HANDLERS: Final[dict[type[Message], Callable[[BatchExecution, Proposal], bytes]
     PublishRequest: BatchExecution._publish,
     AlarmRequest: BatchExecution._alarm,
     LimitSetRequest: BatchExecution._limit_set,
+    ExtendedLimitSetRequest: BatchExecution._limit_set,
     **dict.fromkeys(_AUTH_RESPONSES, BatchExecution._auth_change),
 }

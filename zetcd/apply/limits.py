@@ -1,4 +1,4 @@
-"""Responsible for what the log may not exceed: keys and bytes below prefixes, and leases of users.
+"""Responsible for what the log may not exceed: keys and bytes of prefixes and users, and leases of users.
 
 How much there is comes from the log alone, so every member refuses the same requests. It is stored in the transaction
 that changes it. How many requests somebody makes, and how many watches he has, is the gateways' matter.
@@ -7,9 +7,11 @@ that changes it. How many requests somebody makes, and how many watches he has, 
 from __future__ import annotations
 
 from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
+from zetcd.auth import holder_of, writable_ranges
 from zetcd.errors import LimitReached
-from zetcd.messages.limits import Limit, StoredUse
-from zetcd.mvcc.usage import PrefixUse, Usage
+from zetcd.messages.limits import Holder, Limit, StoredUse
+from zetcd.mvcc.span_map import Span, prefix_span, spans_of
+from zetcd.mvcc.usage import Usage, Use
 
 
 class Limits:
@@ -24,40 +26,46 @@ class Limits:
         """Load what is stored."""
         #: Most leases of a user, by name.
         self.leases: dict[str, int] = {}
-        #: What lies below prefixes; None = none has a limit on keys or bytes.
+        #: None = there is no limit on keys or bytes.
         self.usage: Usage | None = None
         stored = {
-            prefix: PrefixUse(prefix, keys=use.keys, stored_bytes=use.stored_bytes, place=use.place)
-            for prefix, use in tables.uses().items()
+            holder: Use(
+                holder,
+                _spans(tables, holder),
+                keys=use.keys,
+                stored_bytes=use.stored_bytes,
+                place=use.place,
+            )
+            for holder, use in tables.uses().items()
         }
         self._take(tables, stored)
 
     def changed(self, tables: WritableAuthTables) -> None:
-        """Take in changed limits; what is counted already stays counted."""
-        known = {} if self.usage is None else {use.prefix: use for use in self.usage.uses}
+        """Take in changed limits, users and roles; only new or changed ranges are counted again."""
+        known = {} if self.usage is None else {use.holder: use for use in self.usage.uses}
         self._take(tables, dict(known))
         uses = [] if self.usage is None else self.usage.uses
         for use in uses:
-            known.pop(use.prefix, None)
-            tables.save_use(use.prefix, _stored(use))
-        for prefix in known:
-            tables.save_use(prefix, None)
+            known.pop(use.holder, None)
+            tables.save_use(use.holder, _stored(use))
+        for holder in known:
+            tables.save_use(holder, None)
 
-    def _take(self, tables: AuthTables, known: dict[bytes, PrefixUse]) -> None:
+    def _take(self, tables: AuthTables, known: dict[Holder, Use]) -> None:
         self.leases.clear()
         uses = []
         for limit in tables.limits():
             if limit.leases:
                 self.leases[limit.user] = limit.leases
             if limit.keys or limit.stored_bytes:
-                uses.append(_with_limit(known.get(limit.prefix), limit))
+                uses.append(_with_limit(tables, known.get(holder_of(limit)), limit))
         self.usage = Usage(uses) if uses else None
 
     def save(self, tables: WritableAuthTables) -> None:
         """Store the numbers that have changed."""
         if self.usage is not None:
-            for prefix, use in self.usage.changed_uses.items():
-                tables.save_use(prefix, _stored(use))
+            for holder, use in self.usage.changed_uses.items():
+                tables.save_use(holder, _stored(use))
             self.usage.changed_uses.clear()
 
     def check_leases(self, owner: str, used: int) -> None:
@@ -72,19 +80,25 @@ class Limits:
                 f"{used} of {allowed} leases of user {owner} are in use; revoke some first"
             )
 
-    def stored(self) -> dict[bytes, StoredUse]:
+    def stored(self) -> dict[Holder, StoredUse]:
         """Return the numbers as the tables should have them."""
         uses = [] if self.usage is None else self.usage.uses
-        return {use.prefix: _stored(use) for use in uses}
+        return {use.holder: _stored(use) for use in uses}
 
 
-def _with_limit(use: PrefixUse | None, limit: Limit) -> PrefixUse:
-    """Return what lies below a prefix with its new limit; it is counted from the start if that is not known."""
-    if use is None:
-        use = PrefixUse(limit.prefix, place=limit.prefix)
+def _spans(tables: AuthTables, holder: Holder) -> list[Span]:
+    user, prefix = holder
+    return spans_of(writable_ranges(tables, user)) if user else [prefix_span(prefix)]
+
+
+def _with_limit(tables: AuthTables, use: Use | None, limit: Limit) -> Use:
+    """Return a use with its new limit; it is counted from the start if its spans are new."""
+    spans = _spans(tables, holder_of(limit))
+    if use is None or use.spans != spans:
+        use = Use(holder_of(limit), spans, place=limit.prefix)
     use.keys_max, use.bytes_max = limit.keys, limit.stored_bytes
     return use
 
 
-def _stored(use: PrefixUse) -> StoredUse:
+def _stored(use: Use) -> StoredUse:
     return StoredUse(use.keys, use.stored_bytes, use.place)

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
+from zetcd.auth import is_extended
 from zetcd.errors import DataDirMismatch
 from zetcd.lease import Lease
 from zetcd.messages.base import Message
@@ -20,13 +21,15 @@ from zetcd.mvcc.lease_key import pack_lease, unpack_lease
 from zetcd.scalars import Index, NodeID
 
 #: Newest version of the tables; a store with a later one is refused.
-SCHEMA_VERSION: Final = 3
+SCHEMA_VERSION: Final = 4
 #: Of a store that every program may open.
 _OPEN_SCHEMA_VERSION: Final = 1
 #: Authentication is on, or there are limits: version 0.1.0 refuses the store, as everybody could do everything there.
 _GUARDED_SCHEMA_VERSION: Final = 2
 #: Something is encrypted, which earlier programs would take for records.
 _ENCRYPTED_SCHEMA_VERSION: Final = 3
+#: There is a write rate, or a limit on the keys or bytes of a user. Earlier programs would not keep it.
+_EXTENDED_LIMITS_SCHEMA_VERSION: Final = 4
 
 _CONF_STATE_KEY: Final = b"conf_state"
 #: Key of META that says whose store it is.
@@ -151,7 +154,9 @@ def mark_schema(transaction: WriteTransaction) -> None:
     if stored is not None:
         users = AuthTables(transaction)
         version = _OPEN_SCHEMA_VERSION
-        if load_encryption_keys(transaction):
+        if any(is_extended(each) for each in users.limits()):
+            version = _EXTENDED_LIMITS_SCHEMA_VERSION
+        elif load_encryption_keys(transaction):
             version = _ENCRYPTED_SCHEMA_VERSION
         elif users.state().is_enabled or any(True for _ in users.limits()):
             version = _GUARDED_SCHEMA_VERSION

@@ -31,7 +31,14 @@ Not implemented
 
 from zetcd.auth.digest import digest
 from zetcd.auth.grants import ROOT, Grants
-from zetcd.auth.limits import check_limit, set_limit
+from zetcd.auth.limits import (
+    check_limit,
+    holder_of,
+    is_extended,
+    limit_of,
+    set_limit,
+    writable_ranges,
+)
 from zetcd.auth.rights import Records, Rights
 from zetcd.auth.rules import RULES
 from zetcd.auth.users import WritableRecords, change, check_name
@@ -47,5 +54,9 @@ __all__ = [
     "check_limit",
     "check_name",
     "digest",
+    "holder_of",
+    "is_extended",
+    "limit_of",
     "set_limit",
+    "writable_ranges",
 ]

@@ -27,4 +27,6 @@ def digest(records: Records) -> int:
     for limit in records.limits():
         numbers = (limit.requests, limit.watches, limit.leases, limit.keys, limit.stored_bytes)
         crc = google_crc32c.extend(crc, _encode((limit.user, limit.prefix, numbers)))
+        if limit.write_rate:
+            crc = google_crc32c.extend(crc, _encode(limit.write_rate))
     return crc

@@ -1,17 +1,20 @@
 """Responsible for what sets and removes limits of users and prefixes, and for what is wrong with one.
 
-user      requests, watches, leases     it is known who asks, and who was granted a lease
-prefix    requests, watches, keys,      keys belong to their place: who wrote one last does not own it
-          bytes
+Users and prefixes have the same limits, except that a prefix has no leases.
+Keys have no owner. The keys of a user are those that the user's roles may write.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
+from msgspec.structs import replace
+
+from zetcd.auth.grants import Grants
+from zetcd.auth.rights import Records
 from zetcd.auth.users import WritableRecords, step
 from zetcd.errors import InvalidArgument, UserNotFound
-from zetcd.messages.limits import Limit
+from zetcd.messages.limits import ExtendedLimitSetRequest, Holder, Limit, LimitSetRequest
 
 #: Limits at most: every member has all of them in memory.
 LIMITS_MAX: Final = 1_000
@@ -20,9 +23,35 @@ PREFIX_BYTES_MAX: Final = 470
 #: Highest number of a limit: sums of them fit into 64 bits.
 NUMBER_MAX: Final = 2**62
 
-_OF_USERS: Final = ("requests", "watches", "leases")
-_OF_PREFIXES: Final = ("requests", "watches", "keys", "stored_bytes")
-_FOR_A_PREFIX: Final = "a prefix: keys have no owner, so limit the prefixes that the user may write"
+_NUMBERS: Final = ("keys", "leases", "requests", "stored_bytes", "watches", "write_rate")
+
+
+def is_extended(limit: Limit) -> bool:
+    """Whether a limit needs version 2 of the log."""
+    return bool(limit.write_rate or (limit.user and (limit.keys or limit.stored_bytes)))
+
+
+def limit_of(request: LimitSetRequest) -> Limit:
+    """Return the limit that an entry of the log sets. A plain request has the same result in every version.
+
+    Raises:
+        InvalidArgument: an earlier member proposed keys or bytes for a user.
+    """
+    if type(request) is ExtendedLimitSetRequest:
+        return request.limit
+    limit = replace(request.limit, write_rate=0)
+    if is_extended(limit):
+        raise InvalidArgument("the member that was asked cannot limit the keys or bytes of a user")
+    return limit
+
+
+def writable_ranges(records: Records, name: str) -> list[tuple[bytes, bytes | None]]:
+    """Return the ranges whose keys count for a user, as `Grants.writable` does."""
+    user = records.user(name)
+    if user is None:
+        return []
+    roles = [role for role in map(records.role, user.roles) if role is not None]
+    return Grants(user, roles).writable()
 
 
 def set_limit(records: WritableRecords, limit: Limit) -> Limit | None:
@@ -36,7 +65,7 @@ def set_limit(records: WritableRecords, limit: Limit) -> Limit | None:
         UserNotFound: there is no such user.
     """
     is_removal = check_limit(limit)
-    before = next((each for each in records.limits() if place_of(each) == place_of(limit)), None)
+    before = next((each for each in records.limits() if holder_of(each) == holder_of(limit)), None)
     if is_removal:
         if before is not None:
             records.delete_limit(limit)
@@ -52,7 +81,7 @@ def set_limit(records: WritableRecords, limit: Limit) -> Limit | None:
     return before
 
 
-def place_of(limit: Limit) -> tuple[str, bytes]:
+def holder_of(limit: Limit) -> Holder:
     """Return whom or what a limit is for."""
     return limit.user, limit.prefix
 
@@ -69,12 +98,10 @@ def check_limit(limit: Limit) -> bool:
         raise InvalidArgument(
             field="prefix", value=f"{len(limit.prefix)} bytes", limit=f"at most {PREFIX_BYTES_MAX}"
         )
-    allowed = _OF_USERS if limit.user else _OF_PREFIXES
-    numbers = {name: getattr(limit, name) for name in sorted({*_OF_USERS, *_OF_PREFIXES})}
+    numbers = {name: getattr(limit, name) for name in _NUMBERS}
     for name, number in numbers.items():
         if not 0 <= number <= NUMBER_MAX:
             raise InvalidArgument(field=name, value=number, limit=f"in 0..{NUMBER_MAX}")
-        if number and name not in allowed:
-            whose = _FOR_A_PREFIX if limit.user else "a user"
-            raise InvalidArgument(field=name, value=number, limit=f"given for {whose}")
+    if limit.prefix and limit.leases:
+        raise InvalidArgument(field="leases", value=limit.leases, limit="given for a user")
     return not any(numbers.values())

@@ -36,6 +36,10 @@ class Ranges:
         elif last is not None and (end is None or end > last):
             self._ends[-1] = end
 
+    def bounds(self) -> list[tuple[bytes, bytes | None]]:
+        """Return start and end of each range, ascending; None = it has no end."""
+        return list(zip(self._starts, self._ends, strict=True))
+
     def covers(self, key: bytes, range_end: bytes = b"") -> bool:
         """Return whether a request for this range stays within.
 

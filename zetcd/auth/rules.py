@@ -62,5 +62,6 @@ RULES: Final[dict[type[Message], checks.Check]] = {
     auth.RoleRevokePermissionRequest: checks.admin,
     # Limits.
     limits.LimitSetRequest: checks.admin,
+    limits.ExtendedLimitSetRequest: checks.admin,
     limits.LimitListRequest: checks.admin,
 }

@@ -259,6 +259,7 @@ def _limits(response: LimitListResponse, origin: Origin) -> list[str]:
             ("Leases", limit.leases, use.leases),
             ("Keys", limit.keys, use.keys),
             ("Bytes", limit.stored_bytes, use.stored_bytes),
+            ("WriteRate", limit.write_rate, None),
         ):
             if allowed:
                 lines.append(_line(name, allowed))

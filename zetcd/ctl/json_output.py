@@ -324,10 +324,11 @@ def _limits(response: LimitListResponse, origin: Origin) -> Fields:
             leases=limit.leases,
             keys=limit.keys,
             bytes=limit.stored_bytes,
+            write_rate=limit.write_rate,
         )
         used: Fields = {"leases": use.leases} if limit.leases else {}
         if limit.keys or limit.stored_bytes:
-            used = {"keys": use.keys, "bytes": use.stored_bytes, "is_counted": use.is_counted}
+            used |= {"keys": use.keys, "bytes": use.stored_bytes, "is_counted": use.is_counted}
         limits.append({**shown, **({"used": used} if used else {})})
     return _headed(response.header, origin, limits=limits)
 

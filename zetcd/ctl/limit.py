@@ -20,6 +20,7 @@ from zetcd.messages.limits import (
 )
 
 _UNITS: Final = {"": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40}
+_SIZES: Final = ("bytes", "write-rate")
 
 
 @click.group("limit", cls=CtlGroup, short_help="Limit related commands")
@@ -49,8 +50,8 @@ def _number(flag: str, text: str | None) -> int:
         return 0
     found = re.fullmatch(r"(\d{1,18})([KMGT]iB)?", text, re.ASCII)
     number = int(found[1]) * _UNITS[found[2] or ""] if found else 0
-    if not number or (found and found[2] and flag != "bytes"):
-        example = "a number from 1 on" + (", as 500000 or 64MiB" if flag == "bytes" else "")
+    if not number or (found and found[2] and flag not in _SIZES):
+        example = "a number from 1 on" + (", as 500000 or 64MiB" if flag in _SIZES else "")
         raise bad_arguments(f"--{flag} is {text!r}, must be {example}")
     return number
 
@@ -60,17 +61,18 @@ def _number(flag: str, text: str | None) -> int:
 @click.option("--requests", metavar="N", help="requests a second, at each gateway")
 @click.option("--watches", metavar="N", help="open watches, at each gateway")
 @click.option("--leases", metavar="N", help="leases of a user")
-@click.option("--keys", metavar="N", help="keys below a prefix")
-@click.option("--bytes", metavar="SIZE", help="bytes of keys and newest values below a prefix")
+@click.option("--keys", metavar="N", help="keys below the prefix, or that the user may write")
+@click.option("--bytes", metavar="SIZE", help="bytes of these keys and their newest values")
+@click.option("--write-rate", metavar="SIZE", help="written bytes a second, at each gateway")
 @click.pass_obj
 def set_limit(cli: Cli, /, arguments: tuple[bytes, ...], **flags: str | None) -> None:
     """Limit a user or a prefix; what is not given has no limit."""
     cli.check()
     place = _place("set", arguments)
-    numbers = {flag: _number(flag, text) for flag, text in flags.items()}
+    numbers = {flag: _number(flag.replace("_", "-"), text) for flag, text in flags.items()}
     if not any(numbers.values()):
         raise bad_arguments(
-            "limit set command requires --requests, --watches, --leases, --keys or --bytes"
+            "limit set command requires --requests, --watches, --leases, --keys, --bytes or --write-rate"
         )
     wanted = Limit(
         place.user,
@@ -80,6 +82,7 @@ def set_limit(cli: Cli, /, arguments: tuple[bytes, ...], **flags: str | None) ->
         numbers["leases"],
         numbers["keys"],
         numbers["bytes"],
+        numbers["write_rate"],
     )
     response = cli.client.call(LimitSetRequest(wanted), LimitSetResponse)
     cli.show(AuthChanged(b"Limit of %s set" % _title(place), response.header))

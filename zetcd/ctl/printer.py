@@ -173,7 +173,15 @@ _FORMATS: Final = {
     "table": "zetcd.ctl.table",
 }
 
-LIMIT_COLUMNS: Final = ("limit of", "requests a second", "watches", "leases", "keys", "bytes")
+LIMIT_COLUMNS: Final = (
+    "limit of",
+    "requests a second",
+    "watches",
+    "leases",
+    "keys",
+    "bytes",
+    "written bytes a second",
+)
 
 
 def limit_rows(response: LimitListResponse) -> list[tuple[str, ...]]:
@@ -190,6 +198,7 @@ def limit_rows(response: LimitListResponse) -> list[tuple[str, ...]]:
                 f"{use.leases} of {limit.leases}" if limit.leases else "",
                 f"{least}{use.keys} of {limit.keys}" if limit.keys else "",
                 f"{least}{use.stored_bytes} of {limit.stored_bytes}" if limit.stored_bytes else "",
+                str(limit.write_rate or ""),
             )
         )
     return rows

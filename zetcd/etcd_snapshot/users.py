@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
-from zetcd.auth import check_limit, check_name
+from zetcd.apply.auth_tables import AuthTables, WritableAuthTables, encode_limit
+from zetcd.auth import check_limit, check_name, holder_of
 from zetcd.bolt import BoltReader
 from zetcd.errors import CorruptSnapshot, InvalidArgument
 from zetcd.etcd_snapshot import buckets
 from zetcd.messages.auth import AuthState, Permission, PermissionType, Role, User
-from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
+from zetcd.messages.codec import DECODE_ERRORS, decoder_of
 from zetcd.messages.limits import Limit, StoredUse
 from zetcd.mvcc.backend import ReadTransaction, WriteTransaction
 from zetcd.varint import number_field, octets_field, read_fields
@@ -53,7 +53,7 @@ def role_pairs(transaction: ReadTransaction) -> Pairs:
 def limits_bucket(transaction: ReadTransaction) -> list[tuple[bytes, Pairs]]:
     """Return the bucket that etcd does not have, with its name; nothing, if there are no limits."""
     pairs = [
-        (b"%08d" % number, encode(each))
+        (b"%08d" % number, encode_limit(each))
         for number, each in enumerate(AuthTables(transaction).limits())
     ]
     return [(buckets.LIMITS, iter(pairs))] if pairs else []
@@ -69,7 +69,7 @@ def _import_limits(reader: BoltReader, tables: WritableAuthTables) -> None:
         tables.save_limit(limit)
         if limit.keys or limit.stored_bytes:
             # The keys are counted once the member runs.
-            tables.save_use(limit.prefix, StoredUse(place=limit.prefix))
+            tables.save_use(holder_of(limit), StoredUse(place=limit.prefix))
 
 
 def import_users(reader: BoltReader, transaction: WriteTransaction) -> None:

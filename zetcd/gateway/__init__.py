@@ -47,7 +47,7 @@ Files
     identity          who makes a request             logins            log-ins that wait for bcrypt
     admission         lets known callers go on        user_answers      what is asked about users and roles
     guard             who may do what                 simple_tokens     tokens of logged-in users
-    limits            limits on requests and watches
+    limits            limits on rates and watches     limit_accounts    what is used of one limit
     audit             who did what                     audit_lines       the format of audit lines
     leader_absence    ends streams that want a leader
     checks, lease_ids, pending, options

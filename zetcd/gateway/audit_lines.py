@@ -62,7 +62,7 @@ from zetcd.messages.lease import (
     LeaseRevokeRequest,
     LeaseTimeToLiveRequest,
 )
-from zetcd.messages.limits import Limit, LimitListRequest, LimitSetRequest
+from zetcd.messages.limits import ExtendedLimitSetRequest, Limit, LimitListRequest, LimitSetRequest
 from zetcd.messages.watch import WatchCreateRequest
 from zetcd.mvcc.validation import is_read_only
 
@@ -140,6 +140,7 @@ _VITAL: Final = frozenset(
         MemberUpdateRequest,
         MemberPromoteRequest,
         LimitSetRequest,
+        ExtendedLimitSetRequest,
         *get_args(AuthChange),
     }
 )
@@ -176,6 +177,8 @@ def _escaped(character: str) -> str:
 
 def described(request: Message, response: Message | None = None) -> dict[str, object]:
     """Return what a line says of a request; a transaction with a response shows what was executed."""
+    if type(request) is ExtendedLimitSetRequest:
+        request = LimitSetRequest(request.limit)
     line: dict[str, object] = {"request": type(request).__name__.removesuffix("Request")}
     if type(request) is TxnRequest:
         if type(response) is TxnResponse:

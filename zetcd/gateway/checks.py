@@ -28,7 +28,7 @@ from zetcd.messages.lease import (
     LeaseRevokeRequest,
     LeaseTimeToLiveRequest,
 )
-from zetcd.messages.limits import LimitSetRequest
+from zetcd.messages.limits import ExtendedLimitSetRequest, LimitSetRequest
 from zetcd.messages.node import MemberTable
 from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest, WatchCredit
 from zetcd.mvcc.validation import (
@@ -50,8 +50,6 @@ LEASE_COST_BYTES: Final = 64
 _AUTH_CHANGES: Final = frozenset(get_args(AuthChange))
 #: Longest TTL in seconds, as in etcd.
 LEASE_TTL_MAX: Final = 9_000_000_000
-#: Begins the detail that names members with an earlier version.
-UPGRADE_FIRST: Final = "first upgrade"
 
 
 def _check_revision(field: str, revision: int) -> None:
@@ -149,17 +147,21 @@ def check_versions(request: Message, table: MemberTable) -> None:
     Raises:
         NotCapable: some cannot; names them.
     """
+    earlier = table.without_users
     if type(request) is PutTTLRequest:
         lacking = "put with a time to live"
     elif type(request) in _AUTH_CHANGES:
         lacking = "users and roles"
     elif type(request) is LimitSetRequest:
         lacking = "limits"
+    elif type(request) is ExtendedLimitSetRequest:
+        earlier = table.outdated
+        lacking = "write rate, and no limit on the keys or bytes of a user"
     else:
         return
-    if table.without_users:
-        names = [each.name for each in table.members if each.id in table.without_users]
-        raise NotCapable(f"{UPGRADE_FIRST} {', '.join(names)}, whose version has no {lacking}")
+    if earlier:
+        names = [each.name for each in table.members if each.id in earlier]
+        raise NotCapable(f"first upgrade {', '.join(names)}, whose version has no {lacking}")
 
 
 def txn_cost_bytes(request: TxnRequest) -> int:

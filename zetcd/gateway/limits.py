@@ -1,8 +1,8 @@
-"""Responsible for how many requests users make, and how many watches they have, at one gateway.
+"""Responsible for the limits that each gateway keeps for itself: requests, written bytes and watches.
 
 Each user and each prefix with a limit has an account that fills steadily. A request takes one from every account that
 it concerns; what is left over is kept for a short burst. If an account is empty, the request is refused and the answer
-says when there is one again.
+says when there is one again. A put also takes its bytes, if the limit has a write rate.
 
 The answer to such a request waits a moment. A client that asks again at once, however often it is refused, would
 otherwise cost the others what the limit is to save them. The more answers of an account wait, the longer they do, and
@@ -23,9 +23,11 @@ from heapq import heappop, heappush
 from typing import Final
 
 from zetcd.apply.auth_tables import AuthTables
-from zetcd.errors import LimitReached, RateLimited, ZetcdError
+from zetcd.errors import LimitReached, ZetcdError
+from zetcd.gateway.checks import PUT_COST_BYTES
 from zetcd.gateway.guard import Guard
 from zetcd.gateway.identity import Identity
+from zetcd.gateway.limit_accounts import Account, Rate
 from zetcd.gateway.pending import Credentials, Pending, Replies
 from zetcd.messages.auth import RoleGetRequest, UserGetRequest
 from zetcd.messages.base import Message
@@ -38,24 +40,17 @@ from zetcd.messages.kv import (
     TxnRequest,
 )
 from zetcd.messages.lease import LeaseGrantRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest
-from zetcd.messages.limits import Limit
 from zetcd.messages.watch import WatchCreateRequest
 from zetcd.mvcc.backend import Backend
 from zetcd.mvcc.prefix_map import PrefixMap
+from zetcd.mvcc.view import View
 
-#: The shortest and the longest delay of a refusal.
-REFUSAL_SECONDS: Final = 0.1
-REFUSAL_SECONDS_MAX: Final = 1.0
 #: Bytes of requests whose answers wait so; with more the next ones leave at once.
 REFUSED_BYTES_MAX: Final = 16 * 1024 * 1024
 #: A refused request counts as at least this many bytes. So at most 4,096 wait, which leaves room for other users.
 REFUSED_BYTES_MIN: Final = 4096
-#: Requests that may come at once, if the limit allows so many a second; of higher limits, a tenth of a second's.
-BURST_REQUESTS: Final = 100
 #: Watches are counted at most this often.
 COUNT_SECONDS: Final = 0.02
-#: The fractions of its multiples lie evenly between 0 and 1.
-_GOLDEN_RATIO: Final = 1.618033988749895
 #: Requests without keys that count for their user.
 _COUNTED_FOR_USER: Final = frozenset(
     {
@@ -72,65 +67,12 @@ _COUNTED_FOR_USER: Final = frozenset(
 
 #: Yields user and first key of each watch.
 Watches = Callable[[], Iterable[tuple[str, bytes]]]
+#: How much a request takes from a rate.
+_Charge = tuple[Rate, int]
 
 
 def _no_watches() -> Iterable[tuple[str, bytes]]:
     return ()
-
-
-class _Account:
-    """What one user, or everybody below a prefix, has used of a limit."""
-
-    __slots__ = (
-        "_burst_seconds",
-        "_seconds_each",
-        "_used_until",
-        "limit",
-        "refusals_count",
-        "watches_count",
-    )
-
-    def __init__(self, limit: Limit) -> None:
-        self.limit = limit
-        self._seconds_each = 1 / limit.requests if limit.requests else 0.0
-        burst = min(limit.requests, max(BURST_REQUESTS, limit.requests // 10))
-        self._burst_seconds = (burst - 1) * self._seconds_each
-        #: Monotonic seconds at which everything taken is paid for.
-        self._used_until = 0.0
-        #: Answers that wait.
-        self.refusals_count = 0
-        #: At least as many as there are.
-        self.watches_count = 0
-
-    @property
-    def whose(self) -> str:
-        """Whom the limit is for, for people."""
-        limit = self.limit
-        if limit.user:
-            return f"of user {limit.user}"
-        return f"below {limit.prefix.decode('utf-8', 'backslashreplace')}"
-
-    def wait_seconds(self, now: float) -> float:
-        """Return how long it takes until a request may be made; 0 or less: now."""
-        return self._used_until - now - self._burst_seconds if self._seconds_each else 0.0
-
-    def take(self, now: float) -> None:
-        """Note a request."""
-        self._used_until = max(self._used_until, now) + self._seconds_each
-
-    def refusal_seconds(self, number: int) -> float:
-        """Return how long the gateway's ``number``-th refusal waits: about until all before it could be served."""
-        longest = min(
-            2 * self.refusals_count * self._seconds_each, REFUSAL_SECONDS_MAX - REFUSAL_SECONDS
-        )
-        return REFUSAL_SECONDS + longest * (1 - number * _GOLDEN_RATIO % 1 / 2)
-
-    def refusal(self, now: float) -> ZetcdError:
-        """Return the error for a refusal that is sent now."""
-        seconds = max(self.wait_seconds(now), 0.01)
-        return RateLimited(
-            f"at most {self.limit.requests} requests a second {self.whose}; try again in {seconds:.2f} s"
-        )
 
 
 class Limits:
@@ -144,10 +86,10 @@ class Limits:
         self._backend: Backend | None = None
         #: The one look that each request costs while there is no limit.
         self.is_active = False
-        self._users: dict[str, _Account] = {}
-        self._prefixes: PrefixMap[_Account] = PrefixMap({})
-        #: A heap: when each leaves, its number, the request and the account that was empty.
-        self._refusals: list[tuple[float, int, Pending, _Account]] = []
+        self._users: dict[str, Account] = {}
+        self._prefixes: PrefixMap[Account] = PrefixMap({})
+        #: A heap: when each leaves, its number, the request and the rate that was used up.
+        self._refusals: list[tuple[float, int, Pending, Rate]] = []
         self._refused_bytes = 0
         #: Set by who knows them.
         self.watches: Watches = _no_watches
@@ -166,10 +108,12 @@ class Limits:
             return
         with self._backend.read() as transaction:
             limits = [
-                each for each in AuthTables(transaction).limits() if each.requests or each.watches
+                each
+                for each in AuthTables(transaction).limits()
+                if each.requests or each.watches or each.write_rate
             ]
         known = {account.limit: account for account in self._accounts()}
-        accounts = [known.get(limit) or _Account(limit) for limit in limits]
+        accounts = [known.get(limit) or Account(limit) for limit in limits]
         self._users = {each.limit.user: each for each in accounts if each.limit.user}
         self._prefixes = PrefixMap(
             {each.limit.prefix: each for each in accounts if each.limit.prefix}
@@ -178,7 +122,7 @@ class Limits:
         self._count_watches(0.0)
         self.is_active = bool(accounts)
 
-    def _accounts(self) -> list[_Account]:
+    def _accounts(self) -> list[Account]:
         return [*self._users.values(), *self._prefixes.values()]
 
     # --- requests ---------------------------------------------------------------------------------
@@ -189,13 +133,16 @@ class Limits:
             # A step of something that was counted when it began.
             return True
         now = pending.started
-        empty = self._take(self._accounts_of(pending.credentials, pending.request, now), now)
-        if empty is None:
+        refused = self._take(self._charges(pending.credentials, pending.request, now), now)
+        if refused is None:
             return True
+        empty, amount = refused
         size = max(pending.body_bytes, REFUSED_BYTES_MIN)
         if self._refused_bytes + size > REFUSED_BYTES_MAX:
             raise empty.refusal(now)
-        seconds = min(empty.refusal_seconds(self.refused_count), (pending.deadline - now) / 2)
+        seconds = min(
+            empty.refusal_seconds(amount, self.refused_count), (pending.deadline - now) / 2
+        )
         heappush(self._refusals, (now + seconds, self.refused_count, pending, empty))
         self._refused_bytes += size
         empty.refusals_count += 1
@@ -207,54 +154,83 @@ class Limits:
         Raises:
             RateLimited: it is one too many.
         """
-        empty = self._take(self._accounts_of(credentials, request, now), now)
-        if empty is not None:
-            raise empty.refusal(now)
+        refused = self._take(self._charges(credentials, request, now), now)
+        if refused is not None:
+            raise refused[0].refusal(now)
 
     def answer(self, now: float) -> None:
         """Answer the refused requests whose time has come."""
         refusals = self._refusals
         while refusals and refusals[0][0] <= now:
-            _at, _number, pending, account = heappop(refusals)
+            _at, _number, pending, rate = heappop(refusals)
             self._refused_bytes -= max(pending.body_bytes, REFUSED_BYTES_MIN)
-            account.refusals_count -= 1
-            self._replies.fail(pending, account.refusal(now))
+            rate.refusals_count -= 1
+            self._replies.fail(pending, rate.refusal(now))
 
     def wake_at(self) -> float:
         """Return when `answer` has something to do, infinity = never."""
         return self._refusals[0][0] if self._refusals else float("inf")
 
-    def _accounts_of(
-        self, credentials: Credentials, request: Message, now: float
-    ) -> list[_Account]:
-        """Return the accounts that a request takes from. Wrong credentials are refused later."""
+    def _charges(self, credentials: Credentials, request: Message, now: float) -> list[_Charge]:
+        """Return what a request takes. Wrong credentials are refused later."""
         keys = _keys_of(request)
         if keys is None:
             return []
-        if not self._identity.is_enabled:
-            return self._concerned("", keys)
-        try:
-            caller = self._guard.caller_of(credentials, now)
-        except ZetcdError:
-            return []
-        return self._concerned(
-            caller.user, keys if self._guard.seems_allowed(caller, request) else ()
-        )
+        user = ""
+        if self._identity.is_enabled:
+            try:
+                caller = self._guard.caller_of(credentials, now)
+            except ZetcdError:
+                return []
+            user = caller.user
+            if not self._guard.seems_allowed(caller, request):
+                return _one_request(self._concerned(user, ()))
+        accounts = self._concerned(user, keys)
+        charges = _one_request(accounts)
+        for account in accounts:
+            if account.writes is not None:
+                size = self._written_bytes(request, account.limit.prefix)
+                if size:
+                    charges.append((account.writes, size))
+        return charges
 
-    def _concerned(self, user: str, keys: Iterable[bytes]) -> list[_Account]:
+    def _written_bytes(self, request: Message, prefix: bytes) -> int:
+        """Return what a request adds to the history below a prefix; of a transaction, the larger branch."""
+        if isinstance(request, TxnRequest):
+            success = sum(self._written_bytes(each, prefix) for each in request.success)
+            return max(success, sum(self._written_bytes(each, prefix) for each in request.failure))
+        if not isinstance(request, (PutRequest, PutTTLRequest)) or not request.key.startswith(
+            prefix
+        ):
+            return 0
+        if request.ignore_value:
+            # The request is small, but the store writes the value again.
+            return PUT_COST_BYTES + self._stored_bytes(request.key)
+        return PUT_COST_BYTES + len(request.key) + len(request.value)
+
+    def _stored_bytes(self, key: bytes) -> int:
+        """Return the bytes of a key with its newest value at this member; 0 = there is none."""
+        if self._backend is None or not key:
+            return 0
+        with self._backend.read() as transaction:
+            view = View(transaction)
+            entry = view.entry(key)
+            return 0 if entry is None else view.stored_bytes(entry)
+
+    def _concerned(self, user: str, keys: Iterable[bytes]) -> list[Account]:
         """Return the accounts that a request takes from, each once."""
         found = {id(each): each for key in keys for each in self._prefixes.over(key)}
         own = self._users.get(user)
         return [*found.values()] if own is None else [own, *found.values()]
 
-    def _take(self, accounts: list[_Account], now: float) -> _Account | None:
-        """Take a request from all accounts, or from none; return the one that is empty."""
-        for account in accounts:
-            if account.wait_seconds(now) > 0:
+    def _take(self, charges: list[_Charge], now: float) -> _Charge | None:
+        """Take all charges, or none; return the one whose rate is used up."""
+        for rate, amount in charges:
+            if rate.wait_seconds(now) > 0:
                 self.refused_count += 1
-                return account
-        for account in accounts:
-            account.take(now)
+                return rate, amount
+        for rate, amount in charges:
+            rate.take(amount, now)
         return None
 
     # --- watches ----------------------------------------------------------------------------------
@@ -273,9 +249,9 @@ class Limits:
                     f"{account.watches_count} of {account.limit.watches} watches {account.whose} are open "
                     f"at this gateway; cancel some first"
                 )
-        empty = self._take(self._concerned(user, (request.key,)), now)
-        if empty is not None:
-            return empty.refusal(now)
+        refused = self._take(_one_request(self._concerned(user, (request.key,))), now)
+        if refused is not None:
+            return refused[0].refusal(now)
         for account in accounts:
             account.watches_count += 1
         return None
@@ -290,6 +266,10 @@ class Limits:
         for user, key in self.watches():
             for account in self._concerned(user, (key,)):
                 account.watches_count += 1
+
+
+def _one_request(accounts: list[Account]) -> list[_Charge]:
+    return [(each.requests, 1) for each in accounts if each.requests is not None]
 
 
 def _keys_of(request: Message) -> Iterable[bytes] | None:

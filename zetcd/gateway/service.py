@@ -25,6 +25,7 @@ from typing import Final, cast, get_args
 
 from msgspec.structs import replace
 
+from zetcd.auth import is_extended
 from zetcd.errors import (
     InvariantViolation,
     NoLeader,
@@ -97,7 +98,7 @@ from zetcd.messages.lease import (
     LeaseRevokeRequest,
     LeaseTimeToLiveRequest,
 )
-from zetcd.messages.limits import LimitListRequest, LimitSetRequest
+from zetcd.messages.limits import ExtendedLimitSetRequest, LimitListRequest, LimitSetRequest
 from zetcd.messages.node import (
     ActorRole,
     ApplyReached,
@@ -214,7 +215,9 @@ class Service:
             AuthenticateRequest: self._linearizable,
             **dict.fromkeys(get_args(Question), self._linearizable),
             **dict.fromkeys(get_args(AuthChange), self._change_users),
-            LimitSetRequest: self._propose,
+            LimitSetRequest: self._limit_set,
+            # `Admission.ask_again` submits what was proposed.
+            ExtendedLimitSetRequest: self._propose,
             LimitListRequest: self._linearizable,
         }
 
@@ -303,10 +306,16 @@ class Service:
             pending.request = LeaseGrantRequest(ttl, request.id or self._lease_ids.take())
         self._propose(pending)
 
+    def _limit_set(self, pending: Pending) -> None:
+        limit = cast(LimitSetRequest, pending.request).limit
+        if is_extended(limit):
+            pending.request = ExtendedLimitSetRequest(limit)
+        self._propose(pending)
+
     def _propose(self, pending: Pending) -> None:
         if self._info.is_learner:
             raise NotSupportedForLearner
-        if self._members.without_users:
+        if self._members.outdated:
             checks.check_versions(pending.request, self._members)
         self._proposals.add(pending)
 

@@ -7,7 +7,7 @@ from typing import Final
 
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.apply.tables import load_leases
-from zetcd.auth import ROOT, Records
+from zetcd.auth import ROOT, Records, holder_of
 from zetcd.errors import RoleNotFound, UserNotFound
 from zetcd.messages.auth import (
     AuthStatusRequest,
@@ -69,7 +69,7 @@ def limits_in_use(transaction: ReadTransaction) -> tuple[LimitUse, ...]:
         owned.update([lease.owner for lease in load_leases(transaction)])
     found = []
     for limit in limits:
-        use = stored.get(limit.prefix, nothing)
+        use = stored.get(holder_of(limit), nothing)
         leases = owned[limit.user] if limit.leases else 0
         found.append(LimitUse(limit, leases, use.keys, use.stored_bytes, use.place is None))
     return tuple(found)

@@ -55,10 +55,10 @@ class Publication:
     def members_changed(
         self,
         members: Collection[Member],
-        without_users: Collection[NodeID] = (),
+        outdated: Collection[NodeID] = (),
         encryption_keys: tuple[int, ...] = (),
     ) -> None:
-        """Take a new member table, who of it did not say that it knows users, and this member's keys in it."""
+        """Take a new member table, the members in it that lack this `LOG_VERSION`, and this member's keys in it."""
         own = next((each for each in members if each.id == self.wanted.id), None)
         self._is_member = own is not None
         self._has_others = any(each.id != self.wanted.id for each in members)
@@ -67,8 +67,8 @@ class Publication:
             and _attributes(own) == _attributes(self.wanted)
             and encryption_keys == self._encryption_keys
         )
-        self._is_missed = self._is_missed or self.wanted.id in without_users
-        self._is_lacking = any(each != self.wanted.id for each in without_users)
+        self._is_missed = self._is_missed or self.wanted.id in outdated
+        self._is_lacking = any(each != self.wanted.id for each in outdated)
 
     def published(self, request: PublishRequest) -> None:
         """Take what a member has published, after the member table that follows from it."""

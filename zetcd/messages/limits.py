@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+from typing import TypeAlias
+
 from zetcd.messages.base import Message
 from zetcd.messages.kv import ResponseHeader
+
+#: The user and the prefix of a limit; one of them is empty.
+Holder: TypeAlias = tuple[str, bytes]
 
 
 class Limit(Message, frozen=True):
@@ -38,7 +43,7 @@ class LimitUse(Message, frozen=True):
 
 
 class StoredUse(Message, frozen=True):
-    """How much lies below a prefix; see `zetcd.mvcc.usage`."""
+    """The keys and bytes that count for a limit; see `zetcd.mvcc.usage`."""
 
     keys: int = 0
     stored_bytes: int = 0
@@ -50,6 +55,13 @@ class LimitSetRequest(Message, frozen=True, tag=7):
     """Sets the limit of a user or a prefix, in place of an earlier one; one without numbers removes it."""
 
     limit: Limit
+
+
+class ExtendedLimitSetRequest(LimitSetRequest, frozen=True, tag=9):
+    """What a gateway proposes for a limit that needs version 2 of the log; see `zetcd.auth.is_extended`.
+
+    An earlier member stops at this tag. It would execute a `LimitSetRequest` with another result.
+    """
 
 
 class LimitSetResponse(Message, frozen=True, tag=71):

@@ -30,7 +30,7 @@ from zetcd.messages.lease import (
     LeaseGrantRequest,
     LeaseRevokeRequest,
 )
-from zetcd.messages.limits import LimitSetRequest
+from zetcd.messages.limits import ExtendedLimitSetRequest, LimitSetRequest
 from zetcd.messages.raft import ConfChange, EntryType
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit
 from zetcd.scalars import Index, NodeID, RequestID, Revision, Term, WatchID
@@ -170,6 +170,7 @@ Proposal = (
     | AuthChange
     | PutTTLRequest
     | LimitSetRequest
+    | ExtendedLimitSetRequest
 )
 
 
@@ -352,6 +353,8 @@ class MemberTable(Message, frozen=True, tag=209):
     without_users: tuple[NodeID, ...] = ()
     #: Ids of the encryption keys that all members have, ascending.
     encryption_keys: tuple[int, ...] = ()
+    #: Members with an earlier `zetcd.version.LOG_VERSION`; includes ``without_users``.
+    outdated: tuple[NodeID, ...] = ()
 
 
 class AuthChanged(Message, frozen=True, tag=219):

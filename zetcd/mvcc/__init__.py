@@ -27,7 +27,8 @@ Files
     interval     sets of ranges                          history     changes by revision
     validation   what is wrong with a request            key_blocks  counting without visiting
     recent       what lists have just read               key_count   keeping those counts
-    usage        how much lies below limited prefixes    prefix_map  what is said of a key's prefixes
+    usage        keys and bytes that count for limits    prefix_map  what is said of a key's prefixes
+    span_map     which limits count a key
 
 Not implemented
     Storing the hashes of past compactions. Of keys deleted and not yet compacted a range still

@@ -1,10 +1,13 @@
-"""Responsible for how much lies below prefixes that have a limit, and for refusing what would be too much.
+"""Responsible for how many keys and bytes count for each limit, and for refusing what would be too much.
+
+A limit counts all keys in its spans, no matter who wrote them. The limit of a prefix refuses the writes of everybody.
+The limit of a user refuses only the writes of that user.
 
 Keys are counted with their newest values. History is not: members remove it at different times, and all must come to
 the same numbers.
 
 What was there before its limit is counted in slices, one with each entry of the log, so that a large prefix holds up
-nobody. `PrefixUse.place` says how far that is. Every member is as far at the same entry::
+nobody. `Use.place` says how far that is. Every member is as far at the same entry::
 
     keys below /a/     /a/1   /a/2   /a/3   /a/4   /a/5
                        counted       ▲ place: later keys are counted when it gets there
@@ -15,15 +18,15 @@ nobody. `PrefixUse.place` says how far that is. Every member is as far at the sa
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from itertools import islice
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from zetcd.errors import LimitReached
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest
+from zetcd.messages.limits import Holder
 from zetcd.mvcc.index_key import index_key
-from zetcd.mvcc.prefix_map import PrefixMap
-from zetcd.mvcc.revision import ENTRY_FLAGS, TOMBSTONE
+from zetcd.mvcc.revision import ENTRY_FLAGS, TOMBSTONE, entry_bound
+from zetcd.mvcc.span_map import Span, SpanMap
 from zetcd.mvcc.view import View
 
 #: Most that one slice looks at: some 10 ms. The same on every member, in every version.
@@ -31,25 +34,33 @@ SLICE_KEYS: Final = 10_000
 SLICE_BYTES: Final = 16 * 1024 * 1024
 
 
-class PrefixUse:
-    """What lies below one prefix, and how much may."""
+def holder_text(holder: Holder) -> str:
+    """Return the user or the prefix of a limit, as a refusal names it."""
+    user, prefix = holder
+    return f"of user {user}" if user else f"below {prefix.decode('utf-8', 'backslashreplace')}"
 
-    __slots__ = ("bytes_max", "keys", "keys_max", "place", "prefix", "stored_bytes")
+
+class Use:
+    """What lies in the spans of one limit, and how much may."""
+
+    __slots__ = ("bytes_max", "holder", "keys", "keys_max", "place", "spans", "stored_bytes")
 
     def __init__(
         self,
-        prefix: bytes,
+        holder: Holder,
+        spans: list[Span],
         *,
-        keys_max: int = 0,
-        bytes_max: int = 0,
         keys: int = 0,
         stored_bytes: int = 0,
         place: bytes | None = None,
     ) -> None:
-        """Hold numbers; 0 = no limit. ``place`` is the next index key to count, None = all are counted."""
-        self.prefix = prefix
-        self.keys_max = keys_max
-        self.bytes_max = bytes_max
+        """Hold numbers. ``place`` is the next index key to count, None = all are counted."""
+        self.holder = holder
+        #: Ascending, without overlap.
+        self.spans = spans
+        #: 0 = no limit.
+        self.keys_max = 0
+        self.bytes_max = 0
         self.keys = keys
         self.stored_bytes = stored_bytes
         self.place = place
@@ -66,57 +77,62 @@ class PrefixUse:
             self._refuse("bytes", self.stored_bytes, self.bytes_max, size)
 
     def _refuse(self, what: str, used: int, allowed: int, more: int) -> None:
-        shown = self.prefix.decode("utf-8", "backslashreplace")
+        shown = holder_text(self.holder)
         raise LimitReached(
-            f"{used} of {allowed} {what} below {shown} are in use, this needs {more} more; delete some first"
+            f"{used} of {allowed} {what} {shown} are in use, this needs {more} more; delete some first"
         )
 
 
 class Usage:
-    """The prefixes of one store that have a limit on keys or bytes.
+    """The limits of one store on keys or bytes.
 
-    Invariant: a `PrefixUse` has the numbers of the live keys below its prefix whose index key is before its ``place``.
+    Invariant: a `Use` has the numbers of the live keys in its spans whose index key is before its ``place``.
     """
 
-    __slots__ = ("_by_prefix", "_uses", "changed_uses", "is_counting")
+    __slots__ = ("_by_span", "_uses", "changed_uses", "is_counting")
 
-    def __init__(self, uses: Iterable[PrefixUse] = ()) -> None:
+    def __init__(self, uses: Iterable[Use] = ()) -> None:
         """Go on with what was stored."""
-        self._uses = {each.prefix: each for each in uses}
-        self._by_prefix = PrefixMap(self._uses)
+        self._uses = {each.holder: each for each in uses}
+        self._by_span = SpanMap([(span, use) for use in self.uses for span in use.spans])
         #: Something that was there before its limit is not counted yet.
         self.is_counting = any(each.place is not None for each in self._uses.values())
-        #: Whose numbers are not stored yet, by prefix.
-        self.changed_uses: dict[bytes, PrefixUse] = {}
+        #: Uses whose numbers are not stored yet.
+        self.changed_uses: dict[Holder, Use] = {}
 
     @property
-    def uses(self) -> list[PrefixUse]:
-        """What there is, sorted by prefix."""
-        return [self._uses[prefix] for prefix in sorted(self._uses)]
+    def uses(self) -> list[Use]:
+        """What there is, sorted: prefixes first, then users."""
+        return [self._uses[holder] for holder in sorted(self._uses)]
 
     def note(self, key: bytes, before: int, after: int) -> None:
         """Note that ``key`` has ``after`` bytes with its value, in place of ``before``; 0 = there is none."""
-        for use in self._by_prefix.over(key):
-            if use.place is None or index_key(key) < use.place:
+        place = index_key(key)
+        for use in self._by_span.over(place):
+            if use.place is None or place < use.place:
                 use.keys += (after > 0) - (before > 0)
                 use.stored_bytes += after - before
-                self.changed_uses[use.prefix] = use
+                self.changed_uses[use.holder] = use
 
     def check(
-        self, view: View, puts: Sequence[PutRequest], deletes: Sequence[DeleteRangeRequest] = ()
+        self,
+        view: View,
+        puts: Sequence[PutRequest],
+        deletes: Sequence[DeleteRangeRequest] = (),
+        user: str = "",
     ) -> None:
-        """Refuse writes that together would leave too much below a prefix.
+        """Refuse writes of ``user`` that together would exceed a limit.
 
         Raises:
             LimitReached: names the limit.
         """
-        growth: dict[bytes, tuple[int, int]] = {}
+        growth: dict[Holder, tuple[int, int]] = {}
         for put in puts:
-            if self._by_prefix.over(put.key):
+            if uses := self._limiting(put.key, user):
                 entry = view.entry(put.key)
                 before = 0 if entry is None else view.stored_bytes(entry)
                 after = before if put.ignore_value else len(put.key) + len(put.value)
-                self._grow(growth, put.key, int(not before), after - before)
+                _grow(growth, uses, int(not before), after - before)
         if not growth:
             return
         # Ranges may overlap, and each key is deleted once.
@@ -124,15 +140,14 @@ class Usage:
             key: entry for each in deletes for key, entry in view.live(each.key, each.range_end)
         }
         for key, entry in deleted.items():
-            if self._by_prefix.over(key):
-                self._grow(growth, key, -1, -view.stored_bytes(entry))
-        for prefix, (keys, size) in growth.items():
-            self._uses[prefix].check(keys, size)
+            if uses := self._limiting(key, user):
+                _grow(growth, uses, -1, -view.stored_bytes(entry))
+        for holder, (keys, size) in growth.items():
+            self._uses[holder].check(keys, size)
 
-    def _grow(self, growth: dict[bytes, tuple[int, int]], key: bytes, keys: int, size: int) -> None:
-        for use in self._by_prefix.over(key):
-            known = growth.get(use.prefix, (0, 0))
-            growth[use.prefix] = (known[0] + keys, known[1] + size)
+    def _limiting(self, key: bytes, user: str) -> list[Use]:
+        """Return the limits that may refuse a write of ``user`` to ``key``."""
+        return [use for use in self._by_span.over(index_key(key)) if use.holder[0] in ("", user)]
 
     def count_slice(
         self, view: View, keys_max: int = SLICE_KEYS, bytes_max: int = SLICE_BYTES
@@ -144,17 +159,21 @@ class Usage:
                 looked_at, size = _count(view, use, use.place, keys_left, bytes_left)
                 keys_left -= looked_at
                 bytes_left -= size
-                self.changed_uses[use.prefix] = use
+                self.changed_uses[use.holder] = use
         self.is_counting = any(use.place is not None for use in self._uses.values())
 
 
-def _count(
-    view: View, use: PrefixUse, start: bytes, keys_max: int, bytes_max: int
-) -> tuple[int, int]:
+def _grow(growth: dict[Holder, tuple[int, int]], uses: list[Use], keys: int, size: int) -> None:
+    for use in uses:
+        known = growth.get(use.holder, (0, 0))
+        growth[use.holder] = (known[0] + keys, known[1] + size)
+
+
+def _count(view: View, use: Use, start: bytes, keys_max: int, bytes_max: int) -> tuple[int, int]:
     """Go on counting at ``start``; return how many index keys were looked at, and the bytes of those that live."""
     looked_at = size = 0
     following: bytes | None = None
-    for place, entry in islice(view.index.scan(start, end_of(use.prefix)), keys_max):
+    for place, entry in _entries(view, use.spans, start):
         looked_at += 1
         if not entry[ENTRY_FLAGS] & TOMBSTONE:
             use.keys += 1
@@ -167,7 +186,15 @@ def _count(
     return looked_at, size
 
 
-def end_of(prefix: bytes) -> bytes | None:
-    """Return the first key behind those with this prefix; None = there is none."""
-    head = prefix.rstrip(b"\xff")
-    return head[:-1] + bytes([head[-1] + 1]) if head else None
+def _entries(view: View, spans: list[Span], first: bytes) -> Iterator[tuple[bytes, bytes]]:
+    """Yield the index keys of spans from ``first`` on, with their newest entries.
+
+    Compacted tombstones are left out, because some members have removed them already.
+    A slice must end at the same key on every member.
+    """
+    compacted = entry_bound(max(view.state.compact_revision - 1, 0))
+    for start, stop in spans:
+        if stop is None or first < stop:
+            for place, entry in view.index.scan(max(start, first), stop):
+                if entry < compacted or not entry[ENTRY_FLAGS] & TOMBSTONE:
+                    yield place, entry

@@ -7,14 +7,19 @@ import pytest
 from tests.unit.apply.machine import Machine
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.apply.tables import Identity, initialise
-from zetcd.errors import LimitReached
+from zetcd.errors import InvalidArgument, LimitReached
 from zetcd.messages.auth import (
     AuthDisableRequest,
     AuthEnableRequest,
     Caller,
+    Permission,
+    PermissionType,
+    RoleAddRequest,
+    RoleGrantPermissionRequest,
     UserAddRequest,
     UserDeleteRequest,
     UserGrantRoleRequest,
+    UserRevokeRoleRequest,
 )
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody
@@ -34,11 +39,19 @@ from zetcd.messages.lease import (
     LeaseGrantResponse,
     LeaseRevokeRequest,
 )
-from zetcd.messages.limits import Limit, LimitSetRequest, LimitSetResponse
+from zetcd.messages.limits import (
+    ExtendedLimitSetRequest,
+    Holder,
+    Limit,
+    LimitSetRequest,
+    LimitSetResponse,
+)
 from zetcd.messages.node import Proposal
 from zetcd.mvcc.backend import Table
 
 AL = Caller("al", 99)
+ROOT = Caller("root", 99)
+OF_AL = ("al", b"")
 BELOW_A = LimitSetRequest(Limit(prefix=b"/a/", keys=2, stored_bytes=20))
 
 
@@ -53,9 +66,9 @@ def refusal(answer: Message) -> str:
     return answer.detail
 
 
-def used(machine: Machine, prefix: bytes = b"/a/") -> tuple[int, int]:
+def used(machine: Machine, holder: Holder = ("", b"/a/")) -> tuple[int, int]:
     with machine.backend.read() as transaction:
-        use = AuthTables(transaction).uses()[prefix]
+        use = AuthTables(transaction).uses()[holder]
     assert use.place is None
     return use.keys, use.stored_bytes
 
@@ -149,6 +162,75 @@ def test_leases_of_a_user(machine: Machine) -> None:
     assert isinstance(free, LeaseGrantResponse)
 
 
+def grant(kind: PermissionType, key: bytes, range_end: bytes = b"") -> Proposal:
+    return RoleGrantPermissionRequest("r", Permission(kind, key, range_end))
+
+
+@pytest.fixture
+def team(machine: Machine) -> Machine:
+    """Return a store in which al may write /a/ and the key k, and may have one more key."""
+    machine.ask(
+        *(PutRequest(key) for key in (b"/a/1", b"/b/1", b"k2")),
+        UserAddRequest("root"),
+        UserGrantRoleRequest("root", "root"),
+        UserAddRequest("al"),
+        RoleAddRequest("r"),
+        UserGrantRoleRequest("al", "r"),
+        grant(PermissionType.READWRITE, b"/a/", b"/a0"),
+        grant(PermissionType.WRITE, b"/a/1"),
+        grant(PermissionType.WRITE, b"k"),
+        grant(PermissionType.READ, b"/b/", b"/b0"),
+        ExtendedLimitSetRequest(Limit("al", keys=2, stored_bytes=20)),
+        AuthEnableRequest(b"key"),
+    )
+    return machine
+
+
+def test_keys_and_bytes_of_a_user_are_what_the_user_may_write(team: Machine) -> None:
+    team.ask(PutRequest(b"k"), callers=(AL,))
+    assert used(team, OF_AL) == (2, 5)
+    team.restart()
+    *more, larger = team.ask(
+        PutRequest(b"/a/2"),
+        PutTTLRequest(b"/a/2", b"", 9, id=7),
+        TxnRequest((), (PutRequest(b"/a/2"),)),
+        PutRequest(b"k", bytes(16)),
+        callers=(AL,),
+    )
+    assert all("2 of 2 keys of user al are in use" in refusal(each) for each in more)
+    assert "5 of 20 bytes of user al are in use, this needs 16 more" in refusal(larger)
+
+
+def test_the_limit_of_a_user_refuses_nobody_else(team: Machine) -> None:
+    team.ask(PutRequest(b"/a/2"), PutRequest(b"/a/3"), callers=(ROOT,))
+    assert used(team, OF_AL) == (3, 12)
+
+
+def test_the_keys_of_a_user_follow_the_roles(team: Machine) -> None:
+    for request, expected in (
+        (grant(PermissionType.WRITE, b"/b/", b"/b0"), (2, 8)),
+        (UserRevokeRoleRequest("al", "r"), (0, 0)),
+        (UserGrantRoleRequest("al", "root"), (3, 10)),
+    ):
+        team.ask(request, callers=(ROOT,))
+        assert used(team, OF_AL) == expected
+    team.ask(UserDeleteRequest("al"), callers=(ROOT,))
+    with team.backend.read() as transaction:
+        assert not AuthTables(transaction).uses()
+
+
+def test_an_entry_of_an_earlier_member_has_the_same_result_as_there(machine: Machine) -> None:
+    _, _, refused = machine.ask(
+        UserAddRequest("al"),
+        LimitSetRequest(Limit("al", requests=1, write_rate=9)),
+        LimitSetRequest(Limit("al", keys=1)),
+    )
+    assert isinstance(refused, ErrorBody)
+    assert refused.number == InvalidArgument.number
+    with machine.backend.read() as transaction:
+        assert transaction.table(Table.AUTH).get(b"mal") == b"\x97\xa2al\xc4\0\1\0\0\0\0"
+
+
 def test_the_limit_of_a_user_goes_with_him(machine: Machine) -> None:
     machine.ask(UserAddRequest("al"), LimitSetRequest(Limit("al", leases=1)))
     machine.ask(UserDeleteRequest("al"))
@@ -168,6 +250,7 @@ def test_a_program_that_knows_no_limits_refuses_a_store_with_limits(machine: Mac
         return version()
 
     assert after(PutRequest(b"a")) == 1
+    assert after(ExtendedLimitSetRequest(Limit(prefix=b"/a/", write_rate=1))) == 4
     assert after(BELOW_A) == 2
     assert after(AuthDisableRequest()) == 2
     assert after(LimitSetRequest(Limit(prefix=b"/a/"))) == 1

@@ -321,7 +321,7 @@ def test_a_member_that_joins_by_snapshot_knows_users_tokens_and_limits(tmp_path:
         with pytest.raises(PermissionDenied):
             rights.judge(proof.caller, PutRequest(b"bar"), lambda _: ())
         assert list(tables.limits()) == [LIMIT]
-        assert tables.uses() == {b"/w/": StoredUse(1, 4)}
+        assert tables.uses() == {("", b"/w/"): StoredUse(1, 4)}
     second.close()
 
 

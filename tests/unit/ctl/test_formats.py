@@ -204,6 +204,7 @@ SHOWN: dict[str, Printable] = {
         HEADER,
         (
             LimitUse(Limit("u", requests=100, watches=20, leases=5), 3),
+            LimitUse(Limit("v", leases=5, keys=7, write_rate=1024), 1, 2, 30),
             LimitUse(Limit(prefix=b"/x/", keys=9, stored_bytes=99), 0, 4, 50, is_counted=False),
             LimitUse(Limit(prefix=b"/y/", watches=9)),
         ),

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.unit.client.scripted_server import Received, ScriptedServer
+from tests.unit.client.scripted_server import Received, ScriptedServer, welcome
 from zetcd.ctl.exits import Exit
 from zetcd.ctl.main import run
 from zetcd.errors import RootRoleNotExist
@@ -32,7 +32,7 @@ from zetcd.messages.auth import (
     UserGrantRoleResponse,
 )
 from zetcd.messages.base import Message
-from zetcd.messages.client import ClientHello, ErrorBody, FrameType
+from zetcd.messages.client import WRITE_RATE, ClientHello, ErrorBody, FrameType
 from zetcd.messages.limits import Limit, LimitSetRequest, LimitSetResponse
 
 RESPONSES: dict[type[Message], type[Message]] = {
@@ -56,7 +56,7 @@ def agree(server: ScriptedServer, received: Received) -> None:
 
 def requested(arguments: list[str]) -> Message | None:
     """Return the request that a command makes."""
-    with ScriptedServer(agree) as server:
+    with ScriptedServer(agree, hello=welcome(features=(WRITE_RATE,))) as server:
         assert run(["--endpoints", server.endpoint, *arguments]) == 0
         return server.expect(FrameType.REQ).body
 
@@ -102,6 +102,10 @@ def grant(kind: PermissionType, key: bytes, end: bytes = b"") -> RoleGrantPermis
         (
             ["limit", "set", "prefix", "/x/", "--keys", "8", "--bytes", "9KiB"],
             LimitSetRequest(Limit(prefix=b"/x/", keys=8, stored_bytes=9216)),
+        ),
+        (
+            ["limit", "set", "user", "al", "--keys", "8", "--write-rate", "2KiB"],
+            LimitSetRequest(Limit("al", keys=8, write_rate=2048)),
         ),
     ],
 )
@@ -222,7 +226,7 @@ def test_enabling_gives_root_the_role_that_it_lacks(capsys: pytest.CaptureFixtur
         ("limit set key k", "limit set command requires user NAME or prefix KEY as its arguments"),
         (
             "limit set user u",
-            "limit set command requires --requests, --watches, --leases, --keys or --bytes",
+            "limit set command requires --requests, --watches, --leases, --keys, --bytes or --write-rate",
         ),
         ("limit set user u --requests 0", "--requests is '0', must be a number from 1 on"),
         ("limit set user u --leases 1KiB", "--leases is '1KiB', must be a number from 1 on"),

@@ -24,10 +24,11 @@ from zetcd.messages.auth import (
     Role,
     User,
     UserAddRequest,
+    UserGrantRoleRequest,
 )
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutRequest
-from zetcd.messages.limits import Limit, LimitSetRequest, StoredUse
+from zetcd.messages.limits import ExtendedLimitSetRequest, Limit, StoredUse
 from zetcd.messages.node import ActorRole, Origin, ProposalBatch
 from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.mvcc.backend import Table
@@ -100,10 +101,10 @@ def test_an_imported_store_asks_for_a_key_until_it_has_one() -> None:
 
 
 def test_limits_come_back_and_their_keys_are_counted_again() -> None:
-    limits = [Limit("al", requests=5, leases=6), Limit(prefix=b"/a/", keys=7)]
+    limits = [Limit("al", requests=5, leases=6, keys=8, write_rate=9), Limit(prefix=b"/a/", keys=7)]
     history = History()
-    history.do(UserAddRequest("al"), PutRequest(b"/a/1", b"12"))
-    history.do(*map(LimitSetRequest, limits))
+    history.do(UserAddRequest("al"), UserGrantRoleRequest("al", "root"), PutRequest(b"/a/1", b"12"))
+    history.do(*map(ExtendedLimitSetRequest, limits))
     backend, state = imported(exported(history))
     with backend.write() as transaction:
         save_state(transaction, state)
@@ -113,10 +114,10 @@ def test_limits_come_back_and_their_keys_are_counted_again() -> None:
     with backend.read() as transaction:
         tables = AuthTables(transaction)
         assert list(tables.limits()) == limits
-        assert tables.uses() == {b"/a/": StoredUse(1, 6)}
+        assert tables.uses() == {("", b"/a/"): StoredUse(1, 6), ("al", b""): StoredUse(1, 6)}
 
 
-@pytest.mark.parametrize("packed", [b"\xc1", encode(Limit()), encode(Limit("al", keys=1))])
+@pytest.mark.parametrize("packed", [b"\xc1", encode(Limit()), encode(Limit("al", keys=-1))])
 def test_a_damaged_limit_is_noticed(packed: bytes) -> None:
     with pytest.raises(CorruptSnapshot):
         imported(written({**BUCKETS, b"zetcdLimits": [(b"0", packed)]}))

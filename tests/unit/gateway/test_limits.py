@@ -9,16 +9,17 @@ import pytest
 from tests.unit.gateway.stage import ALICE, BOB, Stage
 from tests.unit.gateway.test_guard import ENABLE, GRANT, SCENE, GuardedStage
 from zetcd.errors import LimitReached, PermissionDenied, RateLimited, RetryClass, UserEmpty
+from zetcd.gateway.etcd.proto import v3election_pb2
+from zetcd.gateway.etcd.unary import COUNTED_AS
+from zetcd.gateway.limit_accounts import REFUSAL_SECONDS, REFUSAL_SECONDS_MAX
 from zetcd.gateway.limits import (
-    REFUSAL_SECONDS,
-    REFUSAL_SECONDS_MAX,
     REFUSED_BYTES_MAX,
     REFUSED_BYTES_MIN,
 )
 from zetcd.messages.auth import Permission, PermissionType, RoleGrantPermissionRequest
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, FrameType, pack_frame
-from zetcd.messages.cluster import StatusRequest
+from zetcd.messages.cluster import Member, StatusRequest
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import (
     Compare,
@@ -38,6 +39,7 @@ from zetcd.messages.lease import (
     LeaseTimeToLiveRequest,
 )
 from zetcd.messages.limits import (
+    ExtendedLimitSetRequest,
     Limit,
     LimitListRequest,
     LimitListResponse,
@@ -45,10 +47,12 @@ from zetcd.messages.limits import (
     LimitSetResponse,
     LimitUse,
 )
-from zetcd.messages.node import AuthChanged, Proposal
+from zetcd.messages.node import AuthChanged, MemberTable, Proposal
 from zetcd.messages.watch import WatchCreateRequest
 
 SLOW = Limit(prefix=b"/a/", requests=2)
+#: It counts as 3,000 bytes.
+LARGE = PutRequest(b"/a/1", bytes(2740))
 
 
 @pytest.fixture
@@ -132,6 +136,70 @@ def test_what_counts_below_a_prefix(stage: Stage, request_: Message, is_counted:
     else:
         stage.settle()
         assert not isinstance(stage.answer(request_id), ErrorBody)
+
+
+@pytest.mark.parametrize(
+    "write",
+    [
+        LARGE,
+        PutTTLRequest(LARGE.key, LARGE.value, 9),
+        PutRequest(LARGE.key, ignore_value=True),
+        TxnRequest((), (LARGE, PutRequest(b"/b/1", bytes(9000))), (LARGE,)),
+        TxnRequest((), (), (TxnRequest((), (LARGE,)),)),
+    ],
+)
+def test_puts_wait_until_written_bytes_are_paid_for(stage: Stage, write: Message) -> None:
+    stage.do(LARGE)
+    limit(stage, Limit(prefix=b"/a/", write_rate=1000))
+    started = stage.now
+    for each in (write, RangeRequest(b"/a/1"), DeleteRangeRequest(b"/a/1"), PutRequest(b"/b/1")):
+        assert refusal(stage, each) is None
+    second = stage.request(PutRequest(b"/a/1"))
+    stage.turn(REFUSAL_SECONDS)
+    left = started + 2 - stage.now
+    assert (
+        stage.error(second).detail
+        == f"at most 1000 written bytes a second below /a/; try again in {left:.2f} s"
+    )
+    stage.now += left + 0.01
+    assert refusal(stage, PutRequest(b"/a/1")) is None
+
+
+def test_an_election_counts_with_its_values_as_written_bytes() -> None:
+    leader = v3election_pb2.LeaderKey(key=b"e/1")
+    for name, call, counted in (
+        (
+            "Campaign",
+            v3election_pb2.CampaignRequest(name=b"e", value=b"v"),
+            PutRequest(b"e/", b"v"),
+        ),
+        (
+            "Proclaim",
+            v3election_pb2.ProclaimRequest(leader=leader, value=b"v"),
+            PutRequest(b"e/1", b"v"),
+        ),
+        ("Resign", v3election_pb2.ResignRequest(leader=leader), DeleteRangeRequest(b"e/1")),
+    ):
+        assert COUNTED_AS[f"/v3electionpb.Election/{name}"](call.SerializeToString()) == counted
+
+
+def test_a_user_has_a_write_rate() -> None:
+    stage = GuardedStage(*SCENE, GRANT, ExtendedLimitSetRequest(Limit("al", write_rate=9)), ENABLE)
+    assert refusal(stage, PutRequest(b"a")) is None
+    second = stage.request(PutRequest(b"a"))
+    stage.turn(REFUSAL_SECONDS)
+    assert "at most 9 written bytes a second of user al" in stage.error(second).detail
+
+
+@pytest.mark.parametrize(
+    "extended", [Limit(prefix=b"a", write_rate=1), Limit("al", keys=1), Limit("al", stored_bytes=1)]
+)
+def test_only_extended_limits_wait_for_an_outdated_member(stage: Stage, extended: Limit) -> None:
+    stage.step_node(MemberTable((Member(1, "a"), Member(2, "b")), outdated=(2,)))
+    error = refusal(stage, LimitSetRequest(extended))
+    assert error is not None
+    assert error.detail.startswith("first upgrade b, whose version has no write rate")
+    limit(stage, SLOW)
 
 
 def test_a_limit_that_stops_everything_can_be_removed(stage: Stage) -> None:

@@ -27,6 +27,7 @@ DOCUMENT: Final = FILE.read_text()
 INTERNAL: Final = {
     "AuthState",
     "Caller",
+    "ExtendedLimitSetRequest",
     "Role",
     "StoredUse",
     "User",

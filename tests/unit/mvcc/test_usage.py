@@ -9,8 +9,10 @@ from hypothesis import strategies as st
 from zetcd.errors import LimitReached
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest
 from zetcd.mvcc import StoreState, StoreWriter, View
+from zetcd.mvcc.compaction import compact_step, schedule_compaction
 from zetcd.mvcc.index_key import PLAIN_BYTES_MAX
-from zetcd.mvcc.usage import PrefixUse, Usage, end_of
+from zetcd.mvcc.span_map import prefix_span, spans_of
+from zetcd.mvcc.usage import Usage, Use
 from zetcd.runtime.memory_backend import MemoryBackend
 
 LONG = b"ab" + b"x" * PLAIN_BYTES_MAX
@@ -20,6 +22,13 @@ changes = st.lists(
     st.one_of(st.tuples(keys, st.binary(max_size=3)), st.tuples(keys, st.none()), st.none()),
     max_size=30,
 )
+
+
+def below(prefix: bytes, place: bytes | None = None, **numbers: int) -> Use:
+    use = Use(("", prefix), [prefix_span(prefix)], place=place)
+    for name, number in numbers.items():
+        setattr(use, name, number)
+    return use
 
 
 def writer() -> StoreWriter:
@@ -36,7 +45,7 @@ def change(store: StoreWriter, key: bytes, value: bytes | None) -> None:
 
 def held(view: View, prefix: bytes) -> tuple[int, int]:
     """Return the keys below a prefix and their bytes, as the store has them."""
-    kvs = view.kvs(list(view.live(prefix, end_of(prefix) or b"\0")))
+    kvs = view.kvs(list(view.live(prefix, prefix_span(prefix)[1] or b"\0")))
     return len(kvs), sum(len(each.key) + len(each.value) for each in kvs)
 
 
@@ -51,7 +60,7 @@ def test_counts_are_what_the_store_holds(
     for each in before:
         if each is not None:
             change(store, *each)
-    usage = store.usage = Usage(PrefixUse(each, keys_max=99, place=each) for each in limited)
+    usage = store.usage = Usage(below(each, keys_max=99, place=each) for each in limited)
     for each in after:
         # None: a slice of what was there before is counted between two changes.
         if each is None:
@@ -61,14 +70,50 @@ def test_counts_are_what_the_store_holds(
     while usage.is_counting:
         usage.count_slice(store.view, slice_keys)
     for use in usage.uses:
-        assert (use.keys, use.stored_bytes) == held(store.view, use.prefix)
+        assert (use.keys, use.stored_bytes) == held(store.view, use.holder[1])
+
+
+@given(changes, st.integers(1, 3))
+def test_a_user_is_counted_in_all_spans(
+    steps: list[tuple[bytes, bytes | None] | None], slice_keys: int
+) -> None:
+    store = writer()
+    use = Use(("al", b""), spans_of([(b"ab", b"ac"), (b"\xff", None)]), place=b"")
+    usage = store.usage = Usage([use])
+    for each in steps:
+        if each is None:
+            usage.count_slice(store.view, slice_keys)
+        else:
+            change(store, *each)
+    while usage.is_counting:
+        usage.count_slice(store.view, slice_keys)
+    first, second = held(store.view, b"ab"), held(store.view, b"\xff")
+    assert (use.keys, use.stored_bytes) == (first[0] + second[0], first[1] + second[1])
+
+
+@pytest.mark.parametrize("is_removed", [False, True])
+def test_a_slice_ends_at_the_same_key_however_far_a_compaction_is(is_removed: bool) -> None:
+    transaction = MemoryBackend().write()
+    store = StoreWriter(transaction, StoreState())
+    for key in (b"a1", b"a2", b"a3", b"a4"):
+        change(store, key, b"")
+    change(store, b"a1", None)
+    # This tombstone is at the revision of the compaction, so it stays.
+    change(store, b"a2", None)
+    schedule_compaction(store.state, store.state.current_revision)
+    if is_removed:
+        compact_step(transaction, store.state, records_max=99)
+    assert (store.view.index.get(b"a1") is None) is is_removed
+    use = below(b"a", place=b"a")
+    Usage([use]).count_slice(store.view, 2)
+    assert (use.keys, use.place) == (1, b"a3\0")
 
 
 def test_a_slice_ends_after_many_bytes_too() -> None:
     store = writer()
     for key in (b"a1", b"a2", b"a3"):
         change(store, key, b"12345678")
-    usage = store.usage = Usage([PrefixUse(b"a", bytes_max=1, place=b"a")])
+    usage = store.usage = Usage([below(b"a", bytes_max=1, place=b"a")])
     usage.count_slice(store.view, bytes_max=10)
     assert (usage.uses[0].keys, usage.is_counting) == (1, True)
 
@@ -94,12 +139,12 @@ def test_what_would_be_too_much_is_refused(
     change(store, b"a1", b"12")
     for use, is_refused, limit in (
         (
-            PrefixUse(b"a", keys_max=2, keys=1, stored_bytes=4),
+            below(b"a", keys_max=2, keys=1, stored_bytes=4),
             has_keys,
             "1 of 2 keys below a are in use, this needs 2 more",
         ),
         (
-            PrefixUse(b"a", bytes_max=8, keys=1, stored_bytes=4),
+            below(b"a", bytes_max=8, keys=1, stored_bytes=4),
             has_bytes,
             "4 of 8 bytes below a are in use",
         ),
@@ -115,7 +160,7 @@ def test_what_would_be_too_much_is_refused(
 def test_whoever_has_too_much_may_have_less() -> None:
     store = writer()
     change(store, b"a1", b"12345")
-    usage = Usage([PrefixUse(b"a", keys_max=1, bytes_max=1, keys=9, stored_bytes=99)])
+    usage = Usage([below(b"a", keys_max=1, bytes_max=1, keys=9, stored_bytes=99)])
     usage.check(store.view, [PutRequest(b"a1", b"1")])
     with pytest.raises(LimitReached):
         usage.check(store.view, [PutRequest(b"a1", b"123456")])

@@ -26,7 +26,7 @@ from zetcd.gateway.etcd.statuses import status_of
 from zetcd.gateway.pending import Pending
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import StatusRequest
-from zetcd.messages.kv import PutRequest, RangeRequest, RangeResponse
+from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse
 
 P = TypeVar("P", bound=ProtoMessage)
 
@@ -160,16 +160,24 @@ RECIPES: Final[Mapping[str, Starter]] = {
 }
 
 
-def _queueing(request: v3lock_pb2.LockRequest | v3election_pb2.CampaignRequest) -> Message:
+def _locking(request: v3lock_pb2.LockRequest) -> Message:
     return PutRequest(request.name + b"/")
 
 
 def _unlocking(request: v3lock_pb2.UnlockRequest) -> Message:
-    return PutRequest(request.key)
+    return DeleteRangeRequest(request.key)
 
 
-def _leading(request: v3election_pb2.ProclaimRequest | v3election_pb2.ResignRequest) -> Message:
-    return PutRequest(request.leader.key)
+def _campaigning(request: v3election_pb2.CampaignRequest) -> Message:
+    return PutRequest(request.name + b"/", request.value)
+
+
+def _proclaiming(request: v3election_pb2.ProclaimRequest) -> Message:
+    return PutRequest(request.leader.key, request.value)
+
+
+def _resigning(request: v3election_pb2.ResignRequest) -> Message:
+    return DeleteRangeRequest(request.leader.key)
 
 
 def _looking(request: v3election_pb2.LeaderRequest) -> Message:
@@ -183,13 +191,13 @@ def _without_key(_octets: bytes) -> Message:
 #: For each of `RECIPES`: bytes of a call → the request as which it counts towards limits.
 COUNTED_AS: Final[Mapping[str, Callable[[bytes], Message]]] = {
     "/etcdserverpb.Maintenance/Snapshot": _without_key,
-    "/v3lockpb.Lock/Lock": _reader(v3lock_pb2.LockRequest, _queueing),
+    "/v3lockpb.Lock/Lock": _reader(v3lock_pb2.LockRequest, _locking),
     "/v3lockpb.Lock/Unlock": _reader(v3lock_pb2.UnlockRequest, _unlocking),
-    "/v3electionpb.Election/Campaign": _reader(v3election_pb2.CampaignRequest, _queueing),
-    "/v3electionpb.Election/Proclaim": _reader(v3election_pb2.ProclaimRequest, _leading),
+    "/v3electionpb.Election/Campaign": _reader(v3election_pb2.CampaignRequest, _campaigning),
+    "/v3electionpb.Election/Proclaim": _reader(v3election_pb2.ProclaimRequest, _proclaiming),
     "/v3electionpb.Election/Leader": _reader(v3election_pb2.LeaderRequest, _looking),
     "/v3electionpb.Election/Observe": _reader(v3election_pb2.LeaderRequest, _looking),
-    "/v3electionpb.Election/Resign": _reader(v3election_pb2.ResignRequest, _leading),
+    "/v3electionpb.Election/Resign": _reader(v3election_pb2.ResignRequest, _resigning),
 }
 
 __all__ = [
