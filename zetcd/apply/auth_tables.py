@@ -183,7 +183,9 @@ class WritableAuthTables(AuthTables):
         if use is None:
             self._table.delete(key)
         else:
-            self._table.put(key, encode(use))
+            # Without the last field, the record has the same bytes as at an earlier member.
+            fields = astuple(use)
+            self._table.put(key, msgpack.encode(fields if use.skips_compacted else fields[:3]))
 
 
 def _limit_key(limit: Limit) -> bytes:

@@ -369,7 +369,7 @@ class BatchExecution:
         """Go by changed users, roles and limits from the next request on."""
         tables.mark_schema(self._transaction)
         self._rights.refresh(stored)
-        self._limits.changed(stored)
+        self._limits.changed(stored, is_extended=type(request) is ExtendedLimitSetRequest)
         self._writer.usage = self._limits.usage
         by = self._caller.user if before.is_enabled and not self.is_internal else ""
         self._output.auth_changes.append(AuthChanging(request, by))

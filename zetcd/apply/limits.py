@@ -9,9 +9,11 @@ from __future__ import annotations
 from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
 from zetcd.auth import holder_of, writable_ranges
 from zetcd.errors import LimitReached
-from zetcd.messages.limits import Holder, Limit, StoredUse
+from zetcd.messages.limits import Holder, StoredUse
 from zetcd.mvcc.span_map import Span, prefix_span, spans_of
 from zetcd.mvcc.usage import Usage, Use
+
+_SpansByRoles = dict[tuple[str, ...], list[Span]]
 
 
 class Limits:
@@ -28,22 +30,27 @@ class Limits:
         self.leases: dict[str, int] = {}
         #: None = there is no limit on keys or bytes.
         self.usage: Usage | None = None
+        by_roles: _SpansByRoles = {}
         stored = {
             holder: Use(
                 holder,
-                _spans(tables, holder),
+                _spans(tables, holder, by_roles),
                 keys=use.keys,
                 stored_bytes=use.stored_bytes,
                 place=use.place,
+                skips_compacted=use.skips_compacted,
             )
             for holder, use in tables.uses().items()
         }
-        self._take(tables, stored)
+        self._take(tables, stored, is_extended=False)
 
-    def changed(self, tables: WritableAuthTables) -> None:
-        """Take in changed limits, users and roles; only new or changed ranges are counted again."""
+    def changed(self, tables: WritableAuthTables, *, is_extended: bool = False) -> None:
+        """Take in changed limits, users and roles; only new or changed ranges are counted again.
+
+        ``is_extended``: the entry has version 2 of the log, so no earlier member executes it.
+        """
         known = {} if self.usage is None else {use.holder: use for use in self.usage.uses}
-        self._take(tables, dict(known))
+        self._take(tables, dict(known), is_extended=is_extended)
         uses = [] if self.usage is None else self.usage.uses
         for use in uses:
             known.pop(use.holder, None)
@@ -51,14 +58,20 @@ class Limits:
         for holder in known:
             tables.save_use(holder, None)
 
-    def _take(self, tables: AuthTables, known: dict[Holder, Use]) -> None:
+    def _take(self, tables: AuthTables, known: dict[Holder, Use], *, is_extended: bool) -> None:
         self.leases.clear()
         uses = []
+        by_roles: _SpansByRoles = {}
         for limit in tables.limits():
             if limit.leases:
                 self.leases[limit.user] = limit.leases
             if limit.keys or limit.stored_bytes:
-                uses.append(_with_limit(tables, known.get(holder_of(limit)), limit))
+                holder = holder_of(limit)
+                use, spans = known.get(holder), _spans(tables, holder, by_roles)
+                if use is None or use.spans != spans:
+                    use = Use(holder, spans, place=limit.prefix, skips_compacted=is_extended)
+                use.keys_max, use.bytes_max = limit.keys, limit.stored_bytes
+                uses.append(use)
         self.usage = Usage(uses) if uses else None
 
     def save(self, tables: WritableAuthTables) -> None:
@@ -86,19 +99,19 @@ class Limits:
         return {use.holder: _stored(use) for use in uses}
 
 
-def _spans(tables: AuthTables, holder: Holder) -> list[Span]:
-    user, prefix = holder
-    return spans_of(writable_ranges(tables, user)) if user else [prefix_span(prefix)]
-
-
-def _with_limit(tables: AuthTables, use: Use | None, limit: Limit) -> Use:
-    """Return a use with its new limit; it is counted from the start if its spans are new."""
-    spans = _spans(tables, holder_of(limit))
-    if use is None or use.spans != spans:
-        use = Use(holder_of(limit), spans, place=limit.prefix)
-    use.keys_max, use.bytes_max = limit.keys, limit.stored_bytes
-    return use
+def _spans(tables: AuthTables, holder: Holder, by_roles: _SpansByRoles) -> list[Span]:
+    """Return the spans of a limit; users with the same roles share them through ``by_roles``."""
+    name, prefix = holder
+    if not name:
+        return [prefix_span(prefix)]
+    user = tables.user(name)
+    roles = () if user is None else user.roles
+    if roles not in by_roles:
+        by_roles[roles] = spans_of(writable_ranges(tables, name))
+    return by_roles[roles]
 
 
 def _stored(use: Use) -> StoredUse:
-    return StoredUse(use.keys, use.stored_bytes, use.place)
+    # The count of a user has only one rule.
+    needs_rule = use.place is not None and not use.holder[0]
+    return StoredUse(use.keys, use.stored_bytes, use.place, needs_rule and use.skips_compacted)

@@ -48,6 +48,7 @@ Files
     admission         lets known callers go on        user_answers      what is asked about users and roles
     guard             who may do what                 simple_tokens     tokens of logged-in users
     limits            limits on rates and watches     limit_accounts    what is used of one limit
+    written_bytes     what writes pay to write rates
     audit             who did what                     audit_lines       the format of audit lines
     leader_absence    ends streams that want a leader
     checks, lease_ids, pending, options

@@ -245,6 +245,11 @@ class ProposalQueue:
             self._slots_used -= 1
         return batch.pendings
 
+    def pendings_of(self, batch_id: int) -> list[Pending]:
+        """Return the requests of a batch; none, if it is not known."""
+        batch = self._batches.get(batch_id)
+        return [] if batch is None else batch.pendings
+
     def results(self, results: ApplyResults) -> None:
         """Hand the results of a batch to those who wait for them."""
         pendings = self._remove(results.batch_id)
@@ -275,6 +280,7 @@ class ProposalQueue:
         self.failed_count += refusal.batch_id in self._batches
         error = begun_nothing(error_of(refusal.error))
         for pending in self._remove(refusal.batch_id):
+            pending.is_proposed = False
             self._replies.fail(pending, error)
 
     def _put_back(self, batch_id: int) -> None:

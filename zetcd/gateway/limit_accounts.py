@@ -25,7 +25,14 @@ class Rate:
     A request may take more than is left. The next one waits until that is paid for. So no request is too large.
     """
 
-    __slots__ = ("_burst_seconds", "_seconds_each", "_text", "_used_until", "refusals_count")
+    __slots__ = (
+        "_burst_seconds",
+        "_seconds_each",
+        "_text",
+        "_used_until",
+        "copies_count",
+        "refusals_count",
+    )
 
     def __init__(self, a_second: int, burst_seconds: float, what: str) -> None:
         """Start with nothing used; ``what`` follows the number in a refusal."""
@@ -36,13 +43,15 @@ class Rate:
         self._used_until = 0.0
         #: Answers that wait.
         self.refusals_count = 0
+        #: Requests with ``ignore_value`` that have paid and have no result yet.
+        self.copies_count = 0
 
     def wait_seconds(self, now: float) -> float:
         """Return how long it takes until a request may be made; 0 or less: now."""
         return self._used_until - now - self._burst_seconds
 
     def take(self, amount: int, now: float) -> None:
-        """Note a request."""
+        """Note a request; a negative amount is given back."""
         self._used_until = max(self._used_until, now) + amount * self._seconds_each
 
     def refusal_seconds(self, amount: int, number: int) -> float:

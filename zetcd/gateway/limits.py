@@ -2,7 +2,7 @@
 
 Each user and each prefix with a limit has an account that fills steadily. A request takes one from every account that
 it concerns; what is left over is kept for a short burst. If an account is empty, the request is refused and the answer
-says when there is one again. A put also takes its bytes, if the limit has a write rate.
+says when there is one again. A valid and allowed put also takes its bytes from a write rate: see `written_bytes`.
 
 The answer to such a request waits a moment. A client that asks again at once, however often it is refused, would
 otherwise cost the others what the limit is to save them. The more answers of an account wait, the longer they do, and
@@ -24,11 +24,11 @@ from typing import Final
 
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.errors import LimitReached, ZetcdError
-from zetcd.gateway.checks import PUT_COST_BYTES
 from zetcd.gateway.guard import Guard
 from zetcd.gateway.identity import Identity
 from zetcd.gateway.limit_accounts import Account, Rate
 from zetcd.gateway.pending import Credentials, Pending, Replies
+from zetcd.gateway.written_bytes import Payment, WrittenBytes, has_copy
 from zetcd.messages.auth import RoleGetRequest, UserGetRequest
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmRequest, MemberListRequest, StatusRequest
@@ -43,7 +43,6 @@ from zetcd.messages.lease import LeaseGrantRequest, LeaseLeasesRequest, LeaseTim
 from zetcd.messages.watch import WatchCreateRequest
 from zetcd.mvcc.backend import Backend
 from zetcd.mvcc.prefix_map import PrefixMap
-from zetcd.mvcc.view import View
 
 #: Bytes of requests whose answers wait so; with more the next ones leave at once.
 REFUSED_BYTES_MAX: Final = 16 * 1024 * 1024
@@ -86,6 +85,7 @@ class Limits:
         self._backend: Backend | None = None
         #: The one look that each request costs while there is no limit.
         self.is_active = False
+        self.written = WrittenBytes()
         self._users: dict[str, Account] = {}
         self._prefixes: PrefixMap[Account] = PrefixMap({})
         #: A heap: when each leaves, its number, the request and the rate that was used up.
@@ -100,6 +100,7 @@ class Limits:
     def set_backend(self, backend: Backend | None) -> None:
         """Read limits from this store from now on; None: those that are known hold on."""
         self._backend = backend
+        self.written.backend = backend
         self.look_again()
 
     def look_again(self) -> None:
@@ -133,10 +134,32 @@ class Limits:
             # A step of something that was counted when it began.
             return True
         now = pending.started
-        refused = self._take(self._charges(pending.credentials, pending.request, now), now)
-        if refused is None:
-            return True
-        empty, amount = refused
+        accounts = self._accounts_of(pending.credentials, pending.request, now)
+        refused = self._take(_one_request(accounts), now)
+        if refused is not None:
+            self._refuse_later(pending, refused[0], refused[1])
+        return refused is None
+
+    def admit_write(self, pending: Pending) -> bool:
+        """Whether a valid and allowed request may be proposed; if not, it is answered a little later."""
+        request, now = pending.request, pending.started
+        self.written.forget_ended(now)
+        user = "" if pending.caller is None else pending.caller.user
+        payments = self._payments(self._concerned(user, _keys_of(request) or ()), request)
+        # A step of a call pays, but only `admit_call` refuses it.
+        if pending.request_id >= 0:
+            for rate, prefix, size in payments:
+                if rate.wait_seconds(now) > 0 or (rate.copies_count and has_copy(request, prefix)):
+                    self.refused_count += 1
+                    self._refuse_later(pending, rate, size)
+                    return False
+        if payments:
+            self.written.pay(pending, payments)
+        return True
+
+    def _refuse_later(self, pending: Pending, empty: Rate, amount: int) -> None:
+        """Let a refusal wait; raises it if too many wait."""
+        now = pending.started
         size = max(pending.body_bytes, REFUSED_BYTES_MIN)
         if self._refused_bytes + size > REFUSED_BYTES_MAX:
             raise empty.refusal(now)
@@ -146,7 +169,6 @@ class Limits:
         heappush(self._refusals, (now + seconds, self.refused_count, pending, empty))
         self._refused_bytes += size
         empty.refusals_count += 1
-        return False
 
     def admit_call(self, credentials: Credentials, request: Message, now: float) -> None:
         """Let a call pass that consists of several requests, as a lock does; it counts as ``request``.
@@ -154,12 +176,16 @@ class Limits:
         Raises:
             RateLimited: it is one too many.
         """
-        refused = self._take(self._charges(credentials, request, now), now)
+        accounts = self._accounts_of(credentials, request, now)
+        # Its steps pay for their bytes.
+        writes = [(rate, 0) for rate, _prefix, _size in self._payments(accounts, request)]
+        refused = self._take(_one_request(accounts) + writes, now)
         if refused is not None:
             raise refused[0].refusal(now)
 
     def answer(self, now: float) -> None:
         """Answer the refused requests whose time has come."""
+        self.written.forget_ended(now)
         refusals = self._refusals
         while refusals and refusals[0][0] <= now:
             _at, _number, pending, rate = heappop(refusals)
@@ -171,8 +197,8 @@ class Limits:
         """Return when `answer` has something to do, infinity = never."""
         return self._refusals[0][0] if self._refusals else float("inf")
 
-    def _charges(self, credentials: Credentials, request: Message, now: float) -> list[_Charge]:
-        """Return what a request takes. Wrong credentials are refused later."""
+    def _accounts_of(self, credentials: Credentials, request: Message, now: float) -> list[Account]:
+        """Return the accounts for which a request counts. Wrong credentials are refused later."""
         keys = _keys_of(request)
         if keys is None:
             return []
@@ -184,38 +210,18 @@ class Limits:
                 return []
             user = caller.user
             if not self._guard.seems_allowed(caller, request):
-                return _one_request(self._concerned(user, ()))
-        accounts = self._concerned(user, keys)
-        charges = _one_request(accounts)
+                return self._concerned(user, ())
+        return self._concerned(user, keys)
+
+    def _payments(self, accounts: list[Account], request: Message) -> list[Payment]:
+        """Return what a request takes from the write rates of these accounts."""
+        payments: list[Payment] = []
         for account in accounts:
             if account.writes is not None:
-                size = self._written_bytes(request, account.limit.prefix)
+                size = self.written.size(request, account.limit.prefix)
                 if size:
-                    charges.append((account.writes, size))
-        return charges
-
-    def _written_bytes(self, request: Message, prefix: bytes) -> int:
-        """Return what a request adds to the history below a prefix; of a transaction, the larger branch."""
-        if isinstance(request, TxnRequest):
-            success = sum(self._written_bytes(each, prefix) for each in request.success)
-            return max(success, sum(self._written_bytes(each, prefix) for each in request.failure))
-        if not isinstance(request, (PutRequest, PutTTLRequest)) or not request.key.startswith(
-            prefix
-        ):
-            return 0
-        if request.ignore_value:
-            # The request is small, but the store writes the value again.
-            return PUT_COST_BYTES + self._stored_bytes(request.key)
-        return PUT_COST_BYTES + len(request.key) + len(request.value)
-
-    def _stored_bytes(self, key: bytes) -> int:
-        """Return the bytes of a key with its newest value at this member; 0 = there is none."""
-        if self._backend is None or not key:
-            return 0
-        with self._backend.read() as transaction:
-            view = View(transaction)
-            entry = view.entry(key)
-            return 0 if entry is None else view.stored_bytes(entry)
+                    payments.append((account.writes, account.limit.prefix, size))
+        return payments
 
     def _concerned(self, user: str, keys: Iterable[bytes]) -> list[Account]:
         """Return the accounts that a request takes from, each once."""

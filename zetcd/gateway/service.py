@@ -308,7 +308,9 @@ class Service:
 
     def _limit_set(self, pending: Pending) -> None:
         limit = cast(LimitSetRequest, pending.request).limit
-        if is_extended(limit):
+        # Version 2 of the log also has the better rule for the first count: see `Use.skips_compacted`.
+        is_upgraded = bool(self._members.members) and not self._members.outdated
+        if is_extended(limit) or (is_upgraded and (limit.keys or limit.stored_bytes)):
             pending.request = ExtendedLimitSetRequest(limit)
         self._propose(pending)
 
@@ -317,7 +319,11 @@ class Service:
             raise NotSupportedForLearner
         if self._members.outdated:
             checks.check_versions(pending.request, self._members)
-        self._proposals.add(pending)
+        if self.limits.is_active and not self.limits.admit_write(pending):
+            self._proposals.turned_away()
+            self._rounds.turned_away()
+        else:
+            self._proposals.add(pending)
 
     def _range(self, pending: Pending) -> None:
         request = cast(RangeRequest, pending.request)
@@ -412,6 +418,9 @@ class Service:
         """Consume one message from inside the node; watch events are the matter of each protocol."""
         # The frequent ones first.
         if type(message) is ApplyResults:
+            if self.limits.is_active:
+                pendings = self._proposals.pendings_of(message.batch_id)
+                self.limits.written.applied(pendings, message, now)
             self._proposals.results(message)
         elif type(message) is ReadIndexResult:
             self._on_read_index(message, now)

@@ -206,7 +206,7 @@ class ErrorBody(Message, frozen=True, tag=122):
 
 
 class GoAway(Message, frozen=True, tag=123):
-    """Ends a session: the member stops, or the client broke the protocol."""
+    """Ends a session: the member stops, or the client is silent or does not read."""
 
     reason: str
     #: Milliseconds the client should wait before it connects again, plus jitter.

@@ -49,6 +49,8 @@ class StoredUse(Message, frozen=True):
     stored_bytes: int = 0
     #: The next index key to count; None = all are counted.
     place: bytes | None = None
+    #: The rule of the running count; stored only if true.
+    skips_compacted: bool = False
 
 
 class LimitSetRequest(Message, frozen=True, tag=7):
@@ -60,6 +62,7 @@ class LimitSetRequest(Message, frozen=True, tag=7):
 class ExtendedLimitSetRequest(LimitSetRequest, frozen=True, tag=9):
     """What a gateway proposes for a limit that needs version 2 of the log; see `zetcd.auth.is_extended`.
 
+    Once all members have that version, every limit on keys or bytes is proposed so.
     An earlier member stops at this tag. It would execute a `LimitSetRequest` with another result.
     """
 

@@ -29,7 +29,8 @@ from zetcd.mvcc.revision import ENTRY_FLAGS, TOMBSTONE, entry_bound
 from zetcd.mvcc.span_map import Span, SpanMap
 from zetcd.mvcc.view import View
 
-#: Most that one slice looks at: some 10 ms. The same on every member, in every version.
+#: Most that one slice counts. The same on every member, in every version.
+#: This does not bound its time: it may also skip any number of compacted tombstones that are not removed yet.
 SLICE_KEYS: Final = 10_000
 SLICE_BYTES: Final = 16 * 1024 * 1024
 
@@ -43,7 +44,16 @@ def holder_text(holder: Holder) -> str:
 class Use:
     """What lies in the spans of one limit, and how much may."""
 
-    __slots__ = ("bytes_max", "holder", "keys", "keys_max", "place", "spans", "stored_bytes")
+    __slots__ = (
+        "bytes_max",
+        "holder",
+        "keys",
+        "keys_max",
+        "place",
+        "skips_compacted",
+        "spans",
+        "stored_bytes",
+    )
 
     def __init__(
         self,
@@ -53,6 +63,7 @@ class Use:
         keys: int = 0,
         stored_bytes: int = 0,
         place: bytes | None = None,
+        skips_compacted: bool = False,
     ) -> None:
         """Hold numbers. ``place`` is the next index key to count, None = all are counted."""
         self.holder = holder
@@ -64,6 +75,9 @@ class Use:
         self.keys = keys
         self.stored_bytes = stored_bytes
         self.place = place
+        #: Compacted tombstones take no room in a slice, because some members have removed them already.
+        #: False is the rule of version 1 of the log, which has no counts of users.
+        self.skips_compacted = skips_compacted or bool(holder[0])
 
     def check(self, keys: int, size: int) -> None:
         """Refuse that so many keys and bytes are added; to have fewer is always allowed.
@@ -154,13 +168,21 @@ class Usage:
     ) -> None:
         """Count some of what was there before its limit: so much on every member, or they would differ."""
         keys_left, bytes_left = keys_max, bytes_max
-        for use in self.uses:
-            if use.place is not None and keys_left > 0 and bytes_left > 0:
-                looked_at, size = _count(view, use, use.place, keys_left, bytes_left)
+        for place, uses in self._scans():
+            if keys_left > 0 and bytes_left > 0:
+                looked_at, size = _count(view, uses, place, keys_left, bytes_left)
                 keys_left -= looked_at
                 bytes_left -= size
-                self.changed_uses[use.holder] = use
+                self.changed_uses.update({use.holder: use for use in uses})
         self.is_counting = any(use.place is not None for use in self._uses.values())
+
+    def _scans(self) -> list[tuple[bytes, list[Use]]]:
+        """Return where counts go on; uses with the same place, rule and spans share one scan."""
+        scans: dict[tuple[bytes, bool, tuple[Span, ...]], list[Use]] = {}
+        for use in self.uses:
+            if use.place is not None:
+                scans.setdefault((use.place, use.skips_compacted, tuple(use.spans)), []).append(use)
+        return [(scan[0], uses) for scan, uses in scans.items()]
 
 
 def _grow(growth: dict[Holder, tuple[int, int]], uses: list[Use], keys: int, size: int) -> None:
@@ -169,32 +191,36 @@ def _grow(growth: dict[Holder, tuple[int, int]], uses: list[Use], keys: int, siz
         growth[use.holder] = (known[0] + keys, known[1] + size)
 
 
-def _count(view: View, use: Use, start: bytes, keys_max: int, bytes_max: int) -> tuple[int, int]:
+def _count(
+    view: View, uses: list[Use], start: bytes, keys_max: int, bytes_max: int
+) -> tuple[int, int]:
     """Go on counting at ``start``; return how many index keys were looked at, and the bytes of those that live."""
-    looked_at = size = 0
+    looked_at = keys = size = 0
     following: bytes | None = None
-    for place, entry in _entries(view, use.spans, start):
+    for place, entry in _entries(view, uses[0], start):
         looked_at += 1
         if not entry[ENTRY_FLAGS] & TOMBSTONE:
-            use.keys += 1
+            keys += 1
             size += view.stored_bytes(entry)
         if looked_at == keys_max or size >= bytes_max:
             following = place + b"\0"
             break
-    use.stored_bytes += size
-    use.place = following
+    for use in uses:
+        use.keys += keys
+        use.stored_bytes += size
+        use.place = following
     return looked_at, size
 
 
-def _entries(view: View, spans: list[Span], first: bytes) -> Iterator[tuple[bytes, bytes]]:
-    """Yield the index keys of spans from ``first`` on, with their newest entries.
-
-    Compacted tombstones are left out, because some members have removed them already.
-    A slice must end at the same key on every member.
-    """
+def _entries(view: View, use: Use, first: bytes) -> Iterator[tuple[bytes, bytes]]:
+    """Yield the index keys that take room in a slice, from ``first`` on, with their newest entries."""
     compacted = entry_bound(max(view.state.compact_revision - 1, 0))
-    for start, stop in spans:
+    for start, stop in use.spans:
         if stop is None or first < stop:
             for place, entry in view.index.scan(max(start, first), stop):
-                if entry < compacted or not entry[ENTRY_FLAGS] & TOMBSTONE:
+                if (
+                    not use.skips_compacted
+                    or entry < compacted
+                    or not entry[ENTRY_FLAGS] & TOMBSTONE
+                ):
                     yield place, entry

@@ -6,6 +6,7 @@ import pytest
 
 from tests.unit.apply.machine import Machine
 from zetcd.apply.auth_tables import AuthTables
+from zetcd.apply.limits import Limits
 from zetcd.apply.tables import Identity, initialise
 from zetcd.errors import InvalidArgument, LimitReached
 from zetcd.messages.auth import (
@@ -25,6 +26,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.codec import decoder_of
 from zetcd.messages.kv import (
+    CompactionRequest,
     DeleteRangeRequest,
     PutRequest,
     PutResponse,
@@ -48,6 +50,7 @@ from zetcd.messages.limits import (
 )
 from zetcd.messages.node import Proposal
 from zetcd.mvcc.backend import Table
+from zetcd.mvcc.usage import SLICE_KEYS, Use
 
 AL = Caller("al", 99)
 ROOT = Caller("root", 99)
@@ -255,3 +258,38 @@ def test_a_program_that_knows_no_limits_refuses_a_store_with_limits(machine: Mac
     assert after(AuthDisableRequest()) == 2
     assert after(LimitSetRequest(Limit(prefix=b"/a/"))) == 1
     assert not initialise(machine.backend, Identity(9, 1), ())
+
+
+@pytest.mark.parametrize(("kind", "keys"), [(LimitSetRequest, 0), (ExtendedLimitSetRequest, 1)])
+def test_only_version_2_of_the_log_skips_compacted_tombstones(
+    machine: Machine, kind: type[LimitSetRequest], keys: int
+) -> None:
+    machine.ask(*(PutRequest(b"/a/%05d" % each) for each in range(SLICE_KEYS)))
+    _, last = machine.ask(DeleteRangeRequest(b"/a/", b"/a0"), PutRequest(b"/a/z"))
+    assert isinstance(last, PutResponse)
+    machine.ask(CompactionRequest(last.header.revision), kind(BELOW_A.limit))
+    with machine.backend.read() as transaction:
+        packed = transaction.table(Table.AUTH).get(b"n/a/")
+    assert packed is not None
+    # Three fields, as an earlier member stores them.
+    assert packed[:2] == bytes([0x93, keys])
+
+
+def test_the_rule_of_a_count_is_stored_with_it(machine: Machine) -> None:
+    machine.ask(*(PutRequest(b"/a/%05d" % each) for each in range(SLICE_KEYS)))
+    machine.ask(ExtendedLimitSetRequest(BELOW_A.limit))
+    assert loaded(machine)[0].skips_compacted
+
+
+def test_users_with_the_same_roles_share_their_spans(team: Machine) -> None:
+    limit = ExtendedLimitSetRequest(Limit("bo", keys=1))
+    team.ask(UserAddRequest("bo"), UserGrantRoleRequest("bo", "r"), limit, callers=(ROOT,))
+    al, bo = loaded(team)
+    assert al.spans is bo.spans
+
+
+def loaded(machine: Machine) -> list[Use]:
+    with machine.backend.read() as transaction:
+        usage = Limits(AuthTables(transaction)).usage
+    assert usage is not None
+    return usage.uses

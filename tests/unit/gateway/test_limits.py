@@ -202,6 +202,20 @@ def test_only_extended_limits_wait_for_an_outdated_member(stage: Stage, extended
     limit(stage, SLOW)
 
 
+@pytest.mark.parametrize(
+    ("outdated", "kind"), [((2,), LimitSetRequest), ((), ExtendedLimitSetRequest)]
+)
+def test_a_limit_on_keys_has_the_log_version_of_all_members(
+    stage: Stage, outdated: tuple[int, ...], kind: type[LimitSetRequest]
+) -> None:
+    stage.step_node(MemberTable((Member(1, "a"), Member(2, "b")), outdated=outdated))
+    keys = Limit(prefix=b"a", keys=1)
+    stage.request(LimitSetRequest(keys))
+    stage.turn()
+    [proposal] = stage.proposals()
+    assert encode(kind(keys)) in proposal.data
+
+
 def test_a_limit_that_stops_everything_can_be_removed(stage: Stage) -> None:
     limit(stage, Limit(prefix=b"/", requests=1, keys=1))
     stage.do(PutRequest(b"/a"))

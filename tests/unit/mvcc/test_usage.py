@@ -104,7 +104,7 @@ def test_a_slice_ends_at_the_same_key_however_far_a_compaction_is(is_removed: bo
     if is_removed:
         compact_step(transaction, store.state, records_max=99)
     assert (store.view.index.get(b"a1") is None) is is_removed
-    use = below(b"a", place=b"a")
+    use = below(b"a", place=b"a", skips_compacted=True)
     Usage([use]).count_slice(store.view, 2)
     assert (use.keys, use.place) == (1, b"a3\0")
 
@@ -164,3 +164,14 @@ def test_whoever_has_too_much_may_have_less() -> None:
     usage.check(store.view, [PutRequest(b"a1", b"1")])
     with pytest.raises(LimitReached):
         usage.check(store.view, [PutRequest(b"a1", b"123456")])
+
+
+def test_users_with_equal_spans_share_a_scan() -> None:
+    store = writer()
+    for key in (b"a1", b"a2", b"a3"):
+        change(store, key, b"")
+    places = {"al": b"", "bo": b"a2", "cy": b""}
+    usage = Usage(Use((name, b""), [prefix_span(b"a")], place=at) for name, at in places.items())
+    usage.count_slice(store.view, 2)
+    assert [(use.keys, use.place) for use in usage.uses] == [(2, b"a2\0"), (0, b"a2"), (2, b"a2\0")]
+    assert len(usage.changed_uses) == 2
