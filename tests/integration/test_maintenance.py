@@ -8,14 +8,17 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import grpc
+import psutil
 import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 from zetcd.bolt import BoltReader
 from zetcd.client import Client
+from zetcd.ctl.main import run as zetcdctl
 from zetcd.errors import NoSpace
 from zetcd.etcd_snapshot import status_of
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
@@ -129,6 +132,22 @@ def test_defragmentation_shrinks_the_file_while_clients_write_watch_and_read(
     kvs = client.get(b"w/", range_end=b"w0", serializable=True).kvs
     assert [(kv.key, kv.mod_revision) for kv in kvs] == written
     node.assert_running()
+
+
+def test_saving_outlasts_the_usual_timeout_unless_one_is_given(tmp_path: Path) -> None:
+    extra = "[supervisor]\nsilent-seconds-max = 300\n"
+    with Cluster(tmp_path, size=1, extra=extra) as cluster, ThreadPoolExecutor() as others:
+        (node,) = cluster.nodes
+        snapshot = psutil.Process(node.actors()["snapshot-0"])
+        snapshot.suspend()
+        try:
+            patient = others.submit(ctl, node, "snapshot", "save", str(tmp_path / "a"))
+            wait_until((tmp_path / "a.part").exists, "saving has begun")
+            limited = ["--command-timeout=6s", "snapshot", "save", str(tmp_path / "b")]
+            assert zetcdctl(["--endpoints", node.endpoint, *limited]) != 0
+        finally:
+            snapshot.resume()
+        assert patient.result().startswith("Snapshot saved")
 
 
 def test_a_saved_snapshot_is_an_etcd_database_with_everything_in_it(

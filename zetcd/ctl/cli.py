@@ -137,6 +137,8 @@ class Cli:
     """One run of zetcdctl."""
 
     flags: Flags = field(default_factory=Flags)
+    #: The fields of `flags` that the command line or the environment has set.
+    given: set[str] = field(default_factory=set)
     #: ``endpoint --cluster``: the flag may stand before the command.
     is_for_cluster: bool = False
     _clients: list[Client] = field(default_factory=list)
@@ -305,6 +307,7 @@ def _note(context: click.Context, option: click.Parameter, value: object) -> Non
         root = context.find_root()
         root.obj = root.obj or Cli()
         setattr(cast(Cli, root.obj).flags, str(option.name), value)
+        cast(Cli, root.obj).given.add(str(option.name))
 
 
 class CtlCommand(click.Command):
