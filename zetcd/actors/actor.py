@@ -67,6 +67,10 @@ class Actor:
         self.is_draining = False
         self.is_ready = False
         self._next_report = 0.0
+        #: A report that says nothing new is left out for so many seconds after the last one.
+        self.quiet_seconds = 0.0
+        self._reported: ActorReport | None = None
+        self._quiet_until = 0.0
 
     def turn(self) -> None:
         """Do one turn: drain the inbox, decide, do the effects, report."""
@@ -79,7 +83,7 @@ class Actor:
         for sender, _, message in self.mailbox.receive(self.messages_per_turn_max):
             if type(message) is Hello:
                 if sender == SUPERVISOR:
-                    self._next_report = 0.0
+                    self._next_report = self._quiet_until = 0.0
                 self.neighbour_started(sender)
             elif type(message) is Shutdown:
                 self.shut_down(message, now)
@@ -98,7 +102,9 @@ class Actor:
         self._next_report = now + REPORT_INTERVAL_SECONDS
         telemetry.follow_files()
         report = ActorReport(os.getpid(), self.is_ready, self.facts(), self.figures())
-        self.mailbox.send(SUPERVISOR, report)
+        is_due = now >= self._quiet_until or report != self._reported
+        if is_due and self.mailbox.send(SUPERVISOR, report):
+            self._reported, self._quiet_until = report, now + self.quiet_seconds
 
     def become_ready(self) -> None:
         """Report readiness at once instead of at the next interval."""

@@ -18,7 +18,7 @@ import zmq
 
 from zetcd.actors.actor import Actor
 from zetcd.actors.apply.store_failures import store_failed
-from zetcd.config import Config
+from zetcd.config import Config, SupervisorConfig
 from zetcd.errors import ExitCode, ZetcdError, exit_code_of
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import ActorRole
@@ -65,6 +65,9 @@ _LITTLE_NICE: Final = 5
 #: These actors have priority over the others, as `[raft] nice` says: they carry the heartbeats.
 _FIRST: Final = frozenset({ActorRole.RAFT, ActorRole.PEER_TLS})
 
+#: An actor with nothing new to report keeps quiet for this share of the time after which it counts as stuck.
+_QUIET_SHARE: Final = 0.15
+
 #: New objects after which the collector runs. With Python's 700 it runs within every list and every large batch.
 _YOUNG_OBJECTS_MAX: Final = 5_000
 
@@ -90,6 +93,16 @@ def _parts(module: ModuleType) -> tuple[UnionDecoder, Neighbours, Build]:
         cast(UnionDecoder, module.INBOX),
         cast(Neighbours, module.neighbours),
         cast(Build, module.build),
+    )
+
+
+def _shortest_silence(limits: SupervisorConfig) -> float:
+    """Return the seconds for which every actor may be silent."""
+    return min(
+        limits.silent_seconds_max,
+        limits.wal_silent_seconds_max,
+        limits.snapshot_silent_seconds_max,
+        limits.password_silent_seconds_max,
     )
 
 
@@ -122,6 +135,7 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
         )
         setting = ActorSetting(config, SystemClock(), mailbox, context)
         actor, extra_sources = build(setting)
+        actor.quiet_seconds = _QUIET_SHARE * _shortest_silence(config.supervisor)
         # Everything made so far lives as long as the process: keep the collector away from it.
         gc.collect()
         gc.freeze()

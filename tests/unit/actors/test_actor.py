@@ -128,6 +128,19 @@ def test_reports_come_at_intervals_and_when_the_actor_becomes_ready(stage: Stage
     assert len(stage.reports()) == 1
 
 
+def test_a_report_without_news_is_left_out_for_a_while_but_news_never_wait(stage: Stage) -> None:
+    stage.actor.quiet_seconds = 0.75
+    stage.turn()
+    stage.reports()
+    counts = []
+    for has_news in (False, False, False, True, True, False):
+        stage.actor.is_ready ^= has_news
+        stage.clock.advance(REPORT_INTERVAL_SECONDS)
+        stage.actor.report(stage.clock.now())
+        counts.append(len(stage.reports()))
+    assert counts == [0, 1, 0, 1, 1, 0]
+
+
 def test_a_turn_is_bounded_and_decides_once(stage: Stage) -> None:
     stage.turn()
     stage.raft.receive(10)
