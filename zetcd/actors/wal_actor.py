@@ -47,7 +47,7 @@ from zetcd.messages.storage import (
 from zetcd.metrics import Histogram, figure, histogram_figure
 from zetcd.raft.membership import bootstrap_entries
 from zetcd.runtime.clock import Clock
-from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.gradual_removal import GradualFileSystem
 from zetcd.runtime.files.log_storage import TAIL_BYTES, LogOptions, LogStorage, open_log
 from zetcd.runtime.mailbox import Address, Mailbox
 from zetcd.runtime.peers.links import PeerSender, ZmqPeerSender
@@ -100,8 +100,9 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     if config.unsafe_no_fsync:
         log.warning("unsafe-no-fsync is on: a power loss loses acknowledged writes")
     started = setting.clock.now()
+    filesystem = GradualFileSystem()
     storage = open_log(
-        OSFileSystem(),
+        filesystem,
         config.wal_dir,
         LogOptions(
             cluster_id=config.cluster_id(),
@@ -136,6 +137,7 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
         node_id=config.member_id(),
         sender=sender,
         release=ReleaseOptions.of(config).beside(config.wal_dir),
+        removals=filesystem,
     ), ()
 
 
@@ -169,6 +171,7 @@ class WalActor(Actor):
         node_id: NodeID,
         sender: PeerSender,
         release: ReleaseOptions = DEFAULT_RELEASE,
+        removals: GradualFileSystem | None = None,
     ) -> None:
         """Serve a recovered log; the actor closes it and the sender.
 
@@ -180,10 +183,16 @@ class WalActor(Actor):
             node_id: Of this member.
             sender: Takes answers for other members.
             release: What of the log is kept.
+            removals: The file system of the log, if it frees blocks in steps.
         """
         super().__init__(mailbox, clock)
         self._node_id = node_id
         self._sender = sender
+        self._peer_urls: dict[NodeID, tuple[str, ...]] = {}
+        #: Members that were answered, which are leaders and candidates. Only they get a connection.
+        self._answered: set[NodeID] = set()
+        self._removals = removals or GradualFileSystem()
+        self._next_removal = self._removals.wake_at()
         #: Responses for raft of so many batches that it has not been told of, and when it is.
         self._held: list[PeerMessage] = []
         self._held_batches = 0
@@ -236,7 +245,8 @@ class WalActor(Actor):
         elif type(message) is LogRelease:
             self._releaser.raft_releases(message.index)
         elif type(message) is MemberTable:
-            self._sender.set_peers({member.id: member.peer_urls for member in message.members})
+            self._peer_urls = {member.id: member.peer_urls for member in message.members}
+            self._connect()
 
     def advance(self, now: float) -> None:
         """Make one batch durable, release its responses, then answer the reads among it."""
@@ -255,6 +265,10 @@ class WalActor(Actor):
         if self._releaser.is_due and self._releaser.step():
             # raft must not offer what is gone.
             self.mailbox.send(RAFT, self._marked())
+            self._next_removal = now
+        if now >= self._next_removal:
+            self._removals.advance(now)
+            self._next_removal = self._removals.wake_at()
         if now >= self._next_log_size:
             self._tell_log_size(now)
 
@@ -263,7 +277,7 @@ class WalActor(Actor):
         if self._pending or self._releaser.is_due:
             return 0.0
         due = min(self._tell_at, self._next_log_size) if self._held_batches else self._next_log_size
-        return min(max(0.0, due - now), super().wait_seconds(now))
+        return min(max(0.0, min(due, self._next_removal) - now), super().wait_seconds(now))
 
     def _take_group(self) -> tuple[list[StorageAppend], list[LogRead]]:
         """Take appends up to the size of a batch, at least one, and the reads between them.
@@ -382,7 +396,15 @@ class WalActor(Actor):
         self._held_batches += 1
         return is_urgent or self._held_batches >= _HELD_BATCHES_MAX
 
+    def _connect(self) -> None:
+        self._answered &= set(self._peer_urls)
+        self._sender.set_peers({each: self._peer_urls[each] for each in sorted(self._answered)})
+
     def _send_to_peer(self, response: PeerMessage) -> bool:
+        """Return False while there is no connection: raft then sends the response."""
+        if response.to not in self._answered:
+            self._answered.add(response.to)
+            self._connect()
         body = encode(response)
         is_sent = self._sender.send(response.to, body)
         if is_sent:

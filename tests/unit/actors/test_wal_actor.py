@@ -56,13 +56,14 @@ class Node:
         self.network = MemoryNetwork()
         #: Member 3, which hears what wal sends to it directly.
         self.peer = MemoryPeerLinks(self.network, 3)
+        self.sender = MemoryPeerSender(self.network, 2)
         self.actor = WalActor(
             mailbox,
             self.clock,
             storage,
             config or WalConfig(),
             node_id=2,
-            sender=MemoryPeerSender(self.network, 2),
+            sender=self.sender,
         )
         for each in (self.raft, self.supervisor):
             each.greet(WAL)
@@ -163,6 +164,18 @@ def heard(node: Node) -> list[Message]:
     """Return what the peer has been sent."""
     node.network.deliver_all()
     return [PEER_MESSAGES.decode(frame.body) for frame in node.peer.receive(1000)]
+
+
+def test_only_a_member_that_is_answered_gets_a_connection(node: Node) -> None:
+    other = Member(4, "other", ("tcp://other",))
+    node.send(MemberTable((*TABLE.members, other)))
+    assert node.sender.peers == {}
+    node.send(follower_append(1))
+    assert node.sender.peers == {PEER: ("tcp://peer",)}
+    node.send(MemberTable((Member(PEER, "peer", ("tcp://moved",)), other)))
+    assert node.sender.peers == {PEER: ("tcp://moved",)}
+    node.send(MemberTable((other,)))
+    assert node.sender.peers == {}
 
 
 def test_an_answer_for_a_peer_leaves_at_once_and_raft_hears_of_its_disk_later(node: Node) -> None:

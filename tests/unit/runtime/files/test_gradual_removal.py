@@ -1,0 +1,80 @@
+"""A removed file shrinks in steps, unless somebody can still read it or the room is needed."""
+
+from __future__ import annotations
+
+import os
+import sys
+from pathlib import Path
+
+import pytest
+
+from zetcd.runtime.files.gradual_removal import FILES_MAX, STEP_BYTES, GradualFileSystem
+
+CONTENT = b"x" * (3 * STEP_BYTES)
+
+
+@pytest.fixture
+def file(tmp_path: Path) -> Path:
+    (tmp_path / "large").write_bytes(CONTENT)
+    return tmp_path / "large"
+
+
+def held_sizes(file: Path) -> list[int]:
+    """Return the sizes of the files that had this name and are open in this process."""
+    links = [each for each in Path("/proc/self/fd").iterdir() if each.exists()]
+    return [each.stat().st_size for each in links if str(each.readlink()) == f"{file} (deleted)"]
+
+
+def finish(files: GradualFileSystem) -> None:
+    while files.wake_at() < float("inf"):
+        files.advance(files.wake_at())
+
+
+def test_the_name_goes_at_once_and_the_blocks_step_by_step(file: Path) -> None:
+    files = GradualFileSystem(room_bytes_min=0)
+    files.unlink(str(file))
+    assert not file.exists()
+    seen = []
+    for now in (1.0, 1.0, 2.0, 3.0):
+        files.advance(now)
+        seen.append(held_sizes(file))
+    assert seen == [[2 * STEP_BYTES], [2 * STEP_BYTES], [STEP_BYTES], []]
+    assert files.wake_at() == float("inf")
+
+
+def test_a_reader_keeps_the_whole_file(file: Path) -> None:
+    files = GradualFileSystem(room_bytes_min=0)
+    with file.open("rb") as reader:
+        files.unlink(str(file))
+        finish(files)
+        assert reader.read() == CONTENT
+
+
+@pytest.mark.parametrize("link", [os.link, os.symlink])
+def test_another_name_keeps_the_whole_file(file: Path, link) -> None:
+    files = GradualFileSystem(room_bytes_min=0)
+    link(file, file.with_name("link"))
+    files.unlink(str(file.with_name("link")))
+    finish(files)
+    assert list(file.parent.iterdir()) == [file]
+    assert file.read_bytes() == CONTENT
+
+
+def test_a_disk_with_little_room_gets_everything_at_once(file: Path) -> None:
+    GradualFileSystem(room_bytes_min=sys.maxsize).unlink(str(file))
+    assert (file.exists(), held_sizes(file)) == (False, [])
+
+
+def test_only_some_files_wait(file: Path) -> None:
+    files = GradualFileSystem(room_bytes_min=0)
+    for _ in range(FILES_MAX + 2):
+        file.write_bytes(CONTENT)
+        files.unlink(str(file))
+    assert len(held_sizes(file)) == FILES_MAX
+    finish(files)
+    assert held_sizes(file) == []
+
+
+def test_a_missing_file_is_an_error(tmp_path: Path) -> None:
+    with pytest.raises(FileNotFoundError):
+        GradualFileSystem().unlink(str(tmp_path / "missing"))
