@@ -27,7 +27,6 @@ Other commands
 
         python -m bench.quick               zetcd alone, without etcd and Go: a table in a few minutes
         python -m bench.slow_disk           what a slow disk of one member, or of all, costs
-        python -m bench.checkpoint          how long puts wait during a checkpoint
         python -m bench.tails               what the slowest puts wait for during any long work
         python -m bench.native_encryption   what keys cost native clients; --disk: what encrypted disks cost
         python -m bench.noisy_neighbour     what a limit saves the other users
@@ -41,6 +40,7 @@ Other commands
 Files
     scenarios, sweep     what `__main__` runs beside sessions: long workloads, and disks of every speed
     summary, histogram   medians of rounds, and percentiles
+    floor                what sockets and disk alone cost one caller
     guard, machine       one benchmark at a time, and what it ran on
 
 Worked example

@@ -16,7 +16,16 @@ from statistics import median
 from typing import Final
 
 from bench.drivers import DriverFailed, _run, load_keys
-from bench.guard import ROOT, Directory, Refused, end_if_interrupted, interruptible, only_one
+from bench.floor import measure_floor
+from bench.guard import (
+    ROOT,
+    RUNS_DIR,
+    Directory,
+    Refused,
+    end_if_interrupted,
+    interruptible,
+    only_one,
+)
 from bench.machine import machine_facts, versions
 from bench.peers.build import BuildFailed, BuildUnavailable, build_program
 from bench.results import Report, Spec
@@ -24,6 +33,7 @@ from bench.systems import Cluster, ClusterFailed, etcd_cluster, zetcd_cluster
 from bench.workloads import SEED
 
 REFERENCE: Final = "clientv3, etcd"
+_FLOOR: Final = "sockets and disk alone"
 #: Client → its directory, the command that builds its program there, and the program.
 _BUILDS: Final = {
     "Go, zetcd": ("clients/go", "go build -o build/load ./internal/load", "build/load"),
@@ -94,6 +104,9 @@ def measure(base_port: int, seconds: float, rounds: int) -> Results:
                 name = names[(first + turn) % len(names)]
                 cluster = etcd if name == REFERENCE else zetcd
                 reports[name].append(stretch(commands[name], cluster, spec))
+                if name == REFERENCE and callers == 1:
+                    floor = measure_floor(kind, seconds, RUNS_DIR)
+                    reports.setdefault(_FLOOR, []).append(floor)
     return results
 
 

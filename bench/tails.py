@@ -3,7 +3,7 @@
 Three nodes and the client on this machine. 500 puts a second come at fixed times, and latency counts from the time when
 a put was due. Each long work is measured beside a quiet time just before it, round after round. Below each line stands
 what members say of their own waits in both times: fdatasync, batches, slices of long work, ticks of raft's clock.
-`python -m bench.checkpoint` measures checkpoints.
+The work "nothing" shows how much two quiet times differ on this machine.
 """
 
 from __future__ import annotations
@@ -17,10 +17,10 @@ import urllib.request
 from collections import Counter
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
+from statistics import median
 
 from bench.drivers import run_native
 from bench.histogram import Histogram
@@ -28,12 +28,18 @@ from bench.local_cluster import LocalCluster
 from bench.workloads import chosen
 from zetcd.client import Client
 from zetcd.client.requests import put
-from zetcd.errors import UnknownOutcome
 
 _VALUE = b"v" * 400
 #: Puts of one transaction, while nothing is measured.
 _PUTS = 100
 _WORK_SECONDS_MAX = 120.0
+#: The work begins when the client has started and warmed up.
+_LEAD_SECONDS = 1.0
+#: More log than the steady puts write in a second, and less than they write in two.
+_LOG_BYTES_PER_SECOND = 260_000
+_FILLER = b"f" * 50_000
+#: Nodes say how long their logs are within this time.
+_STATUS_SECONDS = 2.1
 #: What a put may have waited for.
 WAITS = {
     "fdatasync": "etcd_disk_wal_fsync_duration_seconds",
@@ -53,7 +59,7 @@ class Work:
     """Something long that members do beside puts."""
 
     name: str
-    prepare: Callable[[LocalCluster, int], None]
+    prepare: Callable[[LocalCluster, argparse.Namespace], None]
     do: Callable[[LocalCluster], None]
 
 
@@ -67,16 +73,48 @@ def fill(cluster: LocalCluster, numbers: Sequence[int]) -> None:
             client.txn().then(*puts).commit()
 
 
-def _overwrite(cluster: LocalCluster, keys: int) -> None:
+def _log_bytes(arguments: argparse.Namespace) -> int:
+    """Return the bytes of log at which a checkpoint is due. No other work writes so many."""
+    return int(arguments.keys * 2 * len(_VALUE) + 3 * arguments.seconds * _LOG_BYTES_PER_SECOND)
+
+
+def _await_line(cluster: LocalCluster, line: str) -> None:
+    """Return when every member has logged it."""
+    deadline = time.monotonic() + _WORK_SECONDS_MAX
+    while (cluster.directory / "log").read_text().count(line) < cluster.nodes:
+        if time.monotonic() > deadline:
+            raise RuntimeError(f'not every member has said "{line}"')
+        time.sleep(0.25)
+
+
+def _lengthen_log(cluster: LocalCluster, arguments: argparse.Namespace) -> None:
+    """Put so much that all members make a checkpoint soon after the quiet time."""
+    wanted = _log_bytes(arguments) - int((arguments.seconds + 1) * _LOG_BYTES_PER_SECOND)
+    time.sleep(_STATUS_SECONDS)
+    written = int(cluster.status()[0].fact("snapshot", "log_bytes_since_mark") or "0")
+    with Client(cluster.endpoints) as client:
+        for _ in range((wanted - written) // len(_FILLER)):
+            client.put(b"filler", _FILLER)
+
+
+def _await_checkpoints(cluster: LocalCluster) -> None:
+    if "checkpoint made" in (cluster.directory / "log").read_text():
+        raise RuntimeError("a checkpoint was made in the quiet time")
+    _await_line(cluster, "checkpoint made")
+
+
+def _overwrite(cluster: LocalCluster, arguments: argparse.Namespace) -> None:
     """Make history: more than half of the keys are put again, in any order."""
+    keys = arguments.keys
     rng = Random(keys)
     fill(cluster, [rng.randrange(keys) for _ in range(keys * 2 // 3)])
 
 
 def _compact(cluster: LocalCluster) -> None:
-    # On a busy machine it takes longer than a member lets a request wait.
-    with Client(cluster.endpoints) as client, suppress(UnknownOutcome):
-        client.compact(client.get(b"tails/").header.revision, physical=True)
+    """Compact as Kubernetes does: the members remove the history after the answer."""
+    with Client(cluster.endpoints) as client:
+        client.compact(client.get(b"tails/").header.revision)
+    _await_line(cluster, "finished scheduled compaction")
 
 
 def _defragment(cluster: LocalCluster) -> None:
@@ -91,11 +129,13 @@ def _save_snapshots(cluster: LocalCluster) -> None:
             client.save_snapshot(len)
 
 
-def _nothing(_cluster: LocalCluster, _keys: int) -> None:
+def _nothing(*_: object) -> None:
     pass
 
 
 WORKS = (
+    Work("nothing", _nothing, _nothing),
+    Work("checkpoints", _lengthen_log, _await_checkpoints),
     Work("compaction", _overwrite, _compact),
     Work("defragmentation", _nothing, _defragment),
     Work("client snapshots", _nothing, _save_snapshots),
@@ -108,12 +148,6 @@ class Side:
 
     latencies: Histogram = field(default_factory=Histogram)
     waits: Waits = field(default_factory=dict)
-
-    def add(self, other: Side) -> None:
-        """Add what another round has seen."""
-        self.latencies.add(other.latencies.buckets())
-        for metric, counts in other.waits.items():
-            self.waits.setdefault(metric, Counter()).update(counts)
 
     def shown(self) -> str:
         """Return percentiles in milliseconds."""
@@ -155,65 +189,64 @@ def _waits(cluster: LocalCluster) -> Waits:
     return total
 
 
-def _put_steadily(cluster: LocalCluster, side: Side, seconds: float) -> None:
-    """Put 500 times a second, and add what was seen to a side."""
+def _put_steadily(cluster: LocalCluster, seconds: float) -> Side:
+    """Put 500 times a second, and return what was seen."""
     (workload,) = chosen(["put-open-500"])
     before = _waits(cluster)
     report = run_native(workload.spec(cluster.endpoints, seconds=seconds, warmup=0.5))
     # Members send their figures twice a second.
     time.sleep(1.0)
-    side.latencies.add(report.latencies["all"])
-    for metric, counts in _waits(cluster).items():
+    waits = _waits(cluster)
+    for metric, counts in waits.items():
         counts.subtract(before[metric])
-        side.waits.setdefault(metric, Counter()).update(counts)
+    return Side(Histogram(report.latencies["all"]), waits)
 
 
-def measure(
-    cluster: LocalCluster, work: Work, keys: int, seconds: float
-) -> tuple[Side, Side, float]:
-    """Return a quiet time, one with the work, and how long the work took."""
-    quiet, busy = Side(), Side()
-    work.prepare(cluster, keys)
-    # The kernel must not write what was prepared during the quiet time.
-    os.sync()
-    _put_steadily(cluster, quiet, seconds)
-    with ThreadPoolExecutor(1) as others:
-        began = time.monotonic()
-        done = others.submit(lambda: (work.do(cluster), time.monotonic() - began)[1])
-        _put_steadily(cluster, busy, seconds)
-        return quiet, busy, done.result()
+def measure(work: Work, arguments: argparse.Namespace) -> tuple[Side, Side, float]:
+    """Return a quiet time of a new cluster, one with the work, and how long the work took."""
+    with tempfile.TemporaryDirectory(prefix="zetcd-bench-", dir=arguments.dir) as directory:
+        cluster = LocalCluster(nodes=3, base_port=arguments.base_port, directory=Path(directory))
+        limits = f"[snapshot]\nlog-bytes-min = {_log_bytes(arguments)}\n"
+        cluster.change_configs(lambda _, config: f"snapshot-count = 100\n{config}\n{limits}")
+        with cluster, ThreadPoolExecutor(1) as others:
+            fill(cluster, range(arguments.keys))
+            work.prepare(cluster, arguments)
+            # The kernel must not write what was prepared during the quiet time.
+            os.sync()
+            quiet = _put_steadily(cluster, arguments.seconds)
+            done = others.submit(_timed, work, cluster)
+            return quiet, _put_steadily(cluster, arguments.seconds), done.result()
 
 
-def run(cluster: LocalCluster, arguments: argparse.Namespace) -> None:
-    """Print a block for each work after each round, with all rounds so far."""
-    fill(cluster, range(arguments.keys))
+def _timed(work: Work, cluster: LocalCluster) -> float:
+    time.sleep(_LEAD_SECONDS)
+    began = time.monotonic()
+    work.do(cluster)
+    return time.monotonic() - began
+
+
+def run(arguments: argparse.Namespace) -> None:
+    """Print a block for each work of each round, then the ratios of all rounds."""
     works = [each for each in WORKS if not arguments.works or each.name in arguments.works]
-    sides = {each.name: (Side(), Side()) for each in works}
+    ratios: dict[str, list[float]] = {each.name: [] for each in works}
     print("milliseconds; of waits what 99 % kept to, and the longest")
     for number in range(arguments.rounds):
         for work in works:
-            *found, work_seconds = measure(cluster, work, arguments.keys, arguments.seconds)
-            for side, more in zip(sides[work.name], found, strict=True):
-                side.add(more)
-            print(
-                f"{work.name}, round {number + 1}, took {work_seconds:.1f} s: {_shown(*sides[work.name])}"
-            )
-
-
-def _shown(quiet: Side, busy: Side) -> str:
-    ratio = busy.latencies.value_at(0.99) / max(1, quiet.latencies.value_at(0.99))
-    lines = [
-        f"  {label:<8}{side.shown()}   {side.longest()}"
-        for label, side in (("without", quiet), ("with", busy))
-    ]
-    return "\n".join((f"p99 {ratio:.2f}x", *lines))
+            quiet, busy, seconds = measure(work, arguments)
+            ratio = busy.latencies.value_at(0.99) / max(1, quiet.latencies.value_at(0.99))
+            ratios[work.name].append(ratio)
+            print(f"{work.name}, round {number + 1}, took {seconds:.1f} s: p99 {ratio:.2f}x")
+            for label, side in (("without", quiet), ("with", busy)):
+                print(f"  {label:<8}{side.shown()}   {side.longest()}", flush=True)
+    for name, found in ratios.items():
+        print(f"{name:<17} p99 {median(found):.2f}x [{min(found):.2f} to {max(found):.2f}]")
 
 
 def main() -> None:
     """Measure and print."""
     parser = argparse.ArgumentParser(prog="python -m bench.tails", description=__doc__)
     parser.add_argument("works", nargs="*", help=", ".join(f'"{each.name}"' for each in WORKS))
-    parser.add_argument("--rounds", type=int, default=2)
+    parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=10.0, help="of each of the two times")
     parser.add_argument("--keys", type=int, default=50_000)
     parser.add_argument("--base-port", type=int, default=24_400)
@@ -222,10 +255,7 @@ def main() -> None:
     unknown = set(arguments.works) - {each.name for each in WORKS}
     if unknown:
         parser.error(f"no such work: {', '.join(sorted(unknown))}")
-    with tempfile.TemporaryDirectory(prefix="zetcd-bench-", dir=arguments.dir) as directory:
-        nodes = LocalCluster(nodes=3, base_port=arguments.base_port, directory=Path(directory))
-        with nodes as cluster:
-            run(cluster, arguments)
+    run(arguments)
 
 
 if __name__ == "__main__":
