@@ -104,3 +104,6 @@ class NodeClock:
 
     def worked(self) -> float:
         return self._world.clock.worked()
+
+    def waited(self) -> float:
+        return self._world.clock.waited()

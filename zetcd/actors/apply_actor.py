@@ -31,6 +31,7 @@ from zetcd.actors.apply.figures import ApplyFigures
 from zetcd.actors.apply.pace import Pace
 from zetcd.actors.apply.store_encryption import StoreEncryption
 from zetcd.actors.apply.store_opening import open_store
+from zetcd.actors.crowding import Crowding
 from zetcd.actors.run import ActorSetting
 from zetcd.actors.slow_request_log import say_slow_apply
 from zetcd.apply import (
@@ -258,6 +259,7 @@ class ApplyActor(Actor):
             config.compaction_batch_limit, config.compaction_sleep_interval
         )
         self._copy_pace = Pace(SLICE_PAIRS_MAX)
+        self._crowding = Crowding(self.clock)
         #: When more keys are counted, if there are any to count.
         self._next_key_count = 0.0
         #: When it is said how many have been counted; infinity = all have.
@@ -449,11 +451,17 @@ class ApplyActor(Actor):
         self._figures.applied(output.counts, seconds, is_slow=seconds > expected)
         if seconds > expected:
             say_slow_apply(wanted, output, seconds, expected)
+        if self._applier.is_compacting:
+            self._compaction_pace.did_batch(output.counts.events)
+        if self._backend.is_defragmenting:
+            # Each change has a record and an entry in the index.
+            self._copy_pace.did_batch(2 * output.counts.events)
         if self._is_watched and (output.revisions or output.compactions):
             self._send_events(output.revisions)
         for due in output.results:
             if due.compact_revision > self._applier.state.compact_finished_revision:
                 self._held.append(due)
+                self._compaction_pace.hurry_from(now)
             else:
                 self._send_results(due)
         self._note(output)
@@ -544,6 +552,7 @@ class ApplyActor(Actor):
         self._did_slice("compaction", self._compaction_pace, began)
         self._figures.removed_records += step.removed
         if step.is_finished:
+            self._compaction_pace.finished()
             self._say_compacted()
             held, self._held = self._held, []
             for due in held:
@@ -552,7 +561,7 @@ class ApplyActor(Actor):
     def _did_slice(self, task: str, pace: Pace, began: float) -> None:
         """Plan the next slice after one that began when this thread had worked so long."""
         seconds = self.clock.worked() - began
-        pace.did_slice(self.clock.now(), seconds)
+        pace.did_slice(self.clock.now(), seconds, self._crowding.rest())
         self._figures.did_slice(task, seconds)
 
     def _count_keys(self, now: float) -> None:
@@ -583,6 +592,7 @@ class ApplyActor(Actor):
     def _defragment(self, sender: Address, message: Defragment) -> None:
         """Begin, or join those who wait already."""
         self._defragment_waits.append((sender, message.request_id))
+        self._copy_pace.hurry_from(self.clock.now() + message.rest_seconds)
         if not self._backend.is_defragmenting:
             self._begin_defragmentation()
 
@@ -620,6 +630,7 @@ class ApplyActor(Actor):
             raise RequestTooManyRequests(f"{reader} does not accept messages")
 
     def _answer_defragment(self, failure: str) -> None:
+        self._copy_pace.finished()
         self._figures.defragmentations_given_up += bool(failure)
         self._figures.defragmentation_ended(self.clock.now(), is_success=not failure)
         size = self._backend.size()

@@ -47,7 +47,7 @@ from zetcd.messages.snapshot import CheckpointMarked, LogSize, SnapshotFetch, Sn
 from zetcd.metrics import figure, histogram_figure
 from zetcd.mvcc.backend import Backend
 from zetcd.runtime.files.checkpoints import CheckpointFiles
-from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.gradual_removal import GradualFileSystem
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
 from zetcd.runtime.mailbox import Address
@@ -110,6 +110,7 @@ class SnapshotActor(Actor):
         fetcher: SnapshotFetcher,
         lanes: SnapshotLanes | None = None,
         pauses: CheckpointPauses = PAUSES,
+        removals: GradualFileSystem | None = None,
     ) -> None:
         """Start without a store: apply may be about to make it anew.
 
@@ -122,10 +123,12 @@ class SnapshotActor(Actor):
             fetcher: Asks peers for them.
             lanes: What both use at the peer ports.
             pauses: Between the steps of checkpoints.
+            removals: The file system of ``files``, if it frees blocks in steps.
         """
         super().__init__(setting.mailbox, setting.clock)
         self._open_store = open_store
         self._lanes = lanes
+        self._removals = removals or GradualFileSystem()
         self._store: OpenedStore | None = None
         self._check = DivergenceCheck(
             setting.config,
@@ -157,12 +160,13 @@ class SnapshotActor(Actor):
         )
         self._backups = Backups(
             files,
+            clock=setting.clock,
             first_id=setting.mailbox.incarnation << 16,
             map_bytes=setting.config.map_bytes(),
             encryption_keys=read_keys(setting.config.encryption_key_file),
             send=self.mailbox.send,
         )
-        self._replaced = ReplacedStores(Path(setting.config.store_dir()))
+        self._replaced = ReplacedStores(Path(setting.config.store_dir()), self._removals)
         self.is_ready = True
 
     def neighbour_started(self, neighbour: Address) -> None:
@@ -217,6 +221,7 @@ class SnapshotActor(Actor):
         self._backups.advance(now)
         self._transfer.advance(now)
         self._replaced.advance(now)
+        self._removals.advance(now)
 
     def wait_seconds(self, now: float) -> float:
         """Return the seconds until the next slice or timer."""
@@ -225,6 +230,7 @@ class SnapshotActor(Actor):
             self._check.wake_at(),
             self._checkpointer.wake_at(),
             self._compaction.wake_at(),
+            self._removals.wake_at(),
             self._replaced.wake_at(),
             self._transfer.wake_at(),
         )
@@ -275,7 +281,8 @@ class SnapshotActor(Actor):
 def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     """Remove what an earlier process left half-written, and build the actor."""
     config = setting.config
-    files = CheckpointFiles(OSFileSystem(), config.snapshot_dir(), config.cluster_id())
+    filesystem = GradualFileSystem()
+    files = CheckpointFiles(filesystem, config.snapshot_dir(), config.cluster_id())
     files.prepare()
     rng = Random()  # noqa: S311 - spreads comparisons in time, protects no secret
     listener = ZmqSnapshotListener(setting.context, (listen_url(config),))
@@ -307,5 +314,6 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
         listener=LaneListener(lanes, listener, has_chosen_port=has_chosen_port),
         fetcher=LaneFetcher(lanes, fetcher),
         lanes=lanes,
+        removals=filesystem,
     )
     return actor, (listener, fetcher)

@@ -28,8 +28,8 @@ from zetcd.mvcc.revision import TOMBSTONE, unpack_key
 from zetcd.mvcc.state import StoreState, load_state
 from zetcd.version import CLUSTER_VERSION, STORAGE_VERSION
 
-#: Records of one step: some milliseconds.
-STEP_RECORDS: Final = 1_000
+#: Records of one step: about half a millisecond.
+STEP_RECORDS: Final = 100
 _BIG_ENDIAN_BYTES: Final = 8
 
 

@@ -45,6 +45,17 @@ from zetcd.version import STORAGE_VERSION
 
 #: A question to raft without an answer is asked again.
 STATUS_RESEND_SECONDS: Final = 0.5
+#: Long work may rest during this share of the time that its client waits, and for so many seconds at most.
+_REST_SHARE: Final = 0.1
+_REST_SECONDS_MAX: Final = 60.0
+#: A client that sends no deadline may still have one.
+_USUAL_TIMEOUT_SECONDS: Final = 5.0
+
+
+def _rest_seconds(pending: Pending) -> float:
+    """Return for how long the work may rest. After that it hurries, so that its client need not give up."""
+    deadline = pending.client_deadline or pending.started + _USUAL_TIMEOUT_SECONDS
+    return min(_REST_SECONDS_MAX, _REST_SHARE * (deadline - pending.started))
 
 
 class Maintenance:
@@ -157,7 +168,7 @@ class Maintenance:
         pending.deadline = float("inf")
         self._last_defragment_id += 1
         self._defragments[self._last_defragment_id] = pending
-        return Defragment(self._last_defragment_id)
+        return Defragment(self._last_defragment_id, _rest_seconds(pending))
 
     def defragmented(self, message: Defragmented, term: Term) -> None:
         """Hand out what became of a defragmentation."""
@@ -181,7 +192,9 @@ class Maintenance:
         pending.deadline = float("inf")
         self._last_snapshot_read_id += 1
         self._snapshot_reads[self._last_snapshot_read_id] = pending
-        return SnapshotRead(self._last_snapshot_read_id, request.id, request.offset)
+        return SnapshotRead(
+            self._last_snapshot_read_id, request.id, request.offset, _rest_seconds(pending)
+        )
 
     def snapshot_part(self, part: SnapshotPart, term: Term) -> None:
         """Hand out a part of a snapshot."""

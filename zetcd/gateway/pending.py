@@ -54,6 +54,7 @@ class Pending:
     __slots__ = (
         "body_bytes",
         "caller",
+        "client_deadline",
         "credentials",
         "deadline",
         "is_open",
@@ -90,6 +91,8 @@ class Pending:
         self.request = request
         self.started = started
         self.deadline = deadline
+        #: When the client gives up, which may be later; None = it has not said.
+        self.client_deadline: float | None = None
         self.body_bytes = body_bytes
         #: Of the client.
         self.credentials = NOTHING

@@ -115,6 +115,8 @@ class Defragment(Message, frozen=True, tag=231):
     """gateway → apply: replace the store's file by one without free pages."""
 
     request_id: int
+    #: For so long the work may rest between its slices.
+    rest_seconds: float = 0.0
 
 
 class Defragmented(Message, frozen=True, tag=232):
@@ -131,6 +133,8 @@ class SnapshotRead(Message, frozen=True, tag=233):
     request_id: int
     snapshot_id: int
     offset: int
+    #: For so long the work may rest between its slices.
+    rest_seconds: float = 0.0
 
 
 class SnapshotPart(Message, frozen=True, tag=234):

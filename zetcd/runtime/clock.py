@@ -6,6 +6,7 @@ lease or start an election.
 
 from __future__ import annotations
 
+from pathlib import Path
 from time import monotonic, thread_time
 from typing import Protocol
 
@@ -21,6 +22,10 @@ class Clock(Protocol):
         """Return the processor seconds that this thread has used."""
         ...
 
+    def waited(self) -> float:
+        """Return the seconds for which this thread was ready to run and had no core."""
+        ...
+
 
 class SystemClock:
     """The operating system's monotonic clock."""
@@ -33,6 +38,13 @@ class SystemClock:
         """Return CLOCK_THREAD_CPUTIME_ID in seconds."""
         return thread_time()
 
+    def waited(self) -> float:
+        """Return what the scheduler has counted; 0 if the kernel does not say."""
+        try:
+            return int(Path("/proc/thread-self/schedstat").read_bytes().split()[1]) / 1e9
+        except (OSError, IndexError, ValueError):
+            return 0.0
+
 
 class ManualClock:
     """A clock that moves only when told to; for tests and simulation."""
@@ -40,14 +52,20 @@ class ManualClock:
     def __init__(self, start: float = 0.0) -> None:
         """Start at ``start`` seconds."""
         self.seconds = start
+        self.worked_seconds = 0.0
+        self.waited_seconds = 0.0
 
     def now(self) -> float:
         """Return the seconds last set."""
         return self.seconds
 
     def worked(self) -> float:
-        """Return 0: what is done at a moment takes no time."""
-        return 0.0
+        """Return the seconds last set: what is done at a moment takes no time."""
+        return self.worked_seconds
+
+    def waited(self) -> float:
+        """Return the seconds last set."""
+        return self.waited_seconds
 
     def advance(self, seconds: float) -> None:
         """Move forward by ``seconds`` (not negative)."""

@@ -113,6 +113,13 @@ def test_a_move_that_takes_too_long_has_a_text_of_its_own(stage: Stage) -> None:
     assert stage.error(request_id).text == TimeoutLeaderTransfer.text
 
 
+def test_long_work_may_rest_for_a_tenth_of_the_time_that_its_client_waits(stage: Stage) -> None:
+    for deadline_ms in (0, 2_000, 120_000, 3_600_000):
+        stage.request(DefragmentRequest(), deadline_ms=deadline_ms)
+    stage.turn()
+    assert [each.rest_seconds for each in stage.defragments] == pytest.approx([0.5, 0.2, 12, 60])
+
+
 def test_a_defragmentation_is_applys_matter_and_may_take_as_long_as_it_takes(stage: Stage) -> None:
     done, failed, lost = [stage.request(DefragmentRequest()) for _ in range(3)]
     stage.turn(3600.0)

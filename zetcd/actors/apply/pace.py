@@ -31,13 +31,31 @@ class Pace:
         self.size = max(1, size_max // 16)
         #: When the next slice is due.
         self.due = 0.0
+        #: Things that the task must handle to get ahead of the writers.
+        self._owed = 0
+        self._rest_until = float("inf")
 
-    def did_slice(self, now: float, seconds: float) -> None:
+    def did_batch(self, things: int) -> None:
+        """Note that writers have added so many things while the task runs. It handles twice as many, and so ends."""
+        self._owed += 2 * things
+
+    def hurry_from(self, time: float) -> None:
+        """Note that a client waits: from ``time`` on the task does not rest."""
+        self._rest_until = min(self._rest_until, time)
+
+    def finished(self) -> None:
+        """Note that the task has ended."""
+        self._owed = 0
+        self._rest_until = float("inf")
+
+    def did_slice(self, now: float, seconds: float, rest: float = 0.0) -> None:
         """Plan the next slice after one that took ``seconds`` of the processor.
 
-        The pause is at least as long as the slice: half of the time belongs to batches.
+        It follows after ``rest`` times as long. A task that is behind the writers does not rest.
         """
-        pause = max(seconds, self._pause_seconds * self.size / self._size_max)
+        self._owed = max(0, self._owed - self.size)
+        pause = seconds if self._owed or now >= self._rest_until else seconds * (1 + rest)
+        pause = max(pause, self._pause_seconds * self.size / self._size_max)
         self.due = max(self.due, now - _MADE_UP_SECONDS) + pause
         # One slice may have been slow because of something else: it changes the size by no more than half.
         wanted = self.size * SLICE_SECONDS / max(seconds, SLICE_SECONDS / 2)

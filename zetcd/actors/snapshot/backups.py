@@ -17,9 +17,11 @@ from typing import Final
 
 import structlog
 
+from zetcd.actors.crowding import Crowding
 from zetcd.encryption_keys import EncryptionKeys
 from zetcd.etcd_snapshot import Export
 from zetcd.messages.node import SnapshotPart, SnapshotRead
+from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.checkpoints import SLICE_BYTES, CheckpointFiles, CheckpointSource
 from zetcd.runtime.files.durable import File
 from zetcd.runtime.files.secret_file import SecretFile
@@ -33,6 +35,8 @@ PART_BYTES: Final = 256 * 1024
 BACKUPS_MAX: Final = 4
 #: A file that nobody reads on is removed.
 IDLE_SECONDS_MAX: Final = 60.0
+#: An actor sleeps whole milliseconds. What it sleeps too long counts for the next rest.
+_LATE_SECONDS: Final = 0.001
 
 
 @dataclass(slots=True)
@@ -41,9 +45,11 @@ class _Backup:
 
     id: int
     reader: Address
-    #: Does the work until the file is whole.
-    steps: Iterator[None]
+    #: Does the work until the file is whole. Each step says whether it holds pages of the store.
+    steps: Iterator[bool]
     used_at: float
+    #: From then on no file rests until this one is whole.
+    rest_until: float
     file: File | SecretFile | None = None
     #: Bytes with the digest; 0 = not whole yet.
     total_bytes: int = 0
@@ -58,6 +64,7 @@ class Backups:
         self,
         files: CheckpointFiles,
         *,
+        clock: Clock,
         first_id: int,
         map_bytes: int,
         encryption_keys: EncryptionKeys | None = None,
@@ -67,6 +74,7 @@ class Backups:
 
         Args:
             files: The checkpoints; snapshots are made beside them.
+            clock: Says how long a slice took, and how crowded the machine is.
             first_id: Above every id that an earlier process has given out.
             map_bytes: What a copy of the store may hold.
             encryption_keys: Decrypt it: clients get clear text.
@@ -75,6 +83,9 @@ class Backups:
         self._files = files
         self._filesystem = files.filesystem
         self._directory = files.directory
+        self._clock = clock
+        self._crowding = Crowding(clock)
+        self._next_slice = 0.0
         self._last_id = first_id
         self._map_bytes = map_bytes
         self._encryption_keys = encryption_keys
@@ -114,7 +125,9 @@ class Backups:
             self._refuse(sender, request, f"{BACKUPS_MAX} snapshots are being saved")
             return
         self._last_id += 1
-        backup = _Backup(self._last_id, sender, iter(()), now, waiting=[request])
+        backup = _Backup(
+            self._last_id, sender, iter(()), now, now + request.rest_seconds, waiting=[request]
+        )
         backup.steps = self._make(backup, source)
         self._backups[backup.id] = backup
 
@@ -136,10 +149,11 @@ class Backups:
             if now >= backup.used_at + IDLE_SECONDS_MAX:
                 self._remove(backup)
         making = next((each for each in self._backups.values() if not each.total_bytes), None)
-        if making is None:
+        if making is None or now < self._next_slice:
             return
+        began = self._clock.worked()
         try:
-            next(making.steps)
+            holds_store = next(making.steps)
         except StopIteration:
             making.used_at = now
             waiting, making.waiting = making.waiting, []
@@ -147,18 +161,29 @@ class Backups:
                 self._answer(making, request)
         except OSError as error:
             self._give_up(making, str(error))
+        else:
+            seconds = self._clock.worked() - began
+            rest = self._rest(now, holds_store=holds_store)
+            self._next_slice = max(self._next_slice, now - _LATE_SECONDS) + seconds * (1 + rest)
+
+    def _rest(self, now: float, *, holds_store: bool) -> float:
+        """Return the seconds of rest for each second of work."""
+        if any(now >= each.rest_until for each in self._backups.values() if not each.total_bytes):
+            return 0.0
+        # The store grows while its pages are held, so that part gets half of a core at least.
+        return min(1.0, self._crowding.rest()) if holds_store else self._crowding.rest()
 
     def wake_at(self) -> float:
         """Return when `advance` has something to do, infinity = never without input."""
         return min(
             (
-                each.used_at + IDLE_SECONDS_MAX if each.total_bytes else 0.0
+                each.used_at + IDLE_SECONDS_MAX if each.total_bytes else self._next_slice
                 for each in self._backups.values()
             ),
             default=float("inf"),
         )
 
-    def _make(self, backup: _Backup, source: CheckpointSource) -> Iterator[None]:
+    def _make(self, backup: _Backup, source: CheckpointSource) -> Iterator[bool]:
         """Make the file: pages, buckets, digest."""
         pages_path = self._path(backup, "pages")
         yield from self._copy_pages(pages_path, source)
@@ -178,28 +203,28 @@ class Backups:
                 export = Export(transaction, file.pwrite)
                 while (size := export.step()) is None:
                     self._files.require_room()
-                    yield
+                    yield False
         finally:
             copy.close()
         self._filesystem.unlink(pages_path)
         digest = hashlib.sha256()
         for offset in range(0, size, SLICE_BYTES):
             digest.update(file.pread(min(SLICE_BYTES, size - offset), offset))
-            yield
+            yield False
         file.pwrite(digest.digest(), size)
         backup.total_bytes = size + digest.digest_size
         self._made_count += 1
         self._log.info("snapshot made for a client", bytes=backup.total_bytes)
 
-    def _copy_pages(self, path: str, source: CheckpointSource) -> Iterator[None]:
-        """Copy the store as it is now, as fast as it goes: its pages are held up so long."""
+    def _copy_pages(self, path: str, source: CheckpointSource) -> Iterator[bool]:
+        """Copy the store as it is now: its pages are held up so long."""
         file = self._filesystem.open(path, is_new=True)
         copy = source.begin_copy()
         try:
             self._files.require_room(copy.bytes_total)
             for offset in range(0, copy.bytes_total, SLICE_BYTES):
                 file.pwrite(copy.pread(SLICE_BYTES, offset), offset)
-                yield
+                yield True
         finally:
             copy.close()
             file.close()

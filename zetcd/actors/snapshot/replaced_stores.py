@@ -6,10 +6,13 @@ waits for that. This actor may wait for the disk, so it removes the file when ev
 
 from __future__ import annotations
 
+import contextlib
 import shutil
 from pathlib import Path
 from typing import Final
 
+from zetcd.runtime.files.checkpoints import TABLES_NAME
+from zetcd.runtime.files.durable import FileSystem
 from zetcd.runtime.lmdb.defragmentation import replaced_stores
 
 #: Readers are told at once and need some milliseconds. One that needs longer keeps what it has open.
@@ -19,9 +22,10 @@ _PAUSE_SECONDS: Final = 1.0
 class ReplacedStores:
     """What is left of the earlier stores in a directory."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, filesystem: FileSystem) -> None:
         """Look beside ``directory``, which has the store of today."""
         self._directory = directory
+        self._filesystem = filesystem
         self._left: list[Path] = []
         self._remove_at = float("inf")
 
@@ -36,6 +40,8 @@ class ReplacedStores:
             self._remove_at = float("inf")
             for left in self._left:
                 # What cannot be removed now is removed when apply starts again.
+                with contextlib.suppress(OSError):
+                    self._filesystem.unlink(str(left / TABLES_NAME))
                 shutil.rmtree(left, ignore_errors=True)
 
     def wake_at(self) -> float:

@@ -226,7 +226,7 @@ class EtcdGateway(Gateway):
                     counted = self._counted_as[method](call.message)
                     self.service.limits.admit_call(call.head, counted, self._now)
                 recipe = self._recipe_starters[method](call.message, self._responses)
-                self._recipes.start(call.token, recipe, call.head)
+                self._recipes.start(call.token, recipe, call.head, call.deadline)
             else:
                 self._refuse_without_leader(call.head)
                 if method is self._downgrade_method:
@@ -259,7 +259,7 @@ class EtcdGateway(Gateway):
             self._refuse_without_leader(call.head, request)
         if self._replies.pending_count >= self._options.limits.pending_requests_max:
             raise RequestTooManyRequests(f"{self._replies.pending_count} requests wait")
-        self._submit(call.token, request, unary.asker, call.head, len(call.message))
+        self._submit(call.token, request, unary.asker, call.head, len(call.message), call.deadline)
 
     def _refuse_without_leader(self, head: Head, request: Message | None = None) -> None:
         """Refuse what this member cannot serve now.
@@ -277,13 +277,14 @@ class EtcdGateway(Gateway):
         ):
             raise NotSupportedForLearner
 
-    def _submit(
+    def _submit(  # noqa: PLR0917 - called for every request
         self,
         request_id: int,
         request: Message,
         asker: Asker,
         credentials: Credentials,
         body_bytes: int = 0,
+        deadline: float | None = None,
     ) -> None:
         """Hand a request to the service; a refusal reaches the asker as any other error."""
         timeout = self._options.request_timeout_seconds
@@ -297,6 +298,7 @@ class EtcdGateway(Gateway):
             body_bytes=body_bytes,
         )
         pending.credentials = credentials
+        pending.client_deadline = deadline or self._recipes.deadline_of(request_id)
         self._replies.open(pending)
         try:
             self.service.submit(pending)

@@ -83,6 +83,8 @@ class _Run:
     context: RecipeContext
     #: The caller's credentials: every step is made with them.
     credentials: Credentials
+    #: When the caller gives up; None = it has not said.
+    deadline: float | None
     #: What it waits for.
     request_id: int = 0
     session_id: int = 0
@@ -119,12 +121,21 @@ class Recipes:
         self._by_session: dict[int, _Run] = {}
 
     def start(
-        self, token: int, recipe: Callable[[RecipeContext], Steps], credentials: Credentials
+        self,
+        token: int,
+        recipe: Callable[[RecipeContext], Steps],
+        credentials: Credentials,
+        deadline: float | None = None,
     ) -> None:
         """Begin a recipe for a call."""
         context = RecipeContext()
-        run = self._runs[token] = _Run(token, recipe(context), context, credentials)
+        run = self._runs[token] = _Run(token, recipe(context), context, credentials, deadline)
         self._resume(run, None)
+
+    def deadline_of(self, request_id: int) -> float | None:
+        """Return the deadline of the call for which a recipe has made a request."""
+        run = self._by_request.get(request_id)
+        return None if run is None else run.deadline
 
     def close(self, token: int) -> None:
         """Stop a recipe whose call is over."""

@@ -269,6 +269,8 @@ class NativeGateway(Gateway):
             body_bytes=len(frame) - HEADER_BYTES,
         )
         pending.credentials = session
+        if header.deadline_ms:
+            pending.client_deadline = now + header.deadline_ms / 1000
         self._replies.open(pending)
         if (
             len(session.pending) > self._options.limits.session_requests_max

@@ -1,4 +1,4 @@
-"""Slices take the time that they may, whatever their content costs, and leave at least as much for batches."""
+"""Slices take the time that they may, whatever their content costs, and rest when they can afford it."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_a_slice_has_one_thing_at_least_and_no_more_than_it_may() -> None:
     assert pace.size == 1
 
 
-def test_half_of_the_time_is_left_and_the_rate_is_what_was_asked_for() -> None:
+def test_the_rate_is_what_was_asked_for_unless_slices_take_longer() -> None:
     pace = Pace(1000, pause_seconds=0.01)
     pace.due = 100.0
     size = pace.size
@@ -53,3 +53,27 @@ def test_what_a_busy_machine_has_held_up_is_made_up_for_within_limits() -> None:
         pace.did_slice(now, 3e-6 * pace.size)
         slices += 1
     assert slices < 20
+
+
+def pause_after_slice(pace: Pace) -> int:
+    """Do a slice when it is due, with a rest of 9; return the time until the next one, in slices."""
+    now = pace.due
+    pace.did_slice(now, SLICE_SECONDS, 9.0)
+    return round((pace.due - now) / SLICE_SECONDS)
+
+
+def test_a_task_rests_only_while_it_is_ahead_of_the_writers() -> None:
+    pace = Pace(1024)
+    assert pause_after_slice(pace) == 10
+    pace.did_batch(2 * pace.size)
+    assert [pause_after_slice(pace) for _ in range(5)] == [1, 1, 1, 10, 10]
+
+
+def test_a_task_hurries_for_its_least_patient_client_and_the_next_task_rests_again() -> None:
+    pace = Pace(1024)
+    pace.hurry_from(15 * SLICE_SECONDS)
+    pace.hurry_from(60.0)
+    assert [pause_after_slice(pace) for _ in range(3)] == [10, 10, 1]
+    pace.did_batch(1_000_000)
+    pace.finished()
+    assert pause_after_slice(pace) == 10

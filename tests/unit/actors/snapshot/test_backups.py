@@ -16,6 +16,7 @@ from zetcd.apply.tables import Identity, initialise
 from zetcd.encryption_keys import EncryptionKeys
 from zetcd.etcd_snapshot import status_of
 from zetcd.messages.node import ActorRole, SnapshotPart, SnapshotRead
+from zetcd.runtime.clock import ManualClock
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -27,7 +28,9 @@ GATEWAY, OTHER = Address(ActorRole.GATEWAY, 0), Address(ActorRole.ETCD_GATEWAY, 
 
 
 class Stage:
-    def __init__(self, directory: Path, keys: EncryptionKeys | None = None) -> None:
+    def __init__(
+        self, directory: Path, keys: EncryptionKeys | None = None, clock: ManualClock | None = None
+    ) -> None:
         (directory / "db").mkdir()
         self.directory = directory / "snap"
         self.directory.mkdir()
@@ -39,6 +42,7 @@ class Stage:
         self.now = 100.0
         self.backups = Backups(
             CheckpointFiles(OSFileSystem(), str(self.directory), 1),
+            clock=clock or ManualClock(),
             first_id=1000,
             map_bytes=MAP_BYTES,
             encryption_keys=keys,
@@ -72,6 +76,32 @@ def stage(tmp_path: Path) -> Iterator[Stage]:
     stage.backups.close()
     assert stage.names() == []
     stage.backend.close()
+
+
+class CrowdedClock(ManualClock):
+    """Between two looks, the thread works for 10 ms and waits as long."""
+
+    def worked(self) -> float:
+        self.waited_seconds += 0.01
+        return self.waited_seconds
+
+
+@pytest.mark.interpreted
+def test_on_a_crowded_machine_it_rests_until_any_client_is_in_a_hurry(tmp_path: Path) -> None:
+    stage = Stage(tmp_path, clock=CrowdedClock())
+
+    def next_pause() -> float:
+        stage.backups.advance(stage.now)
+        before, stage.now = stage.now, stage.backups.wake_at()
+        return stage.now - before
+
+    stage.backups.read(GATEWAY, SnapshotRead(1, 0, 0, 60.0), stage.source, stage.now)
+    copying, exporting = next_pause(), next_pause()
+    stage.read(0, 0, OTHER)
+    hurried = next_pause()
+    stage.backups.close()
+    stage.backend.close()
+    assert (copying, exporting, hurried) == pytest.approx((0.02, 0.2, 0.01), abs=0.002)
 
 
 def test_a_snapshot_is_what_the_store_held_when_it_was_asked_for(stage: Stage) -> None:

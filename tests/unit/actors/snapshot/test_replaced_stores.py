@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from zetcd.actors.snapshot.replaced_stores import ReplacedStores
+from zetcd.runtime.files.durable import OSFileSystem
 
 
 def test_what_was_replaced_goes_after_a_while_and_nothing_else(tmp_path: Path) -> None:
@@ -12,7 +13,7 @@ def test_what_was_replaced_goes_after_a_while_and_nothing_else(tmp_path: Path) -
     for name in names:
         (tmp_path / name).mkdir()
         (tmp_path / name / "data.mdb").touch()
-    stores = ReplacedStores(tmp_path / "db")
+    stores = ReplacedStores(tmp_path / "db", OSFileSystem())
     stores.advance(5.0)
     stores.store_replaced(10.0)
     # Another one is replaced while this one waits: it has a message of its own.

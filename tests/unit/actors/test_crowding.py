@@ -1,0 +1,18 @@
+"""The rest follows the time for which a thread has waited for a core."""
+
+from __future__ import annotations
+
+import pytest
+
+from zetcd.actors.crowding import REST_MAX, Crowding
+from zetcd.runtime.clock import ManualClock
+
+
+def test_it_begins_with_the_waits_has_a_limit_and_ends_slowly() -> None:
+    clock = ManualClock()
+    crowding, shares = Crowding(clock), []
+    for waited in (0.0, 0.1, 50.0, 0.0, 0.0):
+        clock.worked_seconds += 1.0
+        clock.waited_seconds += waited
+        shares.append(crowding.rest() / REST_MAX)
+    assert shares == pytest.approx([0.0, 0.25, 1.0, 0.5, 0.25])
