@@ -158,21 +158,20 @@ def test_a_cluster_moves_from_http_to_https_while_it_runs(
                 writer.wait_progress()
                 move_to_https(cluster, node, ids[node.name], security)
                 writer.wait_progress()
+            wait_until(lambda: all_lanes_have_tls(cluster), "each talks TLS to the others")
         assert all(node.peer_url.startswith("https://") for node in cluster.nodes)
-        # Two lanes of raft and one of wal, to and from each of the others.
-        wait_until(
-            lambda: inbound_connections(cluster) == ["6", "6", "6"], "each talks TLS to the others"
-        )
         assert_same_history(cluster)
         with Client(cluster.endpoints) as client:
             writer.assert_kept(client)
 
 
-def inbound_connections(cluster: Cluster) -> list[str]:
-    """Return how many connections each member has from the others; told where it fails."""
-    counts = [str(node.actor(RELAY).facts["connections_in"]) for node in cluster.nodes]
-    print("connections:", counts)
-    return counts
+def all_lanes_have_tls(cluster: Cluster) -> bool:
+    """Say whether each member gets two lanes of raft from both others, and the leader also one of each wal."""
+    leader = cluster.leader()
+    counts = {node.name: int(node.actor(RELAY).facts["connections_in"]) for node in cluster.nodes}
+    print("connections:", counts, "leader:", leader.name)
+    # A wal keeps its lane to a former leader.
+    return counts.pop(leader.name) == 6 and all(4 <= count <= 6 for count in counts.values())
 
 
 def move_to_https(cluster: Cluster, node: Node, member_id: int, security: str) -> None:
