@@ -58,9 +58,11 @@ class GradualFileSystem(OSFileSystem):
         if now < self.wake_at():
             return
         self._next_step = now + _PAUSE_SECONDS
+        descriptor = self._descriptors[0]
         with contextlib.suppress(OSError):
-            if size := self._next_size(self._descriptors[0]):
-                os.ftruncate(self._descriptors[0], size)
+            # A reader may have found the name just before it went, and have finished its open(2) since.
+            if (size := self._next_size(descriptor)) and _is_last_user(descriptor):
+                os.ftruncate(descriptor, size)
                 return
         os.close(self._descriptors.popleft())
 

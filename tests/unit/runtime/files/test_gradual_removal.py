@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import sys
 from pathlib import Path
@@ -19,10 +20,14 @@ def file(tmp_path: Path) -> Path:
     return tmp_path / "large"
 
 
-def held_sizes(file: Path) -> list[int]:
-    """Return the sizes of the files that had this name and are open in this process."""
+def held(file: Path) -> list[Path]:
+    """Return paths to the files that had this name and are open in this process."""
     links = [each for each in Path("/proc/self/fd").iterdir() if each.exists()]
-    return [each.stat().st_size for each in links if str(each.readlink()) == f"{file} (deleted)"]
+    return [each for each in links if str(each.readlink()) == f"{file} (deleted)"]
+
+
+def held_sizes(file: Path) -> list[int]:
+    return [each.stat().st_size for each in held(file)]
 
 
 def finish(files: GradualFileSystem) -> None:
@@ -48,6 +53,32 @@ def test_a_reader_keeps_the_whole_file(file: Path) -> None:
         files.unlink(str(file))
         finish(files)
         assert reader.read() == CONTENT
+
+
+def test_a_reader_whose_open_ends_after_the_removal_keeps_the_whole_file(file: Path) -> None:
+    files = GradualFileSystem(room_bytes_min=0)
+    files.unlink(str(file))
+    (path,) = held(file)
+    with path.open("rb") as reader:
+        finish(files)
+        assert len(reader.read()) == len(CONTENT)
+
+
+def test_a_failed_sync_of_the_directory_is_raised_and_not_tried_again(
+    file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sizes_at_syncs = []
+
+    def fail(_: int) -> None:
+        sizes_at_syncs.append(held_sizes(file))
+        raise OSError(errno.EIO, "the disk fails")
+
+    files = GradualFileSystem(room_bytes_min=0)
+    monkeypatch.setattr(os, "fsync", fail)
+    with pytest.raises(OSError, match="the disk fails"):
+        files.unlink(str(file))
+    assert sizes_at_syncs == [[len(CONTENT)]]
+    assert (held(file), files.wake_at()) == ([], float("inf"))
 
 
 @pytest.mark.parametrize("link", [os.link, os.symlink])
