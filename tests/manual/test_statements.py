@@ -1,0 +1,100 @@
+"""What a new user reads first is true: the README, the examples, and the lists of what is absent."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import click
+import pytest
+
+from tests.bounded import run_bounded
+from tests.manual.blocks import MANUAL, chapters
+from zetcd import __version__
+from zetcd.ctl.main import root
+
+ROOT = Path(__file__).parents[2]
+README = (ROOT / "README.md").read_text()
+
+
+def test_the_readme_begins_with_clone_run_and_test() -> None:
+    first = re.findall(r"```sh\n(.*?)```", README, re.DOTALL)[0]
+    commands = [line.split()[:2] for line in first.splitlines()]
+    assert commands == [["git", "clone"], ["cd", "zetcd"], ["make", "run"], ["make", "test"]]
+    assert README.index(first) < README.index("## Limits") < README.index("## Pages")
+
+
+def test_the_readme_names_this_version() -> None:
+    assert f"This is version {__version__.rpartition('.')[0]}." in README
+
+
+@pytest.mark.parametrize("page", [ROOT / "README.md", MANUAL], ids=lambda page: page.name)
+def test_pip_installs_into_virtual_environments_only(page: Path) -> None:
+    """Debian refuses any other place."""
+    text = page.read_text()
+    environments = re.findall(r"python3 -m venv (\S+)", text)
+    pips = set(re.findall(r"(\S*pip3?) install", text))
+    assert pips <= {f"{each}/bin/pip" for each in environments}
+
+
+def test_make_run_takes_other_ports() -> None:
+    command = ["make", "--dry-run", "run", "BASE_PORT=5000"]
+    code, said = run_bounded(command, ROOT, 60, {"MAKEFLAGS": ""})
+    assert code == 0, said
+    assert re.search(r"zetcd local .*--base-port 5000 ", said)
+
+
+def test_the_manual_has_commands_for_each_part_of_an_operators_life() -> None:
+    parts = [
+        "Install", "Secure", "Start", "Back up and restore", "Change the members",
+        "Upgrade and roll back", "Roll back", "Lost quorum", "A full store",
+    ]  # fmt: skip
+    assert [each for each in chapters(MANUAL.read_text()) if each in parts] == parts
+
+
+def test_the_manual_names_every_port_of_its_configuration() -> None:
+    ports = set(re.findall(r":(\d{4})\b", (ROOT / "deploy/config.toml").read_text()))
+    assert set(re.findall(r"^\| (\d{4}) \|", MANUAL.read_text(), re.MULTILINE)) >= ports > set()
+
+
+def test_the_commands_that_are_called_absent_are_those_that_are() -> None:
+    def absent(group: click.Group, path: str = "") -> set[str]:
+        found = set()
+        context = click.Context(group)
+        for name in group.list_commands(context):
+            command = group.get_command(context, name)
+            assert command is not None
+            if isinstance(command, click.Group):
+                found |= absent(command, f"{path}{name} ")
+            elif command.short_help == "Not implemented yet":
+                found.add(path + name)
+        return found
+
+    page = (ROOT / "docs/clients.md").read_text()
+    (line,) = re.findall(
+        r"^These are not implemented yet and say so: (.*), the flags", page, re.MULTILINE
+    )
+    assert set(re.findall(r"`(.+?)`", line)) == absent(root)
+
+
+def test_the_code_map_names_every_package_and_module() -> None:
+    page = (ROOT / "docs/architecture.md").read_text()
+    section = page[page.index("## Code map") : page.index("## Deliberately absent")]
+    names = [f"{each.parent.name}/" for each in (ROOT / "zetcd").glob("*/__init__.py")]
+    names += [each.name for each in (ROOT / "zetcd").glob("[a-z]*.py")]
+    assert [each for each in sorted(names) if f"`{each}`" not in section] == []
+
+
+@pytest.mark.parametrize(
+    ("file", "denial", "proof"),
+    [
+        ("zetcd/gateway/__init__.py", r"Not implemented.*NOSPACE", "zetcd/gateway/quota.py"),
+        ("zetcd/actors/__init__.py", r"Not implemented.*snapshot actor", "zetcd/actors/snapshot_actor.py"),
+        ("docs/decisions/0010-actors-on-memory-mailboxes.md", r"not there yet", "tests/simulation/world.py"),
+        ("examples/single-node.toml", r"reserved", "zetcd/gateway/etcd/gateway.py"),
+        ("README.md", r"none of [^.]*durations", "docs/metrics.md"),
+    ],
+)  # fmt: skip
+def test_no_text_denies_what_is_there(file: str, denial: str, proof: str) -> None:
+    assert (ROOT / proof).is_file()
+    assert not re.search(denial, (ROOT / file).read_text(), re.DOTALL)
