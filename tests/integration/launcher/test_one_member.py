@@ -125,3 +125,34 @@ def test_a_file_from_windows_is_read_in_a_locale_of_ascii(tmp_path: Path) -> Non
     locale = {"LC_ALL": "C", "PYTHONUTF8": "0"}
     with Member(tmp_path, ["--config-file=etcd.yml"], locale) as member:
         assert names(url_of(member)) == ["knöten"]
+
+
+def test_a_file_with_every_setting_of_etcds_sample_starts(tmp_path: Path) -> None:
+    """The sample leaves many keys empty, and asks for the proxy of an API that is gone."""
+    empty = "data-dir wal-dir cors discovery discovery-proxy discovery-srv initial-cluster"
+    tls = "{cert-file: , key-file: , trusted-ca-file: , client-cert-auth: false, auto-tls: false}"
+    suites = "[TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384]"
+    ignored = {
+        "discovery-fallback": "'proxy'", "proxy": "'off'", "proxy-failure-wait": 5000,
+        "proxy-refresh-interval": 30000, "proxy-dial-timeout": 1000, "proxy-write-timeout": 5000,
+        "proxy-read-timeout": 0,
+    }  # fmt: skip
+    settings = {
+        **dict.fromkeys(empty.split(), ""), **ignored, **ANY_PORTS, "name": "'default'",
+        "initial-advertise-peer-urls": "http://localhost:2380",
+        "initial-cluster-token": "'etcd-cluster'", "initial-cluster-state": "'new'",
+        "snapshot-count": 10000, "heartbeat-interval": 100, "election-timeout": 1000,
+        "quota-backend-bytes": 0, "max-snapshots": 5, "max-wals": 5, "enable-pprof": "true",
+        "strict-reconfig-check": "false", "force-new-cluster": "false",
+        "client-transport-security": tls, "peer-transport-security": tls, "cipher-suites": suites,
+        "self-signed-cert-validity": 1, "tls-min-version": "'TLS1.2'", "tls-max-version": "'TLS1.3'",
+        "log-level": "debug", "logger": "zap", "log-outputs": "[stderr]",
+        "auto-compaction-mode": "periodic", "auto-compaction-retention": '"1"',
+    }  # fmt: skip
+    (tmp_path / "etcd.yml").write_text("".join(f"{k}: {v}\n" for k, v in settings.items()))
+    with Member(tmp_path, ["--config-file=etcd.yml"]) as member:
+        assert put(url_of(member), b"a") == 2
+        warnings = [each["msg"] for each in member.lines() if each["level"] == "warn"]
+    assert [each for each in warnings if "unknown key" in str(each)] == [
+        f'unknown key "{key}" in etcd.yml is ignored' for key in ignored
+    ]

@@ -176,7 +176,11 @@ def _clustering(table: _Table) -> None:
     for name in ("cert", "key", "cacert", "user", "password"):
         table.ignored(f"discovery-{name}", _STRING, "", "zetcd uses no discovery service")
     table.refused(
-        "discovery-fallback", _STRING, "exit", "there is no v2 proxy", choices=("exit", "proxy")
+        "discovery-fallback",
+        _STRING,
+        "exit",
+        "there is no v2 proxy; in a configuration file the key is ignored, with a warning",
+        choices=("exit", "proxy"),
     )
     table.acted("strict-reconfig-check", _BOOL, "true")
     table.acted("pre-vote", _BOOL, "true")
