@@ -147,8 +147,9 @@ def test_certificates_that_members_make_themselves(tmp_path: Path) -> None:
         assert_same_history(cluster)
 
 
+@pytest.mark.parametrize("order", ["as the manual says", "member update first"])
 def test_a_cluster_moves_from_http_to_https_while_it_runs(
-    tmp_path: Path, authority: Authority
+    tmp_path: Path, authority: Authority, order: str
 ) -> None:
     security = peer_security(authority, member_certificate(authority))
     with Cluster(tmp_path, extra=security, peer_scheme="http") as cluster:
@@ -156,7 +157,10 @@ def test_a_cluster_moves_from_http_to_https_while_it_runs(
         with Writer(cluster.endpoints) as writer:
             for node in cluster.nodes:
                 writer.wait_progress()
-                move_to_https(cluster, node, ids[node.name], security)
+                if order == "as the manual says":
+                    listen_then_update(node, ids[node.name])
+                else:
+                    update_then_listen(cluster, node, ids[node.name], security)
                 writer.wait_progress()
             wait_until(lambda: all_lanes_have_tls(cluster), "each talks TLS to the others")
         assert all(node.peer_url.startswith("https://") for node in cluster.nodes)
@@ -174,8 +178,29 @@ def all_lanes_have_tls(cluster: Cluster) -> bool:
     return counts.pop(leader.name) == 6 and all(4 <= count <= 6 for count in counts.values())
 
 
-def move_to_https(cluster: Cluster, node: Node, member_id: int, security: str) -> None:
-    """Give a member another URL, as docs/operations.md says."""
+def listen_then_update(node: Node, member_id: int) -> None:
+    """Give a member an https URL, as docs/operations.md says. The member is never out of reach while it runs."""
+    old = node.peer_url
+    (node.peer_port,) = free_ports(1)
+    node.peer_scheme = "https"
+    text = node.config_path.read_text()
+    line = f'listen-peer-urls = ["{old}"]'
+    both = (
+        f'initial-advertise-peer-urls = ["{old}"]\nlisten-peer-urls = ["{old}", "{node.peer_url}"]'
+    )
+    node.config_path.write_text(text.replace(line, both))
+    assert node.stop() == 0
+    node.start_serving()
+    with Client(node.endpoint) as client:
+        client.member_update(member_id, [node.peer_url])
+        client.put(b"moved", node.name.encode())
+    node.config_path.write_text(text.replace(line, line.replace(old, node.peer_url)))
+    assert node.stop() == 0
+    node.start_serving()
+
+
+def update_then_listen(cluster: Cluster, node: Node, member_id: int, security: str) -> None:
+    """Give a member an https URL before it listens there."""
     old = node.peer_url
     (node.peer_port,) = free_ports(1)
     node.peer_scheme = "https"
