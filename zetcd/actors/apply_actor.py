@@ -55,7 +55,7 @@ from zetcd.lease import Lessor, LessorOptions
 from zetcd.membership import Publication
 from zetcd.messages.auth import AuthEnableRequest
 from zetcd.messages.base import Message
-from zetcd.messages.cluster import Member
+from zetcd.messages.cluster import AlarmType, Member
 from zetcd.messages.codec import UnionDecoder, encode
 from zetcd.messages.lease import LeaseCheckpointRequest
 from zetcd.messages.node import (
@@ -357,9 +357,9 @@ class ApplyActor(Actor):
         if len(self._queries):
             self._answer_queries(now)
         if self._applier.is_compacting and now >= self._compaction_pace.due:
-            self._compact(now)
+            self._compact(self._compaction_pace, now)
         if self._backend.is_defragmenting and now >= self._copy_pace.due:
-            self._defragment_step()
+            self._defragment_step(now)
         if self._encryption is not None:
             self._encrypt(self._encryption, now)
         if now >= self._next_lease_look:
@@ -544,12 +544,15 @@ class ApplyActor(Actor):
                 still.append(wait)
         self._waits = still
 
-    def _compact(self, now: float) -> None:
+    def _compact(self, pace: Pace, now: float) -> None:
         """Remove a slice of old history, and release the answers that waited for the last one."""
         self._compaction_began = min(self._compaction_began, now)
+        if self._applier.alarms.listed(AlarmType.NOSPACE):
+            # Every writer waits for the room.
+            pace.hurry_from(now)
         began = self.clock.worked()
-        step = self._applier.compact_step(self._compaction_pace.size)
-        self._did_slice("compaction", self._compaction_pace, began)
+        step = self._applier.compact_step(min(pace.size, self._config.compaction_batch_limit))
+        self._did_slice("compaction", pace, began)
         self._figures.removed_records += step.removed
         if step.is_finished:
             self._compaction_pace.finished()
@@ -611,8 +614,12 @@ class ApplyActor(Actor):
             encryption.file_begun()
             self._begin_defragmentation()
 
-    def _defragment_step(self) -> None:
+    def _defragment_step(self, now: float) -> None:
         """Copy a slice; tell everybody who reads the store when it is in its new file."""
+        if self._applier.is_compacting:
+            # History that is copied would keep its room in the new file.
+            self._compact(self._copy_pace, now)
+            return
         began = self.clock.worked()
         failure = self._backend.defragment_step(self._copy_pace.size)
         self._did_slice("defragmentation", self._copy_pace, began)

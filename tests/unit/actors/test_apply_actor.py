@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import signal
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import lmdb
 import pytest
 
+from tests.unit.actors.crowded_clock import CrowdedClock
 from tests.unit.actors.memory_cluster import GATEWAY, MemoryCluster, MemoryNode
 from zetcd.actors import apply_actor
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL
@@ -19,6 +21,7 @@ from zetcd.apply.tables import LOG_VERSION_PREFIX
 from zetcd.errors import ExitCode, LeaseNotFound
 from zetcd.messages.auth import UserAddRequest
 from zetcd.messages.client import ErrorBody
+from zetcd.messages.cluster import AlarmAction, AlarmRequest, AlarmType
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import (
     CompactionRequest,
@@ -289,6 +292,26 @@ def test_a_physical_compaction_is_answered_when_history_is_gone(node: MemoryNode
     assert fact(node, "compact_revision") == 11
 
 
+@pytest.mark.interpreted
+@pytest.mark.parametrize(("is_full", "pause"), [(False, 0.2), (True, 0.01)])
+def test_on_a_crowded_machine_a_compaction_rests_unless_the_store_is_full(
+    tmp_path: Path, is_full: bool, pause: float
+) -> None:
+    with closing(MemoryCluster(tmp_path, "a", "compaction-batch-limit = 3\n")) as cluster:
+        cluster.clock = CrowdedClock(cluster.clock.now())
+        node = cluster.start()
+        for _ in range(30):
+            node.put(b"a")
+        if is_full:
+            node.propose(AlarmRequest(AlarmAction.ACTIVATE, node.id, AlarmType.NOSPACE))
+        node.propose(CompactionRequest(31))
+        cluster.settle()
+        pace = node.actors[APPLY]._compaction_pace
+        before = cluster.clock.seconds = max(pace.due, cluster.clock.now())
+        node.actors[APPLY].turn()
+        assert pace.due - before == pytest.approx(pause)
+
+
 def node_header(node: MemoryNode, revision: int) -> ResponseHeader:
     return ResponseHeader(revision, node.info.term)
 
@@ -373,6 +396,20 @@ def test_a_defragmentation_replaces_the_file_and_everybody_is_told_before_the_an
     node.put(b"k1", b"after")
     node.cluster.settle()
     assert fact(node, "revision") == 22
+
+
+def test_a_defragmentation_first_finishes_a_compaction_however_slow_that_is(tmp_path: Path) -> None:
+    slow = 'compaction-batch-limit = 3\ncompaction-sleep-interval = "1h"\n'
+    with closing(MemoryCluster(tmp_path, "a", slow)) as cluster:
+        node = cluster.start()
+        for _ in range(30):
+            node.put(b"a", bytes(100_000))
+        node.propose(CompactionRequest(31))
+        cluster.settle()
+        node.tell(APPLY, Defragment(7))
+        cluster.settle()
+        assert node.gateway.of(Defragmented) == [Defragmented(7)]
+        assert (Path(node.config.store_dir()) / "data.mdb").stat().st_size < 500_000
 
 
 # --- apply alone ----------------------------------------------------------------------------------

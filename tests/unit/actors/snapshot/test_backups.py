@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.actors.crowded_clock import CrowdedClock
 from tests.unit.bolt.files import reader_of
 from tests.unit.mvcc.small_store import SmallStore
 from zetcd.actors.snapshot import backups
@@ -76,14 +77,6 @@ def stage(tmp_path: Path) -> Iterator[Stage]:
     stage.backups.close()
     assert stage.names() == []
     stage.backend.close()
-
-
-class CrowdedClock(ManualClock):
-    """Between two looks, the thread works for 10 ms and waits as long."""
-
-    def worked(self) -> float:
-        self.waited_seconds += 0.01
-        return self.waited_seconds
 
 
 @pytest.mark.interpreted
