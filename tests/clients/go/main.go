@@ -1,8 +1,12 @@
 // Command goclient runs etcd's own Go client against the endpoints it is given and prints one line for each check.
+//
+//	goclient ENDPOINTS [CACERT CERT KEY]
 package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"os"
 	"strings"
@@ -21,12 +25,30 @@ type check struct {
 // patience is generous: the machine may be busy, and no check is about time.
 const patience = 2 * time.Minute
 
-func main() {
-	client, err := clientv3.New(clientv3.Config{
-		Endpoints:   strings.Split(os.Args[1], ","),
+// connect shows a certificate if files names one, as kube-apiserver does.
+func connect(endpoints string, files []string) (*clientv3.Client, error) {
+	config := clientv3.Config{
+		Endpoints:   strings.Split(endpoints, ","),
 		DialTimeout: 30 * time.Second,
 		Logger:      zap.NewNop(),
-	})
+	}
+	if len(files) > 0 {
+		authority, err := os.ReadFile(files[0])
+		if err != nil {
+			return nil, err
+		}
+		pair, err := tls.LoadX509KeyPair(files[1], files[2])
+		if err != nil {
+			return nil, err
+		}
+		config.TLS = &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
+		config.TLS.RootCAs.AppendCertsFromPEM(authority)
+	}
+	return clientv3.New(config)
+}
+
+func main() {
+	client, err := connect(os.Args[1], os.Args[2:])
 	if err != nil {
 		fmt.Println("FAILED dial:", err)
 		os.Exit(1)
