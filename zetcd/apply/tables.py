@@ -18,7 +18,7 @@ from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.raft import ConfState
 from zetcd.mvcc.backend import Backend, ReadTransaction, Table, WriteTransaction
 from zetcd.mvcc.lease_key import pack_lease, unpack_lease
-from zetcd.scalars import Index, NodeID
+from zetcd.scalars import Index, LeaseID, NodeID
 
 #: Newest version of the tables; a store with a later one is refused.
 SCHEMA_VERSION: Final = 4
@@ -292,6 +292,13 @@ def load_leases(transaction: ReadTransaction | WriteTransaction) -> list[Lease]:
     """Return all leases; their keys are not read."""
     leases = transaction.table(Table.LEASE)
     return [_unpack_lease(key, packed) for key, packed in leases.scan(b"", None)]
+
+
+def load_lease(transaction: ReadTransaction, lease_id: LeaseID) -> Lease | None:
+    """Return one lease; None: there is none with this id."""
+    key = pack_lease(lease_id)
+    packed = transaction.table(Table.LEASE).get(key)
+    return None if packed is None else _unpack_lease(key, packed)
 
 
 def _unpack_lease(key: bytes, packed: bytes) -> Lease:

@@ -11,7 +11,9 @@ each for another time: many such clients would otherwise come back all at once.
 A request takes from the account of a prefix only if its user may make it. So no team uses up the limit of another.
 
     counted        requests that name keys, locks and elections, new leases, new watches, questions such as Status
-    not counted    what renews or ends leases, and everything that administrators need to change a limit
+    not counted    log-ins, what renews a lease, what ends an own lease, and what only administrators may ask
+
+A user who is no administrator pays for such a request, although it is refused.
 
 Watches are only counted when their limit seems to be reached: until then it is enough to know how many were created.
 """
@@ -23,13 +25,15 @@ from heapq import heappop, heappush
 from typing import Final
 
 from zetcd.apply.auth_tables import AuthTables
+from zetcd.apply.tables import load_lease
 from zetcd.errors import LimitReached, ZetcdError
+from zetcd.gateway.checks import check_request
 from zetcd.gateway.guard import Guard
 from zetcd.gateway.identity import Identity
 from zetcd.gateway.limit_accounts import Account, Rate
 from zetcd.gateway.pending import Credentials, Pending, Replies
 from zetcd.gateway.written_bytes import Payment, WrittenBytes, has_copy
-from zetcd.messages.auth import RoleGetRequest, UserGetRequest
+from zetcd.messages.auth import AuthenticateRequest, Caller, RoleGetRequest, UserGetRequest
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmRequest, MemberListRequest, StatusRequest
 from zetcd.messages.kv import (
@@ -39,7 +43,13 @@ from zetcd.messages.kv import (
     RangeRequest,
     TxnRequest,
 )
-from zetcd.messages.lease import LeaseGrantRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest
+from zetcd.messages.lease import (
+    LeaseGrantRequest,
+    LeaseKeepAliveRequest,
+    LeaseLeasesRequest,
+    LeaseRevokeRequest,
+    LeaseTimeToLiveRequest,
+)
 from zetcd.messages.watch import WatchCreateRequest
 from zetcd.mvcc.backend import Backend
 from zetcd.mvcc.prefix_map import PrefixMap
@@ -63,6 +73,7 @@ _COUNTED_FOR_USER: Final = frozenset(
         RoleGetRequest,
     }
 )
+_NEVER_COUNTED: Final = frozenset({AuthenticateRequest, LeaseKeepAliveRequest})
 
 #: Yields user and first key of each watch.
 Watches = Callable[[], Iterable[tuple[str, bytes]]]
@@ -199,19 +210,36 @@ class Limits:
 
     def _accounts_of(self, credentials: Credentials, request: Message, now: float) -> list[Account]:
         """Return the accounts for which a request counts. Wrong credentials are refused later."""
-        keys = _keys_of(request)
-        if keys is None:
+        if type(request) in _NEVER_COUNTED:
             return []
-        user = ""
-        if self._identity.is_enabled:
-            try:
-                caller = self._guard.caller_of(credentials, now)
-            except ZetcdError:
-                return []
-            user = caller.user
-            if not self._guard.seems_allowed(caller, request):
-                return self._concerned(user, ())
-        return self._concerned(user, keys)
+        keys = _keys_of(request)
+        if not self._identity.is_enabled:
+            return self._concerned("", keys or ())
+        try:
+            caller = self._guard.caller_of(credentials, now)
+        except ZetcdError:
+            return []
+        if keys is None:
+            own = self._users.get(caller.user)
+            return [] if own is None or self._is_free(caller, request) else [own]
+        is_allowed = self._guard.seems_allowed(caller, request)
+        return self._concerned(caller.user, keys if is_allowed else ())
+
+    def _is_free(self, caller: Caller, request: Message) -> bool:
+        """Whether a request that ends a lease, or one for administrators, counts for no limit.
+
+        Raises:
+            InvalidArgument: the id of the lease has more than 64 bits.
+        """
+        if type(request) is not LeaseRevokeRequest:
+            return self._guard.seems_allowed(caller, request)
+        check_request(request)
+        # The grant of an own lease was counted. Other ids can be tried without end, and each is an entry of the log.
+        if self._backend is None:
+            return True
+        with self._backend.read() as transaction:
+            lease = load_lease(transaction, request.id)
+        return lease is not None and lease.owner == caller.user
 
     def _payments(self, accounts: list[Account], request: Message) -> list[Payment]:
         """Return what a request takes from the write rates of these accounts."""
@@ -279,7 +307,7 @@ def _one_request(accounts: list[Account]) -> list[_Charge]:
 
 
 def _keys_of(request: Message) -> Iterable[bytes] | None:
-    """Return the first key of everything that a request names; None: it is not counted."""
+    """Return the first key of everything that a request names; None: it may be free."""
     if (
         type(request) is RangeRequest
         or type(request) is PutRequest

@@ -88,7 +88,7 @@ def test_refusals_have_code_and_text_and_never_a_detail() -> None:
 
 def test_whoever_is_refused_by_the_gateway_is_named() -> None:
     audit = audit_with()
-    stage = GuardedStage(*SCENE, LimitSetRequest(Limit("al", requests=2)), ENABLE, audit=audit)
+    stage = GuardedStage(*SCENE, LimitSetRequest(Limit("al", requests=3)), ENABLE, audit=audit)
     for request in (AuthDisableRequest(), GET, PUT, PUT):
         stage.request(request)
     watch(stage, 1001, b"a")

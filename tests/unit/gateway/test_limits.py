@@ -8,7 +8,14 @@ import pytest
 
 from tests.unit.gateway.stage import ALICE, BOB, Stage
 from tests.unit.gateway.test_guard import ENABLE, GRANT, SCENE, GuardedStage
-from zetcd.errors import LimitReached, PermissionDenied, RateLimited, RetryClass, UserEmpty
+from zetcd.errors import (
+    InvalidArgument,
+    LimitReached,
+    PermissionDenied,
+    RateLimited,
+    RetryClass,
+    UserEmpty,
+)
 from zetcd.gateway.etcd.proto import v3election_pb2
 from zetcd.gateway.etcd.unary import COUNTED_AS
 from zetcd.gateway.limit_accounts import REFUSAL_SECONDS, REFUSAL_SECONDS_MAX
@@ -16,7 +23,12 @@ from zetcd.gateway.limits import (
     REFUSED_BYTES_MAX,
     REFUSED_BYTES_MIN,
 )
-from zetcd.messages.auth import Permission, PermissionType, RoleGrantPermissionRequest
+from zetcd.messages.auth import (
+    Permission,
+    PermissionType,
+    RoleGrantPermissionRequest,
+    UserGrantRoleRequest,
+)
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, FrameType, pack_frame
 from zetcd.messages.cluster import Member, StatusRequest
@@ -230,15 +242,47 @@ def test_users_have_limits_of_their_own() -> None:
     )
     stage = GuardedStage(*SCENE, GRANT, *limits, ENABLE)
     request_ids = [stage.request(each) for each in (PutRequest(b"a"), LeaseGrantRequest(9))]
-    # What ends a lease always passes.
-    request_ids.append(stage.request(LeaseRevokeRequest(1)))
     stage.settle()
     stage.turn(REFUSAL_SECONDS)
     answers = [stage.answer(each) for each in request_ids]
     errors = [each.detail if isinstance(each, ErrorBody) else None for each in answers]
     assert errors[0] is None
     assert str(errors[1]).startswith("at most 1 requests a second of user al; try again in")
-    assert errors[2] == ""
+
+
+def test_only_the_end_of_an_own_lease_is_free() -> None:
+    """Each of the others costs an entry of the log, and can be repeated for ever."""
+    foreign = LeaseGrantRequest(9, 2)
+    stage = GuardedStage(*SCENE, foreign, LimitSetRequest(Limit("al", requests=1)), ENABLE)
+    assert refusal(stage, LeaseGrantRequest(9, 1)) is None
+    assert refusal(stage, LeaseRevokeRequest(1)) is None
+    refused = [stage.request(LeaseRevokeRequest(each)) for each in (1, 2, 3)]
+    stage.turn()
+    assert not stage.proposals()
+    stage.turn(REFUSAL_SECONDS_MAX)
+    assert {stage.error(each).number for each in refused} == {RateLimited.number}
+
+
+def test_a_limited_user_revokes_an_id_that_no_lease_can_have() -> None:
+    stage = GuardedStage(*SCENE, LimitSetRequest(Limit("al", requests=1)), ENABLE)
+    assert stage.error_of(LeaseRevokeRequest(2**63), ALICE) == InvalidArgument.number
+
+
+def test_what_only_administrators_may_ask_counts_for_other_users() -> None:
+    stage = GuardedStage(*SCENE, LimitSetRequest(Limit("al", requests=1)), ENABLE)
+    assert stage.refusal(LimitListRequest()) is PermissionDenied
+    second = stage.request(LimitSetRequest(Limit("al")))
+    stage.settle()
+    stage.turn(REFUSAL_SECONDS)
+    assert stage.error(second).number == RateLimited.number
+
+
+def test_an_administrator_without_requests_left_removes_the_limit() -> None:
+    admin = UserGrantRoleRequest("al", "root")
+    stage = GuardedStage(*SCENE, admin, LimitSetRequest(Limit("al", requests=1)), ENABLE)
+    assert refusal(stage, PutRequest(b"a")) is None
+    assert refusal(stage, LimitListRequest()) is None
+    assert refusal(stage, LimitSetRequest(Limit("al"))) is None
 
 
 @pytest.mark.parametrize(
