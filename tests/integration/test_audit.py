@@ -17,6 +17,7 @@ from tests.integration.etcd_api.test_http import HttpClient, b64
 from zetcd.client import Client, put
 from zetcd.errors import AuthFailed, PermissionDenied
 from zetcd.messages.auth import PermissionType
+from zetcd.messages.limits import Limit, LimitSetRequest
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -119,6 +120,22 @@ def test_json_calls_and_changes_of_users(node: Node) -> None:
     refused = line_with(log, request="Put", key="/al/json")
     assert (refused["protocol"], refused["user"]) == ("http", "")
     assert refused["client"].startswith("127.0.0.1:")
+
+
+def test_a_call_of_an_election_that_a_limit_refuses(node: Node) -> None:
+    with Client(node.endpoint, user="root", password="pw", timeout=TIMEOUT_SECONDS) as root:
+        root.call_any(LimitSetRequest(Limit(prefix=b"/al/slow/", write_rate=1)))
+    with closing(HttpClient(node.client_port)) as http:
+        login = http.post("/v3/auth/authenticate", {"name": "al", "password": PASSWORD})[1]
+        token, key = str(login["token"]), b64(b"/al/slow/1")
+        # This gateway has heard of the limit once it refuses a put.
+        wait_until(lambda: http.post("/v3/kv/put", {"key": key}, token)[0] == 429, "a refusal")
+        proclaim = {"leader": {"key": key}, "value": b64(VALUE)}
+        assert http.post("/v3/election/proclaim", proclaim, token)[0] == 429
+    log = Path(node.config.audit.file)
+    line = line_with(log, request="Proclaim", key="/al/slow/1")
+    assert (line["user"], line["protocol"], line["result"]) == ("al", "http", "RESOURCE_EXHAUSTED")
+    assert VALUE.decode() not in log.read_text()
 
 
 def test_a_directory_that_is_not_there_yet(tmp_path: Path) -> None:

@@ -109,6 +109,22 @@ class Audit:
         if self._is_wanted(pending):
             self._note(pending, None, Code.CANCELED, "the client did not wait for the result")
 
+    def call_refused(
+        self, asked: tuple[int, Credentials, Message], method: str, error: ZetcdError
+    ) -> None:
+        """Note a call of several steps that was refused before its first one.
+
+        Args:
+            asked: the id of the call, who called, and the request as which it counts.
+            method: its gRPC path.
+            error: why it was refused.
+        """
+        call, credentials, request = asked
+        line = self._begun(call, credentials, None) | described(request)
+        line["request"] = method.rpartition("/")[2]
+        self._end(line, error.code, error.text)
+        self._add(line, is_vital=False)
+
     def judged(
         self,
         asked: tuple[int, Credentials, Message],

@@ -44,8 +44,9 @@ class HttpClient:
         with self.connection.getresponse() as response:
             return response.status, response.headers["Content-Type"], response.read()
 
-    def post(self, path: str, body: object) -> tuple[int, JsonObject]:
-        self.connection.request("POST", path, json.dumps(body))
+    def post(self, path: str, body: object, token: str = "") -> tuple[int, JsonObject]:
+        headers = {"Authorization": token} if token else {}
+        self.connection.request("POST", path, json.dumps(body), headers)
         with self.connection.getresponse() as response:
             found = json.loads(response.read())
         assert isinstance(found, dict)

@@ -223,8 +223,7 @@ class EtcdGateway(Gateway):
             elif method in self._recipe_starters:
                 self._refuse_without_leader(call.head)
                 if self.service.limits.is_active:
-                    counted = self._counted_as[method](call.message)
-                    self.service.limits.admit_call(call.head, counted, self._now)
+                    self._admit_recipe(call)
                 recipe = self._recipe_starters[method](call.message, self._responses)
                 self._recipes.start(call.token, recipe, call.head, call.deadline)
             else:
@@ -239,6 +238,17 @@ class EtcdGateway(Gateway):
             self._calls.finish(call.token, malformed(error))
         except ZetcdError as error:
             self._calls.finish(call.token, status_of(begun_nothing(error)))
+
+    def _admit_recipe(self, call: Call) -> None:
+        """Count a call of several steps towards limits; raises if it is one too many."""
+        counted = self._counted_as[call.head.method](call.message)
+        try:
+            self.service.limits.admit_call(call.head, counted, self._now)
+        except ZetcdError as error:
+            if self.service.audit is not None:
+                asked = (call.token, call.head, counted)
+                self.service.audit.call_refused(asked, call.head.method.path, error)
+            raise
 
     def _answer_locally(self, call: Call, verdict: Caller | ZetcdError = ANONYMOUS) -> None:
         """Answer a call at once, unless its client may not make it."""
