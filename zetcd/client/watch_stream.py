@@ -26,6 +26,8 @@ from zetcd.scalars import Revision
 CREDIT_MESSAGES_STEP: Final = WATCH_CREDIT_INITIAL[0] // 2
 CREDIT_BYTES_STEP: Final = WATCH_CREDIT_INITIAL[1] // 2
 _GRPC_STATUS: Final = " desc = "
+#: Begins zetcd's own errors. The etcd API has their detail behind the text.
+_OWN: Final = "zetcd: "
 
 
 class WatchCompacted(Compacted):
@@ -44,8 +46,11 @@ def error_of_cancel(response: WatchResponse) -> ZetcdError:
     if response.compact_revision:
         return WatchCompacted(response.compact_revision)
     reason = response.cancel_reason.rpartition(_GRPC_STATUS)[2]
-    known = BY_TEXT.get(reason)
-    return known() if known is not None else WatchCanceled(reason)
+    known, detail = BY_TEXT.get(reason), ""
+    if known is None and reason.startswith(_OWN):
+        name, _, detail = reason.removeprefix(_OWN).partition(": ")
+        known = BY_TEXT.get(_OWN + name)
+    return known(detail) if known is not None else WatchCanceled(reason)
 
 
 class WatchStream:

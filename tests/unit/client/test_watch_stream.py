@@ -7,6 +7,7 @@ from tests.unit.client.scripted_server import welcome
 from zetcd.client.requests import watch_request
 from zetcd.client.watch_stream import CREDIT_MESSAGES_STEP, WatchCompacted, WatchStream
 from zetcd.errors import (
+    LimitReached,
     NoLeader,
     NotCapable,
     PermissionDenied,
@@ -161,7 +162,9 @@ def test_compaction_is_an_error_with_the_revision_to_go_on_from() -> None:
             "rpc error: code = PermissionDenied desc = etcdserver: permission denied",
             PermissionDenied,
         ),
+        ("zetcd: limit reached: 5 of 5 watches of user al are open", LimitReached),
         ("mvcc: something new", WatchCanceled),
+        ("zetcd: something new: with a detail", WatchCanceled),
     ],
 )
 def test_a_refused_watch_ends_with_the_servers_reason(reason: str, error: type[Exception]) -> None:
