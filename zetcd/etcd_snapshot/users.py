@@ -68,8 +68,9 @@ def _import_limits(reader: BoltReader, tables: WritableAuthTables) -> None:
             raise CorruptSnapshot(f"a limit does not decode: {error}") from None
         tables.save_limit(limit)
         if limit.keys or limit.stored_bytes:
-            # The keys are counted once the member runs.
-            tables.save_use(holder_of(limit), StoredUse(place=limit.prefix))
+            # The keys are counted once the member runs. A compaction may run meanwhile, at each member's own pace.
+            use = StoredUse(place=limit.prefix, skips_compacted=not limit.user)
+            tables.save_use(holder_of(limit), use)
 
 
 def import_users(reader: BoltReader, transaction: WriteTransaction) -> None:

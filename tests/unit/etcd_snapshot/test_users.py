@@ -14,6 +14,7 @@ from zetcd.apply import Applier, ApplierOptions
 from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
 from zetcd.apply.tables import conf_state_of, save_conf_state
 from zetcd.errors import CorruptSnapshot, InvalidArgument
+from zetcd.etcd_snapshot.importing import ImportOptions
 from zetcd.etcd_snapshot.users import decode_role, decode_user, encode_role, encode_user
 from zetcd.lease import Lessor
 from zetcd.messages.auth import (
@@ -27,12 +28,13 @@ from zetcd.messages.auth import (
     UserGrantRoleRequest,
 )
 from zetcd.messages.codec import encode
-from zetcd.messages.kv import PutRequest
+from zetcd.messages.kv import DeleteRangeRequest, PutRequest, TxnRequest
 from zetcd.messages.limits import ExtendedLimitSetRequest, Limit, StoredUse
 from zetcd.messages.node import ActorRole, Origin, ProposalBatch
 from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.mvcc.backend import Table
 from zetcd.mvcc.state import save_state
+from zetcd.mvcc.usage import SLICE_KEYS
 
 HASH = b"$2a$10$" + b"h" * 53
 TOKEN_KEY = b"a key that no file may hold"
@@ -115,6 +117,27 @@ def test_limits_come_back_and_their_keys_are_counted_again() -> None:
         tables = AuthTables(transaction)
         assert list(tables.limits()) == limits
         assert tables.uses() == {("", b"/a/"): StoredUse(1, 6), ("al", b""): StoredUse(1, 6)}
+
+
+def test_restored_members_count_alike_however_far_their_compaction_is() -> None:
+    history = History()
+    for first in range(0, SLICE_KEYS, 100):
+        puts = [PutRequest(b"/a/%05d" % each) for each in range(first, first + 100)]
+        history.do(TxnRequest(success=tuple(puts)))
+    history.do(DeleteRangeRequest(b"/a/", b"/a0"), PutRequest(b"/a/z"))
+    history.do(ExtendedLimitSetRequest(Limit(prefix=b"/a/", keys=1)))
+    content, uses = exported(history), []
+    for is_fast in (False, True):
+        backend, state = imported(content, ImportOptions(bump_revision=9, mark_compacted=True))
+        with backend.write() as transaction:
+            save_state(transaction, state)
+        applier = Applier(backend, Lessor(), ApplierOptions(0xA1))
+        while is_fast and applier.is_compacting:
+            applier.compact_step(SLICE_KEYS)
+        applier.apply_entries([LogEntry(EntryType.NORMAL, 3, 1, b"")], 0.0)
+        with backend.read() as transaction:
+            uses.append(AuthTables(transaction).uses())
+    assert uses == [{("", b"/a/"): StoredUse(1, 4)}] * 2
 
 
 @pytest.mark.parametrize("packed", [b"\xc1", encode(Limit()), encode(Limit("al", keys=-1))])
