@@ -83,6 +83,8 @@ class MemberChanges:
         self._packed_origin = encode(self._origin)
         self._changes: list[_Change] = []
         self._last_request_id = 0
+        #: Without a leader nothing is asked, so a request that times out is known to have done nothing.
+        self.has_leader = False
 
     def add(self, pending: Pending) -> None:
         """Take a request; it is asked for in this turn.
@@ -115,6 +117,8 @@ class MemberChanges:
         if not self._changes:
             return []
         self._changes = [each for each in self._changes if each.pending.is_open]
+        if not self.has_leader:
+            return []
         return [
             self._ask(each) for each in self._changes if not each.request_id and each.ask_at <= now
         ]
@@ -166,7 +170,7 @@ class MemberChanges:
 
     def wake_at(self) -> float:
         """Return when `take` has something to do, infinity = never without input."""
-        if not self._changes:
+        if not self._changes or not self.has_leader:
             return float("inf")
         return min(
             (each.ask_at for each in self._changes if not each.request_id), default=float("inf")

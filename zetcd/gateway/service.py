@@ -546,6 +546,7 @@ class Service:
         if info.term != before.term:
             self._proposals.leader_changed(info.term)
         self._proposals.leader_known(is_known=bool(info.leader))
+        self._changes.has_leader = bool(info.leader)
         if not info.leader:
             return
         self._rounds.ask_again(now)

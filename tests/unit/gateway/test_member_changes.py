@@ -142,6 +142,18 @@ def test_a_change_that_was_never_taken_may_be_asked_for_again(stage: Stage) -> N
     assert (error.number, error.retry) == (Timeout.number, int(RetryClass.SAFE))
 
 
+def test_without_a_leader_nothing_is_asked_so_that_a_timeout_is_safe(stage: Stage) -> None:
+    stage.step_node(LeaderInfo(TERM, 0, Role.FOLLOWER))
+    late = stage.request_and_turn(MemberAddRequest(URLS))
+    assert stage.gateway.wake_at() > stage.now
+    stage.turn(10.0)
+    assert stage.error(late).retry == int(RetryClass.SAFE)
+    stage.request_and_turn(MemberRemoveRequest(NODE + 1))
+    assert not stage.taken(ChangeMember)
+    stage.step_node(LeaderInfo(TERM + 1, NODE, Role.LEADER))
+    assert asked(stage).change.type is ConfChangeType.REMOVE_NODE
+
+
 def test_the_outcome_of_an_unanswered_change_is_not_known(stage: Stage) -> None:
     request_id = stage.request(MemberAddRequest(URLS))
     asked(stage)
