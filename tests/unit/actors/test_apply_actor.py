@@ -293,7 +293,7 @@ def test_a_physical_compaction_is_answered_when_history_is_gone(node: MemoryNode
 
 
 @pytest.mark.interpreted
-@pytest.mark.parametrize(("is_full", "pause"), [(False, 0.2), (True, 0.01)])
+@pytest.mark.parametrize(("is_full", "pause"), [(False, 0.4), (True, 0.01)])
 def test_on_a_crowded_machine_a_compaction_rests_unless_the_store_is_full(
     tmp_path: Path, is_full: bool, pause: float
 ) -> None:

@@ -94,7 +94,7 @@ def test_on_a_crowded_machine_it_rests_until_any_client_is_in_a_hurry(tmp_path: 
     hurried = next_pause()
     stage.backups.close()
     stage.backend.close()
-    assert (copying, exporting, hurried) == pytest.approx((0.02, 0.2, 0.01), abs=0.002)
+    assert (copying, exporting, hurried) == pytest.approx((0.02, 0.4, 0.01), abs=0.002)
 
 
 def test_a_snapshot_is_what_the_store_held_when_it_was_asked_for(stage: Stage) -> None:
