@@ -348,10 +348,10 @@ class StoreMachine(RuleBasedStateMachine):
             assert self.output.compactions == [revision]
 
     @precondition(lambda self: self.applier.is_compacting)
-    @rule(records_max=st.integers(1, 8))
-    def remove_a_slice(self, records_max: int) -> None:
+    @rule(records_max=st.integers(1, 8), removed_max=st.integers(1, 16))
+    def remove_a_slice(self, records_max: int, removed_max: int) -> None:
         hash_before = self.hash_kv(0)
-        step = self.applier.compact_step(records_max)
+        step = self.applier.compact_step(records_max, removed_max)
         assert self.hash_kv(0) == hash_before
         if step.is_finished:
             self.check_survivors()

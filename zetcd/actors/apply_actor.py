@@ -130,6 +130,9 @@ _REMOVED_ELECTIONS: Final = 3
 #: message costs it a turn, and its limits count thousands of entries.
 _APPLIED_ENTRIES_MAX: Final = 64
 _APPLIED_INTERVAL_SECONDS: Final = 0.02
+#: A slice of a compaction removes at most so many changes more than twice the last one. Slices grow large
+#: over records that replace nothing, and would take 20 ms where the history begins.
+_REMOVED_MIN: Final = 32
 #: The size of the store is looked up again after this many times what the last look took: it walks the list of free
 #: pages, for some milliseconds if a long copy has held them, and a batch may wait.
 _SIZE_PAUSE: Final = 500
@@ -258,6 +261,8 @@ class ApplyActor(Actor):
         self._compaction_pace = Pace(
             config.compaction_batch_limit, config.compaction_sleep_interval
         )
+        #: Changes that the last slice of a compaction has removed.
+        self._removed_last = 0
         self._copy_pace = Pace(SLICE_PAIRS_MAX)
         self._crowding = Crowding(self.clock)
         #: When more keys are counted, if there are any to count.
@@ -551,7 +556,9 @@ class ApplyActor(Actor):
             # Every writer waits for the room.
             pace.hurry_from(now)
         began = self.clock.worked()
-        step = self._applier.compact_step(min(pace.size, self._config.compaction_batch_limit))
+        records_max = min(pace.size, self._config.compaction_batch_limit)
+        step = self._applier.compact_step(records_max, 2 * self._removed_last + _REMOVED_MIN)
+        self._removed_last, pace.size = step.removed, max(1, step.records)
         self._did_slice("compaction", pace, began)
         self._figures.removed_records += step.removed
         if step.is_finished:

@@ -10,6 +10,7 @@ applier must not be used again, the process ends and starts from its tables.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -184,12 +185,14 @@ class Applier:
         output.counts.entries = len(fresh)
         return output
 
-    def compact_step(self, records_max: int) -> CompactionStep:
+    def compact_step(self, records_max: int, removed_max: int = sys.maxsize) -> CompactionStep:
         """Remove a slice of compacted history in a transaction of its own."""
         if not self.is_compacting:
             return CompactionStep(is_finished=True, removed=0)
         with self._backend.write() as transaction:
-            step = compact_step(transaction, self.state, records_max=records_max)
+            step = compact_step(
+                transaction, self.state, records_max=records_max, removed_max=removed_max
+            )
             save_state(transaction, self.state)
             if step.is_finished:
                 self.key_counts.join(transaction)

@@ -16,6 +16,7 @@ A restart goes on where the persisted state says; doing a record twice changes n
 
 from __future__ import annotations
 
+import sys
 from itertools import islice
 from typing import NamedTuple
 
@@ -45,6 +46,8 @@ class CompactionStep(NamedTuple):
     is_finished: bool
     #: Changes removed.
     removed: int
+    #: Records looked at.
+    records: int = 0
 
 
 def check_compaction(state: StoreState, revision: Revision) -> None:
@@ -80,7 +83,11 @@ def is_compacting(state: StoreState) -> bool:
 
 
 def compact_step(
-    transaction: WriteTransaction, state: StoreState, *, records_max: int
+    transaction: WriteTransaction,
+    state: StoreState,
+    *,
+    records_max: int,
+    removed_max: int = sys.maxsize,
 ) -> CompactionStep:
     """Look at the next records; the caller saves the state in the same transaction.
 
@@ -88,6 +95,7 @@ def compact_step(
         transaction: Where to remove.
         state: Of the store; changed in place.
         records_max: Records to look at, at most.
+        removed_max: Removals after which the step ends. One costs as much as looking at ten records or more.
     """
     if not is_compacting(state):
         return CompactionStep(is_finished=True, removed=0)
@@ -96,15 +104,21 @@ def compact_step(
     index = transaction.table(Table.INDEX)
     start = pack_key(state.compact_next_main, state.compact_next_sub)
     slice_ = _slice(rev, start, pack_key(revision + 1, 0), records_max)
-    removed = sum(_remove_superseded(rev, index, item, revision) for item in slice_.items)
-    if slice_.is_last:
+    removed = records = 0
+    for item in slice_.items:
+        removed += _remove_superseded(rev, index, item, revision)
+        records += 1
+        if removed >= removed_max:
+            break
+    is_finished = slice_.is_last and records == len(slice_.items)
+    if is_finished:
         state.compact_finished_revision = revision
         # Tombstones kept at this revision are the next compaction's first.
         state.compact_next_main, state.compact_next_sub = revision, 0
     else:
-        main, sub = unpack_key(slice_.items[-1][0])
+        main, sub = unpack_key(slice_.items[records - 1][0])
         state.compact_next_main, state.compact_next_sub = main, sub + 1
-    return CompactionStep(slice_.is_last, removed)
+    return CompactionStep(is_finished, removed, records)
 
 
 class _Slice(NamedTuple):

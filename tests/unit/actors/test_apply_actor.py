@@ -312,6 +312,24 @@ def test_on_a_crowded_machine_a_compaction_rests_unless_the_store_is_full(
         assert pace.due - before == pytest.approx(pause)
 
 
+def test_a_slice_that_has_grown_over_new_keys_removes_little_where_the_history_begins(
+    tmp_path: Path,
+) -> None:
+    with closing(MemoryCluster(tmp_path, "a")) as cluster:
+        node = cluster.start()
+        for count in (2_000, 500):
+            node.propose(*[PutRequest(b"%d" % number) for number in range(count)])
+        node.propose(CompactionRequest(2_501))
+        cluster.settle()
+        actor = node.actors[APPLY]
+        removed = [actor._figures.removed_records]
+        while actor._applier.is_compacting:
+            cluster.clock.seconds = actor._compaction_pace.due
+            actor.turn()
+            removed.append(actor._figures.removed_records)
+        assert [each for each in removed if each] == [32, 128, 320, 500]
+
+
 def node_header(node: MemoryNode, revision: int) -> ResponseHeader:
     return ResponseHeader(revision, node.info.term)
 

@@ -7,7 +7,7 @@ import pytest
 from tests.unit.mvcc.small_store import SmallStore
 from zetcd.errors import Compacted, FutureRev
 from zetcd.mvcc.backend import Table
-from zetcd.mvcc.compaction import is_compacting
+from zetcd.mvcc.compaction import CompactionStep, compact_step, is_compacting, schedule_compaction
 from zetcd.mvcc.revision import unpack_key
 
 
@@ -24,6 +24,18 @@ def test_the_newest_change_of_each_key_stays() -> None:
     assert revisions_left(store) == [3, 4, 5]
     with store.view() as view:
         assert view.get(b"a", 4) is not None
+
+
+def test_a_step_ends_after_its_removals_and_the_next_one_goes_on_from_there() -> None:
+    store = SmallStore()
+    for key in (b"a", b"b", b"c", b"a", b"b", b"c"):  # Revisions 2 to 7.
+        store.put(key)
+    state = store.state
+    schedule_compaction(state, 7)
+    with store.backend.write() as transaction:
+        steps = [compact_step(transaction, state, records_max=99, removed_max=2) for _ in range(2)]
+    assert steps == [CompactionStep(False, 2, 5), CompactionStep(True, 1, 1)]
+    assert revisions_left(store) == [5, 6, 7]
 
 
 def test_a_tombstone_before_the_revision_goes_with_its_key() -> None:
