@@ -17,7 +17,7 @@ import msgspec
 
 from bench.accounting import Account
 from bench.drivers import DriverFailed, load_keys, run_go, run_native
-from bench.guard import RUNS_DIR, Directory
+from bench.guard import ROOT, RUNS_DIR, Directory
 from bench.machine import machine_facts, versions
 from bench.noise import NoiseMeter
 from bench.peers.build import BuildFailed, BuildUnavailable, build_program
@@ -147,9 +147,9 @@ def _run_group(
     session: Session, group: Sequence[Workload], system: str, number: int, options: Options
 ) -> None:
     with start_cluster(system, options) as cluster:
-        session.commands.setdefault(
-            f"{system} member 0", shlex.join(cluster.members[0].plan.command)
-        )
+        # Reports are published: they need not say where the repository is.
+        command = shlex.join(cluster.members[0].plan.command).replace(f"{ROOT}/", "")
+        session.commands.setdefault(f"{system} member 0", command)
         loaded: set[tuple[int, int]] = set()
         for workload in group:
             if system in options.systems:
