@@ -363,7 +363,7 @@ class StoreMachine(RuleBasedStateMachine):
             self.delete(DeleteRangeRequest(b"a", b"\0"))
         self.compact(ago)
         while self.applier.is_compacting:
-            self.remove_a_slice(records_max)
+            self.remove_a_slice(records_max, removed_max=16)
 
     def check_survivors(self) -> None:
         """Exactly what compaction keeps is left, in both tables."""

@@ -130,7 +130,7 @@ _REMOVED_ELECTIONS: Final = 3
 #: message costs it a turn, and its limits count thousands of entries.
 _APPLIED_ENTRIES_MAX: Final = 64
 _APPLIED_INTERVAL_SECONDS: Final = 0.02
-#: A slice of a compaction removes at most so many changes more than twice the last one. Slices grow large
+#: A slice of a compaction removes at most twice what the last one did, plus this number. Slices grow large
 #: over records that replace nothing, and would take 20 ms where the history begins.
 _REMOVED_MIN: Final = 32
 #: The size of the store is looked up again after this many times what the last look took: it walks the list of free
@@ -264,6 +264,8 @@ class ApplyActor(Actor):
         #: Changes that the last slice of a compaction has removed.
         self._removed_last = 0
         self._copy_pace = Pace(SLICE_PAIRS_MAX)
+        #: A defragmentation copies when the compaction has passed this revision.
+        self._copy_after = 0
         self._crowding = Crowding(self.clock)
         #: When more keys are counted, if there are any to count.
         self._next_key_count = 0.0
@@ -607,6 +609,7 @@ class ApplyActor(Actor):
             self._begin_defragmentation()
 
     def _begin_defragmentation(self) -> None:
+        self._copy_after = self._applier.state.compact_revision
         self._figures.defragmentation_began(self.clock.now())
         try:
             self._backend.begin_defragmentation()
@@ -623,8 +626,11 @@ class ApplyActor(Actor):
 
     def _defragment_step(self, now: float) -> None:
         """Copy a slice; tell everybody who reads the store when it is in its new file."""
-        if self._applier.is_compacting:
-            # History that is copied would keep its room in the new file.
+        if (
+            self._applier.is_compacting
+            and self._applier.state.compact_next_main <= self._copy_after
+        ):
+            # History that is copied would keep its room in the new file. Later compactions must not hold the copy up.
             self._compact(self._copy_pace, now)
             return
         began = self.clock.worked()

@@ -416,9 +416,23 @@ def test_a_defragmentation_replaces_the_file_and_everybody_is_told_before_the_an
     assert fact(node, "revision") == 22
 
 
+SLOW_COMPACTION = 'compaction-batch-limit = 3\ncompaction-sleep-interval = "1h"\n'
+
+
+def test_a_defragmentation_does_not_wait_for_a_later_compaction(tmp_path: Path) -> None:
+    with closing(MemoryCluster(tmp_path, "a", SLOW_COMPACTION)) as cluster:
+        node = cluster.start()
+        node.propose(*[PutRequest(b"a")] * 300)
+        cluster.settle()
+        node.tell(APPLY, Defragment(7))
+        node.propose(CompactionRequest(301))
+        cluster.settle()
+        assert node.gateway.of(Defragmented) == [Defragmented(7)]
+        assert node.actors[APPLY]._applier.is_compacting
+
+
 def test_a_defragmentation_first_finishes_a_compaction_however_slow_that_is(tmp_path: Path) -> None:
-    slow = 'compaction-batch-limit = 3\ncompaction-sleep-interval = "1h"\n'
-    with closing(MemoryCluster(tmp_path, "a", slow)) as cluster:
+    with closing(MemoryCluster(tmp_path, "a", SLOW_COMPACTION)) as cluster:
         node = cluster.start()
         for _ in range(30):
             node.put(b"a", bytes(100_000))

@@ -90,7 +90,10 @@ class Defragmentation:
                 self.fail(error)
                 return
             self._last = pairs[-1]
-        elif self._table == max(Table):
+            # Looked at now: by the next step a writer may have appended more, and again after that.
+            if self._source.pairs_after(self._table, self._last, pairs_max=1, bytes_max=1):
+                return
+        if self._table == max(Table):
             self.is_complete = True
         else:
             self._table, self._last = Table(self._table + 1), None

@@ -122,6 +122,18 @@ def test_whatever_is_written_meanwhile_the_copy_is_the_store(
         store.close()
 
 
+def test_it_ends_although_a_writer_appends_before_every_step(store: DefragmentableStore) -> None:
+    store.begin_defragmentation()
+    for number in range(2 * len(Table)):
+        with store.write() as transaction:
+            transaction.table(Table.REV).append(b"%03d" % number, b"value")
+        before = contents(store)
+        if (outcome := store.defragment_step()) is not None:
+            break
+    assert outcome == ""
+    assert contents(store) == before
+
+
 def test_free_pages_go_back_to_the_file_system_and_a_restart_believes_the_new_file(
     tmp_path: Path,
 ) -> None:
