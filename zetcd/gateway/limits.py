@@ -13,7 +13,7 @@ A request takes from the account of a prefix only if its user may make it. So no
     counted        requests that name keys, locks and elections, new leases, new watches, questions such as Status
     not counted    log-ins, what renews a lease, what ends an own lease, and what only administrators may ask
 
-A user who is no administrator pays for such a request, although it is refused.
+A request for administrators counts if another user makes it, although it is refused.
 
 Watches are only counted when their limit seems to be reached: until then it is enough to know how many were created.
 """
