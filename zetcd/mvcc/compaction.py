@@ -95,7 +95,7 @@ def compact_step(
         transaction: Where to remove.
         state: Of the store; changed in place.
         records_max: Records to look at, at most.
-        removed_max: Removals after which the step ends. One costs as much as looking at ten records or more.
+        removed_max: Removals after which the step ends. A removal costs more than a look.
     """
     if not is_compacting(state):
         return CompactionStep(is_finished=True, removed=0)
