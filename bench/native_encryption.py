@@ -27,7 +27,7 @@ from rich.table import Table
 
 from bench.load import MakeBody, run_load
 from bench.local_cluster import LocalCluster
-from zetcd.curve_keys import KeyPair, read_pair, write_keys
+from zetcd.keys.curve import KeyPair, read_pair, write_keys
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutRequest, RangeRequest
 

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from zetcd.apply import Applier, ApplierOptions, Identity, initialise
 from zetcd.apply.encrypted_entries import decrypted
-from zetcd.encryption_keys import LOG, EncryptionKeys
+from zetcd.keys.encryption import LOG, EncryptionKeys
 from zetcd.lease import Lessor
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import encode

@@ -9,8 +9,8 @@ import timeit
 
 from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
 from zetcd.auth import Rights
-from zetcd.gateway.identity import Identity
-from zetcd.gateway.simple_tokens import SimpleTokens
+from zetcd.gateway.auth.identity import Identity
+from zetcd.gateway.auth.simple_tokens import SimpleTokens
 from zetcd.messages.auth import AuthState, Permission, PermissionType, Role, User
 from zetcd.messages.kv import RangeRequest
 from zetcd.runtime.memory_backend import MemoryBackend

@@ -26,8 +26,8 @@ from bench.workloads import chosen
 from zetcd.apply import Applier, ApplierOptions, Identity, initialise
 from zetcd.compiled import kind_of_modules
 from zetcd.gateway.etcd import EtcdGateway
-from zetcd.gateway.grpc_server import GrpcServer
-from zetcd.gateway.http import HttpEvent
+from zetcd.gateway.transport.grpc_server import GrpcServer
+from zetcd.gateway.transport.http import HttpEvent
 from zetcd.lease import Lessor
 from zetcd.messages.cluster import Member
 from zetcd.messages.node import (

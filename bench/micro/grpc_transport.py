@@ -20,8 +20,8 @@ from pathlib import Path
 
 import uvloop
 
-from zetcd.gateway.grpc import Call, Event, Method, StreamMessage, Transport
-from zetcd.gateway.grpc_server import GrpcServer
+from zetcd.gateway.transport.grpc import Call, Event, Method, StreamMessage, Transport
+from zetcd.gateway.transport.grpc_server import GrpcServer
 
 CLIENT = Path(__file__).parents[2] / "tests" / "clients" / "grpc_transport"
 METHODS = (

@@ -13,8 +13,8 @@ import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 from zetcd.client import Client, put, value
-from zetcd.encryption_keys import KEY_FILE_VARIABLE, EncryptionKeys, key_name, read_keys
 from zetcd.errors import ExitCode
+from zetcd.keys.encryption import KEY_FILE_VARIABLE, EncryptionKeys, key_name, read_keys
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 

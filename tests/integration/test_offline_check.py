@@ -14,7 +14,7 @@ from tests.integration.load import Writer
 from tests.integration.tampering import change_value, discard_store
 from zetcd.client import Client, put
 from zetcd.errors import ExitCode
-from zetcd.offline_check import CheckReport, MemberPaths, Verdict, check_member
+from zetcd.offline.check import CheckReport, MemberPaths, Verdict, check_member
 
 pytestmark = pytest.mark.integration
 

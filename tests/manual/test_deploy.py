@@ -13,7 +13,7 @@ import pytest
 
 from bench.peers.build import PROGRAMS_DIR, locked
 from tests.bounded import run_bounded
-from zetcd.commands.backup.proving import METRICS
+from zetcd.backup.prove import METRICS
 from zetcd.metrics.definitions import DEFINITIONS
 
 DEPLOY = Path(__file__).parents[2] / "deploy"

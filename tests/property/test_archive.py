@@ -13,14 +13,14 @@ from hypothesis import strategies as st
 
 from zetcd.archive.committed import Said
 from zetcd.archive.cover import Contents, path_from, routes
-from zetcd.commands.backup.archiver import Archiver, Seen
-from zetcd.commands.backup.stored import StoredArchive
+from zetcd.backup.archiver import Archiver, Seen
+from zetcd.backup.repository import StoredArchive
+from zetcd.backup.stores.object_store import StoredObject
 from zetcd.messages.raft import EntryType, HardState, LogEntry
 from zetcd.messages.storage import StorageAppend
-from zetcd.offline_check.member_lock import MemberPaths
+from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.log_storage import LogOptions, LogStorage, open_log
-from zetcd.runtime.stores.object_store import StoredObject
 
 CLUSTER = 0xC1
 

@@ -9,7 +9,7 @@ from typing import Final
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.gateway.grpc.peer import (
+from tests.unit.gateway.transport.grpc.peer import (
     BIDI,
     CLIENT_STREAM,
     SERVER_STREAM,
@@ -22,7 +22,7 @@ from tests.unit.gateway.grpc.peer import (
     message,
     parse,
 )
-from zetcd.gateway.grpc import (
+from zetcd.gateway.transport.grpc import (
     Call,
     Closed,
     Event,
@@ -34,7 +34,7 @@ from zetcd.gateway.grpc import (
     TransportOptions,
     Writable,
 )
-from zetcd.gateway.grpc.connection import Connection
+from zetcd.gateway.transport.grpc.connection import Connection
 from zetcd.http2.frames import (
     CONTINUATION,
     DATA,

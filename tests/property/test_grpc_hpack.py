@@ -12,8 +12,8 @@ from hpack.huffman_constants import REQUEST_CODES, REQUEST_CODES_LENGTH
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from zetcd.gateway.grpc.head import Head, Method
-from zetcd.gateway.grpc.routes import HeadReader, Route, RouteReader
+from zetcd.gateway.transport.grpc.head import Head, Method
+from zetcd.gateway.transport.grpc.routes import HeadReader, Route, RouteReader
 from zetcd.http2.codes import ConnectionFault
 from zetcd.http2.hpack import Field, HeaderDecoder
 from zetcd.http2.huffman import decode_huffman

@@ -8,13 +8,13 @@ from google.protobuf import json_format
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.gateway.http.browser import Browser, request_of
+from tests.unit.gateway.transport.http.browser import Browser, request_of
 from zetcd.gateway.etcd.proto import kv_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.grpc import Call
-from zetcd.gateway.http import Answer, HttpRequest
-from zetcd.gateway.http.json_messages import BadJson, read_json, to_json
-from zetcd.gateway.http.json_stream import JsonSplitter
+from zetcd.gateway.transport.grpc import Call
+from zetcd.gateway.transport.http import Answer, HttpRequest
+from zetcd.gateway.transport.http.json_messages import BadJson, read_json, to_json
+from zetcd.gateway.transport.http.json_stream import JsonSplitter
 
 GOOD = [
     request_of("GET", "/health"),

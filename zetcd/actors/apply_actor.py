@@ -49,8 +49,8 @@ from zetcd.apply.encrypted_entries import decrypted
 from zetcd.config import Config
 from zetcd.config.native_urls import all_urls
 from zetcd.config.rules import duration_text
-from zetcd.encryption_keys import EncryptionKeys, read_keys
 from zetcd.errors import ExitCode, MemberRemoved, RequestTooManyRequests
+from zetcd.keys.encryption import EncryptionKeys, read_keys
 from zetcd.lease import Lessor, LessorOptions
 from zetcd.membership import Publication
 from zetcd.messages.auth import AuthEnableRequest

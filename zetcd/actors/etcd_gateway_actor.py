@@ -29,12 +29,12 @@ from zetcd.config import Config
 from zetcd.errors import InvariantViolation
 from zetcd.gateway.etcd import EtcdGateway
 from zetcd.gateway.etcd.gateway import message_bytes_max, transport_options
-from zetcd.gateway.grpc import TransportOptions
-from zetcd.gateway.grpc.connection import connection_of
-from zetcd.gateway.grpc.options import UNLIMITED_STREAMS
-from zetcd.gateway.grpc_server import GrpcServer
-from zetcd.gateway.http import HTTP_TOKENS, HttpEvent, HttpOptions
-from zetcd.gateway.http_server import HttpServer
+from zetcd.gateway.transport.grpc import TransportOptions
+from zetcd.gateway.transport.grpc.connection import connection_of
+from zetcd.gateway.transport.grpc.options import UNLIMITED_STREAMS
+from zetcd.gateway.transport.grpc_server import GrpcServer
+from zetcd.gateway.transport.http import HTTP_TOKENS, HttpEvent, HttpOptions
+from zetcd.gateway.transport.http_server import HttpServer
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.version import API_VERSION
 

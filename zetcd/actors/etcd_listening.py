@@ -13,9 +13,9 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from zetcd.config import Config
-from zetcd.gateway.grpc_server import BACKLOG, GrpcServer
-from zetcd.gateway.http import Surface
-from zetcd.gateway.http_server import HttpServer
+from zetcd.gateway.transport.grpc_server import BACKLOG, GrpcServer
+from zetcd.gateway.transport.http import Surface
+from zetcd.gateway.transport.http_server import HttpServer
 from zetcd.runtime.client_listeners import Listener, bind_listeners, shown_address
 from zetcd.runtime.tls.complaints import Complaints
 from zetcd.runtime.tls.contexts import (

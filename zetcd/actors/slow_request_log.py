@@ -12,7 +12,7 @@ import structlog
 from zetcd.apply import ApplyOutput
 from zetcd.config import Config
 from zetcd.config.rules import duration_text
-from zetcd.gateway.slow_requests import SlowRequest, SlowRequests
+from zetcd.gateway.audit.slow_requests import SlowRequest, SlowRequests
 from zetcd.messages.codec import decoder_of
 from zetcd.messages.node import ProposalBatch
 from zetcd.messages.raft import EntryType, LogEntry

@@ -15,19 +15,19 @@ from typing import Final, NamedTuple
 from zetcd.actors.actor import APPLY, GATEWAY_ROLES, RAFT, SUPERVISOR, WAL, Actor, gateway_addresses
 from zetcd.actors.run import ActorSetting
 from zetcd.actors.snapshot.auto_compaction import AutoCompaction
-from zetcd.actors.snapshot.backups import Backups
 from zetcd.actors.snapshot.checkpointer import (
     PAUSES,
     Checkpointer,
     CheckpointPauses,
     CheckpointStore,
 )
+from zetcd.actors.snapshot.client_snapshots import Backups
 from zetcd.actors.snapshot.divergence_check import DivergenceCheck
 from zetcd.actors.snapshot.replaced_stores import ReplacedStores
 from zetcd.actors.snapshot.transfer import SnapshotTransfer, listen_url
 from zetcd.config import Config
-from zetcd.encryption_keys import read_keys
 from zetcd.errors import NotCapable
+from zetcd.keys.encryption import read_keys
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import (

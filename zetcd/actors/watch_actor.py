@@ -19,8 +19,8 @@ from zetcd.actors.actor import APPLY, GATEWAY_ROLES, RAFT, SUPERVISOR, Actor, ga
 from zetcd.actors.run import ActorSetting
 from zetcd.actors.store_history import StoreHistory
 from zetcd.config import Config
-from zetcd.encryption_keys import read_keys
 from zetcd.errors import NotCapable, RequestTooManyRequests
+from zetcd.keys.encryption import read_keys
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import (

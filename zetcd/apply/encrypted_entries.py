@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from zetcd.encryption_keys import LOG, MARK, NO_KEYS, EncryptionKeys
+from zetcd.keys.encryption import LOG, MARK, NO_KEYS, EncryptionKeys
 from zetcd.messages.raft import LogEntry
 
 

@@ -6,7 +6,7 @@ How it works
     supervise   one node until it is told to stop; `zetcd etcd` ends here too
     local       a cluster on this machine, shown by `local_view`; `demo` tries it
     status      the processes of a running node
-    check       what a stopped member keeps, by `zetcd.offline_check`
+    check       what a stopped member keeps, by `zetcd.offline.check`
     backup      an archive of a member's log, and restoring from it, as a package of its own
     wal_dump    the log on disk, record by record
     utl         ``zetcdutl``, which is `zetcd.utl` and restoring from an archive

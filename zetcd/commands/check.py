@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from rich.progress import TaskID
     from rich.table import Table
 
-    from zetcd.offline_check.member_lock import MemberPaths
-    from zetcd.offline_check.report import CheckReport
+    from zetcd.offline.check.member_lock import MemberPaths
+    from zetcd.offline.check.report import CheckReport
 
 _FILE: Final = click.Path(path_type=Path, dir_okay=False)
 _DIRECTORY: Final = click.Path(path_type=Path, file_okay=False)
@@ -51,7 +51,7 @@ def check_command(
     Compares them, too, and changes nothing. Exit codes: 0 all is well, 1 something could not be checked,
     4 something is corrupt, 7 the member runs.
     """
-    from zetcd.offline_check.check import CheckOptions, check_member  # noqa: PLC0415 - see the top
+    from zetcd.offline.check.check import CheckOptions, check_member  # noqa: PLC0415 - see the top
 
     paths = _paths(config_file, data_dir)
     prefers_oldest = base == "oldest"
@@ -76,7 +76,7 @@ def check_command(
 
 def exit_code_of_report(report: CheckReport) -> ExitCode:
     """Return 0 only if everything was looked at and is well."""
-    from zetcd.offline_check.report import Verdict  # noqa: PLC0415
+    from zetcd.offline.check.report import Verdict  # noqa: PLC0415
 
     if report.verdict is Verdict.CORRUPT:
         return ExitCode.CORRUPTION
@@ -118,8 +118,8 @@ def _print(report: CheckReport) -> None:
 
 def _paths(config_file: Path | None, data_dir: Path | None) -> MemberPaths:
     from zetcd.config import load_config  # noqa: PLC0415
-    from zetcd.encryption_keys import KEY_FILE_VARIABLE  # noqa: PLC0415
-    from zetcd.offline_check.member_lock import MemberPaths  # noqa: PLC0415
+    from zetcd.keys.encryption import KEY_FILE_VARIABLE  # noqa: PLC0415
+    from zetcd.offline.check.member_lock import MemberPaths  # noqa: PLC0415
 
     if config_file is not None and data_dir is not None:
         raise click.UsageError("CONFIG_FILE and --data-dir cannot be used together")

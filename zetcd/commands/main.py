@@ -166,7 +166,7 @@ def keys(names: tuple[str, ...], directory: Path) -> None:
     The secret key in NAME.key is for its owner only. The public one in NAME.pub is for the other side: that of a
     member for all clients, that of a client for all members. A client's NAME is that of its user.
     """
-    from zetcd.curve_keys import UnusableKeys, write_keys  # noqa: PLC0415 - see the module's docstring
+    from zetcd.keys.curve import UnusableKeys, write_keys  # noqa: PLC0415 - see the module's docstring
 
     for name in names:
         try:

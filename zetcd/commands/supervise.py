@@ -24,6 +24,7 @@ from typing import Final, NamedTuple
 import zmq
 
 from zetcd import __version__
+from zetcd.actors.gateway.tokens import tokens_of
 from zetcd.actors.run import MODULES, run_actor
 from zetcd.config import Config
 from zetcd.config.loading import holds_log, spare_runtime_dir
@@ -51,7 +52,6 @@ from zetcd.runtime.processes.process import (
 from zetcd.runtime.processes.spawner import Spawner, SpawnerGone
 from zetcd.runtime.processes.stop_signals import arrived, stop_signals
 from zetcd.runtime.tls.certificates import with_certificates
-from zetcd.runtime.tokens import tokens_of
 from zetcd.supervision.identity import identified
 from zetcd.supervisor import Supervisor, actor_addresses
 from zetcd.telemetry import etcd_lines

@@ -249,7 +249,7 @@ def _record_rows(record: Record, offset: int, batch: int, with_entries: bool) ->
 
 def _entry_facts(entry: LogEntry) -> dict[str, int | str]:
     """Describe an entry without showing what it stores."""
-    from zetcd.encryption_keys import key_name, key_of  # noqa: PLC0415 - see the top
+    from zetcd.keys.encryption import key_name, key_of  # noqa: PLC0415 - see the top
     from zetcd.messages.codec import DECODE_ERRORS, decoder_of  # noqa: PLC0415
     from zetcd.messages.node import RawProposalBatch  # noqa: PLC0415
     from zetcd.messages.raft import ConfChange, EntryType  # noqa: PLC0415

@@ -25,11 +25,11 @@ from typing import Final, cast
 import msgspec
 
 from zetcd.apply.batch_execution import error_body
-from zetcd.encryption_keys import LOG
 from zetcd.errors import NoLeader, RequestTooManyRequests, UserEmpty, ZetcdError, error_of
 from zetcd.gateway.batch_wait import BatchWait
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies, begun_nothing
+from zetcd.keys.encryption import LOG
 from zetcd.messages.auth import Caller
 from zetcd.messages.codec import encode
 from zetcd.messages.node import (

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.service import Service
-from zetcd.gateway.slow_requests import SlowRequests
 from zetcd.messages.base import Message
 from zetcd.messages.node import (
     ActorRole,

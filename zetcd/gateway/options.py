@@ -6,9 +6,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from zetcd.config.sections import GatewayConfig
-from zetcd.encryption_keys import EncryptionKeys
-from zetcd.gateway.audit import Audit
-from zetcd.gateway.identity import Tokens
+from zetcd.gateway.audit.audit import Audit
+from zetcd.gateway.auth.identity import Tokens
+from zetcd.keys.encryption import EncryptionKeys
 from zetcd.messages.node import ActorRole, Origin
 from zetcd.scalars import NodeID
 

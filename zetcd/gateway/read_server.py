@@ -23,8 +23,8 @@ from zetcd.apply.alarms import load_alarms
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.apply.tables import load_leases
 from zetcd.errors import ZetcdError
-from zetcd.gateway import user_answers
-from zetcd.gateway.guard import Guard
+from zetcd.gateway.auth import user_answers
+from zetcd.gateway.auth.guard import Guard
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import INSIDE, Pending, Replies
 from zetcd.messages.base import Message

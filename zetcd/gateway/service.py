@@ -43,13 +43,14 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.gateway import checks
-from zetcd.gateway.admission import Admission
+from zetcd.gateway.auth.admission import Admission
+from zetcd.gateway.auth.guard import Doubt
+from zetcd.gateway.auth.logins import Logins
+from zetcd.gateway.auth.user_answers import Question
 from zetcd.gateway.batching import ProposalQueue
-from zetcd.gateway.guard import Doubt
 from zetcd.gateway.leader_absence import LeaderAbsence
 from zetcd.gateway.leader_questions import LeaderQuestions
 from zetcd.gateway.lease_ids import LeaseIDs
-from zetcd.gateway.logins import Logins
 from zetcd.gateway.maintenance import Maintenance
 from zetcd.gateway.member_changes import MemberChanges
 from zetcd.gateway.options import GatewayOptions
@@ -57,7 +58,6 @@ from zetcd.gateway.pending import INSIDE, Pending, Replies, begun_nothing
 from zetcd.gateway.quota import Quota
 from zetcd.gateway.read_rounds import ReadRounds
 from zetcd.gateway.read_server import ReadServer
-from zetcd.gateway.user_answers import Question
 from zetcd.messages.auth import (
     AuthChange,
     AuthEnableRequest,

@@ -1,6 +1,6 @@
 """What both ends of a gRPC connection share: frames, header blocks, messages, codes. Pure.
 
-The gateway's server side is `zetcd.gateway.grpc`, the client's side is `zetcd.client.grpc`.
+The gateway's server side is `zetcd.gateway.transport.grpc`, the client's side is `zetcd.client.grpc`.
 
 Files
     frames     types, flags and settings of HTTP/2 frames, and how they are packed

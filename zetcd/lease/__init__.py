@@ -21,7 +21,7 @@ Files
     lease_queue  who is due next
 
 Not implemented
-    Limits on the rate of grants: `zetcd.gateway.limits` enforces those.
+    Limits on the rate of grants: `zetcd.gateway.auth.limits` enforces those.
 """
 
 from zetcd.lease.lease import Lease

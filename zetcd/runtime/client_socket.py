@@ -19,7 +19,7 @@ from typing import Final, NamedTuple, Protocol
 
 import zmq
 
-from zetcd.curve_keys import KeyOwner
+from zetcd.keys.curve import KeyOwner
 from zetcd.messages.client import FrameType
 from zetcd.runtime.native_keys import Doorkeeper, NativeKeys
 from zetcd.runtime.sockets.calls import receive, send_routed

@@ -26,7 +26,7 @@ from jwt.algorithms import HMACAlgorithm
 from zetcd.auth import Records
 from zetcd.config.auth_token import JwtOptions
 from zetcd.errors import InvalidAuthToken, TokensVerifyOnly
-from zetcd.gateway.identity import Proof
+from zetcd.gateway.auth.identity import Proof
 from zetcd.messages.auth import AuthState, Caller
 from zetcd.runtime.tls.contexts import WatchedFiles
 
@@ -137,7 +137,7 @@ def _public_key(block: re.Match[bytes]) -> object:
 
 
 class JwtTokens:
-    """Implements `zetcd.gateway.identity.Tokens`."""
+    """Implements `zetcd.gateway.auth.identity.Tokens`."""
 
     def __init__(self, options: JwtOptions, wall_seconds: Callable[[], int]) -> None:
         """Read the keys; raises as `read_keys`."""

@@ -22,8 +22,8 @@ from zmq.utils import z85
 
 from zetcd.config import Config
 from zetcd.config.rules import shown
-from zetcd.curve_keys import KeyOwner, UnusableKeys, read_pair, read_public
 from zetcd.errors import ConfigError, Problem
+from zetcd.keys.curve import KeyOwner, UnusableKeys, read_pair, read_public
 from zetcd.runtime.sockets.pyzmq_calls import has_input
 from zetcd.runtime.tls.complaints import Complaints
 from zetcd.runtime.tls.contexts import WatchedFiles

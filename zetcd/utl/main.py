@@ -14,16 +14,16 @@ import click
 import zetcd
 from zetcd.ctl.go_text import duration_text, os_error_text, size_text
 from zetcd.ctl.table import draw
-from zetcd.encryption_keys import EXPORT_NOTE, keys_of_environment
 from zetcd.errors import ExitCode, ZetcdError
 from zetcd.etcd_snapshot import ImportOptions, hash_kv, status_of
-from zetcd.offline_check.member_lock import MemberPaths
+from zetcd.keys.encryption import EXPORT_NOTE, keys_of_environment
+from zetcd.offline.check.member_lock import MemberPaths
+from zetcd.offline.lone_member import make_lone
+from zetcd.offline.restore import restore
+from zetcd.offline.stopped import defragment, export
 from zetcd.utl.command_line import as_click_wants
 from zetcd.utl.files import UnreadableFile, opened
-from zetcd.utl.lone_member import make_lone
 from zetcd.utl.new_member import DEFAULT_TOKEN, bump_of, how_to_start, member_of, member_options
-from zetcd.utl.restoring import restore
-from zetcd.utl.stopped import defragment, export
 
 _FILE: Final = click.Path(path_type=Path, dir_okay=False)
 _DIRECTORY: Final = click.Path(path_type=Path, file_okay=False)

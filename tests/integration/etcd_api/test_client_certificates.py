@@ -31,9 +31,9 @@ from tests.integration.etcd_api.auth_ways import (
     Way,
     Who,
 )
-from zetcd.curve_keys import write_keys
 from zetcd.gateway.etcd.proto import auth_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.keys.curve import write_keys
 
 pytestmark = MARKS
 

@@ -11,7 +11,7 @@ from tests.integration.cluster import Cluster, wait_until
 from tests.integration.etcd_api.stubs import EtcdClient
 from tests.integration.etcd_api.test_http import HttpClient, b64
 from tests.integration.etcd_api.test_kv import get, put
-from zetcd.commands.backup.proving import METRICS as OF_ARCHIVES
+from zetcd.backup.prove import METRICS as OF_ARCHIVES
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.metrics import DEFINITIONS, Kind
 
@@ -40,7 +40,7 @@ OF_TROUBLE = {
     "etcd_server_slow_read_indexes_total",
     "zetcd_actor_restarts_total",
     "zetcd_copies_given_up_total",
-    # `tests/unit/gateway/test_limits.py` looks at it.
+    # `tests/unit/gateway/auth/test_limits.py` looks at it.
     "zetcd_limits_refused_total",
     # `test_readiness.py` promotes a learner.
     "etcd_server_learner_promote_failures",

@@ -20,7 +20,7 @@ from typing import Final, Self
 import uvloop
 
 from zetcd.errors import Code
-from zetcd.gateway.grpc import (
+from zetcd.gateway.transport.grpc import (
     Call,
     Closed,
     Event,
@@ -35,7 +35,7 @@ from zetcd.gateway.grpc import (
     TransportOptions,
     Writable,
 )
-from zetcd.gateway.grpc_server import GrpcServer, TakeOver
+from zetcd.gateway.transport.grpc_server import GrpcServer, TakeOver
 
 UNARY: Final = Method("/echo.Echo/Unary")
 #: Ends with the status of ``code:text``.

@@ -10,7 +10,7 @@ import pytest
 
 from tests.integration.grpc_transport.echo import EchoThread
 from tests.integration.grpc_transport.go_programs import build_client, install_h2spec
-from zetcd.gateway.grpc import TransportOptions
+from zetcd.gateway.transport.grpc import TransportOptions
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(1200)]
 

@@ -19,8 +19,8 @@ import grpc
 import pytest
 
 from tests.integration.grpc_transport.echo import EchoThread
-from tests.unit.gateway.grpc.peer import data, header_block, headers, message
-from zetcd.gateway.grpc import TransportOptions
+from tests.unit.gateway.transport.grpc.peer import data, header_block, headers, message
+from zetcd.gateway.transport.grpc import TransportOptions
 from zetcd.http2.frames import (
     PREFACE,
     SETTINGS_INITIAL_WINDOW_SIZE,

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from zetcd.config import Config
-from zetcd.offline_check import CheckOptions, MemberPaths, Verdict, check_member
+from zetcd.offline.check import CheckOptions, MemberPaths, Verdict, check_member
 
 
 def check_replay(config: Config, scratch: Path) -> Iterator[str]:

@@ -11,8 +11,8 @@ from zetcd.apply.tables import LOG_VERSION_PREFIX
 from zetcd.mvcc.backend import Table
 from zetcd.mvcc.hash import HashKV
 from zetcd.mvcc.key_blocks import STAMP_KEY
-from zetcd.offline_check.comparison import check_counts
-from zetcd.offline_check.report import Verdict
+from zetcd.offline.check.comparison import check_counts
+from zetcd.offline.check.report import Verdict
 from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.scalars import Index
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from zetcd.actors.etcd_gateway_actor import with_client_limits
 from zetcd.config import Config
-from zetcd.gateway.grpc import TransportOptions
+from zetcd.gateway.transport.grpc import TransportOptions
 
 
 def test_limits_are_those_of_the_configuration() -> None:

@@ -18,9 +18,9 @@ from tests.unit.gateway.stage import options_of
 from zetcd.actors.etcd_listening import EtcdListening, bound_listeners
 from zetcd.config import parse_config
 from zetcd.gateway.etcd import EtcdGateway
-from zetcd.gateway.grpc_server import GrpcServer
-from zetcd.gateway.http import HttpEvent
-from zetcd.gateway.http_server import HttpServer
+from zetcd.gateway.transport.grpc_server import GrpcServer
+from zetcd.gateway.transport.http import HttpEvent
+from zetcd.gateway.transport.http_server import HttpServer
 
 pytestmark = pytest.mark.skipif(shutil.which("curl") is None, reason="needs curl")
 

@@ -10,8 +10,8 @@ from zetcd.actors.slow_request_log import SlowRequestLog, say_slow_apply, slow_r
 from zetcd.apply import ApplyOutput
 from zetcd.apply.output import ResultsDue
 from zetcd.config import parse_config
+from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.slow_requests import SlowRequests
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutRequest, RangeRequest, RangeResponse, ResponseHeader
 from zetcd.messages.lease import LeaseGrantRequest

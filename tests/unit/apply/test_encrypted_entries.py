@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from zetcd.apply.encrypted_entries import decrypted
-from zetcd.encryption_keys import LOG, EncryptionKeys
 from zetcd.errors import MissingEncryptionKey
+from zetcd.keys.encryption import LOG, EncryptionKeys
 from zetcd.messages.raft import EntryType, LogEntry
 
 CLEAR = [LogEntry(EntryType.NORMAL, 1, 1, b""), LogEntry(EntryType.NORMAL, 1, 2, b"\x93batch")]

@@ -21,7 +21,7 @@ from zetcd.errors import (
     UserNotFound,
     ZetcdError,
 )
-from zetcd.gateway.simple_tokens import SimpleTokens
+from zetcd.gateway.auth.simple_tokens import SimpleTokens
 from zetcd.lease import Lessor
 from zetcd.messages.auth import (
     AuthDisableRequest,

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 import uvloop
 
-from zetcd.gateway.http import (
+from zetcd.gateway.transport.http import (
     Answer,
     HttpEvent,
     HttpOptions,
@@ -16,7 +16,7 @@ from zetcd.gateway.http import (
     HttpTransport,
     Surface,
 )
-from zetcd.gateway.http_server import HttpServer
+from zetcd.gateway.transport.http_server import HttpServer
 
 REQUEST = b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n"
 ANSWER = Answer(200, "text/plain", b"figures")

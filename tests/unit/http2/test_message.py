@@ -7,7 +7,7 @@ import tracemalloc
 
 import pytest
 
-from tests.unit.gateway.grpc.peer import message
+from tests.unit.gateway.transport.grpc.peer import message
 from zetcd.errors import Code
 from zetcd.http2.message import BadMessage, take_message
 

@@ -12,8 +12,8 @@ import structlog.testing
 import zmq
 
 from tests.unit.runtime.test_client_socket import receive, until
-from zetcd.curve_keys import KeyOwner, KeyPair, read_pair, write_keys
 from zetcd.errors import ConfigError
+from zetcd.keys.curve import KeyOwner, KeyPair, read_pair, write_keys
 from zetcd.messages.client import FrameType, pack_frame
 from zetcd.runtime.client_socket import ZmqClientSocket
 from zetcd.runtime.native_keys import NativeKeys

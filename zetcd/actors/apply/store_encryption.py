@@ -16,8 +16,8 @@ from typing import Final, cast
 import structlog
 
 from zetcd.apply.tables import keep_only_key, load_former_keys, note_encryption_key
-from zetcd.encryption_keys import CLEAR, EncryptionKeys, key_name
 from zetcd.errors import MissingEncryptionKey
+from zetcd.keys.encryption import CLEAR, EncryptionKeys, key_name
 from zetcd.mvcc.backend import Backend, Table
 from zetcd.mvcc.state import load_state
 from zetcd.runtime.lmdb.encrypted_table import ENCRYPTED_TABLES, EncryptedTable

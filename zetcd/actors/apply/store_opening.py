@@ -20,8 +20,8 @@ import structlog
 from zetcd.actors.apply.store_encryption import missing_for_rebuild
 from zetcd.apply import Identity, adopt
 from zetcd.config import Config
-from zetcd.encryption_keys import NO_KEYS, EncryptionKeys
 from zetcd.errors import CorruptCheckpoint, NothingToRestore
+from zetcd.keys.encryption import NO_KEYS, EncryptionKeys
 from zetcd.mvcc.backend import Backend
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem

@@ -9,7 +9,7 @@ import structlog
 
 from zetcd.actors.actor import AUDIT
 from zetcd.config import Config
-from zetcd.gateway.audit import Audit
+from zetcd.gateway.audit.audit import Audit
 from zetcd.messages.node import AuditLines
 from zetcd.runtime.mailbox import Mailbox
 

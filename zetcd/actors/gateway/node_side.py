@@ -14,14 +14,15 @@ from typing import Final, Generic, TypeVar
 import zetcd
 from zetcd.actors.actor import APPLY, AUDIT, PASSWORD, RAFT, SNAPSHOT, SUPERVISOR, WATCH, Actor
 from zetcd.actors.gateway.audit_feed import AuditFeed, audit_of
+from zetcd.actors.gateway.tokens import tokens_of
 from zetcd.actors.run import ActorSetting
 from zetcd.actors.slow_request_log import SlowRequestLog, slow_request_seconds
 from zetcd.config import Config
-from zetcd.encryption_keys import read_keys
 from zetcd.errors import NotCapable
 from zetcd.gateway.gateway import Gateway, ToWatch
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.service import ToApply, ToRaft
+from zetcd.keys.encryption import read_keys
 from zetcd.membership import is_started
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder, encode
@@ -55,7 +56,6 @@ from zetcd.messages.node import (
 )
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.mailbox import Address
-from zetcd.runtime.tokens import tokens_of
 
 _Inbox = (
     Hello

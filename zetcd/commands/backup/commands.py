@@ -33,8 +33,8 @@ from zetcd.errors import CorruptArchive, InvalidArgument
 from zetcd.utl.new_member import bump_of, how_to_start, member_of, member_options
 
 if TYPE_CHECKING:
-    from zetcd.commands.backup.proving import Proof
-    from zetcd.commands.backup.stored import StoredArchive
+    from zetcd.backup.prove import Proof
+    from zetcd.backup.repository import StoredArchive
     from zetcd.messages.kv import KeyValue
 
 
@@ -69,9 +69,9 @@ def run_command(
 
     Run it on the member's machine, as the member's user or as root. The member need not run.
     """
-    from zetcd.commands.backup.running import archive_once, follow  # noqa: PLC0415
+    from zetcd.backup.run import archive_once, follow  # noqa: PLC0415
+    from zetcd.backup.stores.opening import open_store  # noqa: PLC0415
     from zetcd.config import load_config  # noqa: PLC0415
-    from zetcd.runtime.stores.opening import open_store  # noqa: PLC0415
     from zetcd.telemetry import log as telemetry  # noqa: PLC0415
 
     with refusing():
@@ -96,7 +96,7 @@ def run_command(
 def key_command(file: Path) -> None:
     """Make a key for encrypted archives: the secret one goes into FILE, the public one is printed."""
     with refusing(), needing_age():
-        from zetcd.runtime.stores.age_keys import write_identity  # noqa: PLC0415
+        from zetcd.backup.stores.age_keys import write_identity  # noqa: PLC0415
 
         click.echo(write_identity(file))
 
@@ -108,9 +108,9 @@ def list_command(url: str, *, is_json: bool) -> None:
     """Show what the archive at URL can restore."""
     import msgspec  # noqa: PLC0415
 
-    from zetcd.commands.backup.listing import listed, text_of  # noqa: PLC0415
-    from zetcd.commands.backup.stored import StoredArchive, clusters_in  # noqa: PLC0415
-    from zetcd.runtime.stores.opening import open_store  # noqa: PLC0415
+    from zetcd.backup.listing import listed, text_of  # noqa: PLC0415
+    from zetcd.backup.repository import StoredArchive, clusters_in  # noqa: PLC0415
+    from zetcd.backup.stores.opening import open_store  # noqa: PLC0415
 
     with refusing():
         store = open_store(url, "URL")
@@ -130,7 +130,7 @@ def verify_command(place: Place, scratch: Path | None) -> None:
 
     Exit code 4: the archive is damaged. The error names the file.
     """
-    from zetcd.commands.backup.verifying import verify  # noqa: PLC0415
+    from zetcd.backup.verify import verify  # noqa: PLC0415
 
     with refusing():
         with progress_shown() as progress:
@@ -161,7 +161,7 @@ def prove_command(url: str, identity: Path | None, scratch: Path | None, file: P
 
     Exit code 4: they differ, or the archive is damaged.
     """
-    from zetcd.commands.backup.proving import prove  # noqa: PLC0415
+    from zetcd.backup.prove import prove  # noqa: PLC0415
 
     with refusing(), running_cluster() as client:
         client.status()
@@ -183,7 +183,7 @@ def _record(archive: StoredArchive, proof: Proof | None, file: Path | None) -> N
     """Write the outcome of a proof into the archive and the metrics file; None = it failed."""
     import time  # noqa: PLC0415
 
-    from zetcd.commands.backup.proving import write_metrics  # noqa: PLC0415
+    from zetcd.backup.prove import write_metrics  # noqa: PLC0415
 
     try:
         archive.put_proof(time.time_ns() // 1_000_000, 0 if proof is None else proof.revision)
@@ -241,8 +241,8 @@ def now_command(
     Restores of later points begin there, and prune can remove what is older. Members do it by themselves when they have
     written much.
     """
-    from zetcd.commands.backup.basing import write_base  # noqa: PLC0415
-    from zetcd.commands.backup.restoring import find  # noqa: PLC0415
+    from zetcd.backup.base_backup import write_base  # noqa: PLC0415
+    from zetcd.backup.restore import find  # noqa: PLC0415
     from zetcd.ctl.go_text import size_text  # noqa: PLC0415
 
     with refusing():
@@ -276,7 +276,7 @@ def log_command(
 
     The time is that at which the archive noticed the change, at most some seconds later.
     """
-    from zetcd.commands.backup.looking import changes  # noqa: PLC0415
+    from zetcd.backup.inspect import changes  # noqa: PLC0415
     from zetcd.ctl.go_text import quote  # noqa: PLC0415
 
     with refusing(), progress_shown() as progress:
@@ -314,9 +314,9 @@ def get_command(
     **points: int | str | None,
 ) -> None:
     """Show KEY as it was at some revision or time, or every key without KEY."""
-    from zetcd.commands.backup.looking import keys_at  # noqa: PLC0415
-    from zetcd.commands.backup.restoring import find  # noqa: PLC0415
-    from zetcd.commands.backup.reverting import TXN_OPS  # noqa: PLC0415
+    from zetcd.backup.inspect import keys_at  # noqa: PLC0415
+    from zetcd.backup.restore import find  # noqa: PLC0415
+    from zetcd.backup.revert import TXN_OPS  # noqa: PLC0415
     from zetcd.ctl.go_text import quote  # noqa: PLC0415
 
     with refusing(), ExitStack() as opened:
@@ -362,9 +362,9 @@ def revert_command(
 
     Keys that exist stay as they are, and so does everything else.
     """
-    from zetcd.commands.backup.looking import keys_at  # noqa: PLC0415
-    from zetcd.commands.backup.restoring import find  # noqa: PLC0415
-    from zetcd.commands.backup.reverting import revert  # noqa: PLC0415
+    from zetcd.backup.inspect import keys_at  # noqa: PLC0415
+    from zetcd.backup.restore import find  # noqa: PLC0415
+    from zetcd.backup.revert import revert  # noqa: PLC0415
 
     with refusing(), running_cluster() as client, ExitStack() as opened:
         client.status()
@@ -405,10 +405,10 @@ def revert_command(
 @reading
 def export_command(place: Place, file: Path, **points: int | str | None) -> None:
     """Write FILE, a snapshot file that zetcdutl and etcdutl restore."""
-    from zetcd.commands.backup.exporting import export  # noqa: PLC0415
-    from zetcd.commands.backup.restoring import find  # noqa: PLC0415
+    from zetcd.backup.export import export  # noqa: PLC0415
+    from zetcd.backup.restore import find  # noqa: PLC0415
     from zetcd.ctl.go_text import size_text  # noqa: PLC0415
-    from zetcd.encryption_keys import EXPORT_NOTE, keys_of_environment  # noqa: PLC0415
+    from zetcd.keys.encryption import EXPORT_NOTE, keys_of_environment  # noqa: PLC0415
 
     with refusing():
         archive = place.archive()
@@ -437,7 +437,7 @@ def prune_command(place: Place, keep: str, *, yes: bool) -> None:
     import time  # noqa: PLC0415
 
     from zetcd.archive.retention import BASES_KEPT  # noqa: PLC0415
-    from zetcd.commands.backup.pruning import prunable  # noqa: PLC0415
+    from zetcd.backup.prune import prunable  # noqa: PLC0415
     from zetcd.config import parse_duration  # noqa: PLC0415
     from zetcd.ctl.go_text import size_text  # noqa: PLC0415
 
@@ -493,7 +493,7 @@ def restore_command(
 
     It is for a new cluster. Do this for each of its members, with the same revision or time.
     """
-    from zetcd.commands.backup.restoring import find, restore  # noqa: PLC0415
+    from zetcd.backup.restore import find, restore  # noqa: PLC0415
 
     with refusing():
         bump = bump_of(member)

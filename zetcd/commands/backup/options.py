@@ -17,10 +17,10 @@ import click
 from zetcd.errors import ExitCode, InvalidArgument, ZetcdError, exit_code_of
 
 if TYPE_CHECKING:
+    from zetcd.backup.inspect import KeyRange
+    from zetcd.backup.repository import Keys, StoredArchive
+    from zetcd.backup.restore import Target
     from zetcd.client import Client
-    from zetcd.commands.backup.looking import KeyRange
-    from zetcd.commands.backup.restoring import Target
-    from zetcd.commands.backup.stored import Keys, StoredArchive
     from zetcd.scalars import Index
 
 FILE: Final = click.Path(path_type=Path, dir_okay=False, exists=True)
@@ -52,8 +52,8 @@ class Place(NamedTuple):
 
     def archive(self, field: str = "URL") -> StoredArchive:
         """Open it; ``field`` is where its URL was given."""
-        from zetcd.commands.backup.stored import opened  # noqa: PLC0415
-        from zetcd.runtime.stores.opening import open_store  # noqa: PLC0415
+        from zetcd.backup.repository import opened  # noqa: PLC0415
+        from zetcd.backup.stores.opening import open_store  # noqa: PLC0415
 
         keys = keys_for(self.recipients, self.identity)
         return opened(open_store(self.url, field), self.url, self.cluster, keys)
@@ -147,8 +147,8 @@ PREFIX: Final = click.option("--prefix", is_flag=True, help="All keys that begin
 
 def keys_named(key: str, *, is_prefix: bool) -> KeyRange:
     """Return the keys that are asked for."""
+    from zetcd.backup.inspect import KeyRange  # noqa: PLC0415
     from zetcd.client.requests import prefix_end  # noqa: PLC0415
-    from zetcd.commands.backup.looking import KeyRange  # noqa: PLC0415
 
     start = os.fsencode(key)
     if not start:
@@ -159,7 +159,7 @@ def keys_named(key: str, *, is_prefix: bool) -> KeyRange:
 def target_of(end: str, points: dict[str, int | str | None], archive: StoredArchive) -> Target:
     """Return what ``--from-…`` or ``--to-…`` say."""
     from zetcd.archive.times import parse_time  # noqa: PLC0415
-    from zetcd.commands.backup.restoring import Target  # noqa: PLC0415
+    from zetcd.backup.restore import Target  # noqa: PLC0415
 
     given = {
         each: points[each]
@@ -193,12 +193,12 @@ def needing_age() -> Iterator[None]:
 
 def keys_for(recipients: tuple[str, ...], identity: Path | None) -> Keys:
     """Return what encrypts and decrypts. New files are also encrypted for ``identity``."""
-    from zetcd.commands.backup.stored import Keys  # noqa: PLC0415
+    from zetcd.backup.repository import Keys  # noqa: PLC0415
 
     if not recipients and identity is None:
         return Keys()
     with needing_age():
-        from zetcd.runtime.stores.age_keys import Identities, sealing_for  # noqa: PLC0415
+        from zetcd.backup.stores.age_keys import Identities, sealing_for  # noqa: PLC0415
     if identity is None:
         return Keys(sealing_for(recipients))
     own = Identities(identity)

@@ -15,10 +15,10 @@ import structlog
 from zetcd.config import Config
 from zetcd.config.loading import holds_log
 from zetcd.errors import InvalidArgument
-from zetcd.offline_check.member_lock import MemberPaths
+from zetcd.offline.check.member_lock import MemberPaths
+from zetcd.offline.lone_member import make_lone
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.etcd_files import refuse_data_of_etcd
-from zetcd.utl.lone_member import make_lone
 
 _DONE: Final = Path("member") / "new-cluster-forced"
 

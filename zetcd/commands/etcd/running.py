@@ -22,8 +22,8 @@ from zetcd.config import Config, ConfigError, config_from_table
 from zetcd.config.loading import holds_log
 from zetcd.config.text_file import read_text
 from zetcd.ctl.go_text import os_error_text
-from zetcd.encryption_keys import KEY_FILE_VARIABLE
 from zetcd.errors import ExitCode, require_asserts
+from zetcd.keys.encryption import KEY_FILE_VARIABLE
 from zetcd.telemetry import log as telemetry
 from zetcd.version import API_VERSION
 

@@ -1,7 +1,7 @@
 r"""The etcd v3 API: every call of etcd's clients becomes a request of the gateway's core, and back.
 
 How it works
-    Two things come in: calls from the gRPC transport (`zetcd.gateway.grpc`) and messages of the
+    Two things come in: calls from the gRPC transport (`zetcd.gateway.transport.grpc`) and messages of the
     node. Both are pure data, and so is everything between them. A call is parsed with protobuf,
     translated into the same requests that the native protocol has, and handed to the gateway's
     `Service`, which batches, checks and reads for both protocols alike:
@@ -12,7 +12,7 @@ How it works
     All calls of one turn of the event loop are one batch: their puts one proposal, their reads one
     ReadIndex.
 
-    Calls of the JSON gateway (`zetcd.gateway.http`) are protobuf by the time they come here. Their tokens
+    Calls of the JSON gateway (`zetcd.gateway.transport.http`) are protobuf by the time they come here. Their tokens
     say where the answers go; nothing else tells them from calls over gRPC.
 
 Worked example

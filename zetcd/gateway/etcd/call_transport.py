@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from zetcd.gateway.grpc import OK, Sent, Status
-from zetcd.gateway.http import HTTP_TOKENS
+from zetcd.gateway.transport.grpc import OK, Sent, Status
+from zetcd.gateway.transport.http import HTTP_TOKENS
 
 
 class CallTransport(Protocol):

@@ -14,8 +14,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from zetcd.gateway.http import Answer
-from zetcd.gateway.http.writing import NO_SNIFF, TEXT, text_error
+from zetcd.gateway.transport.http import Answer
+from zetcd.gateway.transport.http.writing import NO_SNIFF, TEXT, text_error
 from zetcd.messages.node import Figure, LeaderInfo, Role
 
 VARS: Final = "/debug/vars"

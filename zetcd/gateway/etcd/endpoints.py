@@ -15,9 +15,9 @@ import msgspec
 from zetcd.errors import NoLeader, ZetcdError
 from zetcd.gateway.etcd.debug import PPROF_PATHS, VARS, pprof_answer, this_process
 from zetcd.gateway.etcd.replies import EtcdReplies
-from zetcd.gateway.http import Answer, HttpRequest, HttpTransport, Request, Surface
-from zetcd.gateway.http.writing import JSON, NO_SNIFF, TEXT, text_error
 from zetcd.gateway.pending import Pending
+from zetcd.gateway.transport.http import Answer, HttpRequest, HttpTransport, Request, Surface
+from zetcd.gateway.transport.http.writing import JSON, NO_SNIFF, TEXT, text_error
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.kv import RangeRequest, RangeResponse

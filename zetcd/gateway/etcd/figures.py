@@ -8,7 +8,7 @@ from typing import Final
 
 from zetcd.errors import Code
 from zetcd.gateway.etcd.endpoints import HealthFigures
-from zetcd.gateway.grpc import HandlingTimes, Head, Method
+from zetcd.gateway.transport.grpc import HandlingTimes, Head, Method
 from zetcd.messages.node import Figure
 from zetcd.metrics import figure, histogram_figure
 from zetcd.version import API_MINOR

@@ -25,6 +25,9 @@ from zetcd.errors import (
     Stopped,
     ZetcdError,
 )
+from zetcd.gateway.audit.slow_requests import SlowRequests
+from zetcd.gateway.auth.guard import Verdict
+from zetcd.gateway.auth.identity import ANONYMOUS
 from zetcd.gateway.etcd.call_transport import SplitTransport
 from zetcd.gateway.etcd.debug import this_process, vars_answer
 from zetcd.gateway.etcd.endpoints import Endpoints, endpoints
@@ -48,7 +51,10 @@ from zetcd.gateway.etcd.statuses import malformed, status_of
 from zetcd.gateway.etcd.unary import COUNTED_AS, RECIPES, Unary, unary_methods
 from zetcd.gateway.etcd.watch_calls import WatchCalls
 from zetcd.gateway.gateway import Gateway, ToWatch
-from zetcd.gateway.grpc import (
+from zetcd.gateway.options import GatewayOptions
+from zetcd.gateway.pending import Credentials, Pending, begun_nothing
+from zetcd.gateway.service import Service, ToApply, ToRaft
+from zetcd.gateway.transport.grpc import (
     Call,
     Closed,
     HalfClosed,
@@ -60,14 +66,8 @@ from zetcd.gateway.grpc import (
     TransportOptions,
     Writable,
 )
-from zetcd.gateway.guard import Verdict
-from zetcd.gateway.http import Answer as HttpAnswer
-from zetcd.gateway.http import HttpEvent, HttpOptions, HttpRequest, HttpTransport
-from zetcd.gateway.identity import ANONYMOUS
-from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.pending import Credentials, Pending, begun_nothing
-from zetcd.gateway.service import Service, ToApply, ToRaft
-from zetcd.gateway.slow_requests import SlowRequests
+from zetcd.gateway.transport.http import Answer as HttpAnswer
+from zetcd.gateway.transport.http import HttpEvent, HttpOptions, HttpRequest, HttpTransport
 from zetcd.messages.auth import AuthStatusRequest, Caller
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmType, StatusRequest

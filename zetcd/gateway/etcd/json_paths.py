@@ -9,8 +9,8 @@ from google.protobuf.descriptor import FileDescriptor
 from google.protobuf.message_factory import GetMessageClass
 
 from zetcd.gateway.etcd.proto import rpc_pb2, v3election_pb2, v3lock_pb2
-from zetcd.gateway.grpc import Method
-from zetcd.gateway.http import Binding
+from zetcd.gateway.transport.grpc import Method
+from zetcd.gateway.transport.http import Binding
 
 #: Calls by service, and the paths of each; everything is POST.
 PATHS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {

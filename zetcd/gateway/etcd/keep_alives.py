@@ -19,8 +19,8 @@ from zetcd.gateway.etcd.replies import EtcdReplies
 from zetcd.gateway.etcd.requests import lease_keep_alive_request
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import malformed, status_of
-from zetcd.gateway.grpc import OK, Status
 from zetcd.gateway.pending import Credentials, Pending
+from zetcd.gateway.transport.grpc import OK, Status
 from zetcd.messages.base import Message
 from zetcd.messages.kv import RangeResponse
 from zetcd.messages.lease import LeaseKeepAliveResponse

@@ -20,7 +20,7 @@ from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.proto import health_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.responses import Responses
-from zetcd.gateway.grpc import Status
+from zetcd.gateway.transport.grpc import Status
 from zetcd.messages.kv import ResponseHeader
 from zetcd.version import API_MINOR
 

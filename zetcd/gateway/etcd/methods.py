@@ -8,7 +8,7 @@ from typing import Final
 from google.protobuf.descriptor import FileDescriptor
 
 from zetcd.gateway.etcd.proto import health_pb2, rpc_pb2, v3election_pb2, v3lock_pb2
-from zetcd.gateway.grpc import HandlingTimes, Method, MethodFigures
+from zetcd.gateway.transport.grpc import HandlingTimes, Method, MethodFigures
 
 _FILES: Final[tuple[FileDescriptor, ...]] = (
     rpc_pb2.DESCRIPTOR,

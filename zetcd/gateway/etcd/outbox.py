@@ -10,7 +10,7 @@ from collections import deque
 from dataclasses import dataclass, field
 
 from zetcd.gateway.etcd.call_transport import CallTransport
-from zetcd.gateway.grpc import OK, Sent, Status
+from zetcd.gateway.transport.grpc import OK, Sent, Status
 
 
 @dataclass(slots=True)

@@ -22,8 +22,8 @@ from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.responses import Responses, key_value
 from zetcd.gateway.etcd.statuses import status_of
-from zetcd.gateway.grpc import Status
 from zetcd.gateway.pending import Credentials, Pending
+from zetcd.gateway.transport.grpc import Status
 from zetcd.messages.base import Message
 from zetcd.messages.kv import RangeRequest, RangeResponse
 

@@ -12,11 +12,11 @@ from typing import Final, Protocol, cast
 import msgspec
 
 from zetcd.errors import ZetcdError
-from zetcd.gateway.audit import Audit
+from zetcd.gateway.audit.audit import Audit
+from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.statuses import error_of_body
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.slow_requests import SlowRequests
 from zetcd.messages.base import Message
 from zetcd.messages.client import UnaryResponse
 from zetcd.messages.codec import UnionDecoder

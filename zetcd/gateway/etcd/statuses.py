@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from zetcd.errors import Code, NotCapable, ZetcdError, from_wire
-from zetcd.gateway.grpc import Status
+from zetcd.gateway.transport.grpc import Status
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.codec import decoder_of
 

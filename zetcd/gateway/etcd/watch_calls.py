@@ -20,6 +20,8 @@ from typing import Final, Protocol
 from google.protobuf.message import DecodeError
 
 from zetcd.errors import Code, RequestTooManyRequests, TooManyWatches, ZetcdError
+from zetcd.gateway.auth.guard import Verdict
+from zetcd.gateway.auth.identity import ANONYMOUS
 from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.requests import watch_create_request
@@ -27,11 +29,9 @@ from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import malformed, reason_text, status_of
 from zetcd.gateway.etcd.watch_responses import WatchBody, WatchResponses, decode_body
 from zetcd.gateway.gateway import ToWatch
-from zetcd.gateway.grpc import Status
-from zetcd.gateway.guard import Verdict
-from zetcd.gateway.identity import ANONYMOUS
 from zetcd.gateway.native.watch_streams import WHOLE_STREAM, WatchStream
 from zetcd.gateway.pending import Credentials
+from zetcd.gateway.transport.grpc import Status
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
 from zetcd.messages.client import WATCH_CREDIT_INITIAL

@@ -15,7 +15,6 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final, NamedTuple, cast
 
-from zetcd.curve_keys import KeyOwner
 from zetcd.errors import (
     BadFrame,
     InvalidArgument,
@@ -31,6 +30,7 @@ from zetcd.errors import (
     UnsupportedVersion,
     ZetcdError,
 )
+from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.gateway import Gateway, ToWatch
 from zetcd.gateway.native.replies import NativeReplies, error_frame, goaway_frame
 from zetcd.gateway.native.session import Session
@@ -38,7 +38,7 @@ from zetcd.gateway.native.watch_router import WatchRouter
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, begun_nothing
 from zetcd.gateway.service import Service, ToApply, ToRaft
-from zetcd.gateway.slow_requests import SlowRequests
+from zetcd.keys.curve import KeyOwner
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
 from zetcd.messages.client import (

@@ -8,10 +8,10 @@ from typing import Final, cast
 import msgspec
 
 from zetcd.errors import ZetcdError
-from zetcd.gateway.audit import Audit
+from zetcd.gateway.audit.audit import Audit
+from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.native.session import Session
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.slow_requests import SlowRequests
 from zetcd.messages.auth import AuthenticateResponse
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, FrameType, GoAway, UnaryResponse, pack_frame

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import deque
 from typing import Final
 
-from zetcd.curve_keys import KeyOwner
-from zetcd.gateway.identity import ANONYMOUS
+from zetcd.gateway.auth.identity import ANONYMOUS
 from zetcd.gateway.native.watch_streams import WatchStream
 from zetcd.gateway.pending import Pending
+from zetcd.keys.curve import KeyOwner
 
 #: Frames kept for a client whose pipe is full; a burst of answers, not a client that stopped
 #: reading.

@@ -23,8 +23,8 @@ from typing import Final, NoReturn, Self
 import lmdb
 
 from zetcd.apply.tables import load_encryption_keys
-from zetcd.encryption_keys import NO_KEYS, EncryptionKeys
 from zetcd.errors import InvariantViolation, NotCapable
+from zetcd.keys.encryption import NO_KEYS, EncryptionKeys
 from zetcd.mvcc.backend import (
     FIXED_VALUE_TABLES,
     MULTI_VALUE_TABLES,

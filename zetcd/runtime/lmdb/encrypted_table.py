@@ -12,8 +12,8 @@ from typing import Final, NoReturn
 
 import lmdb
 
-from zetcd.encryption_keys import EncryptionKeys
 from zetcd.errors import DamagedCiphertext
+from zetcd.keys.encryption import EncryptionKeys
 from zetcd.mvcc.backend import ReadTable, Table, WriteTable
 
 #: What clients have written, and what belongs to their passwords.

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from zetcd.config import TransportSecurity
 from zetcd.config.rules import key_of
-from zetcd.unreadable import mend_of
+from zetcd.keys.unreadable import mend_of
 
 
 class _Fault(NamedTuple):

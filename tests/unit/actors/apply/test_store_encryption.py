@@ -10,12 +10,12 @@ import pytest
 
 from zetcd.actors.apply.store_encryption import SLICE_RECORDS, StoreEncryption, missing_for_rebuild
 from zetcd.apply.tables import Identity, adopt, initialise, load_encryption_keys
-from zetcd.encryption_keys import EncryptionKeys
 from zetcd.errors import MissingEncryptionKey
+from zetcd.keys.encryption import EncryptionKeys
 from zetcd.messages.kv import PutRequest
 from zetcd.mvcc.state import StoreState, load_state, save_state
 from zetcd.mvcc.store import StoreWriter
-from zetcd.offline_check.replay import hash_of
+from zetcd.offline.check.replay import hash_of
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore

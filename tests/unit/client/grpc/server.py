@@ -5,9 +5,9 @@ from __future__ import annotations
 import random
 
 from zetcd.client.grpc.connection import Connection, Event
-from zetcd.gateway.grpc import Event as ServerEvent
-from zetcd.gateway.grpc import Method, Transport, TransportOptions
-from zetcd.gateway.grpc.events import Call, Opened, StreamMessage
+from zetcd.gateway.transport.grpc import Event as ServerEvent
+from zetcd.gateway.transport.grpc import Method, Transport, TransportOptions
+from zetcd.gateway.transport.grpc.events import Call, Opened, StreamMessage
 
 UNARY = "/etcdserverpb.KV/Range"
 STREAM = "/etcdserverpb.Maintenance/Snapshot"

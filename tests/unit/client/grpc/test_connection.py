@@ -14,8 +14,8 @@ from zetcd.client.grpc.connection import (
     Received,
 )
 from zetcd.errors import Code
-from zetcd.gateway.grpc import Ending, Status
-from zetcd.gateway.grpc.events import Call, Closed, HalfClosed
+from zetcd.gateway.transport.grpc import Ending, Status
+from zetcd.gateway.transport.grpc.events import Call, Closed, HalfClosed
 from zetcd.http2.codes import ConnectionFault, ErrorCode
 from zetcd.http2.frames import (
     END_HEADERS,

@@ -15,8 +15,8 @@ from zetcd.client.snapshot import saving
 from zetcd.errors import Code, InvalidAuthToken, LeaseNotFound, NotCapable, RetryClass
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.grpc import Status
-from zetcd.gateway.grpc.events import Call, Closed, Opened, StreamMessage
+from zetcd.gateway.transport.grpc import Status
+from zetcd.gateway.transport.grpc.events import Call, Closed, Opened, StreamMessage
 from zetcd.messages.auth import AuthenticateRequest, AuthenticateResponse
 from zetcd.messages.base import Message
 from zetcd.messages.client import (

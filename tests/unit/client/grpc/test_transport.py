@@ -20,7 +20,7 @@ from zetcd.client.web import TlsOptions
 from zetcd.errors import NotConnected, UnknownOutcome
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.grpc import Call, Transport
+from zetcd.gateway.transport.grpc import Call, Transport
 from zetcd.messages.client import FrameType, pack_frame, unpack_header
 from zetcd.messages.cluster import SnapshotReadRequest
 from zetcd.messages.codec import encode

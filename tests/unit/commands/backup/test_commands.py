@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from tests.unit.commands.backup.history import CLUSTER, History
-from tests.unit.commands.backup.test_restoring import archive as base_archive
-from tests.unit.commands.backup.test_restoring import archive_of
-from zetcd.commands.backup.running import seen_of
+from tests.unit.backup.history import CLUSTER, History
+from tests.unit.backup.test_restore import archive as base_archive
+from tests.unit.backup.test_restore import archive_of
+from zetcd.backup.run import seen_of
 from zetcd.commands.main import main
 from zetcd.errors import ExitCode
 from zetcd.etcd_snapshot import status_of

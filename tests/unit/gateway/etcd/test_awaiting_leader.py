@@ -14,9 +14,9 @@ from zetcd.errors import (
 )
 from zetcd.gateway import batching
 from zetcd.gateway.etcd.replies import EtcdReplies
-from zetcd.gateway.grpc import Transport
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.service import Service
+from zetcd.gateway.transport.grpc import Transport
 from zetcd.messages.base import Message
 from zetcd.messages.codec import decoder_of
 from zetcd.messages.kv import PutRequest, RangeResponse

@@ -9,14 +9,14 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 
-from tests.unit.gateway.http.browser import Browser, request_of
+from tests.unit.gateway.transport.http.browser import Browser, request_of
 from zetcd.errors import NoLeader, ZetcdError
 from zetcd.gateway.etcd.debug import PPROF_PATHS, Process, vars_answer
 from zetcd.gateway.etcd.endpoints import Endpoints, endpoints
 from zetcd.gateway.etcd.replies import EtcdReplies
-from zetcd.gateway.grpc import Transport
-from zetcd.gateway.http import Answer, HttpOptions, HttpRequest, HttpTransport, Surface
 from zetcd.gateway.pending import Pending
+from zetcd.gateway.transport.grpc import Transport
+from zetcd.gateway.transport.http import Answer, HttpOptions, HttpRequest, HttpTransport, Surface
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.kv import RangeRequest, RangeResponse, ResponseHeader
 from zetcd.messages.node import Figure, LeaderInfo, NodeFigures, Role

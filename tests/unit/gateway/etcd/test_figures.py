@@ -14,7 +14,7 @@ from zetcd.gateway.etcd.figures import (
     zero_call_figures,
 )
 from zetcd.gateway.etcd.methods import etcd_methods
-from zetcd.gateway.grpc import Head
+from zetcd.gateway.transport.grpc import Head
 from zetcd.metrics import exposition
 from zetcd.runtime.clock import ManualClock
 

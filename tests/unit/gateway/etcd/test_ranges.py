@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.unit.gateway.grpc.peer import UNARY, Peer, call
+from tests.unit.gateway.transport.grpc.peer import UNARY, Peer, call
 from zetcd.gateway.etcd import ranges
 from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from tests.unit.gateway.grpc.peer import BIDI, Peer, header_block, headers
+from tests.unit.gateway.transport.grpc.peer import BIDI, Peer, header_block, headers
 from zetcd.errors import PermissionDenied, ZetcdError
+from zetcd.gateway.auth.guard import Verdict
 from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.watch_calls import STREAM, WatchCalls
-from zetcd.gateway.guard import Verdict
 from zetcd.gateway.pending import NOTHING, Credentials
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message

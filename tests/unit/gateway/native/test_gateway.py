@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.gateway.stage import ALICE, BOB, Stage, client_id, decoded, options_of
-from zetcd.curve_keys import KeyOwner
 from zetcd.errors import (
     BadFrame,
     InvalidArgument,
@@ -22,6 +21,7 @@ from zetcd.errors import (
     UnsupportedVersion,
     ZetcdError,
 )
+from zetcd.keys.curve import KeyOwner
 from zetcd.messages.client import (
     ClientHello,
     ErrorBody,

@@ -8,8 +8,8 @@ import lmdb
 import pytest
 
 from zetcd.apply.tables import Identity, initialise, save_encryption_keys
-from zetcd.encryption_keys import EncryptionKeys
 from zetcd.errors import MissingEncryptionKey
+from zetcd.keys.encryption import EncryptionKeys
 from zetcd.mvcc.backend import Table
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.failures import is_damage

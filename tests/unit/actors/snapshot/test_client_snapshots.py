@@ -1,0 +1,196 @@
+"""Snapshots that clients save: made a slice at a time, read in parts, removed when nobody needs them."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.unit.actors.crowded_clock import CrowdedClock
+from tests.unit.bolt.files import reader_of
+from tests.unit.mvcc.small_store import SmallStore
+from zetcd.actors.snapshot import client_snapshots as backups
+from zetcd.actors.snapshot.client_snapshots import Backups
+from zetcd.apply.tables import Identity, initialise
+from zetcd.etcd_snapshot import status_of
+from zetcd.keys.encryption import EncryptionKeys
+from zetcd.messages.node import ActorRole, SnapshotPart, SnapshotRead
+from zetcd.runtime.clock import ManualClock
+from zetcd.runtime.files.checkpoints import CheckpointFiles
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.runtime.lmdb.checkpoint import LmdbSource
+from zetcd.runtime.mailbox import Address
+
+MAP_BYTES = 1 << 26
+GATEWAY, OTHER = Address(ActorRole.GATEWAY, 0), Address(ActorRole.ETCD_GATEWAY, 0)
+
+
+class Stage:
+    def __init__(
+        self, directory: Path, keys: EncryptionKeys | None = None, clock: ManualClock | None = None
+    ) -> None:
+        (directory / "db").mkdir()
+        self.directory = directory / "snap"
+        self.directory.mkdir()
+        self.backend = LmdbBackend(directory / "db", map_bytes=MAP_BYTES, keys=keys)
+        initialise(self.backend, Identity(1, 2), ())
+        self.store = SmallStore(self.backend)
+        self.source = LmdbSource(self.backend, map_bytes=MAP_BYTES)
+        self.parts: list[tuple[Address, SnapshotPart]] = []
+        self.now = 100.0
+        self.backups = Backups(
+            CheckpointFiles(OSFileSystem(), str(self.directory), 1),
+            clock=clock or ManualClock(),
+            first_id=1000,
+            map_bytes=MAP_BYTES,
+            encryption_keys=keys,
+            send=self._send,
+        )
+
+    def _send(self, to: Address, part: SnapshotPart) -> bool:
+        self.parts.append((to, part))
+        return True
+
+    def read(self, snapshot_id: int, offset: int, sender: Address = GATEWAY) -> None:
+        request = SnapshotRead(len(self.parts), snapshot_id, offset)
+        self.backups.read(sender, request, self.source, self.now)
+
+    def settle(self) -> SnapshotPart:
+        """Work until there is nothing to do; return the last part."""
+        while self.backups.wake_at() <= self.now:
+            self.backups.advance(self.now)
+        return self.parts[-1][1]
+
+    def names(self) -> list[str]:
+        return sorted(each.name for each in self.directory.iterdir())
+
+
+@pytest.fixture
+def stage(tmp_path: Path) -> Iterator[Stage]:
+    stage = Stage(tmp_path)
+    for number in range(400):
+        stage.store.put(b"k%d" % number, bytes(3_000))
+    yield stage
+    stage.backups.close()
+    assert stage.names() == []
+    stage.backend.close()
+
+
+@pytest.mark.interpreted
+def test_on_a_crowded_machine_it_rests_until_any_client_is_in_a_hurry(tmp_path: Path) -> None:
+    stage = Stage(tmp_path, clock=CrowdedClock())
+
+    def next_pause() -> float:
+        stage.backups.advance(stage.now)
+        before, stage.now = stage.now, stage.backups.wake_at()
+        return stage.now - before
+
+    stage.backups.read(GATEWAY, SnapshotRead(1, 0, 0, 60.0), stage.source, stage.now)
+    copying, exporting = next_pause(), next_pause()
+    stage.read(0, 0, OTHER)
+    hurried = next_pause()
+    stage.backups.close()
+    stage.backend.close()
+    assert (copying, exporting, hurried) == pytest.approx((0.02, 0.4, 0.01), abs=0.002)
+
+
+def test_a_snapshot_is_what_the_store_held_when_it_was_asked_for(stage: Stage) -> None:
+    stage.read(0, 0)
+    # The first slice fixes the state.
+    stage.backups.advance(stage.now)
+    stage.store.put(b"later", b"1")
+    part = stage.settle()
+    assert part.snapshot_id == 1001
+    content = part.blob
+    while len(content) < part.total_bytes:
+        stage.read(part.snapshot_id, len(content))
+        part = stage.settle()
+        assert len(part.blob) <= backups.PART_BYTES
+        content += part.blob
+    assert hashlib.sha256(content[:-32]).digest() == content[-32:]
+    assert status_of(reader_of(content[:-32])).revision == 401
+    # What was read to the end is gone, and so is its file.
+    assert stage.names() == []
+    assert dict(stage.backups.facts()) == {"backups_made": "1", "backups_open": "0"}
+
+
+def test_what_nobody_reads_on_is_removed(stage: Stage) -> None:
+    stage.read(0, 0)
+    part = stage.settle()
+    assert len(stage.names()) == 1
+    stage.now += backups.IDLE_SECONDS_MAX
+    stage.settle()
+    assert stage.names() == []
+    stage.read(part.snapshot_id, len(part.blob))
+    assert "has been removed" in stage.parts[-1][1].failure
+
+
+def test_a_snapshot_is_its_readers_and_ends_with_it(stage: Stage) -> None:
+    stage.read(0, 0)
+    part = stage.settle()
+    stage.read(part.snapshot_id, 0, OTHER)
+    assert stage.parts[-1][0] == OTHER
+    assert stage.parts[-1][1].failure
+    stage.read(part.snapshot_id, part.total_bytes)
+    assert "after the end" in stage.parts[-1][1].failure
+    stage.read(0, 0, OTHER)
+    stage.settle()
+    stage.backups.forget(GATEWAY)
+    assert len(stage.names()) == 1
+
+
+def test_there_are_only_so_many_and_none_without_a_store(stage: Stage) -> None:
+    for _ in range(backups.BACKUPS_MAX + 1):
+        stage.read(0, 0)
+    assert "are being saved" in stage.parts[-1][1].failure
+    stage.backups.read(GATEWAY, SnapshotRead(1, 0, 0), None, stage.now)
+    assert "not ready yet" in stage.parts[-1][1].failure
+
+
+def test_a_disk_without_room_refuses_and_leaves_nothing(
+    stage: Stage, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    stage.read(0, 0)
+    stage.backups.advance(stage.now)
+
+    def full(*_: object) -> None:
+        raise OSError("no space left on device")
+
+    monkeypatch.setattr(backups, "Export", full)
+    assert "no space" in stage.settle().failure
+    assert stage.names() == []
+
+
+def test_a_store_that_is_closed_ends_what_is_being_made(stage: Stage) -> None:
+    stage.read(0, 0)
+    stage.backups.advance(stage.now)
+    stage.backups.store_closed("try again")
+    assert stage.parts[-1][1].failure == "try again"
+    assert stage.names() == []
+
+
+def test_an_encrypted_member_sends_clear_text_and_has_none_on_its_disk(tmp_path: Path) -> None:
+    keys = EncryptionKeys([b"k" * 32])
+    keys.use(keys.ids[0])
+    contents = []
+    for name, given in (("clear", None), ("encrypted", keys)):
+        (tmp_path / name).mkdir()
+        stage = Stage(tmp_path / name, given)
+        for number in range(400):
+            stage.store.put(b"k%d" % number, b"secret" * 500)
+        stage.read(0, 0)
+        part = stage.settle()
+        on_disk = b"".join(each.read_bytes() for each in stage.directory.iterdir())
+        assert part.total_bytes == len(on_disk) > len(part.blob)
+        assert (b"secret" in on_disk) == (given is None)
+        content = part.blob
+        while len(content) < part.total_bytes:
+            stage.read(part.snapshot_id, len(content))
+            content += stage.settle().blob
+        contents.append(content)
+        stage.backups.close()
+        stage.backend.close()
+    assert contents[0] == contents[1]

@@ -1,0 +1,150 @@
+"""Archives in an object store: a small S3 server on loopback, with credentials that mean nothing."""
+
+from __future__ import annotations
+
+import os
+import random
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from structlog.testing import capture_logs
+
+from tests.s3_server import FAULTS, S3Server, s3_server
+from tests.unit.backup.history import CLUSTER, History
+from tests.unit.backup.test_restore import at, history_hash, ignored
+from zetcd.backup.archiver import Archiver, Seen
+from zetcd.backup.repository import StoredArchive, clusters_in
+from zetcd.backup.restore import Target
+from zetcd.backup.run import LOOK_SECONDS, Following, opened_archiver
+from zetcd.backup.stores.object_store import StoredObject
+from zetcd.backup.stores.opening import open_store
+from zetcd.backup.verify import verify
+from zetcd.config import config_from_table
+from zetcd.errors import InvalidArgument
+
+cloud = pytest.importorskip("zetcd.backup.stores.cloud", reason="zetcd[backup] is not installed")
+
+SECRET = "c2VjcmV0LXNlY3JldA"
+
+
+@pytest.fixture(autouse=True)
+def _bare(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let nothing of this machine's decide where requests go, or who makes them."""
+    for name in list(os.environ):
+        if name.startswith(("AWS_", "GOOGLE_", "AZURE_")) or name.lower().endswith("_proxy"):
+            monkeypatch.delenv(name)
+
+
+@pytest.fixture
+def server(monkeypatch: pytest.MonkeyPatch) -> Iterator[S3Server]:
+    with s3_server() as made:
+        monkeypatch.setenv("AWS_ENDPOINT_URL", made.url)
+        monkeypatch.setenv("AWS_ACCESS_KEY_ID", "somebody")
+        monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", SECRET)
+        yield made
+
+
+def test_objects_are_written_once(server: S3Server) -> None:
+    store = open_store("s3://bucket/prod", "--to")
+    assert store.put("c1/log/a", [b"12", b"345"])
+    assert not store.put("c1/log/a", [b"other"])
+    assert server.objects == {"prod/c1/log/a": b"12345"}
+    assert (store.read("c1/log/a", 2, 1), store.read("c1/log/a", 99, 3)) == (b"23", b"45")
+    assert store.size("c1/log/a") == 5
+    store.delete("c1/log/a")
+    store.delete("c1/log/a")
+    with pytest.raises(FileNotFoundError):
+        store.size("c1/log/a")
+    with pytest.raises(FileNotFoundError):
+        store.read("c1/log/a", 1)
+
+
+def test_names_are_found_by_any_beginning(server: S3Server) -> None:
+    store = open_store("s3://bucket/prod", "--to")
+    names = [f"c1/log/{number:02}-x" for number in range(12)] + ["c1/marks/x", "c2/log/x"]
+    server.objects = {f"prod/{each}": b"1" for each in names} | {"other/c3/x": b""}
+    assert store.listed("c1/") == [StoredObject(each, 1) for each in names[:13]]
+    assert store.listed("c1/log/07-") == [StoredObject("c1/log/07-x", 1)]
+    assert len(store.listed()) == 14
+    assert store.folders() == ["c1", "c2"]
+
+
+def test_a_large_object_is_there_as_a_whole_or_not_at_all(server: S3Server) -> None:
+    store = cloud.CloudStore("s3://bucket", whole_bytes=10)
+    content = [bytes([each]) * 3_000_000 for each in range(4)]
+    assert store.put("a", content)
+    assert not store.put("a", content)
+    assert server.objects == {"a": b"".join(content)}
+
+    def failing() -> Iterator[bytes]:
+        yield from content
+        raise FileNotFoundError("the checkpoint is gone")
+
+    with pytest.raises(FileNotFoundError, match="the checkpoint is gone"):
+        store.put("b", failing())
+    assert list(server.objects) == ["a"]
+
+
+def test_an_archive_survives_a_bad_network(server: S3Server, tmp_path: Path) -> None:
+    rng = random.Random(5)
+    store = cloud.CloudStore("s3://bucket/prod")
+    stored, history = StoredArchive(store, CLUSTER), History(tmp_path / "member")
+    following = Archiver(history.paths, stored, Seen, seconds_max=0.0, pieces_kept=2)
+    with closing(following):
+        for second in range(1, 13):
+            history.go_on(2)
+            server.faults = [rng.choice([None, *FAULTS]) for _ in range(3)]
+            following.step(second, second * 1000)
+    server.faults = []
+    assert clusters_in(store) == (CLUSTER,)
+    assert verify(stored, tmp_path, ignored)[0].revision == history.revision
+    assert len(stored.contents().pieces) < 12
+    for revision in range(1, history.revision + 1, 8):
+        server.faults = [rng.choice([None, *FAULTS]) for _ in range(3)]
+        with closing(at(stored, tmp_path / str(revision), Target(revision=revision))) as replay:
+            assert history_hash(replay.backend, 0) == history_hash(history.backend, revision)
+    history.close()
+
+
+def test_a_place_that_refuses_is_told_without_secrets(server: S3Server) -> None:
+    store = cloud.CloudStore("s3://bucket", seconds_max=0.0)
+    server.faults = ["refused"] * 9
+    with pytest.raises(OSError, match="s3://bucket: ") as caught:
+        store.put("a", [b"1"])
+    assert SECRET not in str(caught.value)
+    assert not any(SECRET in str(each) for each in server.seen)
+
+
+def test_wrong_credentials_are_told_in_the_words_of_the_store(
+    server: S3Server, tmp_path: Path
+) -> None:
+    config = config_from_table({"data-dir": str(tmp_path / "member")})
+    history, store = History(tmp_path / "member"), cloud.CloudStore("s3://bucket")
+    history.go_on(3)
+    server.faults = ["denied"]
+    with closing(Following(lambda: opened_archiver(config, store, 0.0))) as following:
+        with capture_logs() as logs:
+            following.turn(is_last=False)
+        (told,) = logs
+        assert "SignatureDoesNotMatch" in told["error"]
+        assert SECRET not in told["error"]
+        # A person has mended them.
+        assert following.turn(is_last=False) == LOOK_SECONDS
+    assert len(server.objects) == 1
+    history.close()
+
+
+@pytest.mark.parametrize("url", ["s3://bucket", "gs://bucket/prod", "az://container/prod"])
+def test_without_credentials_nobody_is_asked_for_some(url: str) -> None:
+    with pytest.raises(InvalidArgument, match="needs credentials in the environment: "):
+        open_store(url, "--to")
+
+
+@pytest.mark.parametrize("url", ["s3://", f"s3://me:{SECRET}@bucket", "s3://bucket?x=1"])
+def test_other_urls_are_refused(server: S3Server, url: str) -> None:
+    with pytest.raises(InvalidArgument, match="must be a bucket and a folder") as caught:
+        open_store(url, "--to")
+    assert SECRET not in str(caught.value)
+    assert not server.seen

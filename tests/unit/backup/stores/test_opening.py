@@ -1,0 +1,42 @@
+"""The place that a URL names."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from zetcd.backup.stores.opening import open_store
+from zetcd.errors import InvalidArgument
+
+
+def test_a_directory_is_named_by_its_url_or_its_path(tmp_path: Path) -> None:
+    place = tmp_path / "with space"
+    place.mkdir()
+    open_store(place.as_uri(), "--to").put("a", [b"1"])
+    open_store(str(place), "--to").put("b", [b"1"])
+    assert sorted(each.name for each in place.iterdir()) == ["a", "b"]
+
+
+@pytest.mark.parametrize(
+    "url",
+    ["ftp://bucket/prod", "file://host/backups", "file:backups", "file:///tmp?x=1", "http://host/"],
+)
+def test_other_places_are_refused(url: str) -> None:
+    with pytest.raises(InvalidArgument, match="file:///backups/prod") as raised:
+        open_store(url, "--to")
+    assert url in str(raised.value)
+
+
+def test_a_directory_that_is_missing_may_be_a_disk(tmp_path: Path) -> None:
+    with pytest.raises(InvalidArgument, match="mount its disk, or make it"):
+        open_store(str(tmp_path / "prod"), "--to")
+    assert not (tmp_path / "prod").exists()
+
+
+def test_what_has_to_be_installed_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "obstore", None)
+    monkeypatch.delitem(sys.modules, "zetcd.backup.stores.cloud", raising=False)
+    with pytest.raises(InvalidArgument, match=r"pip install 'zetcd\[backup\]'"):
+        open_store("s3://bucket/prod", "--to")

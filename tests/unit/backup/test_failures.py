@@ -1,0 +1,211 @@
+"""What fails around an archive: places, objects, clocks, leaders, disks."""
+
+from __future__ import annotations
+
+import errno
+import os
+import random
+import re
+from collections.abc import Iterable, Iterator
+from contextlib import closing
+from itertools import chain
+from pathlib import Path
+
+import pytest
+
+from tests.unit.backup.history import CLUSTER, History
+from tests.unit.backup.test_restore import (
+    SECOND,
+    archive,
+    archive_of,
+    at,
+    history_hash,
+    ignored,
+)
+from zetcd.backup.archiver import Archiver, Seen
+from zetcd.backup.repository import StoredArchive
+from zetcd.backup.restore import Target, find
+from zetcd.backup.run import LOOK_SECONDS, Following
+from zetcd.backup.stores.directory import DirectoryStore
+from zetcd.backup.verify import verify
+from zetcd.errors import CorruptArchive
+from zetcd.messages.kv import PutRequest
+from zetcd.messages.raft import EntryType, HardState, LogEntry
+from zetcd.messages.storage import StorageAppend
+from zetcd.snapshot.checkpoint_format import (
+    CheckpointName,
+    Description,
+    Trailer,
+    encode_description,
+    encode_trailer,
+)
+
+REVISION = re.compile(r"--to-revision (\d+)")
+
+
+@pytest.fixture
+def history(tmp_path: Path) -> Iterator[History]:
+    made = History(tmp_path / "member")
+    yield made
+    made.close()
+
+
+class Troubled(DirectoryStore):
+    """A directory on a disk that fails now and then."""
+
+    def __init__(self, root: Path) -> None:
+        super().__init__(root)
+        self.troubles: list[str] = []
+
+    def put(self, name: str, parts: Iterable[bytes]) -> bool:
+        match self.troubles.pop() if self.troubles else "":
+            case "full":
+                full = (_ for _ in [0] if self._fail())
+                return super().put(name, chain(parts, full))
+            case "forgets":
+                return bool(b"".join(parts))
+            case "cuts":
+                return super().put(name, [b"".join(parts)[:-5]])
+            case _:
+                return super().put(name, parts)
+
+    def _fail(self) -> bool:
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+
+@pytest.mark.parametrize("trouble", ["full", "forgets", "cuts"])
+def test_a_place_that_is_full_or_lies_gets_everything_later(
+    tmp_path: Path, history: History, trouble: str
+) -> None:
+    archive_of(tmp_path / "archive")
+    store = Troubled(tmp_path / "archive")
+    stored = StoredArchive(store, CLUSTER)
+
+    def begin() -> Archiver:
+        return Archiver(history.paths, stored, Seen, seconds_max=0.0)
+
+    with closing(Following(begin)) as following:
+        for count in (1, 3, 0):
+            history.go_on(3)
+            store.troubles = [trouble] * count
+            pauses = [following.turn(is_last=False) for _ in range(count + 1)]
+            assert pauses[-1] == LOOK_SECONDS
+            assert all(each > LOOK_SECONDS for each in pauses[:-1])
+    assert verify(stored, tmp_path, ignored)[0].revision == history.revision
+
+
+def test_what_another_leader_has_replaced_is_not_archived(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    history.go_on(3)
+    last = history.storage.last_index
+    lost = LogEntry(EntryType.NORMAL, 2, last + 1, b"never committed")
+    history.storage.append([StorageAppend((lost,), HardState(2, 1, last))])
+    following = Archiver(history.paths, stored, Seen, seconds_max=0.0)
+    with closing(following):
+        following.step(1.0, SECOND)
+        assert following.index == last
+        empty = LogEntry(EntryType.NORMAL, 3, last + 1)
+        history.storage.append([StorageAppend((empty,), HardState(3, 1, last + 1))])
+        history.applier.apply_entries([empty], now=0.0)
+        following.step(2.0, 2 * SECOND)
+    (found,) = (each for piece in stored.contents().pieces for each in stored.piece(piece).entries
+                if each.index == last + 1)  # fmt: skip
+    assert found == empty
+
+
+def test_a_clock_that_jumps_never_brings_later_changes(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    seen = {}
+    for true_second, shown in ((10, 10), (20, 9999), (30, 30), (40, 5), (50, 50)):
+        history.go_on(3)
+        archive(history, stored, shown)
+        seen[true_second] = history.revision
+    for second in (10, 30, 50):
+        with closing(at(stored, tmp_path / str(second), Target(wall_ms=second * SECOND))) as replay:
+            assert replay.state.current_revision <= seen[second]
+    assert "nobody looked at the log" in find(stored, Target(wall_ms=50 * SECOND)).note
+    with closing(at(stored, tmp_path / "x", Target(revision=seen[40]))) as replay:
+        assert replay.state.current_revision == seen[40]
+
+
+def damage(rng: random.Random, directory: Path) -> str:
+    """Do something to one object; return its name."""
+    found = sorted(each for each in directory.rglob("*") if each.is_file())
+    path = rng.choice(found)
+    content = path.read_bytes()
+    match rng.choice(["cut", "flipped", "missing", "emptied"]):
+        case "cut":
+            path.write_bytes(content[: rng.randrange(1, len(content))])
+        case "flipped":
+            place = rng.randrange(len(content))
+            path.write_bytes(content[:place] + bytes([content[place] ^ 4]) + content[place + 1 :])
+        case "missing":
+            path.unlink()
+        case _:
+            path.write_bytes(b"")
+    return path.name
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_of_a_damaged_archive_comes_the_newest_state_or_the_last_good_point(
+    tmp_path: Path, seed: int
+) -> None:
+    history, stored = History(tmp_path / "member", seed), archive_of(tmp_path / "archive")
+    for part in range(6):
+        history.go_on(4)
+        archive(history, stored)
+        if part in (1, 3):
+            history.checkpoint()
+            stored.put_base(history.checkpoints, history.checkpoints.names()[-1])
+    name = damage(random.Random(seed), tmp_path / "archive")
+    wanted = history.revision
+    try:
+        point = find(stored, Target())
+        with closing(at(stored, tmp_path / "newest", Target())) as replay:
+            reached = replay.state.current_revision
+        assert reached == wanted or "missing" in point.note or not stored.contents().pieces[5:]
+        wanted = reached
+    except CorruptArchive as error:
+        if name not in str(error):
+            raise
+        (told,) = REVISION.findall(str(error))
+        wanted = int(told)
+        # As the manual says.
+        next((tmp_path / "archive").rglob(name)).unlink()
+    with closing(at(stored, tmp_path / "good", Target(revision=wanted))) as replay:
+        assert history_hash(replay.backend, 0) == history_hash(history.backend, wanted)
+    # The member goes on, and then everything new can be restored.
+    history.go_on(4)
+    history.checkpoint()
+    archive(history, stored)
+    history.execute(PutRequest(b"new"))
+    archive(history, stored)
+    with closing(at(stored, tmp_path / "later", Target())) as replay:
+        assert history_hash(replay.backend, 0) == history_hash(history.backend, history.revision)
+    history.close()
+
+
+def test_too_little_disk_is_told_before_anything_is_read(tmp_path: Path, history: History) -> None:
+    history.go_on(3)
+    index = history.checkpoint()
+    (name,) = history.checkpoints.names()
+    info = history.checkpoints.info(name)
+    packed = encode_description(info.description)
+    tables_bytes = 1 << 42
+    trailer = encode_trailer(Trailer(len(packed), tables_bytes, info.digest))
+    assert info.description == Description(CLUSTER, info.snapshot, history.revision, 0)
+    assert name == CheckpointName(index, 2)
+    base = tmp_path / "archive" / f"{CLUSTER:016x}" / "base" / (
+        f"{index:016x}-{2:016x}-{info.digest.hex()[:16]}.checkpoint"
+    )  # fmt: skip
+    base.parent.mkdir(parents=True)
+    with base.open("wb") as file:
+        # Almost all of it is a hole.
+        os.truncate(file.fileno(), tables_bytes)
+        file.seek(tables_bytes)
+        file.write(packed + trailer)
+    stored = StoredArchive(DirectoryStore(tmp_path / "archive"), CLUSTER)
+    with pytest.raises(OSError, match="No space left on device") as raised:
+        at(stored, tmp_path / "new", Target())
+    assert str(tmp_path / "new") in str(raised.value)
+    assert list((tmp_path / "new").iterdir()) == []

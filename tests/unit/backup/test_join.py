@@ -1,0 +1,62 @@
+"""Pieces become fewer while they are read, and nothing is missing."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from structlog.testing import capture_logs
+
+from tests.unit.backup.history import CLUSTER, History
+from tests.unit.backup.test_restore import archive, archive_of, ignored
+from zetcd.backup.join import Joiner
+from zetcd.backup.repository import StoredArchive
+from zetcd.backup.restore import Target, find
+from zetcd.backup.verify import verify
+
+
+@pytest.fixture
+def history(tmp_path: Path) -> Iterator[History]:
+    made = History(tmp_path / "member")
+    yield made
+    made.close()
+
+
+def join(stored: StoredArchive, looks: int) -> None:
+    for _ in range(looks):
+        joiner = Joiner(stored, kept=4)
+        while joiner.step():
+            pass
+
+
+def test_who_reads_goes_on_with_the_joined_pieces(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    for _ in range(16):
+        history.go_on(2)
+        archive(history, stored)
+    last = stored.contents().pieces[-1]
+    reading = stored.pieces(find(stored, Target()).route)
+    found = {each.index for each in next(reading).entries}
+    join(stored, 3)
+    now = stored.contents().pieces
+    assert len(now) == 5
+    assert now[-1] == last
+    found |= {entry.index for piece in reading for entry in piece.entries}
+    assert found == set(range(1, last.last + 1))
+    assert verify(stored, tmp_path, ignored)[0].revision == history.revision
+
+
+def test_a_damaged_piece_stays_and_is_named(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    for _ in range(16):
+        history.go_on(2)
+        archive(history, stored)
+    damaged = stored.contents().pieces[5]
+    path = tmp_path / "archive" / f"{CLUSTER:016x}" / str(damaged)
+    path.write_bytes(path.read_bytes()[:-1])
+    with capture_logs() as logs:
+        join(stored, 3)
+    assert str(damaged) in logs[0]["error"]
+    assert damaged in stored.contents().pieces
+    assert len(stored.contents().pieces) < 12

@@ -1,0 +1,128 @@
+"""A restored store is compared with the cluster's, which may have gone on meanwhile."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import click
+import pytest
+
+from tests.unit.backup.history import History
+from tests.unit.backup.test_restore import archive_of, ignored
+from zetcd.archive.sightings import Applied
+from zetcd.backup.archiver import Archiver, Seen
+from zetcd.backup.prove import METRICS, Proof, prove, write_metrics
+from zetcd.backup.repository import StoredArchive
+from zetcd.commands.backup.commands import backup_group
+from zetcd.commands.main import main
+from zetcd.errors import CorruptArchive, NotArchived
+from zetcd.messages.cluster import HashKVResponse
+from zetcd.messages.kv import CompactionRequest, PutRequest
+from zetcd.offline.check.replay import hash_of
+
+UNIT = Path(__file__).parents[3] / "deploy" / "zetcd-backup-proof.service"
+
+
+@pytest.fixture
+def history(tmp_path: Path) -> Iterator[History]:
+    made = History(tmp_path / "member")
+    yield made
+    made.close()
+
+
+def archive(history: History, to: StoredArchive) -> None:
+    """Archive what there is, as seen beside a member that runs."""
+    state = history.applier.state
+    seen = Seen(applied=Applied(state.consistent_index, state.current_revision))
+    with closing(Archiver(history.paths, to, lambda: seen, seconds_max=0.0)) as following:
+        following.step(1.0, 1000)
+
+
+def live(history: History, revision: int) -> HashKVResponse:
+    return hash_of(history.backend, revision).response(2)
+
+
+def compact(history: History, revision: int) -> None:
+    history.execute(CompactionRequest(revision))
+    while history.applier.is_compacting:
+        history.applier.compact_step(1000)
+
+
+def test_a_cluster_that_has_gone_on_is_the_same_at_that_revision(
+    tmp_path: Path, history: History
+) -> None:
+    stored = archive_of(tmp_path / "archive")
+    history.go_on(20)
+    archive(history, stored)
+    archived = history.revision
+    history.go_on(5)
+    compact(history, archived - 3)
+    proof = prove(stored, lambda at: live(history, at), tmp_path, ignored)
+    assert proof == (archived, live(history, archived).hash)
+
+
+def test_another_value_is_noticed(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    history.go_on(20)
+    archive(history, stored)
+    other = History(tmp_path / "other")
+    other.go_on(19)
+    while other.revision < history.revision:
+        other.execute(PutRequest(b"k", b"another"))
+    with pytest.raises(CorruptArchive, match=f"the cluster at revision {history.revision}: "):
+        prove(stored, lambda at: live(other, at), tmp_path, ignored)
+    other.close()
+
+
+def test_an_archive_that_is_behind_a_compaction_is_waited_for(
+    tmp_path: Path, history: History
+) -> None:
+    stored = archive_of(tmp_path / "archive")
+    history.go_on(20)
+    archive(history, stored)
+    history.go_on(5)
+    compact(history, history.revision)
+    proof = prove(
+        stored,
+        lambda at: live(history, at),
+        tmp_path,
+        ignored,
+        pause=lambda _: archive(history, stored),
+    )
+    assert proof.revision == history.revision
+    history.go_on(5)
+    compact(history, history.revision)
+    with pytest.raises(NotArchived, match="removed its history up to a later revision than"):
+        prove(stored, lambda at: live(history, at), tmp_path, ignored, pause=lambda _: None)
+
+
+def test_node_exporter_reads_the_outcome(tmp_path: Path, history: History) -> None:
+    stored, file = archive_of(tmp_path / "archive"), tmp_path / "metrics" / "zetcd.prom"
+    file.parent.mkdir()
+    for proof, expected in ((Proof(7, 1), [99, 7, 0, 0]), (None, [0, 0, 1, 0])):
+        write_metrics(file, stored, proof, 99.5)
+        samples = [each for each in file.read_text().splitlines() if not each.startswith("#")]
+        assert samples == [
+            f'{name}{{cluster="00000000000000c1"}} {value}'
+            for name, value in zip(METRICS, expected, strict=True)
+        ]
+        archive(history, stored)
+    assert [each.name for each in file.parent.iterdir()] == ["zetcd.prom"]
+    assert file.stat().st_mode & 0o777 == 0o644
+
+
+def test_the_unit_is_understood() -> None:
+    (line,) = (each for each in UNIT.read_text().splitlines() if each.startswith("ExecStart="))
+    shell, _, _, script = shlex.split(line.removeprefix("ExecStart="))
+    word, program, group, *typed = shlex.split(script)
+    assert (shell, word, group) == ("/bin/bash", "exec", "backup")
+    assert program.endswith("/bin/zetcd")
+    program = click.Context(main, help_option_names=["-h", "--help"])
+    command = backup_group.get_command(program, typed[0])
+    assert command is not None
+    context = command.make_context("prove", typed[1:], parent=program)
+    assert context.params["url"] == "/var/backups/zetcd-archive"
+    assert context.params["file"].suffix == ".prom", "node_exporter reads no others"

@@ -1,0 +1,221 @@
+"""Every revision of a random history comes back as it was."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from tests.unit.backup.history import CLUSTER, History
+from zetcd.apply.tables import load_conf_state, load_leases, load_members
+from zetcd.archive.times import parse_time
+from zetcd.backup.archiver import Archiver, Seen
+from zetcd.backup.replay import Replay
+from zetcd.backup.repository import StoredArchive
+from zetcd.backup.restore import Target, find, replayed, restore
+from zetcd.backup.stores.directory import DirectoryStore
+from zetcd.backup.verify import verify
+from zetcd.config.loading import founder_from_table
+from zetcd.errors import ArchiveMismatch, CorruptArchive, DataDirMismatch, NotArchived
+from zetcd.messages.kv import PutRequest
+from zetcd.messages.lease import LeaseGrantRequest
+from zetcd.offline.check.replay import hash_of
+from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.scalars import Index
+
+SECOND = 1000
+
+
+def history_hash(history: LmdbBackend, revision: int) -> tuple[int, ...]:
+    """Return what names all changes up to a revision, whatever came later."""
+    return hash_of(history, revision)[:3]
+
+
+def ignored(_: Index) -> None:
+    """Show no progress."""
+
+
+def archive_of(directory: Path) -> StoredArchive:
+    directory.mkdir(exist_ok=True)
+    return StoredArchive(DirectoryStore(directory), CLUSTER)
+
+
+def archive(history: History, to: StoredArchive, *seconds: int) -> None:
+    """Archive what there is; look at the log at these times."""
+    following = Archiver(history.paths, to, Seen, seconds_max=0.0)
+    with closing(following):
+        for each in seconds or (1,):
+            following.step(float(each), each * SECOND)
+
+
+@pytest.fixture
+def history(tmp_path: Path) -> Iterator[History]:
+    made = History(tmp_path / "member")
+    yield made
+    made.close()
+
+
+def at(stored: StoredArchive, directory: Path, target: Target) -> Replay:
+    directory.mkdir()
+    return replayed(stored, find(stored, target), directory, ignored)
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_every_revision_comes_back(tmp_path: Path, seed: int) -> None:
+    history, stored = History(tmp_path / "member", seed), archive_of(tmp_path / "archive")
+    history.go_on(12)
+    archive(history, stored)
+    history.checkpoint()
+    history.go_on(12)
+    archive(history, stored)
+    # A base in the middle, as if the first half had been long.
+    stored.put_base(history.checkpoints, history.checkpoints.names()[0])
+    assert history.revision > 20
+    for revision in range(1, history.revision + 1):
+        with closing(at(stored, tmp_path / str(revision), Target(revision=revision))) as replay:
+            assert replay.state.current_revision == revision
+            assert history_hash(replay.backend, 0) == history_hash(history.backend, revision)
+    with closing(at(stored, tmp_path / "end", Target())) as replay:
+        assert replay.state == history.applier.state
+        with replay.backend.read() as found, history.backend.read() as expected:
+            assert load_leases(found) == load_leases(expected)
+    history.close()
+
+
+def test_a_revision_has_what_happened_until_the_next_one(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    history.execute(PutRequest(b"a"), LeaseGrantRequest(ttl=60, id=5), PutRequest(b"b"))
+    archive(history, stored)
+    with (
+        closing(at(stored, tmp_path / "x", Target(revision=2))) as replay,
+        replay.backend.read() as transaction,
+    ):
+        assert [each.id for each in load_leases(transaction)] == [5]
+
+
+def test_a_time_has_what_was_seen_by_then(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    revisions = {}
+    for second in (10, 20, 21):
+        history.go_on(5)
+        revisions[second] = history.revision
+        archive(history, stored, second)
+    for second, expected in ((10, 10), (19, 10), (20, 20), (21, 21), (99, 21)):
+        target = Target(wall_ms=second * SECOND)
+        with closing(at(stored, tmp_path / str(second), target)) as replay:
+            assert replay.state.current_revision == revisions[expected]
+    assert "the last change in the archive is from 1970-01-01T00:00:21Z" in (
+        find(stored, Target(wall_ms=99 * SECOND)).note
+    )
+    with pytest.raises(NotArchived, match="begins at 1970-01-01T00:00:10Z, after 1970-01-01T00"):
+        find(stored, Target(wall_ms=9 * SECOND))
+
+
+def test_a_time_at_which_nobody_looked_is_told(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    archive(history, stored, 10, 11)
+    history.go_on(3)
+    archive(history, stored, 3600)
+    found = find(stored, Target(wall_ms=parse_time("1970-01-01T00:30:00Z", "")))
+    assert "nobody looked at the log between 1970-01-01T00:00:10Z and 1970-01-01T01:00:00Z" in (
+        found.note
+    )
+
+
+def test_what_is_not_there_is_told(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    with pytest.raises(NotArchived, match="no base yet"):
+        find(stored, Target())
+    history.go_on(5)
+    archive(history, stored)
+    with pytest.raises(
+        NotArchived, match=f"ends at revision {history.revision}, before revision 999"
+    ):
+        at(stored, tmp_path / "x", Target(revision=999))
+
+
+def test_a_log_that_did_not_wait_leaves_a_gap_and_a_new_base(
+    tmp_path: Path, history: History
+) -> None:
+    stored = archive_of(tmp_path / "archive")
+    history.go_on(20)
+    archive(history, stored)
+    before = history.revision
+    history.go_on(60)
+    lost, index = history.revision, history.checkpoint()
+    history.release(index)
+    history.go_on(5)
+    archive(history, stored)
+    assert stored.contents().bases[-1].index == index
+    for revision in (before, lost, history.revision):
+        with closing(at(stored, tmp_path / str(revision), Target(revision=revision))) as replay:
+            assert history_hash(replay.backend, 0) == history_hash(history.backend, revision)
+    with pytest.raises(NotArchived, match=f"ends at revision {before}"):
+        at(stored, tmp_path / "gap", Target(revision=before + 1))
+    assert len(verify(stored, tmp_path, ignored)) == 2
+
+
+def test_another_history_is_refused(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    history.go_on(20)
+    archive(history, stored)
+    other = History(tmp_path / "other", seed=8)
+    for entries in (3, 30):
+        other.go_on(entries)
+        with pytest.raises(ArchiveMismatch, match="another history of cluster 00000000000000c1"):
+            archive(other, stored)
+    other.close()
+
+
+def test_damage_is_named_and_mended_while_the_log_has_it(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    for _ in range(3):
+        history.go_on(5)
+        archive(history, stored)
+    assert verify(stored, tmp_path, ignored)[0].revision == history.revision
+    name = str(stored.contents().pieces[-1])
+    path = tmp_path / "archive" / f"{CLUSTER:016x}" / name
+    content = path.read_bytes()
+    path.write_bytes(content[:-9] + bytes([content[-9] ^ 1]) + content[-8:])
+    with pytest.raises(CorruptArchive, match=re.escape(name)):
+        verify(stored, tmp_path, ignored)
+    history.go_on(5)
+    archive(history, stored)
+    assert verify(stored, tmp_path, ignored)[0].revision == history.revision
+
+
+def test_a_new_cluster_begins_with_the_keys_and_without_the_members(
+    tmp_path: Path, history: History
+) -> None:
+    stored = archive_of(tmp_path / "archive")
+    history.go_on(20)
+    archive(history, stored)
+    config = founder_from_table(
+        {
+            "data-dir": str(tmp_path / "new"),
+            "initial-advertise-peer-urls": "http://b:1",
+            "initial-cluster": "default=http://b:1,other=http://c:1",
+            "initial-cluster-token": "another",
+        }
+    )
+    point = find(stored, Target())
+    assert restore(stored, point, config, 1000, ignored) == history.revision
+    with pytest.raises(DataDirMismatch, match="not empty"):
+        restore(stored, point, config, 0, ignored)
+    (name,) = (tmp_path / "new/member/snap").glob("*.checkpoint")
+    (tmp_path / "look").mkdir()
+    (tmp_path / "look/data.mdb").write_bytes(name.read_bytes())
+    with closing(Replay(tmp_path / "look", config.cluster_id())) as replay:
+        assert replay.state.current_revision == history.revision + 1000
+        assert replay.state.compact_revision == history.revision + 1000
+        assert replay.state.consistent_index == 3
+        with replay.backend.read() as transaction:
+            members = load_members(transaction)
+            assert sorted(each.peer_urls for each in members.values()) == [
+                ("http://b:1",),
+                ("http://c:1",),
+            ]
+            assert load_conf_state(transaction).voters == tuple(sorted(members))

@@ -1,0 +1,165 @@
+"""Archiving goes on after whatever fails."""
+
+from __future__ import annotations
+
+import signal
+import time
+from collections.abc import Iterable
+from contextlib import closing
+from pathlib import Path
+from threading import Event
+
+import pytest
+from structlog.testing import capture_logs
+
+from tests.unit.backup.history import CLUSTER, History
+from tests.unit.backup.test_repair import flip
+from tests.unit.backup.test_restore import archive, archive_of
+from zetcd.archive.summary import Summary
+from zetcd.backup.archiver import Archiver, Seen
+from zetcd.backup.base_upload import BaseUpload
+from zetcd.backup.repository import StoredArchive
+from zetcd.backup.restore import Target, find
+from zetcd.backup.run import LOOK_SECONDS, Following, opened_archiver, waiting_seconds
+from zetcd.backup.stores.directory import DirectoryStore
+from zetcd.backup.verify import verify
+from zetcd.commands.backup.options import refusing
+from zetcd.config import Config, config_from_table
+from zetcd.errors import ArchiveMismatch
+from zetcd.runtime.files.archive_hold import read_summary
+
+
+def config_of(directory: Path) -> Config:
+    return config_from_table({"data-dir": str(directory)})
+
+
+def test_a_log_and_a_place_that_come_later_are_waited_for(tmp_path: Path) -> None:
+    config, store = config_of(tmp_path / "member"), DirectoryStore(tmp_path / "archive")
+    with closing(Following(lambda: opened_archiver(config, store, 0.0))) as following:
+        with capture_logs() as logs:
+            pauses = [following.turn(is_last=False) for _ in range(9)]
+        assert pauses == [min(60.0, LOOK_SECONDS * 2**each) for each in range(1, 10)]
+        assert len(logs) == 1, "the same reason is told once"
+        assert "it comes with its first start" in logs[0]["error"]
+
+        history = History(tmp_path / "member")
+        history.go_on(3)
+        with capture_logs() as logs:
+            following.turn(is_last=False)
+        assert str(tmp_path / "archive") in logs[0]["error"]
+
+        (tmp_path / "archive").mkdir()
+        assert following.turn(is_last=False) == LOOK_SECONDS
+        assert len(list((tmp_path / "archive").rglob("*.zlog"))) == 1
+
+        # The disk goes away for a while.
+        (tmp_path / "archive").rename(tmp_path / "gone")
+        history.go_on(3)
+        assert following.turn(is_last=False) > LOOK_SECONDS
+        (tmp_path / "gone").rename(tmp_path / "archive")
+        assert following.turn(is_last=False) == LOOK_SECONDS
+        assert len(list((tmp_path / "archive").rglob("*.zlog"))) == 2
+        history.close()
+
+
+def test_what_a_person_must_look_at_ends_it(tmp_path: Path) -> None:
+    store = DirectoryStore(tmp_path / "archive")
+    (tmp_path / "archive").mkdir()
+    for seed, name in enumerate(("one", "two")):
+        history = History(tmp_path / name, seed)
+        history.go_on(9)
+        config = config_of(tmp_path / name)
+        with closing(Following(lambda: opened_archiver(config, store, 0.0))) as following:  # noqa: B023
+            if seed:
+                with pytest.raises(ArchiveMismatch):
+                    following.turn(is_last=False)
+            else:
+                following.turn(is_last=True)
+        history.close()
+
+
+def test_a_change_is_archived_in_time(tmp_path: Path) -> None:
+    """A change of second 0 is seen at second 2 at the latest. One of ten seconds is left for the upload."""
+    stored = archive_of(tmp_path / "archive")
+    with (
+        closing(History(tmp_path / "member")) as history,
+        closing(Archiver(history.paths, stored, Seen, seconds_max=waiting_seconds(10))) as archiver,
+    ):
+        for second in range(2, 10):
+            archiver.step(second)
+        assert archiver.index == history.storage.last_index
+
+
+def test_a_stop_that_leaves_changes_behind_is_a_failure(tmp_path: Path) -> None:
+    History(tmp_path / "member").close()
+    config, store = config_of(tmp_path / "member"), DirectoryStore(tmp_path / "gone")
+    with pytest.raises(OSError, match="the last changes are not archived"):
+        Following(lambda: opened_archiver(config, store, 0.0)).turn(is_last=True)
+
+
+def test_a_clock_that_was_ahead_is_reported_and_the_summary_is_written(tmp_path: Path) -> None:
+    stored, tomorrow = archive_of(tmp_path / "archive"), int(time.time()) + 86_400
+    with closing(History(tmp_path / "member")) as history:
+        archive(history, stored, tomorrow)
+    stored.put_proof(5000, 1)
+    following = Following(lambda: Archiver(history.paths, stored, Seen, seconds_max=0.0))
+    with closing(following), capture_logs() as logs:
+        following.turn(is_last=False)
+    assert logs[-1]["event"] == "the archive's time is ahead of this clock"
+    assert read_summary(history.paths.wal_dir) == Summary(tomorrow, 0, 5, 1)
+    (history.paths.wal_dir / "archived").unlink()
+    assert read_summary(history.paths.wal_dir) is None
+
+
+def test_changes_do_not_wait_for_a_slow_base(tmp_path: Path) -> None:
+    may_finish = Event()
+
+    class Slow(DirectoryStore):
+        def put(self, name: str, parts: Iterable[bytes]) -> bool:
+            assert "/base/" not in name or may_finish.wait(90)
+            return super().put(name, parts)
+
+    stored = StoredArchive(Slow(tmp_path), CLUSTER)
+    with (
+        closing(History(tmp_path / "member")) as history,
+        closing(BaseUpload(stored, history.checkpoints)) as upload,
+    ):
+        archive(history, stored)
+        history.checkpoint()
+        upload.offer(history.checkpoints.names()[0], 0.0)
+        assert upload.finished(0.0, waits=False) is None
+        history.go_on(3)
+        archive(history, stored)
+        assert find(stored, Target()).route.base is None
+        may_finish.set()
+        assert upload.finished(0.0, waits=True) is not None
+        assert find(stored, Target()).route.base is not None
+
+
+def test_a_damaged_checkpoint_is_reported_once_and_stops_nothing(tmp_path: Path) -> None:
+    stored = archive_of(tmp_path / "archive")
+    with closing(History(tmp_path / "member")) as history:
+        history.checkpoint()
+    flip(*history.paths.checkpoint_dir.glob("*.checkpoint"))
+    with closing(BaseUpload(stored, history.checkpoints)) as upload, capture_logs() as logs:
+        for now in (0.0, 999.0):
+            upload.offer(history.checkpoints.names()[0], now)
+            assert upload.finished(now, waits=True) is None
+    assert [each["event"] for each in logs] == ["a damaged checkpoint was not archived"]
+    assert not stored.contents().bases
+
+
+def test_sigterm_leaves_no_temporary_store(tmp_path: Path) -> None:
+    stored = archive_of(tmp_path / "archive")
+    with closing(History(tmp_path / "member")) as history:
+        archive(history, stored)
+
+    def terminate(_: int) -> None:
+        assert list(tmp_path.glob("zetcd-*"))
+        handler = signal.getsignal(signal.SIGTERM)
+        assert callable(handler)
+        handler(signal.SIGTERM, None)
+
+    with pytest.raises(SystemExit, match="143"), refusing():
+        verify(stored, tmp_path, terminate)
+    assert not list(tmp_path.glob("zetcd-*"))

@@ -1,0 +1,337 @@
+"""Who may do what at a gateway, above all at one that is behind: its refusals must be true."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from tests.unit.gateway.stage import ALICE, BOB, NODE, TERM, Stage, options_of
+from zetcd.apply.auth_tables import AuthTables
+from zetcd.apply.batch_execution import caller_at
+from zetcd.auth.tokens import make_token
+from zetcd.errors import (
+    InvalidAuthToken,
+    PermissionDenied,
+    UserEmpty,
+    ZetcdError,
+)
+from zetcd.gateway.audit.audit import Audit
+from zetcd.gateway.auth.simple_tokens import SimpleTokens
+from zetcd.messages.auth import (
+    AuthDisableRequest,
+    AuthEnableRequest,
+    AuthEnableResponse,
+    AuthenticateRequest,
+    AuthStatusRequest,
+    Permission,
+    PermissionType,
+    RoleAddRequest,
+    RoleGetRequest,
+    RoleGetResponse,
+    RoleGrantPermissionRequest,
+    RoleListRequest,
+    RoleListResponse,
+    RoleRevokePermissionRequest,
+    UserAddRequest,
+    UserGrantRoleRequest,
+)
+from zetcd.messages.client import ClientHello, FrameType, pack_frame
+from zetcd.messages.cluster import MemberRemoveRequest, StatusRequest
+from zetcd.messages.codec import decoder_of, encode
+from zetcd.messages.kv import (
+    DeleteRangeRequest,
+    PutRequest,
+    PutResponse,
+    RangeRequest,
+    RangeResponse,
+    ResponseHeader,
+    TxnRequest,
+)
+from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseLeasesRequest
+from zetcd.messages.node import (
+    ActorRole,
+    AuthChanged,
+    ChangeMember,
+    LeaderInfo,
+    Origin,
+    PasswordHashed,
+    Proposal,
+    ProposalBatch,
+    Propose,
+    Role,
+    WatchDelivery,
+    WatchForward,
+)
+from zetcd.messages.watch import WatchCreateRequest, WatchResponse
+
+KEY = bytes(range(32))
+WALL = 1_700_000_000
+#: Of the stage's clock.
+STARTED_AT = 100.0
+#: The first user of each scene may do everything, the second one has the keys from a to b.
+SCENE: tuple[Proposal, ...] = (
+    UserAddRequest("root", password_hash=b"h"),
+    UserGrantRoleRequest("root", "root"),
+    UserAddRequest("al", password_hash=b"h"),
+    RoleAddRequest("ra"),
+    UserGrantRoleRequest("al", "ra"),
+)
+GRANT = RoleGrantPermissionRequest("ra", Permission(PermissionType.READWRITE, b"a", b"b"))
+ENABLE = AuthEnableRequest(KEY)
+
+
+class GuardedStage(Stage):
+    """A gateway whose sessions have users: ALICE is al, BOB is nobody."""
+
+    def __init__(self, *changes: Proposal, hears: bool = True, audit: Audit | None = None) -> None:
+        """Begin with ``changes`` of users applied; the gateway ``hears`` of them, or not yet."""
+        tokens = SimpleTokens(300, lambda: WALL, lambda: bytes(8))
+        options = replace(
+            options_of(),
+            tokens=tokens,
+            audit=audit,
+            wall_seconds=lambda: WALL + self.now - STARTED_AT,
+        )
+        super().__init__(options)
+        self.change(*changes)
+        if hears:
+            self.step_node(AuthChanged(1))
+        revision = self.applier.rights.revision
+        self.token = make_token(KEY, "al", issued_at=WALL, auth_revision=revision, nonce=bytes(8))
+        self.hello(ALICE, ClientHello(token=self.token))
+        self.hello(BOB)
+        self.sent.clear()
+
+    def change(self, *requests: Proposal) -> None:
+        """Commit and apply changes that no client asked for here."""
+        origin = Origin(NODE + 1, ActorRole.GATEWAY, 0, 1)
+        if requests:
+            self.commit(Propose(0, encode(ProposalBatch(origin, 1, requests, is_internal=True))))
+
+    def refusal(self, message: object, routing_id: bytes = ALICE) -> type[ZetcdError]:
+        number = self.error_of(message, routing_id)
+        return next(
+            each
+            for each in (UserEmpty, PermissionDenied, InvalidAuthToken)
+            if each.number == number
+        )
+
+    def error_of(self, message: object, routing_id: bytes) -> int:
+        request_id = self.request(message, routing_id)  # type: ignore[arg-type]
+        self.settle()
+        return self.error(request_id, routing_id).number
+
+
+def test_a_user_does_what_he_may_and_nobody_does_nothing() -> None:
+    stage = GuardedStage(*SCENE, GRANT, ENABLE)
+    assert isinstance(stage.do(PutRequest(b"a", b"1")), PutResponse)
+    assert isinstance(stage.do(RangeRequest(b"a")), RangeResponse)
+    for request in (
+        PutRequest(b"c"),
+        DeleteRangeRequest(b"c"),
+        RangeRequest(b"c"),
+        TxnRequest((), (RangeRequest(b"c"),)),
+    ):
+        assert stage.refusal(request) is PermissionDenied
+    for nobodys in (
+        PutRequest(b"a"),
+        RangeRequest(b"a", serializable=True),
+        TxnRequest(),
+        LeaseKeepAliveRequest(1),
+        LeaseLeasesRequest(),
+        StatusRequest(),
+        AuthStatusRequest(),
+    ):
+        assert stage.refusal(nobodys, BOB) is UserEmpty
+
+
+def test_a_grant_that_is_committed_counts_where_it_is_not_applied_yet() -> None:
+    stage = GuardedStage(*SCENE, GRANT, ENABLE)
+    request_id = stage.request(MemberRemoveRequest(7))
+    stage.turn()
+    assert not stage.has_answer(request_id)
+    # The read index of the doubt comes behind this.
+    stage.change(UserGrantRoleRequest("al", "root"))
+    stage.confirm_reads()
+    stage.turn()
+    stage.reach()
+    stage.turn()
+    assert not stage.has_answer(request_id)
+    assert len(stage.taken(ChangeMember)) == 1
+
+
+@pytest.mark.parametrize("is_granted", [False, True])
+def test_a_write_reaches_the_log_only_with_a_right_that_is_committed(is_granted: bool) -> None:
+    stage = GuardedStage(*SCENE, ENABLE)
+    request_id = stage.request(PutRequest(b"a"))
+    stage.turn()
+    assert not stage.proposals()
+    assert not stage.has_answer(request_id)
+    if is_granted:
+        stage.change(GRANT)
+    stage.settle()
+    assert stage.gateway.service.facts()["proposed"] == is_granted
+    assert isinstance(stage.answer(request_id), PutResponse) is is_granted
+
+
+def test_apply_refuses_a_write_whose_right_ends_on_its_way() -> None:
+    stage = GuardedStage(*SCENE, GRANT, ENABLE)
+    request_id = stage.request(PutRequest(b"a"))
+    stage.turn()
+    [proposal] = stage.proposals()
+    stage.change(RoleRevokePermissionRequest("ra", b"a", b"b"))
+    stage.commit(proposal)
+    stage.turn()
+    assert stage.error(request_id).number == PermissionDenied.number
+
+
+def test_without_a_leader_what_is_known_here_must_do() -> None:
+    stage = GuardedStage(*SCENE, GRANT, ENABLE)
+    stage.step_node(LeaderInfo(TERM + 1, 0, Role.FOLLOWER))
+    request_id = stage.request(MemberRemoveRequest(7))
+    stage.turn()
+    assert stage.error(request_id).number == PermissionDenied.number
+
+
+def test_a_gateway_that_has_not_heard_that_users_count_asks_again() -> None:
+    stage = GuardedStage(*SCENE, GRANT, ENABLE, hears=False)
+    assert isinstance(stage.do(PutRequest(b"a", b"1")), PutResponse)
+    assert stage.refusal(PutRequest(b"a"), BOB) is UserEmpty
+
+
+def test_a_batch_says_who_makes_each_request() -> None:
+    stage = GuardedStage(*SCENE, GRANT, ENABLE)
+    stage.hello(BOB, ClientHello(token=stage.token))
+    numbers = [
+        stage.request(PutRequest(b"a%d" % each), routing)
+        for each, routing in enumerate((ALICE, BOB, ALICE))
+    ]
+    stage.turn(1.0)
+    (proposal,) = stage.proposals()
+    batch = decoder_of(ProposalBatch).decode(proposal.data)
+    assert [caller.user for caller in batch.callers] == ["al"]
+    assert batch.caller_of == b""
+    stage.commit(proposal)
+    stage.turn()
+    assert stage.has_answer(numbers[0])
+
+
+def test_old_tokens_do_not_matter_once_authentication_is_off() -> None:
+    stage = GuardedStage(*SCENE, GRANT, ENABLE)
+    stage.change(AuthDisableRequest())
+    assert isinstance(stage.do(RangeRequest(b"c")), RangeResponse)
+    assert isinstance(stage.do(PutRequest(b"c")), PutResponse)
+
+
+def test_the_role_root_shows_everything_whatever_it_was_granted() -> None:
+    stage = GuardedStage(*SCENE, RoleAddRequest("root"), GRANT)
+    answer = stage.do(RoleGetRequest("root"))
+    assert isinstance(answer, RoleGetResponse)
+    assert answer.permissions == (Permission(PermissionType.READWRITE, b"", b"\0"),)
+    roles = stage.do(RoleListRequest())
+    assert isinstance(roles, RoleListResponse)
+    assert roles.roles == ("ra", "root")
+
+
+def test_frames_of_a_session_wait_for_the_right_to_watch() -> None:
+    stage = GuardedStage(*SCENE, ENABLE)
+    create = pack_frame(FrameType.WATCH, 1, encode(WatchCreateRequest(1, b"a")))
+    stage.frame(ALICE, create)
+    stage.frame(ALICE, create)
+    stage.turn()
+    assert not stage.to_watch
+    stage.change(GRANT)
+    stage.settle()
+    assert len(stage.to_watch) == 2
+
+
+@pytest.mark.parametrize("routing_id", [ALICE, BOB])
+def test_a_watch_stream_without_the_right_to_read_ends(routing_id: bytes) -> None:
+    stage = GuardedStage(*SCENE, GRANT, ENABLE)
+    stage.frame(routing_id, pack_frame(FrameType.WATCH, 9, encode(WatchCreateRequest(9, b"c"))))
+    stage.settle()
+    expected = PermissionDenied if routing_id == ALICE else UserEmpty
+    assert stage.error(9, routing_id).number == expected.number
+    assert not stage.to_watch
+
+
+def test_nobody_chooses_the_key_of_tokens() -> None:
+    stage = GuardedStage(*SCENE)
+    assert isinstance(stage.do(AuthEnableRequest(KEY)), AuthEnableResponse)
+    key = AuthTables(stage.backend.read()).state().token_key
+    assert len(key) == len(KEY)
+    assert key != KEY
+
+
+def test_a_new_user_never_loses_his_password_when_authentication_begins_meanwhile() -> None:
+    stage = GuardedStage(*SCENE, UserGrantRoleRequest("al", "root"), ENABLE, hears=False)
+    request_id = stage.request(UserAddRequest("new", "secret"))
+    stage.step_node(PasswordHashed(1, b"h"))
+    stage.settle()
+    # It must be asked for again with its password: here, only the hash is left.
+    assert stage.error(request_id).number == UserEmpty.number
+    with stage.backend.read() as transaction:
+        assert AuthTables(transaction).user("new") is None
+
+
+@pytest.mark.parametrize("is_named_first", [True, False])
+def test_who_asks_is_said_though_it_was_not_known_of_all(is_named_first: bool) -> None:
+    """A store that is not open yet tells of nobody who he is; apply has him asked for."""
+    stage = GuardedStage(*SCENE, GRANT, ENABLE)
+    service = stage.gateway.service
+    numbers = {}
+    for is_named in (is_named_first, not is_named_first):
+        service.set_backend(stage.backend if is_named else None)
+        for request in (PutRequest(b"a", b"1"), LeaseKeepAliveRequest(7)):
+            numbers[type(request), is_named] = stage.request(request)
+    service.set_backend(stage.backend)
+    stage.turn(1.0)
+    (proposal,) = stage.proposals()
+    batch = decoder_of(ProposalBatch).decode(proposal.data)
+    users = [caller_at(batch.callers, batch.caller_of, position).user for position in (0, 1)]
+    assert users == (["al", ""] if is_named_first else ["", "al"])
+    (question,) = stage.questions()
+    users = [caller_at(question.callers, question.caller_of, position).user for position in (0, 1)]
+    assert users == (["al", ""] if is_named_first else ["", "al"])
+    stage.commit(proposal)
+    stage.settle()
+    for is_named in (True, False):
+        assert isinstance(stage.answer(numbers[PutRequest, is_named]), PutResponse)
+
+
+def test_a_watch_outlives_the_token_that_it_was_created_with() -> None:
+    stage = GuardedStage(*SCENE, GRANT, ENABLE)
+    create = pack_frame(FrameType.WATCH, 9, encode(WatchCreateRequest(9, b"a")))
+    stage.frame(ALICE, create)
+    stage.settle()
+    (created,) = [each for each in stage.to_watch if isinstance(each, WatchForward)]
+    stage.now += 301
+    stage.frame(ALICE, pack_frame(FrameType.PING, 1))
+    response = WatchResponse(ResponseHeader(9, TERM), 1, 1, created=True)
+    stage.step_node(WatchDelivery(created.session_id, ((9, encode(response)),)))
+    stage.turn()
+    assert FrameType.WATCH in [header.type for header, _ in stage.received()]
+    stage.frame(ALICE, pack_frame(FrameType.WATCH, 10, encode(WatchCreateRequest(10, b"a"))))
+    stage.settle()
+    assert stage.error(10).number == InvalidAuthToken.number
+
+
+def test_nobody_waits_for_the_log_ins_of_others() -> None:
+    stage = GuardedStage(*SCENE, GRANT, ENABLE)
+    log_ins = [stage.request(AuthenticateRequest("al", "pw"), BOB) for _ in range(100)]
+    assert isinstance(stage.do(PutRequest(b"a")), PutResponse)
+    assert not any(stage.has_answer(each, BOB) for each in log_ins)
+
+
+def test_events_wait_for_the_rights_that_are_older_than_they() -> None:
+    stage = GuardedStage(*SCENE, GRANT, ENABLE)
+    stage.frame(ALICE, pack_frame(FrameType.WATCH, 9, encode(WatchCreateRequest(9, b"a"))))
+    stage.settle()
+    (created,) = [each for each in stage.to_watch if isinstance(each, WatchForward)]
+    stage.change(RoleRevokePermissionRequest("ra", b"a", b"b"))
+    # Watch was quicker than the news that rights have changed.
+    event = encode(WatchResponse(ResponseHeader(9, TERM), 1, 1))
+    stage.step_node(WatchDelivery(created.session_id, ((9, event),)))
+    stage.turn()
+    assert [header.type for header, _ in stage.received()] == [FrameType.ERR]

@@ -1,0 +1,219 @@
+"""Who makes a request: by token, by certificate, or nobody."""
+
+from __future__ import annotations
+
+import pytest
+
+from zetcd.apply.auth_tables import WritableAuthTables
+from zetcd.errors import AuthFailed, InvalidAuthToken, Unhealthy
+from zetcd.gateway.auth import identity as identity_module
+from zetcd.gateway.auth.identity import ANONYMOUS, Identity, token_in
+from zetcd.gateway.auth.simple_tokens import SimpleTokens
+from zetcd.messages.auth import AuthState, Caller, User
+from zetcd.runtime.memory_backend import MemoryBackend
+
+TTL = 300
+KEY = bytes(range(32))
+
+
+class Stage:
+    """A store, a gateway's identities, and two clocks."""
+
+    def __init__(self, *, has_tokens: bool = True) -> None:
+        self.wall = 1_700_000_000
+        self.now = 50.0
+        self.backend = MemoryBackend()
+        self.change(AuthState(is_enabled=True, revision=5, token_key=KEY), User("al", since=3))
+        self.has_tokens = has_tokens
+        self.identity = self.gateway()
+        self.identity.set_backend(self.backend)
+
+    def gateway(self) -> Identity:
+        tokens = SimpleTokens(TTL, lambda: self.wall, lambda: b"12345678")
+        return Identity(tokens if self.has_tokens else None, lambda: self.wall)
+
+    def change(self, state: AuthState, *users: User) -> None:
+        with self.backend.write() as transaction:
+            tables = WritableAuthTables(transaction)
+            tables.save_state(state)
+            for user in users:
+                tables.save_user(user)
+
+    def log_in(self) -> str:
+        found = self.identity.look_up("al")
+        assert found is not None
+        return self.identity.issue("al", found[0])
+
+    def pass_time(self, seconds: int) -> None:
+        self.wall += seconds
+        self.now += seconds
+
+    def caller(self, token: str = "", common_name: str = "") -> Caller | None:
+        return self.identity.caller(token, common_name, self.now)
+
+    def notice(self) -> None:
+        """As a gateway does in each turn."""
+        self.identity.look_up("")
+
+
+def state(revision: int, key: bytes = KEY, *, is_enabled: bool = True) -> AuthState:
+    return AuthState(is_enabled, revision, key)
+
+
+def test_while_authentication_is_off_tokens_are_not_even_looked_at() -> None:
+    stage = Stage()
+    stage.change(state(6, b"", is_enabled=False))
+    stage.notice()
+    assert stage.caller("rubbish") == ANONYMOUS
+    assert stage.caller("", "al") == ANONYMOUS
+
+
+def test_a_token_is_its_users_and_goes_before_the_certificate() -> None:
+    stage = Stage()
+    token = stage.log_in()
+    for _ in range(2):
+        assert stage.caller(token, "root") == Caller("al", 5)
+    with pytest.raises(InvalidAuthToken):
+        stage.caller("x.1", "root")
+
+
+def test_without_a_token_the_certificate_says_who_it_is() -> None:
+    stage = Stage()
+    assert stage.caller("", "kube") == Caller("kube", 5)
+    assert stage.caller() == ANONYMOUS
+
+
+def test_without_a_store_nobody_is_known_yet() -> None:
+    stage = Stage()
+    token = stage.log_in()
+    stage.identity.set_backend(None)
+    assert stage.identity.look_up("al") is None
+    fresh = stage.gateway()
+    for each in (token, ""):
+        assert fresh.caller(each, "al", stage.now) is None
+
+
+def test_a_token_is_good_at_a_member_that_was_not_asked_for_it() -> None:
+    stage = Stage()
+    token = stage.log_in()
+    stage.identity = stage.gateway()
+    stage.identity.set_backend(stage.backend)
+    assert stage.caller(token) == Caller("al", 5)
+
+
+def test_a_member_that_is_behind_waits_for_what_a_token_rests_upon() -> None:
+    stage = Stage()
+    stage.change(state(8))
+    token = stage.log_in()
+    stage.change(state(7))
+    assert stage.caller(token) is None
+    stage.change(state(8))
+    assert stage.caller(token) == Caller("al", 8)
+
+
+def test_a_token_ends_when_it_was_not_used_for_long_and_not_before() -> None:
+    stage = Stage()
+    used = stage.log_in()
+    stage.wall += 1
+    unused = stage.log_in()
+    for _ in range(5):
+        stage.pass_time(TTL - 2)
+        assert stage.caller(used) == Caller("al", 5)
+    fresh = stage.gateway()
+    fresh.set_backend(stage.backend)
+    with pytest.raises(InvalidAuthToken):
+        fresh.caller(unused, "", stage.now)
+    stage.pass_time(TTL)
+    with pytest.raises(InvalidAuthToken):
+        stage.caller(used)
+
+
+def test_use_counts_across_changes_of_other_users() -> None:
+    stage = Stage()
+    token = stage.log_in()
+    for revision in range(6, 10):
+        stage.pass_time(TTL - 1)
+        assert stage.caller(token) == Caller("al", 5)
+        stage.change(state(revision), User("bo", since=revision))
+        stage.notice()
+
+
+def test_a_new_password_and_a_new_user_of_the_same_name_end_tokens() -> None:
+    stage = Stage()
+    token = stage.log_in()
+    assert stage.caller(token) == Caller("al", 5)
+    stage.change(state(6), User("al", since=6))
+    stage.notice()
+    with pytest.raises(InvalidAuthToken):
+        stage.caller(token)
+
+
+def test_whoever_was_deleted_has_no_token() -> None:
+    stage = Stage()
+    token = stage.log_in()
+    assert stage.caller(token) == Caller("al", 5)
+    with stage.backend.write() as transaction:
+        WritableAuthTables(transaction).delete_user("al")
+    stage.change(state(6))
+    stage.notice()
+    with pytest.raises(InvalidAuthToken):
+        stage.caller(token)
+
+
+def test_turning_authentication_off_and_on_ends_all_tokens() -> None:
+    stage = Stage()
+    token = stage.log_in()
+    assert stage.caller(token) == Caller("al", 5)
+    stage.change(state(6, KEY[::-1]))
+    stage.notice()
+    with pytest.raises(InvalidAuthToken):
+        stage.caller(token)
+
+
+def test_before_a_restored_store_has_a_key_nobody_is_told_that_his_password_is_wrong() -> None:
+    stage = Stage()
+    stage.change(state(5, b""))
+    stage.notice()
+    with pytest.raises(Unhealthy):
+        stage.log_in()
+
+
+def test_without_a_kind_of_tokens_nobody_logs_in() -> None:
+    stage = Stage(has_tokens=False)
+    with pytest.raises(AuthFailed):
+        stage.log_in()
+    with pytest.raises(InvalidAuthToken):
+        stage.caller("any")
+    assert stage.caller("", "al") == Caller("al", 5)
+
+
+@pytest.mark.interpreted
+def test_what_is_remembered_is_bounded_and_what_is_used_stays(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(identity_module, "_KNOWN_MAX", 4)
+    stage = Stage()
+    used = stage.log_in()
+    for _ in range(6):
+        stage.pass_time(TTL // 2)
+        assert stage.caller(used) == Caller("al", 5)
+        for _ in range(3):
+            stage.wall += 1
+            stage.caller(stage.log_in())
+    assert len(stage.identity._known) + len(stage.identity._known_before) <= 8
+
+
+@pytest.mark.parametrize(
+    ("metadata", "token"),
+    [
+        ((), ""),
+        ((("user-agent", "x"), ("token", "T"), ("token", "U")), "T"),
+        ((("authorization", "A"), ("token", "T")), "T"),
+        ((("authorization", "A"), ("authorization", "B")), "A"),
+        ((("authorization", "Bearer A"),), "A"),
+        ((("authorization", "bearer A"),), "bearer A"),
+        ((("token", "Bearer T"),), "T"),
+    ],
+)
+def test_where_a_token_is(metadata: tuple[tuple[str, str], ...], token: str) -> None:
+    assert token_in(metadata) == token

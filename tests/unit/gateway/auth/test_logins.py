@@ -1,0 +1,179 @@
+"""Log-ins and new passwords at the gateway: passwords go to one actor only, and nobody learns who has one."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.unit.gateway.auth.test_identity import Stage, state
+from zetcd.errors import (
+    AuthFailed,
+    AuthNotEnabled,
+    PasswordTooLong,
+    PasswordTooShort,
+    RequestTooManyRequests,
+    ZetcdError,
+)
+from zetcd.gateway.auth.logins import Logins
+from zetcd.gateway.pending import Pending
+from zetcd.messages.auth import (
+    AuthenticateRequest,
+    AuthenticateResponse,
+    AuthState,
+    Caller,
+    User,
+    UserAddRequest,
+    UserChangePasswordRequest,
+)
+from zetcd.messages.base import Message
+from zetcd.messages.kv import ResponseHeader
+from zetcd.messages.node import PasswordCheck, PasswordChecked, PasswordHash, PasswordHashed
+
+HASH = b"$2a$10$hash"
+
+
+class Answers:
+    """Implements `Replies` as far as log-ins need it."""
+
+    def __init__(self) -> None:
+        self.responses: list[Message] = []
+        self.errors: list[ZetcdError] = []
+
+    def answer(self, pending: Pending, response: Message) -> None:
+        if pending.is_open:
+            pending.is_open = False
+            self.responses.append(response)
+
+    def fail(self, pending: Pending, error: ZetcdError) -> None:
+        if pending.is_open:
+            pending.is_open = False
+            self.errors.append(error)
+
+
+class LoginStage(Stage):
+    """The same with log-ins."""
+
+    def __init__(self, *, password_length_min: int = 0) -> None:
+        super().__init__()
+        self.change(state(5), User("al", HASH, since=3), User("cn", HASH, no_password=True))
+        self.answers = Answers()
+        self.logins = Logins(
+            self.identity,
+            self.answers,  # type: ignore[arg-type]
+            lambda: ResponseHeader(9, 2),
+            password_length_min=password_length_min,
+        )
+
+    def begin(self, request: Message) -> Pending:
+        return Pending(None, 1, request, started=self.now, deadline=self.now + 7)
+
+    def authenticate(self, name: str, password: str = "right") -> Pending:
+        pending = self.begin(AuthenticateRequest(name, password))
+        self.logins.authenticate(pending)
+        return pending
+
+
+def test_who_knows_the_password_gets_a_token() -> None:
+    stage = LoginStage()
+    pending = stage.authenticate("al")
+    question = PasswordCheck(1, "al", "right", HASH, pending.deadline)
+    assert stage.logins.take() == [question]
+    assert stage.logins.take() == []
+    stage.logins.checked(PasswordChecked(1, is_right=True))
+    (response,) = stage.answers.responses
+    assert isinstance(response, AuthenticateResponse)
+    assert response.header == ResponseHeader(9, 2)
+    assert stage.caller(response.token) == Caller("al", 5)
+
+
+def test_unknown_users_and_those_without_password_are_refused_like_a_wrong_one() -> None:
+    stage = LoginStage()
+    for name in ("al", "nobody", "cn"):
+        stage.authenticate(name)
+    questions = stage.logins.take()
+    assert [each.password_hash for each in questions if isinstance(each, PasswordCheck)] == [
+        HASH,
+        b"",
+        b"",
+    ]
+    for question in questions:
+        stage.logins.checked(PasswordChecked(question.request_id))
+    assert [type(error) for error in stage.answers.errors] == [AuthFailed] * 3
+
+
+def test_while_authentication_is_off_nobody_logs_in() -> None:
+    stage = LoginStage()
+    stage.change(AuthState())
+    with pytest.raises(AuthNotEnabled):
+        stage.authenticate("al")
+
+
+def test_a_password_that_changed_meanwhile_is_looked_at_again() -> None:
+    stage = LoginStage()
+    stage.authenticate("al")
+    stage.change(state(6), User("al", b"$2a$10$new", since=6))
+    stage.logins.take()
+    stage.logins.checked(PasswordChecked(1, is_right=True))
+    assert not stage.answers.responses
+    (question,) = stage.logins.take()
+    assert question.request_id == 2
+    assert isinstance(question, PasswordCheck)
+    assert question.password_hash == b"$2a$10$new"
+
+
+def test_a_new_password_is_replaced_by_its_hash_before_anybody_else_sees_it() -> None:
+    stage = LoginStage()
+    went_on: list[Message] = []
+    for request in (UserAddRequest("bo", "secret"), UserChangePasswordRequest("al", "secret")):
+        stage.logins.hash(stage.begin(request), lambda pending: went_on.append(pending.request))
+    assert [type(each) for each in stage.logins.take()] == [PasswordHash, PasswordHash]
+    assert not went_on
+    for number in (1, 2):
+        stage.logins.hashed(PasswordHashed(number, HASH))
+    assert went_on == [
+        UserAddRequest("bo", password_hash=HASH),
+        UserChangePasswordRequest("al", password_hash=HASH),
+    ]
+
+
+def test_passwords_of_a_wrong_length_are_refused() -> None:
+    stage = LoginStage(password_length_min=8)
+    for password, error in (("é" * 37, PasswordTooLong), ("é" * 7, PasswordTooShort)):
+        with pytest.raises(error):
+            stage.logins.hash(stage.begin(UserAddRequest("bo", password)), lambda _: None)
+    for password in ("é" * 36, "é" * 8):
+        stage.logins.hash(stage.begin(UserAddRequest("bo", password)), lambda _: None)
+    assert len(stage.logins.take()) == 2
+
+
+def test_what_is_refused_afterwards_is_the_answer() -> None:
+    stage = LoginStage()
+
+    def refuse(pending: Pending) -> None:
+        assert pending.is_open
+        raise AuthFailed
+
+    stage.logins.hash(stage.begin(UserAddRequest("bo", "x")), refuse)
+    stage.logins.hashed(PasswordHashed(1, HASH))
+    stage.logins.hash(stage.begin(UserAddRequest("bo", "x")), refuse)
+    stage.logins.hashed(PasswordHashed(2, error=RequestTooManyRequests.number))
+    stage.authenticate("al")
+    stage.logins.checked(PasswordChecked(3, error=RequestTooManyRequests.number))
+    assert [type(error) for error in stage.answers.errors] == [
+        AuthFailed,
+        RequestTooManyRequests,
+        RequestTooManyRequests,
+    ]
+
+
+def test_a_new_password_actor_is_asked_for_all_who_still_wait() -> None:
+    stage = LoginStage()
+    given_up, waiting = stage.authenticate("al"), stage.authenticate("al")
+    stage.logins.take()
+    given_up.is_open = False
+    stage.logins.password_restarted()
+    assert [each.request_id for each in stage.logins.take()] == [2]
+    stage.logins.checked(PasswordChecked(1, is_right=True))
+    assert waiting.is_open
+    stage.logins.checked(PasswordChecked(2, is_right=True))
+    stage.logins.checked(PasswordChecked(2, is_right=True))
+    assert len(stage.answers.responses) == 1

@@ -1,0 +1,185 @@
+"""A stopped member becomes the only one of its cluster, or is left as it is with a reason."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Sequence
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from tests.unit.offline.check.member_files import CLUSTER_ID, MEMBER_ID, MemberFiles, entry
+from zetcd.errors import DataDirMismatch, ExitCode, NothingToRestore, WalCorruption
+from zetcd.messages.cluster import Member
+from zetcd.messages.kv import PutRequest
+from zetcd.messages.raft import ConfState, Life, LogEntry
+from zetcd.offline.check import CheckOptions, Verdict, check_member
+from zetcd.offline.check.log_check import LogContent, read_log
+from zetcd.offline.lone_member import LoneMember, make_lone
+from zetcd.raft.lone_member import conf_after
+from zetcd.raft.membership import bootstrap_entries
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.runtime_directory import DataDirectory
+from zetcd.utl.main import run
+
+#: Nobody answers at port 1.
+MEMBERS = (
+    Member(MEMBER_ID, "a", ("http://127.0.0.1:1",)),
+    Member(0xB2, "b", ("http://127.0.0.1:1",)),
+    Member(0xC3, "c", ("http://127.0.0.1:1",)),
+)
+
+
+def log_of(*members: Member) -> list[LogEntry]:
+    """Return the founders and some writes."""
+    founders = bootstrap_entries(members)
+    puts = [entry(index, PutRequest(b"%d" % index, b"v")) for index in range(len(founders) + 1, 20)]
+    return [*founders, *puts]
+
+
+def files_of(directory: Path, log: Sequence[LogEntry], commit: int = 10) -> MemberFiles:
+    files = MemberFiles(directory)
+    files.write_log(log, commit=commit, life=Life(1))
+    return files
+
+
+def whole(files: MemberFiles) -> LogContent:
+    content = read_log(OSFileSystem(), str(files.paths.wal_dir))
+    assert content is not None
+    return content
+
+
+def members_of(files: MemberFiles) -> ConfState:
+    """Return who is a member at the end of the log, all of which must be committed."""
+    with closing(whole(files)) as content:
+        mark, last = content.index.snapshot, content.index.last_index
+        assert content.index.hard_state.commit == last
+        added = [each for batch in content.entries(mark.index + 1, last + 1) for each in batch]
+        return conf_after(mark.conf_state, added)
+
+
+@pytest.mark.parametrize("applied", [0, 5, 19])
+def test_it_is_alone_with_everything_that_it_had(tmp_path: Path, applied: int) -> None:
+    log = log_of(*MEMBERS)
+    files = files_of(tmp_path, log)
+    if applied:
+        files.write_store(log[:applied])
+    made = make_lone(files.paths)
+    assert (made.cluster_id, made.member_id) == (CLUSTER_ID, MEMBER_ID)
+    assert [each.id for each in made.removed] == [0xB2, 0xC3]
+    if applied:
+        assert made.removed_names() == ("b (b2)", "c (c3)")
+    assert members_of(files) == ConfState((MEMBER_ID,))
+    with closing(whole(files)) as content:
+        assert [each for batch in content.entries(1, 20) for each in batch] == log
+    before = files.segments()[-1].read_bytes()
+    assert make_lone(files.paths) == LoneMember(CLUSTER_ID, MEMBER_ID, ())
+    assert files.segments()[-1].read_bytes() == before
+
+
+def test_a_loss_of_power_leaves_it_as_it_was_or_alone(tmp_path: Path) -> None:
+    """Any part of what is written may be missing."""
+    files = files_of(tmp_path, log_of(*MEMBERS))
+    path = files.segments()[-1]
+    before = path.read_bytes()
+    make_lone(files.paths)
+    after = path.read_bytes()
+    changed = [place for place in range(len(after)) if after[place] != before[place]]
+    for end in (changed[0] + 1, changed[len(changed) // 2], changed[-1]):
+        path.write_bytes(after[:end] + before[end:])
+        with closing(whole(files)) as content:
+            assert content.index.last_index == 19
+        make_lone(files.paths)
+        assert members_of(files) == ConfState((MEMBER_ID,))
+
+
+def test_what_only_the_store_has_is_kept(tmp_path: Path) -> None:
+    """The processes died while the disk was behind: the store has applied what the log never got."""
+    log = log_of(*MEMBERS)
+    files = files_of(tmp_path, log[:15])
+    files.write_store([*log[:14], *(entry(each, PutRequest(b"new"), term=2) for each in (15, 16))])
+    make_lone(files.paths)
+    assert members_of(files) == ConfState((MEMBER_ID,))
+    with closing(whole(files)) as content:
+        assert (content.index.snapshot.index, content.index.snapshot.term) == (16, 2)
+        assert content.index.first_index == 17
+    # The store may be discarded now: the checkpoint has everything.
+    report = check_member(files.paths, CheckOptions(prefers_oldest=True))
+    assert report.verdict is Verdict.OK, report
+
+
+def refusal(files: MemberFiles, kind: type[Exception]) -> str:
+    """Return why nothing was done; no file may have changed."""
+    before = [each.read_bytes() for each in files.segments()]
+    with pytest.raises(kind) as caught:
+        make_lone(files.paths)
+    assert [each.read_bytes() for each in files.segments()] == before
+    return str(caught.value)
+
+
+def test_nothing_to_go_on_from(tmp_path: Path) -> None:
+    files = MemberFiles(tmp_path)
+    assert f"there is no log of a member in {files.paths.wal_dir}" in refusal(
+        files, DataDirMismatch
+    )
+    assert not list(files.paths.data_dir.iterdir())
+
+
+def test_a_member_that_had_lost_its_disk_is_not_believed(tmp_path: Path) -> None:
+    files = MemberFiles(tmp_path)
+    files.write_log(log_of(*MEMBERS), commit=19)
+    assert "had lost its disk, or was new" in refusal(files, DataDirMismatch)
+
+
+def test_a_log_without_its_beginning_needs_a_checkpoint(tmp_path: Path) -> None:
+    log = log_of(*MEMBERS)
+    log += [entry(each, PutRequest(b"k", b"v" * 2000)) for each in range(20, 40)]
+    files = MemberFiles(tmp_path)
+    files.write_log(log, commit=39, marks=[30], released=25, life=Life(1))
+    said = refusal(files, NothingToRestore)
+    assert "what was before them is missing: a checkpoint at" in said
+    assert str(files.paths.checkpoint_dir) in said
+    files.write_checkpoint(log[:30])
+    make_lone(files.paths)
+    assert members_of(files) == ConfState((MEMBER_ID,))
+
+
+def test_a_damaged_log(tmp_path: Path) -> None:
+    files = files_of(tmp_path, log_of(*MEMBERS))
+    files.flip_bit(files.segments()[0], 700)
+    assert "take another member that is left" in refusal(files, WalCorruption)
+
+
+def test_a_member_that_was_removed_or_runs(tmp_path: Path) -> None:
+    files = files_of(tmp_path / "removed", log_of(*MEMBERS[1:]))
+    assert "the others had removed this member" in refusal(files, DataDirMismatch)
+    files = files_of(tmp_path / "runs", log_of(*MEMBERS))
+    with closing(DataDirectory.open(files.paths.data_dir)):
+        assert "is in use by the supervisor with pid" in refusal(files, DataDirMismatch)
+
+
+def test_members_that_could_serve_are_not_removed(tmp_path: Path) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        url = f"http://127.0.0.1:{server.getsockname()[1]}"
+        log = log_of(*MEMBERS[:2], Member(0xC3, "c", (url,)))
+        files = files_of(tmp_path, log)
+        files.write_store(log)
+        assert f"the majority is not lost: c ({url}) and this member" in refusal(
+            files, DataDirMismatch
+        )
+    make_lone(files.paths)
+
+
+def test_the_command_says_what_it_did(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    log = log_of(*MEMBERS)
+    files = files_of(tmp_path, log)
+    files.write_store(log)
+    command = ["force-new-cluster", "--data-dir", str(files.paths.data_dir)]
+    assert run(command) == ExitCode.OK
+    assert capsys.readouterr().out == (
+        "Member a1 is the only member of cluster c1 now. Removed: b (b2), c (c3)\n"
+        "Start it as before, then add new members: zetcdctl member add\n"
+    )
+    assert run(command) == ExitCode.OK
+    assert "already; nothing was changed" in capsys.readouterr().out

@@ -1,0 +1,120 @@
+"""An export has everything that a stopped member has, whether that is in its store, its log or its checkpoints."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Sequence
+from pathlib import Path
+
+import pytest
+
+from tests.unit.offline.check.member_files import MAP_BYTES, MemberFiles, history
+from zetcd.errors import ExitCode
+from zetcd.etcd_snapshot import Import, ImportOptions
+from zetcd.messages.raft import LogEntry
+from zetcd.mvcc.state import load_state
+from zetcd.runtime.lmdb import trust as lmdb_trust
+from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.runtime.memory_backend import MemoryBackend
+from zetcd.utl.files import opened
+from zetcd.utl.main import run
+
+LOG = history()
+LAST = len(LOG)
+
+
+def revision_after(entries: Sequence[LogEntry], directory: Path) -> int:
+    """Return the revision that ``entries`` lead to."""
+    files = MemberFiles(directory)
+    files.write_store(entries)
+    backend = LmdbBackend(files.paths.store_dir, map_bytes=MAP_BYTES, readonly=True)
+    with backend.read() as transaction:
+        revision = load_state(transaction).current_revision
+    backend.close()
+    return revision
+
+
+def exported_revision(files: MemberFiles) -> int:
+    """Export a member and return the revision in the file; nothing may be changed or left behind."""
+    before = files.contents()
+    file = files.paths.data_dir.parent / "out" / "saved.db"
+    file.parent.mkdir()
+    assert run(["export", str(file), "--data-dir", str(files.paths.data_dir)]) == ExitCode.OK
+    assert [each.name for each in file.parent.iterdir()] == ["saved.db"]
+    assert files.contents() == before
+    with opened(file, verifies=True, needs_digest=True) as reader:
+        importing = Import(reader, MemoryBackend(), ImportOptions())
+        while (state := importing.step()) is None:
+            pass
+    return state.current_revision
+
+
+@pytest.mark.parametrize(
+    ("case", "said"),
+    [
+        ("behind", ""),
+        ("gone", "there is no store in"),
+        ("doubtful", "was not closed, and the machine, the disk or its mount has changed"),
+        ("damaged", "the file is damaged"),
+    ],
+)
+def test_the_log_has_what_the_store_lacks(
+    tmp_path: Path, case: str, said: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    files = MemberFiles(tmp_path / "member")
+    # Of the last entries it is not known that they are committed.
+    files.write_log(LOG, commit=LAST - 5)
+    files.write_store(LOG[:20] if case == "behind" else LOG)
+    if case == "gone":
+        shutil.rmtree(files.paths.store_dir)
+    elif case == "doubtful":
+        lmdb_trust.distrust(files.paths.store_dir)
+    elif case == "damaged":
+        os.truncate(files.paths.store_dir / "data.mdb", 20_000)
+    assert exported_revision(files) == revision_after(LOG, tmp_path / "expected")
+    note = capsys.readouterr().err
+    assert said in note
+    assert bool(note) == bool(said)
+
+
+def test_a_checkpoint_has_what_the_log_lacks(tmp_path: Path) -> None:
+    files = MemberFiles(tmp_path / "member")
+    files.write_log(LOG, commit=LAST, marks=[30], released=25)
+    files.write_checkpoint(LOG[:30])
+    assert exported_revision(files) == revision_after(LOG, tmp_path / "expected")
+
+
+@pytest.mark.parametrize("is_gone", [True, False])
+def test_a_whole_store_is_enough(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], *, is_gone: bool
+) -> None:
+    files = MemberFiles(tmp_path / "member")
+    files.write_log(LOG, commit=LAST)
+    files.write_store(LOG)
+    if is_gone:
+        shutil.rmtree(files.paths.wal_dir)
+    else:
+        files.flip_bit(files.segments()[0], 700)
+    assert exported_revision(files) == revision_after(LOG, tmp_path / "expected")
+    assert "the store is whole, and may lack the last writes" in capsys.readouterr().err
+
+
+def test_what_cannot_be_had_is_named(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    files = MemberFiles(tmp_path / "member")
+    files.write_log(LOG, commit=LAST, marks=[30], released=25)
+    command = ["export", str(tmp_path / "out.db"), "--data-dir", str(files.paths.data_dir)]
+    assert run(command) == ExitCode.CORRUPTION
+    said = capsys.readouterr().err
+    assert "what was before them is missing: a checkpoint at" in said
+    assert f"in {files.paths.checkpoint_dir} (there is none)" in said
+    damaged = files.write_checkpoint(LOG[:30])
+    files.flip_bit(damaged, 5000)
+    assert run(command) == ExitCode.CORRUPTION
+    assert "(checkpoint 30 is damaged: " in capsys.readouterr().err
+    files.flip_bit(files.segments()[0], 700)
+    assert run(command) == ExitCode.CORRUPTION
+    assert "take another member that is left, or restore the newest backup" in (
+        capsys.readouterr().err
+    )
+    assert not list(tmp_path.glob("out.db*"))

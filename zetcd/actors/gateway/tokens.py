@@ -1,0 +1,41 @@
+"""Responsible for the kind of tokens that ``auth-token`` chooses."""
+
+from __future__ import annotations
+
+import secrets
+import time
+
+from zetcd.auth.tokens import NONCE_BYTES
+from zetcd.config import Config
+from zetcd.config.auth_token import parse_auth_token
+from zetcd.errors import ConfigError, Problem
+from zetcd.gateway.auth.identity import Tokens
+from zetcd.gateway.auth.simple_tokens import SimpleTokens
+
+
+def tokens_of(config: Config) -> Tokens | None:
+    """Return what makes and checks tokens; None: nobody logs in by password.
+
+    Raises:
+        ConfigError: a file of keys cannot be used.
+    """
+    options = parse_auth_token(config.auth_token)
+    if options is None:
+        if not config.auth_token:
+            return None
+        return SimpleTokens(
+            config.auth_token_ttl, _wall_seconds, lambda: secrets.token_bytes(NONCE_BYTES)
+        )
+    from zetcd.runtime.jwt_keys import JwtTokens  # noqa: PLC0415 - costs half a second to load
+
+    try:
+        return JwtTokens(options, _wall_seconds)
+    except (OSError, ValueError) as error:
+        problem = Problem(
+            "auth-token", config.auth_token, f"cannot be used: {error}", "mend or replace the files"
+        )
+        raise ConfigError(problems=[problem]) from None
+
+
+def _wall_seconds() -> int:
+    return int(time.time())

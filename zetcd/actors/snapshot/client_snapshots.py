@@ -1,0 +1,284 @@
+"""Responsible for snapshots that clients save: made on request, kept while they are read.
+
+    SnapshotRead ──► copy of the store's pages ──► etcd's buckets, a slice a turn ──► digest ──► SnapshotPart ...
+
+Part of the snapshot actor. The copy of the pages holds up no page of the store for longer than a checkpoint
+does; the rest works on the copy. One file is made at a time; those that are whole are kept until they have
+been read to the end, or nobody has read on for a while.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+
+import structlog
+
+from zetcd.actors.crowding import Crowding
+from zetcd.etcd_snapshot import Export
+from zetcd.keys.encryption import EncryptionKeys
+from zetcd.messages.node import SnapshotPart, SnapshotRead
+from zetcd.runtime.clock import Clock
+from zetcd.runtime.files.checkpoints import SLICE_BYTES, CheckpointFiles, CheckpointSource
+from zetcd.runtime.files.durable import File
+from zetcd.runtime.files.secret_file import SecretFile
+from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.runtime.mailbox import Address
+from zetcd.snapshot.checkpoint_format import PARTIAL_SUFFIX
+
+#: Bytes of one part: what a gateway holds for a client that reads slowly.
+PART_BYTES: Final = 256 * 1024
+#: Files at once; each is as large as what the store holds.
+BACKUPS_MAX: Final = 4
+#: A file that nobody reads on is removed.
+IDLE_SECONDS_MAX: Final = 60.0
+#: An actor sleeps whole milliseconds. What it sleeps too long counts for the next rest.
+_LATE_SECONDS: Final = 0.001
+
+
+@dataclass(slots=True)
+class _Backup:
+    """One file, and who reads it."""
+
+    id: int
+    reader: Address
+    #: Does the work until the file is whole. Each step says whether it holds pages of the store.
+    steps: Iterator[bool]
+    used_at: float
+    #: From then on no file rests until this one is whole.
+    rest_until: float
+    file: File | SecretFile | None = None
+    #: Bytes with the digest; 0 = not whole yet.
+    total_bytes: int = 0
+    #: Requests that wait until it is.
+    waiting: list[SnapshotRead] = field(default_factory=list)
+
+
+class Backups:
+    """The snapshots that clients of this member are saving."""
+
+    def __init__(
+        self,
+        files: CheckpointFiles,
+        *,
+        clock: Clock,
+        first_id: int,
+        map_bytes: int,
+        encryption_keys: EncryptionKeys | None = None,
+        send: Callable[[Address, SnapshotPart], bool],
+    ) -> None:
+        """Start without files; what an earlier process left has been removed.
+
+        Args:
+            files: The checkpoints; snapshots are made beside them.
+            clock: Says how long a slice took, and how crowded the machine is.
+            first_id: Above every id that an earlier process has given out.
+            map_bytes: What a copy of the store may hold.
+            encryption_keys: Decrypt it: clients get clear text.
+            send: Sends to a gateway.
+        """
+        self._files = files
+        self._filesystem = files.filesystem
+        self._directory = files.directory
+        self._clock = clock
+        self._crowding = Crowding(clock)
+        self._next_slice = 0.0
+        self._last_id = first_id
+        self._map_bytes = map_bytes
+        self._encryption_keys = encryption_keys
+        self._send = send
+        self._backups: dict[int, _Backup] = {}
+        self._made_count = 0
+        #: Files that were given up: the disk was full, or the store was replaced.
+        self.failed_count = 0
+        self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
+
+    # --- requests -----------------------------------------------------------------------------------
+
+    def read(
+        self, sender: Address, request: SnapshotRead, source: CheckpointSource | None, now: float
+    ) -> None:
+        """Answer with a part; the one that a client begins with takes as long as the file does."""
+        if not request.snapshot_id:
+            self._begin(sender, request, source, now)
+            return
+        backup = self._backups.get(request.snapshot_id)
+        if backup is None or backup.reader != sender:
+            self._refuse(sender, request, "this snapshot has been removed")
+            return
+        backup.used_at = now
+        if backup.total_bytes:
+            self._answer(backup, request)
+        else:
+            backup.waiting.append(request)
+
+    def _begin(
+        self, sender: Address, request: SnapshotRead, source: CheckpointSource | None, now: float
+    ) -> None:
+        if source is None:
+            self._refuse(sender, request, "the store is not ready yet")
+            return
+        if len(self._backups) >= BACKUPS_MAX:
+            self._refuse(sender, request, f"{BACKUPS_MAX} snapshots are being saved")
+            return
+        self._last_id += 1
+        backup = _Backup(
+            self._last_id, sender, iter(()), now, now + request.rest_seconds, waiting=[request]
+        )
+        backup.steps = self._make(backup, source)
+        self._backups[backup.id] = backup
+
+    def forget(self, reader: Address) -> None:
+        """Remove what a gateway that is gone was reading."""
+        for backup in [each for each in self._backups.values() if each.reader == reader]:
+            self._remove(backup)
+
+    def store_closed(self, reason: str) -> None:
+        """Give up what is still being made: its source is closed."""
+        for backup in [each for each in self._backups.values() if not each.total_bytes]:
+            self._give_up(backup, reason)
+
+    # --- turns --------------------------------------------------------------------------------------
+
+    def advance(self, now: float) -> None:
+        """Do a slice of the oldest file that is not whole."""
+        for backup in [each for each in self._backups.values() if each.total_bytes]:
+            if now >= backup.used_at + IDLE_SECONDS_MAX:
+                self._remove(backup)
+        making = next((each for each in self._backups.values() if not each.total_bytes), None)
+        if making is None or now < self._next_slice:
+            return
+        began = self._clock.worked()
+        try:
+            holds_store = next(making.steps)
+        except StopIteration:
+            making.used_at = now
+            waiting, making.waiting = making.waiting, []
+            for request in waiting:
+                self._answer(making, request)
+        except OSError as error:
+            self._give_up(making, str(error))
+        else:
+            seconds = self._clock.worked() - began
+            rest = self._rest(now, holds_store=holds_store)
+            self._next_slice = max(self._next_slice, now - _LATE_SECONDS) + seconds * (1 + rest)
+
+    def _rest(self, now: float, *, holds_store: bool) -> float:
+        """Return the seconds of rest for each second of work."""
+        if any(now >= each.rest_until for each in self._backups.values() if not each.total_bytes):
+            return 0.0
+        # The store grows while its pages are held, so that part gets half of a core at least.
+        return min(1.0, self._crowding.rest()) if holds_store else self._crowding.rest()
+
+    def wake_at(self) -> float:
+        """Return when `advance` has something to do, infinity = never without input."""
+        return min(
+            (
+                each.used_at + IDLE_SECONDS_MAX if each.total_bytes else self._next_slice
+                for each in self._backups.values()
+            ),
+            default=float("inf"),
+        )
+
+    def _make(self, backup: _Backup, source: CheckpointSource) -> Iterator[bool]:
+        """Make the file: pages, buckets, digest."""
+        pages_path = self._path(backup, "pages")
+        yield from self._copy_pages(pages_path, source)
+        plain = self._filesystem.open(self._path(backup, "snapshot"), is_new=True)
+        # Clients get clear text; the disk of a member with keys gets none.
+        file = backup.file = plain if self._encryption_keys is None else SecretFile(plain)
+        copy = LmdbBackend(
+            Path(pages_path),
+            map_bytes=self._map_bytes,
+            readonly=True,
+            has_writer=False,
+            is_file=True,
+            keys=self._encryption_keys,
+        )
+        try:
+            with copy.read() as transaction:
+                export = Export(transaction, file.pwrite)
+                while (size := export.step()) is None:
+                    self._files.require_room()
+                    yield False
+        finally:
+            copy.close()
+        self._filesystem.unlink(pages_path)
+        digest = hashlib.sha256()
+        for offset in range(0, size, SLICE_BYTES):
+            digest.update(file.pread(min(SLICE_BYTES, size - offset), offset))
+            yield False
+        file.pwrite(digest.digest(), size)
+        backup.total_bytes = size + digest.digest_size
+        self._made_count += 1
+        self._log.info("snapshot made for a client", bytes=backup.total_bytes)
+
+    def _copy_pages(self, path: str, source: CheckpointSource) -> Iterator[bool]:
+        """Copy the store as it is now: its pages are held up so long."""
+        file = self._filesystem.open(path, is_new=True)
+        copy = source.begin_copy()
+        try:
+            self._files.require_room(copy.bytes_total)
+            for offset in range(0, copy.bytes_total, SLICE_BYTES):
+                file.pwrite(copy.pread(SLICE_BYTES, offset), offset)
+                yield True
+        finally:
+            copy.close()
+            file.close()
+
+    # --- answers ------------------------------------------------------------------------------------
+
+    def _answer(self, backup: _Backup, request: SnapshotRead) -> None:
+        assert backup.file is not None, "it is whole"
+        size = min(PART_BYTES, backup.total_bytes - request.offset)
+        if size <= 0:
+            self._refuse(backup.reader, request, f"offset {request.offset} is after the end")
+            return
+        blob = backup.file.pread(size, request.offset)
+        self._send(
+            backup.reader,
+            SnapshotPart(request.request_id, backup.id, backup.total_bytes, blob),
+        )
+        if request.offset + size == backup.total_bytes:
+            self._remove(backup)
+
+    def _refuse(self, to: Address, request: SnapshotRead, failure: str) -> None:
+        self._send(to, SnapshotPart(request.request_id, request.snapshot_id, failure=failure))
+
+    def _give_up(self, backup: _Backup, reason: str) -> None:
+        self.failed_count += 1
+        self._log.error("no snapshot could be made for a client", error=reason)
+        for request in backup.waiting:
+            self._refuse(backup.reader, request, reason)
+        self._remove(backup)
+
+    def _remove(self, backup: _Backup) -> None:
+        del self._backups[backup.id]
+        close = getattr(backup.steps, "close", None)
+        if close is not None:
+            close()
+        if backup.file is not None:
+            backup.file.close()
+        names = self._filesystem.list_names(self._directory)
+        for kind in ("pages", "snapshot"):
+            path = self._path(backup, kind)
+            if path.rpartition("/")[2] in names:
+                self._filesystem.unlink(path)
+
+    def _path(self, backup: _Backup, kind: str) -> str:
+        return f"{self._directory}/backup-{backup.id}-{kind}{PARTIAL_SUFFIX}"
+
+    def facts(self) -> tuple[tuple[str, str], ...]:
+        """Return what `zetcd status` shows; sorted."""
+        return (
+            ("backups_made", str(self._made_count)),
+            ("backups_open", str(len(self._backups))),
+        )
+
+    def close(self) -> None:
+        """Remove everything."""
+        for backup in list(self._backups.values()):
+            self._remove(backup)

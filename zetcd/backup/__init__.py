@@ -1,0 +1,22 @@
+"""Archives a member's log continuously, and restores from the archive.
+
+How it works
+    ``zetcd backup run`` is a process beside a member. Once a second it reads what is new in the log on disk, and
+    within ten seconds it uploads the committed entries as an archive segment. ``restore`` makes a data directory from
+    a base backup and the segments behind it. ``verify`` does the same and discards the result.
+    `zetcd.archive` has the formats and the schedule; `zetcd.commands.backup` has the command lines.
+
+Files
+    archiver     one log into one archive, step by step     run          ``run``: pauses, signals, log
+    repository   one cluster's objects in an object store   stores       directories, buckets, encrypted files
+    join         makes few segments of many                 repair       writes missing segments again
+    base_backup  ``now``: a base backup from the archive    base_upload  uploads one while changes continue
+    replay       a store as it was                          restore      ``restore``: a new cluster at some point
+    listing      ``list``: what can be restored             verify       ``verify``: reads and executes everything
+    inspect      ``log`` and ``get``: changes and old keys  prove        ``prove``: compares with the running cluster
+    revert       ``revert``: puts keys back                 prune        ``prune``: removes what is no longer needed
+    export       ``export``: a snapshot file for etcd
+
+Not implemented
+    Restoring a part of the keys into a new cluster.
+"""

@@ -1,0 +1,27 @@
+"""Responsible for ``zetcd backup export``: a point of an archive as a snapshot file that etcd reads, too."""
+
+from __future__ import annotations
+
+import tempfile
+from contextlib import closing
+from pathlib import Path
+
+from zetcd.backup.replay import Progress
+from zetcd.backup.repository import StoredArchive
+from zetcd.backup.restore import Point, replayed
+from zetcd.offline.stopped import snapshot_file
+
+
+def export(archive: StoredArchive, point: Point, file: Path, progress: Progress) -> int:
+    """Write the snapshot file; return its bytes.
+
+    Raises:
+        NotArchived, CorruptArchive, ArchiveMismatch: as `restoring.restore`.
+        OSError: the file cannot be written, or there is no room for a temporary store beside it.
+    """
+    with (
+        snapshot_file(file) as write,
+        tempfile.TemporaryDirectory(prefix="zetcd-export-", dir=file.parent) as name,
+        closing(replayed(archive, point, Path(name), progress)) as replay,
+    ):
+        return write(replay.backend)

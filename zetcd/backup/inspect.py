@@ -1,0 +1,188 @@
+"""Responsible for looking into an archive: keys as they were, and who changed what when.
+
+Both make a temporary store, as a restore does.
+"""
+
+from __future__ import annotations
+
+import tempfile
+from bisect import bisect_left
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from zetcd.archive.cover import routes, spans
+from zetcd.archive.times import time_text
+from zetcd.backup.replay import Progress, Replay
+from zetcd.backup.repository import StoredArchive
+from zetcd.backup.restore import (
+    Point,
+    Target,
+    begun,
+    find,
+    naming_the_last_good,
+    replayed,
+)
+from zetcd.errors import NotArchived
+from zetcd.messages.kv import Event, EventType, KeyValue, RangeRequest
+from zetcd.mvcc.backend import Table
+from zetcd.mvcc.range import execute_range
+from zetcd.mvcc.record import event_of
+from zetcd.mvcc.revision import pack_key, unpack_key
+from zetcd.mvcc.view import View
+from zetcd.scalars import Revision
+
+#: Of temporary directories.
+_PREFIX: Final = "zetcd-look-"
+#: Keys that are read at once.
+_PAGE_KEYS: Final = 100
+
+
+class KeyRange(NamedTuple):
+    """One key, or all that are less than ``end``."""
+
+    key: bytes
+    #: Empty = one key; a zero byte = there is no end.
+    end: bytes = b""
+
+    def __contains__(self, key: object) -> bool:
+        """Say whether a key belongs to it."""
+        assert isinstance(key, bytes)
+        if not self.end:
+            return key == self.key
+        return self.key <= key and (self.end == b"\0" or key < self.end)
+
+
+class Change(NamedTuple):
+    """One change of one key."""
+
+    revision: Revision
+    #: When it had been seen, in UTC; empty = it is not known.
+    time: str
+    event: Event
+
+    @property
+    def is_delete(self) -> bool:
+        """The key was deleted."""
+        return self.event.type is EventType.DELETE
+
+
+@contextmanager
+def keys_at(
+    archive: StoredArchive, point: Point, wanted: KeyRange, progress: Progress
+) -> Iterator[Iterator[KeyValue]]:
+    """Give keys as they were at a point, some at a time: there may be more than memory holds.
+
+    Raises:
+        NotArchived, CorruptArchive, ArchiveMismatch, OSError: as `restoring.restore`.
+    """
+    with (
+        tempfile.TemporaryDirectory(prefix=_PREFIX) as name,
+        closing(replayed(archive, point, Path(name), progress)) as replay,
+        replay.backend.read() as transaction,
+    ):
+        yield _in_pages(View(transaction), wanted)
+
+
+def _in_pages(view: View, wanted: KeyRange) -> Iterator[KeyValue]:
+    key = wanted.key
+    while found := execute_range(view, RangeRequest(key, wanted.end, limit=_PAGE_KEYS)).kvs:
+        yield from found
+        if len(found) < _PAGE_KEYS:
+            return
+        key = found[-1].key + b"\0"
+
+
+def changes(
+    archive: StoredArchive, since: Target, until: Target, wanted: KeyRange, progress: Progress
+) -> Iterator[Change]:
+    """Yield the changes of keys, ascending.
+
+    Args:
+        archive: of the cluster.
+        since: the first revision, or the time from which on changes count; nothing = as far back as there is no gap.
+        until: the last revision or time.
+        wanted: which keys.
+        progress: told how far the entries are.
+
+    Raises:
+        NotArchived, CorruptArchive, ArchiveMismatch, OSError: as `restoring.restore`.
+    """
+    end = find(archive, until)
+    start = _start(archive, since, end)
+    if end.revision is None and start.route.last < end.index:
+        raise NotArchived("it has a gap between the two")
+    with tempfile.TemporaryDirectory(prefix=_PREFIX) as name:
+        route, replay = begun(archive, replace(start, revision=end.revision), Path(name))
+        with closing(replay):
+            times = _Times(replay, replace(start, route=route), end)
+            with naming_the_last_good(replay, end.revision):
+                times.execute(archive, progress)
+            with replay.backend.read() as transaction:
+                table = transaction.table(Table.REV)
+                for key, record in table.scan(pack_key(times.first_revision, 0), None):
+                    revision, _ = unpack_key(key)
+                    event = event_of(revision, record)
+                    if event.kv.key in wanted:
+                        yield Change(revision, times.of(revision), event)
+
+
+def _start(archive: StoredArchive, since: Target, end: Point) -> Point:
+    """Return where to begin: right before the first change, or at the beginning of the longest way to the end."""
+    if since.revision is not None:
+        before = find(archive, Target(revision=max(1, since.revision - 1)))
+        return replace(before, revision=since.revision)
+    if since.wall_ms is not None and not _is_before_everything(archive, since.wall_ms):
+        return find(archive, since)
+    leading = [each for each in routes(archive.contents()) if each.last >= end.route.last]
+    route = min(leading, key=lambda each: each.first)
+    return Point(route, route.first)
+
+
+def _is_before_everything(archive: StoredArchive, wall_ms: int) -> bool:
+    """Say whether the archive has the cluster's whole history, and all of it is later."""
+    contents = archive.contents()
+    if [each.first for each in spans(contents)] != [0]:
+        return False
+    return wall_ms < archive.description(contents.pieces[0]).marks[0].wall_ms
+
+
+class _Times:
+    """Executes entries, and notes when each revision had been seen."""
+
+    def __init__(self, replay: Replay, start: Point, end: Point) -> None:
+        self._replay = replay
+        self._start = start
+        self._end = end
+        #: The first one that is asked for.
+        self.first_revision = start.revision or replay.state.current_revision + 1
+        self._revisions: list[Revision] = []
+        self._walls_ms: list[int] = []
+
+    def execute(self, archive: StoredArchive, progress: Progress) -> None:
+        """Execute everything up to the end.
+
+        Raises:
+            NotArchived: the archive ends before the last revision.
+        """
+        for piece in archive.pieces(self._start.route):
+            for mark in piece.description.marks:
+                last = min(mark.index, self._end.index)
+                is_whole = self._replay.advance([piece.entries], last, progress)
+                revision = self._replay.state.current_revision
+                self._revisions.append(revision)
+                self._walls_ms.append(mark.wall_ms)
+                if self._start.revision is None and mark.index <= self._start.index:
+                    self.first_revision = revision + 1
+                if not is_whole or mark.index >= self._end.index:
+                    return
+        reached = self._replay.state.current_revision
+        if self._end.revision is not None and reached < self._end.revision:
+            raise NotArchived(f"it ends at revision {reached}")
+
+    def of(self, revision: Revision) -> str:
+        """Return when a revision had been seen."""
+        at = bisect_left(self._revisions, revision)
+        return time_text(self._walls_ms[at]) if at < len(self._revisions) else ""

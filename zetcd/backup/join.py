@@ -1,0 +1,153 @@
+"""Responsible for joining the small pieces of an archive while it grows, a little at a time.
+
+What it does can stop anywhere: a joined piece is there as a whole or not at all, and the next look at the archive
+finds the parts that have not been removed. They go one look later, so a reader that has just listed them can read them.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections import deque
+from typing import Final
+
+import structlog
+
+from zetcd.archive.cover import Contents
+from zetcd.archive.joining import (
+    PIECES_KEPT,
+    Covered,
+    joined_marks,
+    parts_of,
+    plan,
+    sealed_parts_of,
+)
+from zetcd.archive.object_names import PieceName
+from zetcd.archive.piece import Description, Piece
+from zetcd.backup.repository import StoredArchive, check_continues, overlap_is_equal
+from zetcd.errors import CorruptArchive
+from zetcd.messages.raft import LogEntry
+
+#: Bytes of entries in a joined piece: what a reader holds in memory. Only values that deflate very well have more.
+_CONTENT_BYTES_MAX: Final = 32 * 1024 * 1024
+
+
+class Joiner:
+    """Joins pieces whenever there are enough new ones."""
+
+    def __init__(self, archive: StoredArchive, kept: int = PIECES_KEPT) -> None:
+        """Look at the archive for the first time at the first step.
+
+        Args:
+            archive: of the cluster.
+            kept: newest pieces that stay as they are.
+        """
+        self._archive = archive
+        self._kept = kept
+        self._new = kept
+        self._jobs: deque[Covered | tuple[PieceName, ...]] = deque()
+        #: Of no use for joining.
+        self._left_alone: set[PieceName] = set()
+        self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
+
+    def grown(self) -> None:
+        """Note that the archive has one more piece."""
+        self._new += 1
+
+    def step(self) -> bool:
+        """Do a part of the work, if there is any; return whether more is left.
+
+        Failures are logged: nothing depends on it, and the next look sees what is left to do.
+        """
+        try:
+            if not self._jobs and self._new >= self._kept:
+                self._look()
+            elif self._jobs:
+                job = self._jobs.popleft()
+                if isinstance(job, Covered):
+                    self._remove(job)
+                else:
+                    self._join(job)
+        except FileNotFoundError:
+            # Another member does the same.
+            pass
+        except OSError as error:
+            self._jobs.clear()
+            self._log.warning("small pieces are not joined now", error=str(error))
+        return bool(self._jobs)
+
+    def _look(self) -> None:
+        self._new = 0
+        sizes = self._archive.sizes()
+        pieces = Contents.of(sizes).pieces
+        sizes |= {str(each): sys.maxsize for each in self._left_alone}
+        found = plan(pieces, sizes, self._kept)
+        self._jobs.extend(each for each in found.covered if each.outer not in self._left_alone)
+        self._jobs.extend(found.groups)
+
+    def _remove(self, job: Covered) -> None:
+        """Remove pieces whose entries another one has, which is read for that."""
+        try:
+            if job.outer.is_sealed:
+                parts = sealed_parts_of(self._archive.checked(job.outer), job.inner)
+            else:
+                parts = parts_of(self._archive.piece(job.outer), job.inner)
+        except CorruptArchive as error:
+            self._log.error("the archive is damaged", error=str(error))
+            parts = ()
+        if len(parts) < len(job.inner):
+            self._left_alone.add(job.outer)
+        for each in parts:
+            self._archive.remove(each)
+
+    def _join(self, names: tuple[PieceName, ...]) -> None:
+        if names[0].is_sealed:
+            self._join_sealed(names)
+            return
+        read: list[Piece] = []
+        total = 0
+        for name in names:
+            piece = None
+            try:
+                piece = self._archive.piece(name)
+                check_continues(read[-1].description if read else None, piece)
+            except CorruptArchive as error:
+                self._left_alone.add(name)
+                if piece is None or not overlap_is_equal(read[-1], piece):
+                    self._log.error("the archive is damaged", error=str(error))
+                break
+            total += piece.description.content_bytes
+            if total > _CONTENT_BYTES_MAX:
+                self._left_alone.update(names[:1] if len(read) == 1 else ())
+                break
+            read.append(piece)
+        if len(read) > 1:
+            marks = joined_marks(each.description for each in read)
+            self._archive.put_piece(_entries_of(read), read[0].description.before, marks)
+
+    def _join_sealed(self, names: tuple[PieceName, ...]) -> None:
+        """Put the encrypted parts of pieces together; the key is elsewhere."""
+        read: list[tuple[Description, bytes]] = []
+        total = 0
+        for name in names:
+            try:
+                description, body = self._archive.sealed_body(name)
+            except CorruptArchive as error:
+                self._left_alone.add(name)
+                self._log.error("the archive is damaged", error=str(error))
+                break
+            total += description.content_bytes
+            if total > _CONTENT_BYTES_MAX or (read and read[-1][0].after != description.before):
+                self._left_alone.update(names[:1] if len(read) == 1 else ())
+                break
+            read.append((description, body))
+        if len(read) > 1:
+            self._archive.put_joined(read)
+
+
+def _entries_of(pieces: list[Piece]) -> list[LogEntry]:
+    """Return the entries of consecutive pieces, each once."""
+    entries: list[LogEntry] = []
+    for piece in pieces:
+        known = entries[-1].index + 1 - piece.description.first if entries else 0
+        entries.extend(piece.entries[known:])
+    return entries

@@ -1,0 +1,209 @@
+"""Responsible for making a store as it was at some point: tables of a base, and entries executed on them.
+
+Uses the state machine that apply uses, so leases end and history is compacted where the log says so.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from pathlib import Path
+from types import TracebackType
+from typing import Final, Self
+
+from msgspec.structs import replace
+
+from zetcd.apply import Applier, ApplierOptions, Identity, adopt, initialise
+from zetcd.apply.encrypted_entries import decrypted
+from zetcd.apply.tables import note_encryption_key, refound
+from zetcd.archive.splitting import requests_of
+from zetcd.config.tree import MAP_BYTES_MIN
+from zetcd.keys.encryption import keys_of_environment
+from zetcd.lease import Lessor, LessorOptions
+from zetcd.messages.cluster import Member
+from zetcd.messages.raft import FOUNDING_TERM, LogEntry
+from zetcd.mvcc.backend import BackendSize, ReadTransaction, Table, WriteTable, WriteTransaction
+from zetcd.mvcc.compaction import schedule_compaction
+from zetcd.mvcc.state import StoreState, load_state, save_state
+from zetcd.offline.restore import restored_index
+from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.scalars import Index, Revision
+
+#: Entries executed in one transaction.
+_ENTRIES_PER_STEP: Final = 512
+#: Records of history removed in one transaction.
+_RECORDS_PER_STEP: Final = 10_000
+#: No member has this id: nobody waits for the answers, so none are built.
+_NOBODY: Final = 0
+_NO_LIMIT: Final = 2**63
+
+#: Called with the index reached.
+Progress = Callable[[Index], None]
+
+
+class _BeyondRevisionError(Exception):
+    """A transaction would have made a revision that is not wanted; it was discarded."""
+
+
+class _BoundedTransaction:
+    """A write transaction that is discarded if it goes too far."""
+
+    def __init__(self, transaction: WriteTransaction, revision_max: Revision) -> None:
+        self._transaction = transaction
+        self._revision_max = revision_max
+
+    def table(self, table: Table) -> WriteTable:
+        return self._transaction.table(table)
+
+    def __enter__(self) -> Self:
+        self._transaction.__enter__()
+        return self
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        if kind is None and load_state(self).current_revision > self._revision_max:
+            beyond = _BeyondRevisionError()
+            self._transaction.__exit__(_BeyondRevisionError, beyond, None)
+            raise beyond
+        self._transaction.__exit__(kind, error, trace)
+
+
+class _BoundedBackend:
+    """Tables that never come to hold more than some revision."""
+
+    def __init__(self, backend: LmdbBackend, revision_max: Revision) -> None:
+        self._backend = backend
+        self._revision_max = revision_max
+
+    def read(self) -> ReadTransaction:
+        return self._backend.read()
+
+    def write(self) -> _BoundedTransaction:
+        return _BoundedTransaction(self._backend.write(), self._revision_max)
+
+    def size(self, exact_from: int = 0) -> BackendSize:
+        return self._backend.size(exact_from)
+
+
+class Replay:
+    """A store that goes forward in time."""
+
+    def __init__(
+        self, directory: Path, cluster_id: int, *, revision_max: Revision | None = None
+    ) -> None:
+        """Open what ``directory`` holds: the tables of a base, or nothing.
+
+        Args:
+            directory: of the store.
+            cluster_id: of the archive.
+            revision_max: go no further than to the last moment before the revision after this one; None = no limit.
+
+        Raises:
+            DataDirMismatch: the tables are of another cluster or version.
+            MissingEncryptionKey: they are encrypted with a key that is not there.
+        """
+        is_restored = any(directory.iterdir())
+        self._keys = keys_of_environment()
+        self.backend = LmdbBackend(directory, map_bytes=MAP_BYTES_MIN, keys=self._keys)
+        self._bounded = _BoundedBackend(
+            self.backend, _NO_LIMIT if revision_max is None else revision_max
+        )
+        identity = Identity(cluster_id, _NOBODY)
+        if is_restored:
+            adopt(self.backend, identity)
+        else:
+            initialise(self.backend, identity, ())
+        if self._keys is not None:
+            with self.backend.write() as transaction:
+                note_encryption_key(transaction, self._keys.current)
+        self._applier = self._new_applier()
+
+    def _new_applier(self) -> Applier:
+        lessor = Lessor(LessorOptions(ttl_seconds_min=1))
+        return Applier(self._bounded, lessor, ApplierOptions(_NOBODY))
+
+    @property
+    def state(self) -> StoreState:
+        """How far the store is."""
+        return self._applier.state
+
+    def stored_revision(self) -> Revision:
+        """Return the revision of the store, also after something could not be executed."""
+        with self.backend.read() as transaction:
+            return load_state(transaction).current_revision
+
+    def advance(
+        self, groups: Iterable[Sequence[LogEntry]], last: Index, progress: Progress
+    ) -> bool:
+        """Execute consecutive entries up to ``last``; those that the store has are skipped.
+
+        Returns:
+            Whether all were executed. Else the next request would have gone beyond the greatest revision.
+
+        Raises:
+            InvariantViolation: the entries make no sense.
+            MissingEncryptionKey: one is encrypted with a key that is not there.
+        """
+        for group in groups:
+            wanted = group[: max(0, last + 1 - group[0].index)]
+            for start in range(0, len(wanted), _ENTRIES_PER_STEP):
+                entries = decrypted(wanted[start : start + _ENTRIES_PER_STEP], self._keys)
+                if not self._is_done(entries):
+                    self._go_to_the_limit(entries)
+                    return False
+                progress(self.state.consistent_index)
+        return True
+
+    def _is_done(self, entries: Sequence[LogEntry]) -> bool:
+        """Execute entries in one transaction; if they go too far, return False with everything as before."""
+        try:
+            self._applier.apply_entries(entries, now=0.0)
+        except _BeyondRevisionError:
+            self._applier = self._new_applier()
+            return False
+        return True
+
+    def _go_to_the_limit(self, entries: Sequence[LogEntry]) -> None:
+        """Execute entries one by one, and the requests of the one that goes too far."""
+        for entry in entries:
+            if not self._is_done([entry]):
+                for request in requests_of(entry):
+                    # Nothing follows, so it does not matter that they take the places of later entries.
+                    index = self.state.consistent_index + 1
+                    if not self._is_done([replace(request, index=index)]):
+                        return
+
+    def finish_compaction(self) -> None:
+        """Remove the history that has been compacted."""
+        while self._applier.is_compacting:
+            self._applier.compact_step(_RECORDS_PER_STEP)
+
+    def compact_to(self, revision: Revision) -> None:
+        """Drop history that another store has dropped already."""
+        if revision > self.state.compact_revision:
+            schedule_compaction(self.state, revision)
+        self.finish_compaction()
+
+    def found(self, identity: Identity, founders: tuple[Member, ...], bump_revision: int) -> None:
+        """Make the store that of a new cluster's member, right behind the entries that found it.
+
+        Args:
+            identity: of the member.
+            founders: of the cluster.
+            bump_revision: added to the revision, at which the history is then compacted; 0 = leave it.
+        """
+        state = self.state
+        if bump_revision:
+            state.current_revision += bump_revision
+            schedule_compaction(state, state.current_revision)
+        state.consistent_index, state.applied_term = restored_index(founders), FOUNDING_TERM
+        with self.backend.write() as transaction:
+            refound(transaction, identity, founders)
+            save_state(transaction, state)
+
+    def close(self) -> None:
+        """Close the store."""
+        self.backend.close()

@@ -1,0 +1,141 @@
+"""Responsible for keeping backups as files in a directory, which may be the disk of another machine.
+
+A file has its name only when all of it is on the disk. What a crash left half-written ends in ``.partial`` and does
+not count.
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+import time
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from zetcd.backup.stores.object_store import StoredObject
+from zetcd.runtime.files.durable import FILE_MODE, OSFileSystem
+
+_PARTIAL_SUFFIX: Final = ".partial"
+#: So much is sent to the disk at once. A member's log may be on the same one, and has to wait for it.
+_SYNC_BYTES: Final = 4 * 1024 * 1024
+#: A partial file that nobody has written to for this time is abandoned.
+_LEFT_SECONDS: Final = 86_400.0
+
+
+class DirectoryStore:
+    """Objects as files below ``root``; implements `ObjectStore`."""
+
+    def __init__(self, root: Path) -> None:
+        """Use an existing directory: one that is missing is more often a disk that is not mounted."""
+        self._root = root
+        self._files = OSFileSystem()
+
+    def put(self, name: str, parts: Iterable[bytes]) -> bool:
+        """See `ObjectStore.put`."""
+        path = self._root / name
+        if path.exists():
+            return False
+        if not path.parent.is_dir():
+            # Never the root itself, whose disk may be gone.
+            self._root.stat()
+            self._files.make_directory(str(path.parent))
+            self._give_to_owner(path.parent)
+        partial = path.with_name(f"{path.name}.{secrets.token_hex(8)}{_PARTIAL_SUFFIX}")
+        try:
+            _write(partial, parts)
+            self._give_to_owner(partial)
+            is_new = _give_name(partial, path)
+        finally:
+            with suppress(OSError):
+                partial.unlink(missing_ok=True)
+        self._files.sync_directory(str(path.parent))
+        return is_new
+
+    def _give_to_owner(self, path: Path) -> None:
+        """Give what root makes to the owner of the cluster's folder, who must be able to go on archiving."""
+        if os.geteuid() == 0:
+            owner = (self._root / path.relative_to(self._root).parts[0]).stat()
+            # Some network file systems have no owners.
+            with suppress(OSError):
+                os.lchown(path, owner.st_uid, owner.st_gid)
+
+    def read(self, name: str, size: int, offset: int = 0) -> bytes:
+        """See `ObjectStore.read`."""
+        file = self._files.open(str(self._root / name), is_read_only=True)
+        try:
+            return file.pread(size, offset)
+        finally:
+            file.close()
+
+    def size(self, name: str) -> int:
+        """See `ObjectStore.size`."""
+        return (self._root / name).stat().st_size
+
+    def listed(self, prefix: str = "") -> list[StoredObject]:
+        """See `ObjectStore.listed`."""
+        self._root.stat()
+        folder = self._root / prefix.rpartition("/")[0]
+        found = []
+        for directory, _, names in os.walk(folder, onerror=_raise):
+            place = Path(directory).relative_to(self._root)
+            for each in names:
+                name = str(place / each)
+                if name.startswith(prefix) and not each.endswith(_PARTIAL_SUFFIX):
+                    with suppress(FileNotFoundError):
+                        found.append(StoredObject(name, (self._root / name).stat().st_size))
+        return sorted(found)
+
+    def folders(self) -> list[str]:
+        """See `ObjectStore.folders`."""
+        return sorted(each.name for each in self._root.iterdir() if each.is_dir())
+
+    def delete(self, name: str) -> None:
+        """See `ObjectStore.delete`."""
+        path = self._root / name
+        with suppress(FileNotFoundError):
+            path.unlink()
+            self._files.sync_directory(str(path.parent))
+
+    def remove_leftovers(self) -> None:
+        """Remove what crashes left half-written a day ago or earlier."""
+        for path in self._root.rglob(f"*{_PARTIAL_SUFFIX}"):
+            with suppress(FileNotFoundError):
+                if path.stat().st_mtime < time.time() - _LEFT_SECONDS:
+                    path.unlink()
+
+
+def _raise(error: OSError) -> None:
+    """Let a directory that is not there yet be an empty one; everything else is an error."""
+    if not isinstance(error, FileNotFoundError):
+        raise error
+
+
+def _write(path: Path, parts: Iterable[bytes]) -> None:
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, FILE_MODE)
+    with os.fdopen(descriptor, "wb") as file:
+        waiting = 0
+        for part in parts:
+            file.write(part)
+            waiting += len(part)
+            if waiting >= _SYNC_BYTES:
+                file.flush()
+                os.fdatasync(descriptor)
+                waiting = 0
+        file.flush()
+        os.fsync(descriptor)
+
+
+def _give_name(partial: Path, path: Path) -> bool:
+    """Give a whole file its name, unless there is one with that name; return whether it has got it."""
+    try:
+        path.hardlink_to(partial)
+    except FileExistsError:
+        return False
+    except OSError:
+        # The file system has no links. Two writers at the same moment write the same bytes.
+        if path.exists():
+            return False
+        partial.rename(path)
+    return True

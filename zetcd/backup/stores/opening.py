@@ -1,0 +1,62 @@
+"""Responsible for finding the place for backups that a URL names."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+from urllib.parse import unquote, urlsplit
+
+from zetcd.backup.stores.directory import DirectoryStore
+from zetcd.backup.stores.object_store import ObjectStore
+from zetcd.errors import InvalidArgument
+
+_CLOUDS: Final = ("s3", "gs", "az")
+
+
+def open_store(url: str, field: str) -> ObjectStore:
+    """Return the place at ``url``, which may also be just the path of a directory.
+
+    Args:
+        url: such as ``file:///backups/prod`` or ``s3://bucket/prod``.
+        field: how the user calls it, for errors.
+
+    Raises:
+        InvalidArgument: there is no such place, or it cannot be used.
+    """
+    path = Path(url)
+    if "://" in url or url.startswith("file:"):
+        parts = urlsplit(url)
+        if parts.scheme in _CLOUDS:
+            return _cloud(url, field)
+        is_local = parts.netloc in ("", "localhost") and parts.path.startswith("/")
+        if parts.scheme != "file" or not is_local or parts.query or parts.fragment:
+            raise InvalidArgument(
+                field=field,
+                value=url,
+                limit="a URL such as file:///backups/prod, s3://bucket/prod, gs://… or az://…",
+            )
+        path = Path(unquote(parts.path))
+    if not path.is_dir():
+        raise InvalidArgument(
+            f"{field} is {url!r}, and there is no directory {path}: mount its disk, or make it"
+        )
+    return DirectoryStore(path)
+
+
+def _cloud(url: str, field: str) -> ObjectStore:
+    parts = urlsplit(url)
+    if "@" in parts.netloc or not parts.netloc or parts.query or parts.fragment:
+        # The value is not shown: there may be a password in it.
+        raise InvalidArgument(
+            f"{field} must be a bucket and a folder, such as {parts.scheme}://bucket/prod; credentials belong into the "
+            "environment"
+        )
+    try:
+        from zetcd.backup.stores.cloud import CloudStore  # noqa: PLC0415 - obstore is optional
+    except ModuleNotFoundError as error:
+        if error.name != "obstore":
+            raise
+        raise InvalidArgument(
+            f"{parts.scheme}:// needs the package obstore: pip install 'zetcd[backup]'"
+        ) from None
+    return CloudStore(url)

@@ -1,0 +1,108 @@
+"""Responsible for ``zetcd backup verify``: reads all of an archive, and executes it in a temporary directory."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Sequence
+from contextlib import closing
+from pathlib import Path
+from typing import NamedTuple
+
+from zetcd.archive.cover import Contents, Route, is_broken, routes
+from zetcd.archive.piece import Description
+from zetcd.backup.replay import Progress, Replay
+from zetcd.backup.repository import StoredArchive
+from zetcd.backup.restore import naming_the_last_good
+from zetcd.errors import CorruptArchive, InvariantViolation, NotArchived
+from zetcd.messages.raft import LogEntry
+from zetcd.scalars import Index, Revision
+
+
+class Proved(NamedTuple):
+    """What turned out to be restorable."""
+
+    first: Index
+    last: Index
+    revision: Revision
+    #: Places at which the revision was the one that the member had there.
+    compared: int
+
+
+def verify(archive: StoredArchive, scratch: Path | None, progress: Progress) -> tuple[Proved, ...]:
+    """Read every base and piece, and restore everything once.
+
+    Raises:
+        CorruptArchive, ArchiveMismatch: something is damaged; the text names it.
+        NotArchived: there is nothing to restore.
+        OSError: the archive cannot be reached, or there is no room.
+    """
+    contents = archive.contents()
+    wanted = _longest(contents)
+    if not wanted:
+        raise NotArchived("it has nothing that could be restored yet")
+    started = [route.base for route in wanted]
+    for base in contents.bases:
+        if base not in started:
+            for _ in archive.base_slices(base):
+                pass
+    read = {name for route in wanted for name in route.pieces}
+    for name in contents.pieces:
+        if name not in read:
+            archive.piece(name)
+    proved = tuple(_proved(archive, route, scratch, progress) for route in wanted)
+    if is_broken(contents):
+        last = proved[-1]
+        raise CorruptArchive(
+            f"what follows entry {last.last} is missing, so later ones cannot be restored. The last good point before "
+            f"it is revision {last.revision}: --to-revision {last.revision}"
+        )
+    return proved
+
+
+def _longest(contents: Contents) -> list[Route]:
+    """Return routes that lead through everything, ascending, each from the oldest base that leads there."""
+    found: list[Route] = []
+    for route in sorted(routes(contents), key=lambda each: each.first):
+        if not found or route.last > found[-1].last:
+            found.append(route)
+    return found
+
+
+def _proved(
+    archive: StoredArchive, route: Route, scratch: Path | None, progress: Progress
+) -> Proved:
+    with tempfile.TemporaryDirectory(prefix="zetcd-verify-", dir=scratch) as name:
+        directory = Path(name)
+        if route.base is not None:
+            archive.write_tables(route.base, directory)
+        with closing(Replay(directory, archive.cluster_id)) as replay, naming_the_last_good(replay):
+            compared = 0
+            for piece in archive.pieces(route):
+                compared += _execute(replay, piece.description, piece.entries, progress)
+            return Proved(route.first, route.last, replay.state.current_revision, compared)
+
+
+def _execute(
+    replay: Replay, description: Description, entries: Sequence[LogEntry], progress: Progress
+) -> int:
+    """Execute a piece; return how many of its marks have a revision, which must be the one that comes out.
+
+    Raises:
+        CorruptArchive: the entries lead elsewhere.
+    """
+    compared = 0
+    for mark in description.marks:
+        last, revision = mark.index, mark.revision
+        if last <= replay.state.consistent_index:
+            continue
+        try:
+            replay.advance([entries], last, progress)
+        except InvariantViolation as error:
+            raise CorruptArchive(f"{description.name} cannot be executed: {error}") from error
+        reached = replay.state.current_revision
+        if revision and reached != revision:
+            raise CorruptArchive(
+                f"{description.name}: entry {last} leads to revision {reached}, and the member was at {revision}"
+            )
+        compared += bool(revision)
+    return compared

@@ -1,0 +1,8 @@
+"""Decides who makes a request, and whether it may be made.
+
+Files
+    identity, simple_tokens, logins        who the caller is
+    guard, admission                       permissions
+    limits, limit_accounts, written_bytes  limits of users and prefixes
+    user_answers                           answers about users and roles
+"""

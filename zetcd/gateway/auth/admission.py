@@ -1,0 +1,136 @@
+"""Responsible for letting a request go on once it is known who makes it, while authentication is on.
+
+    request ──► `Guard` ──► it may go on    → the way that its kind takes (`Service`)
+                        └─► it is refused   → everything that is committed now gets applied first: this
+                                              member may be behind. Then `Guard` judges again, for good
+
+A gateway may also be the last to hear that authentication is on. It names nobody for a write then, and apply
+refuses it. `ask_again` takes such a request from the beginning.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from zetcd.errors import UserEmpty, ZetcdError
+from zetcd.gateway import checks
+from zetcd.gateway.auth.guard import Doubt, Guard, Verdict
+from zetcd.gateway.auth.identity import Identity
+from zetcd.gateway.auth.limits import Limits
+from zetcd.gateway.options import GatewayOptions
+from zetcd.gateway.pending import Credentials, Pending, Replies, begun_nothing
+from zetcd.gateway.read_rounds import ReadRounds
+from zetcd.messages.auth import Caller, UserAddRequest
+from zetcd.messages.base import Message
+from zetcd.messages.kv import DeleteRangeRequest, PutRequest, TxnRequest
+from zetcd.messages.watch import WatchCreateRequest
+
+
+class Admission:
+    """Lets the requests of one gateway go on, or refuses them; see the module."""
+
+    def __init__(
+        self,
+        options: GatewayOptions,
+        replies: Replies,
+        rounds: ReadRounds,
+        submit: Callable[[Pending], None],
+        go_on: Callable[[Pending], None],
+    ) -> None:
+        """Start without a store and a leader.
+
+        Args:
+            options: of the gateway.
+            replies: take refusals.
+            rounds: confirm what is committed, for refusals that are not certain yet.
+            submit: takes a request from the beginning.
+            go_on: takes a request whose caller is known.
+        """
+        self._options = options
+        self._replies = replies
+        self._rounds = rounds
+        self._submit = submit
+        self._go_on = go_on
+        self.identity = Identity(options.tokens, options.wall_seconds)
+        self.guard = Guard(self.identity, self._confirm)
+        self.limits = Limits(self.identity, self.guard, replies)
+        if options.audit is not None:
+            options.audit.user_of = self.identity.user_of
+        #: Whether a leader can say what is committed.
+        self.can_confirm = False
+
+    def admit(self, pending: Pending) -> None:
+        """Let a request go on, or refuse it: now, or when a refusal is certain."""
+        then = partial(self._judged, pending)
+        self.guard.ask(pending.credentials, pending.request, pending.started, then)
+
+    def judge(
+        self,
+        credentials: Credentials,
+        request: Message,
+        now: float,
+        then: Verdict,
+        *,
+        call: int = 0,
+    ) -> None:
+        """Tell ``then`` who wants to watch, or why he may not, and the audit log too."""
+        audit = self._options.audit
+        if audit is not None:
+            then = partial(audit.judged, (call, credentials, request), then)
+        if self.limits.is_active and type(request) is WatchCreateRequest:
+            then = partial(self._limit_watch, request, now, then)
+        self.guard.ask(credentials, request, now, then)
+
+    def _limit_watch(
+        self, request: WatchCreateRequest, now: float, then: Verdict, verdict: Caller | ZetcdError
+    ) -> None:
+        """Refuse a watch that its client may create, if it is one too many."""
+        refusal = None
+        if isinstance(verdict, Caller):
+            refusal = self.limits.refusal_of_watch(verdict.user, request, now)
+        then(verdict if refusal is None else refusal)
+
+    def ask_again(self, pending: Pending) -> None:
+        """Take a request again for which apply wanted a user; this gateway may not have heard yet that it does."""
+        try:
+            self.guard.look_again()
+            # Of a new user only the hash is left: asked for again, it would be that of no password.
+            request = pending.request
+            is_hashed = type(request) is UserAddRequest and request.password_hash
+            if is_hashed or not self.identity.is_enabled:
+                raise UserEmpty
+            pending.is_proposed = False
+            self._submit(pending)
+        except ZetcdError as error:
+            self._replies.fail(pending, begun_nothing(error))
+
+    def _confirm(self, doubt: Doubt, now: float) -> bool:
+        """Have a doubt decided after the next read round; False: there is none."""
+        if not self.can_confirm:
+            return False
+        self._rounds.add(Pending(None, 0, doubt, started=now, deadline=float("inf")))
+        return True
+
+    def _judged(self, pending: Pending, verdict: Caller | ZetcdError) -> None:
+        """Let a request go on, or refuse it."""
+        if not pending.is_open:
+            return
+        try:
+            if isinstance(verdict, ZetcdError):
+                self._check_alone(pending.request)
+                raise verdict
+            pending.caller = verdict
+            self._go_on(pending)
+        except ZetcdError as error:
+            self._replies.fail(pending, begun_nothing(error))
+
+    def _check_alone(self, request: Message) -> None:
+        """Refuse what is wrong for every caller: etcd looks at that first."""
+        if type(request) is PutRequest:
+            checks.check_put(request)
+        elif type(request) is TxnRequest:
+            limits = self._options
+            checks.check_txn(request, limits.txn_ops_max, limits.limits.txn_depth_max)
+        elif type(request) is DeleteRangeRequest:
+            checks.check_request(request)

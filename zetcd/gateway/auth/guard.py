@@ -1,0 +1,272 @@
+"""Responsible for who may do what at a gateway. It is asked only while authentication is on.
+
+    reads                      judged in the turn that reads them, by records as new as the keys
+    writes                     judged by apply, at their place in the log; one that this member would refuse
+                               neither reaches the log nor counts towards the quota
+    keep-alive, time-to-live   judged by the leader, who knows the keys of a lease
+    all else                   judged here, by what this member has applied
+
+Nobody gets further than this without a user. This member may be behind, so a refusal is no answer yet:
+it is certain once everything is applied that was committed when the request came.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Final, get_args
+
+from zetcd.apply.auth_tables import AuthTables
+from zetcd.apply.tables import load_leases
+from zetcd.auth import Rights
+from zetcd.errors import InvalidAuthToken, Timeout, UserEmpty, ZetcdError
+from zetcd.gateway.auth.identity import ANONYMOUS, Identity
+from zetcd.gateway.auth.user_answers import Question
+from zetcd.gateway.pending import Credentials, begun_nothing
+from zetcd.messages.auth import AuthenticateRequest, Caller
+from zetcd.messages.base import Message
+from zetcd.messages.cluster import HashKVRequest
+from zetcd.messages.kv import (
+    DeleteRangeRequest,
+    PutRequest,
+    PutTTLRequest,
+    RangeRequest,
+    TxnRequest,
+)
+from zetcd.messages.lease import (
+    LeaseGrantRequest,
+    LeaseKeepAliveRequest,
+    LeaseLeasesRequest,
+    LeaseRevokeRequest,
+    LeaseTimeToLiveRequest,
+)
+from zetcd.messages.limits import LimitListRequest
+from zetcd.mvcc.backend import Backend, ReadTransaction
+from zetcd.mvcc.lease_key import places_of_lease
+from zetcd.mvcc.store import keys_of_lease
+from zetcd.mvcc.view import View
+from zetcd.scalars import LeaseID
+
+#: Takes who makes a request, or why he may not.
+Verdict = Callable[[Caller | ZetcdError], None]
+
+#: What is judged in the turn that reads it. A log-in needs no identity: it may carry an old token.
+_JUDGED_WHEN_READ: Final = frozenset(
+    {
+        RangeRequest,
+        HashKVRequest,
+        LeaseLeasesRequest,
+        AuthenticateRequest,
+        LimitListRequest,
+        *get_args(Question),
+    }
+)
+#: What apply or the leader judges. Here it is only refused early, without a look at the keys of leases.
+_JUDGED_LATER: Final = frozenset(
+    {
+        PutRequest,
+        PutTTLRequest,
+        DeleteRangeRequest,
+        TxnRequest,
+        LeaseGrantRequest,
+        LeaseRevokeRequest,
+        LeaseKeepAliveRequest,
+        LeaseTimeToLiveRequest,
+    }
+)
+
+
+class Asker:
+    """Is told a verdict. A class, because mypyc keeps nothing else of what messages say of their fields."""
+
+    def __init__(self, then: Verdict) -> None:
+        """Tell ``then``."""
+        self.then = then
+
+
+class Doubt(Message, frozen=True):
+    """A refusal that is not certain yet."""
+
+    credentials: Credentials
+    request: Message
+    asker: Asker
+
+
+#: Has a doubt come back to `Guard.decide` once everything is applied that is committed now. False: nobody can
+#: say what is, so that this member's knowledge must do.
+Confirm = Callable[[Doubt, float], bool]
+
+
+def _no_keys(_lease: LeaseID) -> Iterable[bytes]:
+    return ()
+
+
+class Guard:
+    """The judge of one gateway."""
+
+    def __init__(self, identity: Identity, confirm: Confirm) -> None:
+        """Start without a store: nobody may do anything."""
+        self._identity = identity
+        self._confirm = confirm
+        self._backend: Backend | None = None
+        self._rights: Rights | None = None
+        #: Auth revision that was seen last, and whether authentication was on.
+        self.revision = 0
+        self._is_enabled = True
+        #: Long-running calls, such as watches, must be judged again. The code that judges them resets this.
+        self.has_changed = False
+
+    def set_backend(self, backend: Backend | None) -> None:
+        """Read users and roles from this store from now on."""
+        self._backend = backend
+        self._rights = None
+        self._identity.set_backend(backend)
+        self.look_again()
+
+    def look(self, transaction: ReadTransaction) -> bool:
+        """Take in what has changed. Until the next look, all callers are judged in ``transaction``.
+
+        Returns:
+            Whether authentication is on.
+        """
+        records = AuthTables(transaction)
+        rights = self._rights
+        if rights is None:
+            rights = self._rights = Rights(records)
+        else:
+            rights.refresh(records)
+        if rights.revision != self.revision or rights.is_enabled != self._is_enabled:
+            self.revision, self._is_enabled = rights.revision, rights.is_enabled
+            self._identity.refresh(records)
+            self.has_changed = True
+        return rights.is_enabled
+
+    def look_again(self) -> None:
+        """Take in what has changed, in a transaction of its own."""
+        if self._backend is not None:
+            with self._backend.read() as transaction:
+                self.look(transaction)
+
+    # --- requests ---------------------------------------------------------------------------------
+
+    def must_ask(self, request: Message) -> bool:
+        """Whether a request must go through `ask` before anything else is done about it."""
+        kind = type(request)
+        if kind in _JUDGED_WHEN_READ:
+            return False
+        # Without a store nobody is known here. Apply will want a user, if there must be one.
+        return self._backend is not None or kind not in _JUDGED_LATER
+
+    def ask(self, credentials: Credentials, request: Message, now: float, then: Verdict) -> None:
+        """Tell ``then`` who makes a request, or why he may not: at once, or when a refusal is certain."""
+        if not self._identity.is_enabled:
+            then(ANONYMOUS)
+            return
+        try:
+            caller = self._admit(credentials, request, now)
+        except ZetcdError as refusal:
+            if not self._confirm(Doubt(credentials, request, Asker(then)), now):
+                then(refusal)
+        else:
+            then(caller)
+
+    def decide(self, doubt: Doubt, now: float) -> None:
+        """Judge again, by all that was committed when the request came."""
+        verdict: Caller | ZetcdError
+        try:
+            self.look_again()
+            verdict = self._admit(doubt.credentials, doubt.request, now)
+        except ZetcdError as refusal:
+            verdict = refusal
+        doubt.asker.then(verdict)
+
+    def caller_of(self, credentials: Credentials, now: float) -> Caller:
+        """Return who makes a request.
+
+        Raises:
+            InvalidAuthToken: the token is invalid, or rests upon what is not applied here.
+            Timeout: there is no store to look in.
+        """
+        if self._backend is None:
+            raise begun_nothing(Timeout("the store is not open"))
+        caller = self._identity.caller(credentials.token, credentials.common_name, now)
+        if caller is None:
+            raise InvalidAuthToken
+        return caller
+
+    def _admit(self, credentials: Credentials, request: Message, now: float) -> Caller:
+        """Return who makes a request that is not read here; raises why he may not, as far as this member knows."""
+        caller = self.caller_of(credentials, now)
+        if type(request) not in _JUDGED_LATER:
+            self._judge(caller, request)
+        elif caller.user:
+            self._judge_by_last_look(caller, request)
+        elif self._identity.is_enabled:
+            raise UserEmpty
+        return caller
+
+    def seems_allowed(self, caller: Caller, request: Message) -> bool:
+        """Whether a caller may make a request, as far as this gateway has heard; the verdict comes later."""
+        try:
+            self._judge_by_last_look(caller, request)
+        except ZetcdError:
+            return False
+        return True
+
+    def _judge_by_last_look(self, caller: Caller, request: Message) -> None:
+        """Judge as `_judge` does, but spare the transaction for a user who is known."""
+        rights = self._rights
+        if rights is not None and rights.knows(caller.user):
+            rights.judge(caller, request, _no_keys)
+        else:
+            self._judge(caller, request)
+
+    def _judge(self, caller: Caller, request: Message) -> None:
+        """Refuse what the caller may not do by what is applied here now; raises as `Rights.judge`."""
+        if self._backend is None:
+            raise begun_nothing(Timeout("the store is not open"))
+        with self._backend.read() as transaction:
+            self.look(transaction)
+            assert self._rights is not None
+            self._rights.judge(caller, request, _no_keys)
+
+    def refusal_of(
+        self, caller: Caller, credentials: Credentials, request: Message, now: float
+    ) -> ZetcdError | None:
+        """Return why somebody may not go on with something, by what is applied here; None: he may.
+
+        A caller that began while authentication was off is identified by its credentials.
+        """
+        if self._backend is None:
+            # Looked at again once there is a store.
+            self.has_changed = True
+            return None
+        try:
+            if caller is ANONYMOUS:
+                caller = self.caller_of(credentials, now)
+            self._judge(caller, request)
+        except ZetcdError as refusal:
+            return refusal
+        return None
+
+    # --- reads --------------------------------------------------------------------------------------
+
+    def judge_read(self, caller: Caller, request: Message, transaction: ReadTransaction) -> None:
+        """Refuse what the caller may not read.
+
+        Args:
+            caller: who reads.
+            request: is answered from ``transaction``.
+            transaction: that of the last `look`.
+
+        Raises:
+            ZetcdError: as `Rights.judge`.
+        """
+        assert self._rights is not None
+        self._rights.judge(caller, request, _no_keys)
+        if type(request) is LeaseLeasesRequest:
+            view = View(transaction)
+            self._rights.judge_lease_list(
+                caller,
+                [lease.id for lease in load_leases(transaction)],
+                lambda lease: keys_of_lease(view, places_of_lease(transaction, lease)),
+            )

@@ -1,0 +1,330 @@
+"""Responsible for the limits that each gateway keeps for itself: requests, written bytes and watches.
+
+Each user and each prefix with a limit has an account that fills steadily. A request takes one from every account that
+it concerns; what is left over is kept for a short burst. If an account is empty, the request is refused and the answer
+says when there is one again. A valid and allowed put also takes its bytes from a write rate: see `written_bytes`.
+
+The answer to such a request waits a moment. A client that asks again at once, however often it is refused, would
+otherwise cost the others what the limit is to save them. The more answers of an account wait, the longer they do, and
+each for another time: many such clients would otherwise come back all at once.
+
+A request takes from the account of a prefix only if its user may make it. So no team uses up the limit of another.
+
+    counted        requests that name keys, locks and elections, new leases, new watches, questions such as Status
+    not counted    log-ins, what renews a lease, what ends an own lease, and what only administrators may ask
+
+A request for administrators counts if another user makes it, although it is refused.
+
+Watches are only counted when their limit seems to be reached: until then it is enough to know how many were created.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from heapq import heappop, heappush
+from typing import Final
+
+from zetcd.apply.auth_tables import AuthTables
+from zetcd.apply.tables import load_lease
+from zetcd.errors import LimitReached, ZetcdError
+from zetcd.gateway.auth.guard import Guard
+from zetcd.gateway.auth.identity import Identity
+from zetcd.gateway.auth.limit_accounts import Account, Rate
+from zetcd.gateway.auth.written_bytes import Payment, WrittenBytes, has_copy
+from zetcd.gateway.checks import check_request
+from zetcd.gateway.pending import Credentials, Pending, Replies
+from zetcd.messages.auth import AuthenticateRequest, Caller, RoleGetRequest, UserGetRequest
+from zetcd.messages.base import Message
+from zetcd.messages.cluster import AlarmRequest, MemberListRequest, StatusRequest
+from zetcd.messages.kv import (
+    DeleteRangeRequest,
+    PutRequest,
+    PutTTLRequest,
+    RangeRequest,
+    TxnRequest,
+)
+from zetcd.messages.lease import (
+    LeaseGrantRequest,
+    LeaseKeepAliveRequest,
+    LeaseLeasesRequest,
+    LeaseRevokeRequest,
+    LeaseTimeToLiveRequest,
+)
+from zetcd.messages.watch import WatchCreateRequest
+from zetcd.mvcc.backend import Backend
+from zetcd.mvcc.prefix_map import PrefixMap
+
+#: Bytes of requests whose answers wait so; with more the next ones leave at once.
+REFUSED_BYTES_MAX: Final = 16 * 1024 * 1024
+#: A refused request counts as at least this many bytes. So at most 4,096 wait, which leaves room for other users.
+REFUSED_BYTES_MIN: Final = 4096
+#: Watches are counted at most this often.
+COUNT_SECONDS: Final = 0.02
+#: Requests without keys that count for their user.
+_COUNTED_FOR_USER: Final = frozenset(
+    {
+        LeaseGrantRequest,
+        LeaseTimeToLiveRequest,
+        LeaseLeasesRequest,
+        StatusRequest,
+        MemberListRequest,
+        AlarmRequest,
+        UserGetRequest,
+        RoleGetRequest,
+    }
+)
+_NEVER_COUNTED: Final = frozenset({AuthenticateRequest, LeaseKeepAliveRequest})
+
+#: Yields user and first key of each watch.
+Watches = Callable[[], Iterable[tuple[str, bytes]]]
+#: How much a request takes from a rate.
+_Charge = tuple[Rate, int]
+
+
+def _no_watches() -> Iterable[tuple[str, bytes]]:
+    return ()
+
+
+class Limits:
+    """The limits that one gateway keeps; see the module."""
+
+    def __init__(self, identity: Identity, guard: Guard, replies: Replies) -> None:
+        """Start without limits, as without a store."""
+        self._identity = identity
+        self._guard = guard
+        self._replies = replies
+        self._backend: Backend | None = None
+        #: The one look that each request costs while there is no limit.
+        self.is_active = False
+        self.written = WrittenBytes()
+        self._users: dict[str, Account] = {}
+        self._prefixes: PrefixMap[Account] = PrefixMap({})
+        #: A heap: when each leaves, its number, the request and the rate that was used up.
+        self._refusals: list[tuple[float, int, Pending, Rate]] = []
+        self._refused_bytes = 0
+        #: Set by who knows them.
+        self.watches: Watches = _no_watches
+        self._count_at = float("-inf")
+        #: Figure for /metrics.
+        self.refused_count = 0
+
+    def set_backend(self, backend: Backend | None) -> None:
+        """Read limits from this store from now on; None: those that are known hold on."""
+        self._backend = backend
+        self.written.backend = backend
+        self.look_again()
+
+    def look_again(self) -> None:
+        """Take in changed limits; accounts of unchanged ones stay as they are."""
+        if self._backend is None:
+            return
+        with self._backend.read() as transaction:
+            limits = [
+                each
+                for each in AuthTables(transaction).limits()
+                if each.requests or each.watches or each.write_rate
+            ]
+        known = {account.limit: account for account in self._accounts()}
+        accounts = [known.get(limit) or Account(limit) for limit in limits]
+        self._users = {each.limit.user: each for each in accounts if each.limit.user}
+        self._prefixes = PrefixMap(
+            {each.limit.prefix: each for each in accounts if each.limit.prefix}
+        )
+        self._count_at = float("-inf")
+        self._count_watches(0.0)
+        self.is_active = bool(accounts)
+
+    def _accounts(self) -> list[Account]:
+        return [*self._users.values(), *self._prefixes.values()]
+
+    # --- requests ---------------------------------------------------------------------------------
+
+    def admit(self, pending: Pending) -> bool:
+        """Whether a request may go on; if not, it is answered a little later."""
+        if pending.request_id < 0:
+            # A step of something that was counted when it began.
+            return True
+        now = pending.started
+        accounts = self._accounts_of(pending.credentials, pending.request, now)
+        refused = self._take(_one_request(accounts), now)
+        if refused is not None:
+            self._refuse_later(pending, refused[0], refused[1])
+        return refused is None
+
+    def admit_write(self, pending: Pending) -> bool:
+        """Whether a valid and allowed request may be proposed; if not, it is answered a little later."""
+        request, now = pending.request, pending.started
+        self.written.forget_ended(now)
+        user = "" if pending.caller is None else pending.caller.user
+        payments = self._payments(self._concerned(user, _keys_of(request) or ()), request)
+        # A step of a call pays, but only `admit_call` refuses it.
+        if pending.request_id >= 0:
+            for rate, prefix, size in payments:
+                if rate.wait_seconds(now) > 0 or (rate.copies_count and has_copy(request, prefix)):
+                    self.refused_count += 1
+                    self._refuse_later(pending, rate, size)
+                    return False
+        if payments:
+            self.written.pay(pending, payments)
+        return True
+
+    def _refuse_later(self, pending: Pending, empty: Rate, amount: int) -> None:
+        """Let a refusal wait; raises it if too many wait."""
+        now = pending.started
+        size = max(pending.body_bytes, REFUSED_BYTES_MIN)
+        if self._refused_bytes + size > REFUSED_BYTES_MAX:
+            raise empty.refusal(now)
+        seconds = min(
+            empty.refusal_seconds(amount, self.refused_count), (pending.deadline - now) / 2
+        )
+        heappush(self._refusals, (now + seconds, self.refused_count, pending, empty))
+        self._refused_bytes += size
+        empty.refusals_count += 1
+
+    def admit_call(self, credentials: Credentials, request: Message, now: float) -> None:
+        """Let a call pass that consists of several requests, as a lock does; it counts as ``request``.
+
+        Raises:
+            RateLimited: it is one too many.
+        """
+        accounts = self._accounts_of(credentials, request, now)
+        # Its steps pay for their bytes.
+        writes = [(rate, 0) for rate, _prefix, _size in self._payments(accounts, request)]
+        refused = self._take(_one_request(accounts) + writes, now)
+        if refused is not None:
+            raise refused[0].refusal(now)
+
+    def answer(self, now: float) -> None:
+        """Answer the refused requests whose time has come."""
+        self.written.forget_ended(now)
+        refusals = self._refusals
+        while refusals and refusals[0][0] <= now:
+            _at, _number, pending, rate = heappop(refusals)
+            self._refused_bytes -= max(pending.body_bytes, REFUSED_BYTES_MIN)
+            rate.refusals_count -= 1
+            self._replies.fail(pending, rate.refusal(now))
+
+    def wake_at(self) -> float:
+        """Return when `answer` has something to do, infinity = never."""
+        return self._refusals[0][0] if self._refusals else float("inf")
+
+    def _accounts_of(self, credentials: Credentials, request: Message, now: float) -> list[Account]:
+        """Return the accounts for which a request counts. Wrong credentials are refused later."""
+        if type(request) in _NEVER_COUNTED:
+            return []
+        keys = _keys_of(request)
+        if not self._identity.is_enabled:
+            return self._concerned("", keys or ())
+        try:
+            caller = self._guard.caller_of(credentials, now)
+        except ZetcdError:
+            return []
+        if keys is None:
+            own = self._users.get(caller.user)
+            return [] if own is None or self._is_free(caller, request) else [own]
+        is_allowed = self._guard.seems_allowed(caller, request)
+        return self._concerned(caller.user, keys if is_allowed else ())
+
+    def _is_free(self, caller: Caller, request: Message) -> bool:
+        """Whether a request that ends a lease, or one for administrators, counts for no limit.
+
+        Raises:
+            InvalidArgument: the id of the lease has more than 64 bits.
+        """
+        if type(request) is not LeaseRevokeRequest:
+            return self._guard.seems_allowed(caller, request)
+        check_request(request)
+        # The grant of an own lease was counted. Other ids can be tried without end, and each is an entry of the log.
+        if self._backend is None:
+            return True
+        with self._backend.read() as transaction:
+            lease = load_lease(transaction, request.id)
+        return lease is not None and lease.owner == caller.user
+
+    def _payments(self, accounts: list[Account], request: Message) -> list[Payment]:
+        """Return what a request takes from the write rates of these accounts."""
+        payments: list[Payment] = []
+        for account in accounts:
+            if account.writes is not None:
+                size = self.written.size(request, account.limit.prefix)
+                if size:
+                    payments.append((account.writes, account.limit.prefix, size))
+        return payments
+
+    def _concerned(self, user: str, keys: Iterable[bytes]) -> list[Account]:
+        """Return the accounts that a request takes from, each once."""
+        found = {id(each): each for key in keys for each in self._prefixes.over(key)}
+        own = self._users.get(user)
+        return [*found.values()] if own is None else [own, *found.values()]
+
+    def _take(self, charges: list[_Charge], now: float) -> _Charge | None:
+        """Take all charges, or none; return the one whose rate is used up."""
+        for rate, amount in charges:
+            if rate.wait_seconds(now) > 0:
+                self.refused_count += 1
+                return rate, amount
+        for rate, amount in charges:
+            rate.take(amount, now)
+        return None
+
+    # --- watches ----------------------------------------------------------------------------------
+
+    def refusal_of_watch(
+        self, user: str, request: WatchCreateRequest, now: float
+    ) -> ZetcdError | None:
+        """Return why a watch may not be created; None: it may, and is counted."""
+        accounts = [each for each in self._concerned(user, (request.key,)) if each.limit.watches]
+        if any(each.watches_count >= each.limit.watches for each in accounts):
+            self._count_watches(now)
+        for account in accounts:
+            if account.watches_count >= account.limit.watches:
+                self.refused_count += 1
+                return LimitReached(
+                    f"{account.watches_count} of {account.limit.watches} watches {account.whose} are open "
+                    f"at this gateway; cancel some first"
+                )
+        refused = self._take(_one_request(self._concerned(user, (request.key,))), now)
+        if refused is not None:
+            return refused[0].refusal(now)
+        for account in accounts:
+            account.watches_count += 1
+        return None
+
+    def _count_watches(self, now: float) -> None:
+        """Find out how many watches there really are."""
+        if now < self._count_at:
+            return
+        self._count_at = now + COUNT_SECONDS
+        for account in self._accounts():
+            account.watches_count = 0
+        for user, key in self.watches():
+            for account in self._concerned(user, (key,)):
+                account.watches_count += 1
+
+
+def _one_request(accounts: list[Account]) -> list[_Charge]:
+    return [(each.requests, 1) for each in accounts if each.requests is not None]
+
+
+def _keys_of(request: Message) -> Iterable[bytes] | None:
+    """Return the first key of everything that a request names; None: it may be free."""
+    if (
+        type(request) is RangeRequest
+        or type(request) is PutRequest
+        or type(request) is DeleteRangeRequest
+        or type(request) is PutTTLRequest
+    ):
+        return (request.key,)
+    if type(request) is TxnRequest:
+        return set(_keys_of_txn(request))
+    return () if type(request) in _COUNTED_FOR_USER else None
+
+
+def _keys_of_txn(request: TxnRequest) -> Iterator[bytes]:
+    for compare in request.compare:
+        yield compare.key
+    for operation in request.success + request.failure:
+        if isinstance(operation, TxnRequest):
+            yield from _keys_of_txn(operation)
+        else:
+            yield operation.key

@@ -1,0 +1,186 @@
+"""Responsible for whatever needs a password looked at or hashed; that takes long, so another actor does it.
+
+    log-in          password and stored hash → password actor → a token, or AuthFailed
+    new password    password → password actor → its hash takes its place, and the request goes on
+
+Invariants
+    - No password leaves the gateway but for the password actor: none reaches the log.
+    - Every refused log-in gets the same answer after the same time, whether the user exists or not.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final, NamedTuple, cast
+
+from msgspec.structs import replace
+
+from zetcd.errors import (
+    AuthFailed,
+    AuthNotEnabled,
+    PasswordTooLong,
+    PasswordTooShort,
+    Timeout,
+    ZetcdError,
+    error_of,
+)
+from zetcd.gateway.auth.identity import Identity
+from zetcd.gateway.pending import Pending, Replies, begun_nothing
+from zetcd.messages.auth import (
+    AuthenticateRequest,
+    AuthenticateResponse,
+    UserAddRequest,
+    UserChangePasswordRequest,
+)
+from zetcd.messages.kv import ResponseHeader
+from zetcd.messages.node import PasswordCheck, PasswordChecked, PasswordHash, PasswordHashed
+
+#: bcrypt looks at no more.
+PASSWORD_BYTES_MAX: Final = 72
+
+
+class _Waiting(NamedTuple):
+    """A request that waits for the password actor."""
+
+    pending: Pending
+    question: PasswordCheck | PasswordHash
+    #: Takes a request whose password was hashed.
+    go_on: Callable[[Pending], None] | None = None
+
+
+class Logins:
+    """The requests of one gateway that wait for the password actor."""
+
+    def __init__(
+        self,
+        identity: Identity,
+        replies: Replies,
+        header: Callable[[], ResponseHeader],
+        *,
+        password_length_min: int = 0,
+    ) -> None:
+        """Start with nothing to do.
+
+        Args:
+            identity: of the same gateway.
+            replies: takes answers.
+            header: makes that of an answer.
+            password_length_min: characters of a new password.
+        """
+        self._password_length_min = password_length_min
+        self._identity = identity
+        self._replies = replies
+        self._header = header
+        self._waiting: dict[int, _Waiting] = {}
+        self._last_id = 0
+        self._to_password: list[PasswordCheck | PasswordHash] = []
+        #: Log-ins that succeeded, and those that did not.
+        self.success_count = 0
+        self.failure_count = 0
+
+    def authenticate(self, pending: Pending) -> None:
+        """Answer an `AuthenticateRequest`, once what was confirmed when it arrived is applied here.
+
+        Raises:
+            AuthNotEnabled: authentication is off.
+        """
+        request = cast(AuthenticateRequest, pending.request)
+        found = self._identity.look_up(request.name)
+        if found is None:
+            raise begun_nothing(Timeout("the store is not open"))
+        state, user = found
+        if not state.is_enabled:
+            raise AuthNotEnabled
+        stored = b"" if user is None or user.no_password else user.password_hash
+        question = PasswordCheck(
+            self._next_id(), request.name, request.password, stored, pending.deadline
+        )
+        self._ask(_Waiting(pending, question))
+
+    def hash(self, pending: Pending, go_on: Callable[[Pending], None]) -> None:
+        """Put a hash in the place of the password of a `UserAddRequest` or `UserChangePasswordRequest`.
+
+        Args:
+            pending: of somebody who may do that: to hash is expensive.
+            go_on: takes the request afterwards; what it raises is the answer.
+
+        Raises:
+            PasswordTooLong: bcrypt would look at a part of it only.
+            PasswordTooShort: the configuration wants a longer one.
+        """
+        request = cast(UserAddRequest | UserChangePasswordRequest, pending.request)
+        if len(request.password.encode()) > PASSWORD_BYTES_MAX:
+            raise PasswordTooLong
+        if len(request.password) < self._password_length_min:
+            raise PasswordTooShort(f"at least {self._password_length_min} characters are needed")
+        question = PasswordHash(self._next_id(), request.password, pending.deadline)
+        self._ask(_Waiting(pending, question, go_on))
+
+    def _next_id(self) -> int:
+        self._last_id += 1
+        return self._last_id
+
+    def _ask(self, waiting: _Waiting) -> None:
+        self._waiting[waiting.question.request_id] = waiting
+        self._to_password.append(waiting.question)
+
+    def take(self) -> list[PasswordCheck | PasswordHash]:
+        """Return what is to be sent to the password actor; whatever cannot be sent is answered all the same."""
+        questions, self._to_password = self._to_password, []
+        return questions
+
+    # --- answers of the password actor ------------------------------------------------------------
+
+    def checked(self, message: PasswordChecked) -> None:
+        """Let in the user if the password was right."""
+        waiting = self._waiting.pop(message.request_id, None)
+        if waiting is None or not waiting.pending.is_open:
+            return
+        question = cast(PasswordCheck, waiting.question)
+        try:
+            if message.error:
+                raise error_of(message.error)
+            if not message.is_right:
+                self.failure_count += 1
+                raise AuthFailed
+            self._let_in(waiting.pending, question)
+        except ZetcdError as error:
+            self._replies.fail(waiting.pending, error)
+
+    def _let_in(self, pending: Pending, question: PasswordCheck) -> None:
+        found = self._identity.look_up(question.user)
+        if found is None:
+            raise begun_nothing(Timeout("the store is not open"))
+        state, user = found
+        if user is None or user.password_hash != question.password_hash:
+            # Changed meanwhile: begin again, as etcd does.
+            self.authenticate(pending)
+            return
+        token = self._identity.issue(question.user, state)
+        self.success_count += 1
+        self._replies.answer(pending, AuthenticateResponse(self._header(), token))
+
+    def hashed(self, message: PasswordHashed) -> None:
+        """Let a request with a new password go on."""
+        waiting = self._waiting.pop(message.request_id, None)
+        if waiting is None or not waiting.pending.is_open:
+            return
+        pending, go_on = waiting.pending, waiting.go_on
+        assert go_on is not None, "a hash was asked for"
+        try:
+            if message.error:
+                raise error_of(message.error)
+            request = cast(UserAddRequest | UserChangePasswordRequest, pending.request)
+            pending.request = replace(request, password="", password_hash=message.password_hash)
+            go_on(pending)
+        except ZetcdError as error:
+            self._replies.fail(pending, error)
+
+    def password_restarted(self) -> None:
+        """Ask the new password actor everything that the old one has not answered."""
+        self._waiting = {
+            request_id: waiting
+            for request_id, waiting in self._waiting.items()
+            if waiting.pending.is_open
+        }
+        self._to_password = [waiting.question for waiting in self._waiting.values()]

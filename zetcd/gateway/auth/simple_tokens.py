@@ -1,0 +1,58 @@
+"""Responsible for the tokens of ``auth-token = "simple"``: whose key the store keeps, valid at every member."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from zetcd.auth import Records
+from zetcd.auth.tokens import is_genuine, make_token, read_token
+from zetcd.errors import InvalidAuthToken, Unhealthy
+from zetcd.gateway.auth.identity import Proof
+from zetcd.messages.auth import AuthState, Caller
+
+
+class SimpleTokens:
+    """Implements `zetcd.gateway.auth.identity.Tokens`."""
+
+    def __init__(
+        self, ttl_seconds: float, wall_seconds: Callable[[], int], nonce: Callable[[], bytes]
+    ) -> None:
+        """Make tokens that end after ``ttl_seconds`` without use.
+
+        Args:
+            ttl_seconds: as ``auth-token-ttl``.
+            wall_seconds: Unix time.
+            nonce: returns `NONCE_BYTES` random bytes.
+        """
+        self._ttl_seconds = ttl_seconds
+        self._wall_seconds = wall_seconds
+        self._nonce = nonce
+
+    def issue(self, user: str, state: AuthState) -> str:
+        """See `Tokens.issue`."""
+        if not state.token_key:
+            # It came from a file or an archive; the leader is making one.
+            raise Unhealthy("the store has no key for tokens yet")
+        return make_token(
+            state.token_key,
+            user,
+            issued_at=self._wall_seconds(),
+            auth_revision=state.revision,
+            nonce=self._nonce(),
+        )
+
+    def read(self, text: str, records: Records) -> Proof | None:
+        """See `Tokens.read`; a user who was deleted, or has another password since then, has no token any more."""
+        token = read_token(text)
+        if token is None:
+            raise InvalidAuthToken
+        state = records.state()
+        if token.auth_revision > state.revision or not state.token_key:
+            return None
+        if not is_genuine(token, state.token_key):
+            raise InvalidAuthToken
+        user = records.user(token.user)
+        if user is None or user.since > token.auth_revision:
+            raise InvalidAuthToken
+        expires_at = token.issued_at + self._ttl_seconds
+        return Proof(Caller(token.user, token.auth_revision), expires_at, self._ttl_seconds)

@@ -1,0 +1,116 @@
+"""Responsible for what writes take from write rates, from their proposal to their result.
+
+A write pays before it is proposed. It gets its bytes back if it certainly wrote nothing.
+
+A put with ``ignore_value`` is a *copy*: the request is small, but the store writes the value again. Its size is known
+only after apply. So it pays for the value that this member has, and its result corrects that. A rate has one request
+with copies under way at a time.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from typing import Final
+
+from zetcd.gateway.auth.limit_accounts import Rate
+from zetcd.gateway.checks import PUT_COST_BYTES
+from zetcd.gateway.pending import Pending
+from zetcd.messages.base import Message
+from zetcd.messages.client import UnaryResponse
+from zetcd.messages.codec import UnionDecoder
+from zetcd.messages.kv import (
+    PutRequest,
+    PutResponse,
+    PutTTLRequest,
+    PutTTLResponse,
+    TxnRequest,
+    TxnResponse,
+)
+from zetcd.messages.node import ApplyResults
+from zetcd.mvcc.backend import Backend
+from zetcd.mvcc.view import View
+from zetcd.scalars import Revision
+
+#: A proposed write without a result is under way for at least this time, even if its client gives up earlier.
+RESULT_SECONDS: Final = 5.0
+_RESPONSE_DECODER: Final = UnionDecoder(UnaryResponse)
+
+#: A write rate, the prefix of its limit, and the bytes that a request takes from it.
+Payment = tuple[Rate, bytes, int]
+
+
+def has_copy(request: Message, prefix: bytes) -> bool:
+    """Whether a request may write a stored value below a prefix again."""
+    if isinstance(request, TxnRequest):
+        return any(has_copy(each, prefix) for each in request.success + request.failure)
+    if isinstance(request, (PutRequest, PutTTLRequest)):
+        return request.ignore_value and request.key.startswith(prefix)
+    return False
+
+
+class WrittenBytes:
+    """The writes of one gateway that have paid and have no result yet."""
+
+    def __init__(self) -> None:
+        """Start without a store."""
+        self.backend: Backend | None = None
+        #: The oldest first. The queue of proposals and `RESULT_SECONDS` bound them.
+        self._paid: OrderedDict[Pending, list[Payment]] = OrderedDict()
+
+    def size(self, request: Message, prefix: bytes, revision: Revision = 0) -> int:
+        """Return what a request adds to the history below a prefix; of a transaction, the larger branch."""
+        if isinstance(request, TxnRequest):
+            success = sum(self.size(each, prefix, revision) for each in request.success)
+            return max(success, sum(self.size(each, prefix, revision) for each in request.failure))
+        if isinstance(request, (PutRequest, PutTTLRequest)) and request.key.startswith(prefix):
+            if request.ignore_value:
+                return PUT_COST_BYTES + self._stored_bytes(request.key, revision)
+            return PUT_COST_BYTES + len(request.key) + len(request.value)
+        return 0
+
+    def _stored_bytes(self, key: bytes, revision: Revision) -> int:
+        """Return the bytes of a key with its value at a revision; at the newest, if that is 0 or compacted."""
+        if self.backend is None:
+            return 0
+        with self.backend.read() as transaction:
+            view = View(transaction)
+            entry = view.entry(
+                key, revision if revision >= max(view.state.compact_revision, 1) else None
+            )
+            return 0 if entry is None else view.stored_bytes(entry)
+
+    def pay(self, pending: Pending, payments: list[Payment]) -> None:
+        """Take the bytes of a write that will be proposed."""
+        self._paid[pending] = payments
+        for rate, prefix, size in payments:
+            rate.take(size, pending.started)
+            rate.copies_count += has_copy(pending.request, prefix)
+
+    def applied(self, pendings: list[Pending], results: ApplyResults, now: float) -> None:
+        """Correct what the requests of a batch have paid."""
+        errors = frozenset(results.errors)
+        for position, pending in enumerate(pendings):
+            for rate, prefix, size in self._end(pending):
+                if position in errors:
+                    rate.take(-size, now)
+                elif has_copy(pending.request, prefix):
+                    response = _RESPONSE_DECODER.decode(results.bodies[position])
+                    assert isinstance(response, (PutResponse, PutTTLResponse, TxnResponse))
+                    revision = response.header.revision
+                    rate.take(self.size(pending.request, prefix, revision) - size, now)
+
+    def forget_ended(self, now: float) -> None:
+        """Forget the oldest writes that ended without a result; give back the bytes of those never proposed."""
+        while self._paid:
+            pending = next(iter(self._paid))
+            if pending.is_open or (pending.is_proposed and now < pending.started + RESULT_SECONDS):
+                return
+            for rate, _prefix, size in self._end(pending):
+                if not pending.is_proposed:
+                    rate.take(-size, now)
+
+    def _end(self, pending: Pending) -> list[Payment]:
+        payments = self._paid.pop(pending, [])
+        for rate, prefix, _size in payments:
+            rate.copies_count -= has_copy(pending.request, prefix)
+        return payments

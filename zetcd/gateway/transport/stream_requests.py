@@ -1,0 +1,254 @@
+"""Responsible for plain requests on streams of HTTP/2: each is served as a connection of HTTP/1.1 of its own.
+
+Clients that offer both protocols with TLS are answered in HTTP/2: curl, Prometheus, browsers, proxies. What
+they ask beside gRPC is served by the same rules as without it, and written once, for HTTP/1.1. A stream looks
+like a socket to that side, and h11 translates at this end of it.
+
+    HTTP/2 ─ Transport ─► RequestStreams ─► StreamSocket ─ HTTP/1.1 ─► HttpServer
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import Any, Final
+
+import h11
+
+from zetcd.gateway.transport.grpc import (
+    Closed,
+    Event,
+    HalfClosed,
+    Opened,
+    Sent,
+    StreamMessage,
+    Transport,
+    Writable,
+)
+from zetcd.gateway.transport.grpc.head import REQUEST
+
+#: Fields that say how HTTP/1.1 frames a body or keeps a connection (RFC 9113 §8.2.2).
+_OF_CONNECTIONS: Final = frozenset({b"connection", b"keep-alive", b"transfer-encoding"})
+#: Octets that may wait here before the other side must pause.
+_PENDING_BYTES_MAX: Final = 256 * 1024
+#: Takes a connection over, with its first octets.
+Adopt = Callable[[asyncio.Transport, bytes], None]
+
+
+class RequestStreams:
+    """The plain requests of all connections of a gRPC transport."""
+
+    def __init__(
+        self,
+        transport: Transport,
+        adopt: Adopt,
+        socket_of: Callable[[int], asyncio.Transport | None],
+        wake: Callable[[], None],
+    ) -> None:
+        """Hand requests to ``adopt``; ``wake`` has what was written sent."""
+        self.transport = transport
+        self.wake = wake
+        self._adopt = adopt
+        self._socket_of = socket_of
+        self._streams: dict[int, StreamSocket] = {}
+        transport.serve_requests()
+
+    def take(self, events: list[Event]) -> list[Event]:
+        """Serve what concerns requests; returns the other events."""
+        if not self._streams and not self.transport.has_new_requests():
+            return events
+        others: list[Event] = []
+        for event in events:
+            if type(event) is Opened and event.head.method is REQUEST:
+                self._open(event)
+            elif event.token in self._streams:
+                self._step(self._streams[event.token], event)
+            else:
+                others.append(event)
+        return others
+
+    def _open(self, event: Opened) -> None:
+        socket = self._socket_of(event.token)
+        if socket is None:
+            return
+        stream = self._streams[event.token] = StreamSocket(self, event.token, socket)
+        head = stream.translate(event.head.metadata)
+        if head:
+            self._adopt(stream, head)
+
+    def _step(self, stream: StreamSocket, event: Event) -> None:
+        if type(event) is StreamMessage:
+            stream.receive(event.message)
+        elif type(event) is HalfClosed:
+            stream.receive_end()
+        elif type(event) is Writable:
+            stream.go_on()
+        elif type(event) is Closed:
+            stream.lose()
+
+    def forget(self, token: int) -> None:
+        """Let go of a stream that is over."""
+        self._streams.pop(token, None)
+
+
+class StreamSocket(asyncio.Transport):
+    """One request, as the server of HTTP/1.1 sees it: a socket."""
+
+    def __init__(self, streams: RequestStreams, token: int, socket: asyncio.Transport) -> None:
+        """Begin before the request; ``socket`` is what the whole connection has."""
+        super().__init__()
+        self._streams = streams
+        self._token = token
+        self._socket = socket
+        self._machine = h11.Connection(h11.CLIENT)
+        self._protocol: asyncio.Protocol | None = None
+        #: What the client has not taken yet.
+        self._pending: deque[bytes] = deque()
+        self._pending_bytes = 0
+        self._is_paused = False
+        self._has_ended = False
+        self._is_closed = False
+
+    # --- from the client ------------------------------------------------------------------------
+
+    def translate(self, fields: Sequence[tuple[str, str]]) -> bytes:
+        """Return the head of the request in HTTP/1.1; empty: it has none, and is refused."""
+        pseudo = {name: value for name, value in fields if name.startswith(":")}
+        headers = [each for each in fields if each[0][0] != ":" and each[0] not in ("te", "expect")]
+        names = {name for name, _ in headers}
+        if ":authority" in pseudo:
+            headers = [("host", pseudo[":authority"]), *(e for e in headers if e[0] != "host")]
+        elif "host" not in names:
+            headers.insert(0, ("host", ""))
+        if "content-length" not in names and pseudo[":method"] not in ("GET", "HEAD", "OPTIONS"):
+            headers.append(("transfer-encoding", "chunked"))
+        try:
+            request = h11.Request(method=pseudo[":method"], target=pseudo[":path"], headers=headers)
+            return self._machine.send(request) or b""
+        except h11.LocalProtocolError as error:
+            self._refuse(f"malformed request: {error}\n")
+            return b""
+
+    def receive(self, octets: bytes) -> None:
+        """Take a piece of the body."""
+        self._send(h11.Data(data=octets))
+
+    def receive_end(self) -> None:
+        """Take the end of the request."""
+        self._send(h11.EndOfMessage())
+
+    def _send(self, event: h11.Data | h11.EndOfMessage) -> None:
+        if self._is_closed or self._protocol is None:
+            return
+        try:
+            octets = self._machine.send(event)
+        except h11.LocalProtocolError:
+            # More than the method or the length allows, or the answer is there already.
+            return
+        if octets:
+            self._protocol.data_received(octets)
+
+    def lose(self) -> None:
+        """Note that the client has gone."""
+        self._end()
+
+    # --- from the server ------------------------------------------------------------------------
+
+    def write(self, data: bytes | bytearray | memoryview) -> None:
+        """Send octets of an answer in HTTP/1.1."""
+        if self._is_closed or self._has_ended:
+            return
+        self._machine.receive_data(bytes(data))
+        while not self._has_ended:
+            event = self._machine.next_event()
+            if type(event) is h11.Response:
+                self._streams.transport.respond(
+                    self._token, event.status_code, _kept(event.headers)
+                )
+            elif type(event) is h11.Data:
+                self._pending.append(bytes(event.data))
+                self._pending_bytes += len(event.data)
+            elif type(event) is h11.EndOfMessage:
+                self._has_ended = True
+            elif type(event) is not h11.InformationalResponse:
+                break
+        self.go_on()
+
+    def go_on(self) -> None:
+        """Send what waits, as far as there is room."""
+        while self._pending:
+            if self._streams.transport.send_octets(self._token, self._pending[0]) is Sent.FULL:
+                break
+            self._pending_bytes -= len(self._pending.popleft())
+        if self._has_ended and not self._pending:
+            self._streams.transport.end_response(self._token)
+            self._end()
+        elif self._protocol is not None and not self._is_closed:
+            self._pace(self._protocol)
+        self._streams.wake()
+
+    def _pace(self, protocol: asyncio.Protocol) -> None:
+        is_full = self._pending_bytes > _PENDING_BYTES_MAX
+        if is_full and not self._is_paused:
+            self._is_paused = True
+            protocol.pause_writing()
+        elif self._is_paused and not self._pending:
+            self._is_paused = False
+            protocol.resume_writing()
+
+    def close(self) -> None:
+        """End the stream: after the answer, or in the middle of it, which the client is told."""
+        if self._is_closed:
+            return
+        if not self._has_ended:
+            self._streams.transport.abort(self._token)
+            self._end()
+        self._streams.wake()
+
+    def abort(self) -> None:
+        """End the stream."""
+        self.close()
+
+    def _refuse(self, text: str) -> None:
+        transport = self._streams.transport
+        transport.respond(self._token, 400, [(b"content-type", b"text/plain; charset=utf-8")])
+        transport.send_octets(self._token, text.encode())
+        transport.end_response(self._token)
+        self._end()
+        self._streams.wake()
+
+    def _end(self) -> None:
+        if self._is_closed:
+            return
+        self._is_closed = True
+        self._pending.clear()
+        self._streams.forget(self._token)
+        if self._protocol is not None:
+            asyncio.get_running_loop().call_soon(self._protocol.connection_lost, None)
+
+    # --- what else a socket is asked --------------------------------------------------------------
+
+    def get_extra_info(self, name: str, default: Any = None) -> Any:  # noqa: ANN401
+        """Return what is known of the connection: its addresses, its certificate."""
+        return self._socket.get_extra_info(name, default)
+
+    def set_protocol(self, protocol: asyncio.BaseProtocol) -> None:
+        """Talk to ``protocol`` from now on."""
+        assert isinstance(protocol, asyncio.Protocol)
+        self._protocol = protocol
+
+    def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
+        """Keep the limits of this side."""
+
+    def get_write_buffer_size(self) -> int:
+        """Return the octets that wait here."""
+        return self._pending_bytes
+
+    def is_closing(self) -> bool:
+        """Whether the request is over."""
+        return self._is_closed
+
+
+def _kept(headers: Sequence[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
+    return [(name, value) for name, value in headers if name not in _OF_CONNECTIONS]

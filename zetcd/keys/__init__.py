@@ -1,0 +1,10 @@
+"""Secret keys and their files. The client imports this package, so it knows nothing of the server.
+
+Files
+    curve       the key pairs of native clients and members
+    encryption  encrypts what goes to disk
+    unreadable  the advice for a file that cannot be read
+
+Not implemented
+    Key management services: keys are read from files.
+"""

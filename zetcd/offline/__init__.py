@@ -1,0 +1,13 @@
+"""Works on the files of a member that does not run.
+
+Files
+    check        ``zetcd check``: whether log, checkpoints and store are whole and agree
+    restore      makes the data directory of a new cluster's member from a snapshot file
+    rebuild      finds everything that a stopped member has: in its store, its log, its checkpoints
+    stopped      exports and defragments the store
+    lone_member  makes the member the only one of its cluster (``--force-new-cluster``)
+    owner        keeps files that root writes owned by the member's user
+
+Not implemented
+    Repairing a damaged log. The member is refilled from the others, or restored.
+"""

@@ -1,0 +1,183 @@
+"""Responsible for making a stopped member the only one of its cluster, in place (``--force-new-cluster``).
+
+One batch at the end of the log removes the others, as if this member had been elected and had committed it. So the
+member keeps its id, its cluster, its keys, revisions and leases, and no file is replaced. A loss of power leaves
+the batch whole or torn, and a torn one is cut at the next start: the member is alone, or everything is as before.
+
+If the store is ahead of the log, as after the death of all processes beside a slow disk, a checkpoint is made of the
+store first, and the log goes on from there.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Mapping
+from contextlib import closing
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from zetcd.apply.tables import load_conf_state, load_members
+from zetcd.config.loading import holds_log
+from zetcd.config.urls import PEER_SCHEMES, parse_url
+from zetcd.errors import DataDirMismatch
+from zetcd.messages.cluster import Member
+from zetcd.messages.raft import ConfState, SnapshotMetadata
+from zetcd.mvcc.state import load_state
+from zetcd.offline.check.log_check import LogContent
+from zetcd.offline.check.member_lock import MemberPaths
+from zetcd.offline.check.store import open_store
+from zetcd.offline.owner import as_owner_of
+from zetcd.offline.rebuild import Place, base_of, no_log, place_of, whole_log, why_doubtful
+from zetcd.raft import quorum
+from zetcd.raft.lone_member import alone, conf_after, others
+from zetcd.runtime.files.checkpoints import CheckpointFiles
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.log_storage import LogOptions, open_log
+from zetcd.runtime.files.runtime_directory import DataDirectory
+from zetcd.runtime.lmdb.checkpoint import LmdbSource
+from zetcd.scalars import Index, NodeID
+from zetcd.wal.segment import parse_segment_name
+
+#: Address space for a copy of the store, of any size.
+_MAP_BYTES: Final = 1 << 40
+#: A member that runs accepts a connection within this time.
+_ANSWER_SECONDS: Final = 2.0
+
+
+class LoneMember(NamedTuple):
+    """What has become of a member."""
+
+    cluster_id: int
+    member_id: NodeID
+    #: The removed members; empty = this member was alone already.
+    removed: tuple[Member, ...]
+
+    def removed_names(self) -> tuple[str, ...]:
+        """Return who was removed, for people."""
+        return tuple(f"{each.name or 'member'} ({each.id:x})" for each in self.removed)
+
+
+class _End(NamedTuple):
+    """Where the member's history ends."""
+
+    last_index: Index
+    conf: ConfState
+    #: The log has to go on from here; None = it has everything.
+    snapshot: SnapshotMetadata | None
+
+
+def make_lone(paths: MemberPaths) -> LoneMember:
+    """Remove all other members from the cluster of a stopped member; the next start takes it from there.
+
+    Raises:
+        DataDirMismatch: it runs, was removed, or there is nothing of a member that may be believed.
+        WalCorruption, NothingToRestore: what is there is damaged.
+        DiskFailed, OSError: the disk failed.
+    """
+    if not holds_log(str(paths.wal_dir)):
+        raise no_log(paths)
+    with as_owner_of(_segment(paths)):
+        data = DataDirectory.open(paths.data_dir)
+    with closing(data), closing(whole_log(paths)) as log:
+        end, members = _end(paths, log)
+        member_id = log.member_id
+        if end.conf == ConfState((member_id,)):
+            return LoneMember(log.cluster_id, member_id, ())
+        _refuse_incomplete(log)
+        if member_id not in (*end.conf.voters, *end.conf.learners):
+            raise DataDirMismatch(
+                "the others had removed this member; those that stayed have newer data: take one of them"
+            )
+        _refuse_majority(end.conf, member_id, members)
+        with as_owner_of(_segment(paths)):
+            _write(paths.wal_dir, log, end)
+        gone = others(end.conf, member_id)
+        removed = tuple(members.get(each, Member(each)) for each in gone)
+        return LoneMember(log.cluster_id, member_id, removed)
+
+
+def _end(paths: MemberPaths, log: LogContent) -> tuple[_End, Mapping[NodeID, Member]]:
+    """Return where the history ends that log and store have together, and what the store knows of the members."""
+    if why_doubtful(paths):
+        # Without a checkpoint to start from, the member would be alone and could not start.
+        base_of(paths, log)
+        return _end_of_log(log), {}
+    with closing(open_store(paths.store_dir, has_values=False)) as store:
+        with store.read() as transaction:
+            state, conf = load_state(transaction), load_conf_state(transaction)
+            members = load_members(transaction)
+        place = place_of(state, log.index)
+        if place is Place.BEFORE:
+            base_of(paths, log)
+        if place is not Place.BEYOND:
+            return _end_of_log(log), members
+        with as_owner_of(_segment(paths)):
+            # What only the store has is kept there: the log will begin behind it.
+            files = CheckpointFiles(OSFileSystem(), str(paths.checkpoint_dir), log.cluster_id)
+            files.make(LmdbSource(store, map_bytes=_MAP_BYTES))
+    applied = state.consistent_index
+    return _End(applied, conf, SnapshotMetadata(applied, state.applied_term, conf)), members
+
+
+def _refuse_incomplete(log: LogContent) -> None:
+    if log.index.life.is_mute:
+        raise DataDirMismatch(
+            "this member had lost its disk, or was new, and had not got everything from the others yet. Take another "
+            "member that is left, or restore the newest backup. If you have neither, save this member's data: "
+            "zetcdutl export, zetcdutl snapshot restore"
+        )
+
+
+def _refuse_majority(conf: ConfState, own: NodeID, members: Mapping[NodeID, Member]) -> None:
+    """Refuse to remove members that could serve: they would be told so, and stop.
+
+    Raises:
+        DataDirMismatch: enough of them answer, together with this one.
+    """
+    voters = [each for each in conf.voters if each != own and each in members]
+    there = [each for each in voters if any(map(_is_answered, members[each].peer_urls))]
+    if there and quorum.has_majority(conf.voters, {own, *there}):
+        shown = ", ".join(f"{members[each].name} ({members[each].peer_urls[0]})" for each in there)
+        raise DataDirMismatch(
+            f"the majority is not lost: {shown} and this member are a majority. Start this member as it is; "
+            "if they cannot serve together, stop the others first: they would be removed"
+        )
+
+
+def _is_answered(url: str) -> bool:
+    try:
+        socket.create_connection(parse_url(url, PEER_SCHEMES), _ANSWER_SECONDS).close()
+    except OSError:
+        return False
+    return True
+
+
+def _end_of_log(log: LogContent) -> _End:
+    index = log.index
+    mark = index.snapshot
+    changes = (
+        each for batch in log.entries(mark.index + 1, index.last_index + 1) for each in batch
+    )
+    return _End(index.last_index, conf_after(mark.conf_state, changes), None)
+
+
+def _segment(paths: MemberPaths) -> Path:
+    """Return a file that the member has made."""
+    return min(
+        each for each in paths.wal_dir.iterdir() if parse_segment_name(each.name) is not None
+    )
+
+
+def _write(wal_dir: Path, log: LogContent, end: _End) -> None:
+    """Add what removes the others, in one batch."""
+    options = LogOptions(cluster_id=log.cluster_id, member_id=log.member_id)
+    with closing(open_log(OSFileSystem(), str(wal_dir), options)) as storage:
+        newest = max(storage.hard_state.term, 0 if end.snapshot is None else end.snapshot.term)
+        append = alone(
+            end.conf,
+            log.member_id,
+            term=newest + 1,
+            last_index=end.last_index,
+            snapshot=end.snapshot,
+        )
+        storage.append([append])

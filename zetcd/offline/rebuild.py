@@ -1,0 +1,195 @@
+"""Responsible for everything that a stopped member has, wherever it is: in its store, its log, its checkpoints.
+
+    store                   log               checkpoints                 what is read
+    believed                ends with it      -                           the store
+    believed                goes on           -                           a copy of the store, and the rest of the log
+    believed                damaged or gone   -                           the store; what only the log had is lost
+    gone or not believed    whole             one that it goes on from    that one and the log
+    gone or not believed    whole from 1 on   -                           the log
+    gone or not believed    whole             none that it goes on from   nothing: `NothingToRestore`
+    gone or not believed    damaged or gone   -                           nothing: `WalCorruption`, `DataDirMismatch`
+
+Everything in the log counts: an entry at its end may have been acknowledged, even if this member had not heard of it.
+"""
+
+from __future__ import annotations
+
+import shutil
+import tempfile
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from enum import Enum
+from pathlib import Path
+from typing import Final
+
+from zetcd.errors import DataDirMismatch, NothingToRestore, WalCorruption
+from zetcd.mvcc.state import StoreState, load_state
+from zetcd.offline.check.checkpoints import Checkpoints
+from zetcd.offline.check.log_check import LogContent, no_progress, read_log
+from zetcd.offline.check.member_lock import MemberPaths
+from zetcd.offline.check.plan import Base, plan_replay
+from zetcd.offline.check.replay import Replay
+from zetcd.offline.check.report import Verdict
+from zetcd.offline.check.store import open_store, probe
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.lmdb import trust as lmdb_trust
+from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.wal.log_index import LogIndex
+
+_OTHER_WAYS: Final = (
+    "take another member that is left, or restore the newest backup: zetcdutl snapshot restore"
+)
+
+
+def why_doubtful(paths: MemberPaths) -> str:
+    """Return why the store as it is may not be believed; empty = it may."""
+    if not (paths.store_dir / "data.mdb").exists():
+        return f"there is no store in {paths.store_dir}"
+    if not lmdb_trust.is_trusted(paths.store_dir, lmdb_trust.witness(paths.store_dir)):
+        return (
+            f"the store in {paths.store_dir} may lack the last writes: it was not closed, and the "
+            "machine, the disk or its mount has changed"
+        )
+    return probe(paths.store_dir)
+
+
+def whole_log(paths: MemberPaths) -> LogContent:
+    """Read and verify the log.
+
+    Raises:
+        DataDirMismatch: there is none.
+        WalCorruption: it is damaged; the text says where, and what else may help.
+    """
+    try:
+        has_directory = paths.wal_dir.is_dir()
+        log = read_log(OSFileSystem(), str(paths.wal_dir)) if has_directory else None
+    except WalCorruption as error:
+        raise WalCorruption(f"{error.detail}; {_OTHER_WAYS}") from error
+    if log is None:
+        raise no_log(paths)
+    return log
+
+
+def no_log(paths: MemberPaths) -> DataDirMismatch:
+    """Return the error for a directory that is no member's."""
+    return DataDirMismatch(
+        f"there is no log of a member in {paths.wal_dir}: name its data directory, and its --wal-dir if "
+        "the log is elsewhere"
+    )
+
+
+def base_of(paths: MemberPaths, log: LogContent) -> tuple[Checkpoints, Base]:
+    """Return the newest state that the log goes on from, and the checkpoints that have it.
+
+    Raises:
+        NothingToRestore: there is none; the text says what is missing.
+    """
+    checkpoints = Checkpoints(paths.checkpoint_dir, log.cluster_id, no_progress)
+    plan = plan_replay(log.index, checkpoints.bases, None, prefers_oldest=False)
+    needed = max(lmdb_trust.required_index(paths.store_dir), log.index.first_index - 1)
+    if plan.base is not None and plan.base.index >= needed:
+        return checkpoints, plan.base
+    damaged = [
+        f"{each.name} is damaged: {each.summary}"
+        for each in checkpoints.parts
+        if each.verdict is Verdict.CORRUPT
+    ]
+    found = "; ".join(damaged) or "there is none"
+    raise NothingToRestore(
+        f"the log has entries {log.index.first_index} to {log.index.last_index}, and what was before them is "
+        f"missing: a checkpoint at {needed} or above in {paths.checkpoint_dir} ({found}). If a copy of that "
+        f"directory exists, put its files back; else {_OTHER_WAYS}"
+    )
+
+
+class Place(Enum):
+    """Where the last entry that a store has applied is, seen from the log."""
+
+    #: Before its first one: a checkpoint is between them.
+    BEFORE = 1
+    #: In it, or right before it: the log has the rest.
+    WITHIN = 2
+    #: Not in it: the store is ahead. What the log has there is older, and never happened.
+    BEYOND = 3
+
+
+def place_of(state: StoreState, log: LogIndex) -> Place:
+    """Say where a store is, seen from the log.
+
+    Raises:
+        WalCorruption: one of them has another history than the other.
+    """
+    applied = state.consistent_index
+    if applied < log.first_index - 1:
+        return Place.BEFORE
+    term = log.term_of(applied)
+    if term is None and applied < log.first_index:
+        # It may be known no more.
+        term = log.previous_term or state.applied_term
+    if term == state.applied_term:
+        return Place.WITHIN
+    if applied <= log.hard_state.commit:
+        raise WalCorruption(
+            f"the store has applied entry {applied} of term {state.applied_term}, and the log has it with term "
+            f"{term}; {_OTHER_WAYS}"
+        )
+    return Place.BEYOND
+
+
+@contextmanager
+def everything_of(
+    paths: MemberPaths, scratch: Path, say: Callable[[str], None]
+) -> Iterator[LmdbBackend]:
+    """Open a store with everything that a stopped member has, and change nothing of the member.
+
+    Args:
+        paths: of the member, which must not start meanwhile.
+        scratch: where a store may be made anew.
+        say: told in a sentence what was not as after a clean stop.
+
+    Raises:
+        DataDirMismatch, WalCorruption, NothingToRestore: there is nothing to be believed; the text says why.
+        OSError: there is no room to make the store anew.
+    """
+    doubt = why_doubtful(paths)
+    try:
+        log = whole_log(paths)
+    except (DataDirMismatch, WalCorruption) as error:
+        if doubt:
+            say(doubt)
+            raise
+        say(f"the store is whole, and may lack the last writes, which only the log had: {error}")
+        with closing(open_store(paths.store_dir)) as store:
+            yield store
+        return
+    if doubt:
+        say(f"{doubt}; it is made anew from checkpoint and log")
+    with closing(log), _opened(paths, log, scratch, is_believed=not doubt) as store:
+        yield store
+
+
+@contextmanager
+def _opened(
+    paths: MemberPaths, log: LogContent, scratch: Path, *, is_believed: bool
+) -> Iterator[LmdbBackend]:
+    place = Place.BEFORE
+    if is_believed:
+        with closing(open_store(paths.store_dir)) as store:
+            with store.read() as transaction:
+                state = load_state(transaction)
+            place = place_of(state, log.index)
+            if place is Place.BEYOND or state.consistent_index == log.index.last_index:
+                yield store
+                return
+    with tempfile.TemporaryDirectory(prefix="zetcd-store-", dir=scratch) as name:
+        directory = Path(name)
+        if place is Place.WITHIN:
+            shutil.copyfile(paths.store_dir / "data.mdb", directory / "data.mdb")
+        else:
+            checkpoints, base = base_of(paths, log)
+            if base.name:
+                checkpoints.restore(base, directory)
+        is_restored = any(directory.iterdir())
+        with closing(Replay(log, directory, no_progress, is_restored=is_restored)) as replay:
+            replay.advance(log.index.last_index)
+            yield replay.backend

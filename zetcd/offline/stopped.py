@@ -1,0 +1,119 @@
+"""Responsible for the store of a member that does not run: writing it out, making its file small."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+
+from zetcd.config.loading import holds_log
+from zetcd.errors import DataDirMismatch
+from zetcd.etcd_snapshot import Export
+from zetcd.offline.check.member_lock import MemberPaths, held_still
+from zetcd.offline.owner import as_owner_of
+from zetcd.offline.rebuild import everything_of, no_log
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.lmdb import trust as lmdb_trust
+from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
+
+_CHUNK_BYTES: Final = 4 * 1024 * 1024
+#: Address space for a store of any size.
+_MAP_BYTES: Final = 1 << 40
+
+
+def export(paths: MemberPaths, path: Path, say: Callable[[str], None]) -> int:
+    """Write everything that a stopped member has as an etcd snapshot file; return its bytes.
+
+    Args:
+        paths: of the member.
+        path: of the file.
+        say: told in a sentence what was not as after a clean stop.
+
+    Raises:
+        DataDirMismatch: it runs, or there is nothing of a member.
+        WalCorruption, NothingToRestore: neither its store nor log and checkpoints are whole.
+        OSError: the file cannot be written, or there is no room to make the store anew beside it.
+    """
+    with (
+        held_still(paths),
+        snapshot_file(path) as write,
+        everything_of(paths, path.parent, say) as store,
+    ):
+        return write(store)
+
+
+@contextmanager
+def snapshot_file(path: Path) -> Iterator[Callable[[LmdbBackend], int]]:
+    """Yield what writes a store as an etcd snapshot file and returns its bytes; ``path`` is there if all went well.
+
+    Raises:
+        OSError: the file cannot be written.
+    """
+    partial = path.with_name(f"{path.name}.part")
+    descriptor = os.open(partial, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
+    try:
+        yield lambda store: _write(store, descriptor)
+        partial.rename(path)
+        OSFileSystem().sync_directory(str(path.parent))
+    finally:
+        os.close(descriptor)
+        partial.unlink(missing_ok=True)
+
+
+def _write(backend: LmdbBackend, descriptor: int) -> int:
+    """Write the tables and the digest behind them, durably; return the bytes of the file."""
+    with backend.read() as transaction:
+        exporting = Export(
+            transaction, lambda content, offset: os.pwrite(descriptor, content, offset)
+        )
+        while (size := exporting.step()) is None:
+            pass
+    digest = hashlib.sha256()
+    for offset in range(0, size, _CHUNK_BYTES):
+        digest.update(os.pread(descriptor, min(_CHUNK_BYTES, size - offset), offset))
+    os.pwrite(descriptor, digest.digest(), size)
+    os.fsync(descriptor)
+    return size + digest.digest_size
+
+
+def defragment(paths: MemberPaths) -> tuple[int, int]:
+    """Make the file of a stopped member's store small; return its bytes before and after.
+
+    Raises:
+        DataDirMismatch: it runs, is no member, or its store cannot be trusted.
+        OSError: there is no room for a second file.
+    """
+    if not (paths.store_dir / "data.mdb").exists() and not holds_log(str(paths.wal_dir)):
+        raise no_log(paths)
+    with held_still(paths):
+        if not lmdb_trust.is_trusted(paths.store_dir, lmdb_trust.witness(paths.store_dir)):
+            raise DataDirMismatch(
+                f"the store in {paths.store_dir} is gone, or was not closed before the machine stopped: the next "
+                "start of the member rebuilds it without free pages"
+            )
+        with as_owner_of(paths.store_dir / "data.mdb"):
+            before, after = _make_small(paths.store_dir)
+    return before, after
+
+
+def _make_small(store_dir: Path) -> tuple[int, int]:
+    backend = LmdbBackend(store_dir, map_bytes=_MAP_BYTES, has_values=False)
+    store = DefragmentableStore(backend, store_dir, _MAP_BYTES)
+    try:
+        before = store.size().file_bytes
+        store.begin_defragmentation()
+        while (failure := store.defragment_step()) is None:
+            pass
+        if failure:
+            raise OSError(failure)
+        store.sync()
+        after = store.size().file_bytes
+    finally:
+        store.close()
+    # The new directory says which boot wrote it; now any boot may believe it.
+    lmdb_trust.mark_clean(store_dir)
+    return before, after
