@@ -20,8 +20,9 @@ from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, free_port
 from tests.manual.blocks import chapters
 from zetcd.archive.object_names import parse_piece
 from zetcd.client import Client
-from zetcd.commands.status import ask, node_table
+from zetcd.commands.status import node_table
 from zetcd.config import load_config
+from zetcd.supervision.status_query import ask
 
 pytestmark = pytest.mark.integration
 

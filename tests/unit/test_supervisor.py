@@ -15,10 +15,10 @@ from pathlib import Path
 import psutil
 import pytest
 
-from zetcd.commands.status import ask
 from zetcd.config import Config, load_config
 from zetcd.errors import ExitCode
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
+from zetcd.supervision.status_query import ask
 
 #: The first start under `python -O` compiles every module, on a machine that may do other things.
 PATIENCE_SECONDS = 60.0

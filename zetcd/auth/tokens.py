@@ -17,7 +17,10 @@ import binascii
 import hmac
 import struct
 from base64 import urlsafe_b64decode, urlsafe_b64encode
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
+
+from zetcd.auth.rights import Records
+from zetcd.messages.auth import AuthState, Caller
 
 #: Longer texts are no tokens: a name fits a key of the store, of 511 bytes.
 TOKEN_CHARS_MAX: Final = 768
@@ -70,3 +73,33 @@ def read_token(text: str) -> SimpleToken | None:
 def is_genuine(token: SimpleToken, key: bytes) -> bool:
     """Whether the token was made with this key."""
     return bool(key) and hmac.compare_digest(token.mac, hmac.digest(key, token.signed, "sha256"))
+
+
+class Proof(NamedTuple):
+    """What a token proves."""
+
+    caller: Caller
+    #: Unix seconds. Later it is checked again.
+    expires_at: float
+    #: How long each use prolongs it, at the gateway where it is used; 0 = not at all.
+    renewal_seconds: float = 0
+
+
+class Tokens(Protocol):
+    """A kind of tokens, as `auth-token` chooses it."""
+
+    def issue(self, user: str, state: AuthState) -> str:
+        """Return a token for a user who has given the right password.
+
+        Raises:
+            ZetcdError: this member can make none.
+        """
+        ...
+
+    def read(self, text: str, records: Records) -> Proof | None:
+        """Return what a token proves; None: it rests upon records that are not applied here yet.
+
+        Raises:
+            InvalidAuthToken: nothing, now or later.
+        """
+        ...

@@ -18,13 +18,13 @@ from zetcd.archive.times import parse_time
 from zetcd.backup.archiver import Archiver, Seen
 from zetcd.backup.repository import Keys, StoredArchive
 from zetcd.backup.stores.object_store import ObjectStore
-from zetcd.commands.status import ask
 from zetcd.config import Config
 from zetcd.errors import CorruptArchive, DataDirMismatch, NothingToRestore
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.runtime.processes.stop_signals import stop_signals
 from zetcd.supervision.identity import log_identity
 from zetcd.supervision.node_status import NodeStatus
+from zetcd.supervision.status_query import ask
 
 #: Between two looks at the log: as exactly a time can be restored.
 LOOK_SECONDS: Final = 1.0

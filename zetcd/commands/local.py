@@ -31,7 +31,7 @@ import click
 import psutil
 
 from zetcd.commands.local_view import LocalView, view_for
-from zetcd.commands.status import NodeReply, ask, local_configs
+from zetcd.commands.status import local_configs
 from zetcd.commands.supervise import ACTORS, ActorProgram, supervise
 from zetcd.config import Config
 from zetcd.errors import ConfigError, ExitCode, Problem, ZetcdError, require_asserts
@@ -42,6 +42,7 @@ from zetcd.runtime.processes.process import (
     sibling_command,
 )
 from zetcd.runtime.processes.stop_signals import arrived, stop_signals
+from zetcd.supervision.status_query import NodeReply, ask
 
 #: Node 0 then has the default ports of a single node: 2381 for peers apart, 2382 for clients.
 BASE_PORT_DEFAULT: Final = 2380

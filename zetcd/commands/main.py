@@ -19,8 +19,8 @@ from zetcd.errors import ConfigError, ExitCode, require_asserts
 from zetcd.runtime.processes.core_files import forbid_core_files
 
 if TYPE_CHECKING:
-    from zetcd.commands.status import NodeReply
     from zetcd.config import Config
+    from zetcd.supervision.status_query import NodeReply
 
 #: Commands that live elsewhere and are imported only when they are asked for.
 _LAZY_COMMANDS: Final = {
@@ -124,7 +124,8 @@ def status(
     CONFIG_FILE or --data-dir names one node, --dir a local cluster. Without them: ./default.zetcd.
     The exit code is 1 if a node is not running.
     """
-    from zetcd.commands.status import ask, local_configs, node_view, to_json  # noqa: PLC0415
+    from zetcd.commands.status import local_configs, node_view, to_json  # noqa: PLC0415
+    from zetcd.supervision.status_query import ask  # noqa: PLC0415
 
     if sum(each is not None for each in (file, config_file, data_dir, directory)) > 1:
         raise click.UsageError("use only one of CONFIG_FILE, --config, --data-dir and --dir")

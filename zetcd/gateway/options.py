@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from zetcd.auth.tokens import Tokens
 from zetcd.config.sections import GatewayConfig
 from zetcd.gateway.audit.audit import Audit
-from zetcd.gateway.auth.identity import Tokens
 from zetcd.keys.encryption import EncryptionKeys
 from zetcd.messages.node import ActorRole, Origin
 from zetcd.scalars import NodeID

@@ -24,9 +24,9 @@ from jwt import InsecureKeyLengthWarning, InvalidSignatureError, PyJWS, PyJWTErr
 from jwt.algorithms import HMACAlgorithm
 
 from zetcd.auth import Records
+from zetcd.auth.tokens import Proof
 from zetcd.config.auth_token import JwtOptions
 from zetcd.errors import InvalidAuthToken, TokensVerifyOnly
-from zetcd.gateway.auth.identity import Proof
 from zetcd.messages.auth import AuthState, Caller
 from zetcd.runtime.tls.contexts import WatchedFiles
 
@@ -137,7 +137,7 @@ def _public_key(block: re.Match[bytes]) -> object:
 
 
 class JwtTokens:
-    """Implements `zetcd.gateway.auth.identity.Tokens`."""
+    """Implements `zetcd.auth.tokens.Tokens`."""
 
     def __init__(self, options: JwtOptions, wall_seconds: Callable[[], int]) -> None:
         """Read the keys; raises as `read_keys`."""

@@ -5,11 +5,10 @@ from __future__ import annotations
 import secrets
 import time
 
-from zetcd.auth.tokens import NONCE_BYTES
+from zetcd.auth.tokens import NONCE_BYTES, Tokens
 from zetcd.config import Config
 from zetcd.config.auth_token import parse_auth_token
 from zetcd.errors import ConfigError, Problem
-from zetcd.gateway.auth.identity import Tokens
 from zetcd.gateway.auth.simple_tokens import SimpleTokens
 
 

@@ -21,10 +21,11 @@ revision has changed.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Final, NamedTuple, Protocol
+from typing import Final
 
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.auth import Records
+from zetcd.auth.tokens import Proof, Tokens
 from zetcd.errors import AuthFailed, InvalidAuthToken
 from zetcd.messages.auth import AuthState, Caller, User
 from zetcd.mvcc.backend import Backend
@@ -33,36 +34,6 @@ from zetcd.mvcc.backend import Backend
 ANONYMOUS: Final = Caller()
 #: Tokens that are remembered; as many again of those used before them.
 _KNOWN_MAX: Final = 10_000
-
-
-class Proof(NamedTuple):
-    """What a token proves."""
-
-    caller: Caller
-    #: Unix seconds. Later it is looked at anew.
-    expires_at: float
-    #: How long each use prolongs it, at the gateway where it is used; 0 = not at all.
-    renewal_seconds: float = 0
-
-
-class Tokens(Protocol):
-    """A kind of tokens, as `auth-token` chooses it."""
-
-    def issue(self, user: str, state: AuthState) -> str:
-        """Return a token for a user who has proved his password.
-
-        Raises:
-            ZetcdError: this member can make none.
-        """
-        ...
-
-    def read(self, text: str, records: Records) -> Proof | None:
-        """Return what a token proves; None: it rests upon records that are not applied here yet.
-
-        Raises:
-            InvalidAuthToken: nothing, now or later.
-        """
-        ...
 
 
 class _Known:

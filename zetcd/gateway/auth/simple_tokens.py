@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from zetcd.auth import Records
-from zetcd.auth.tokens import is_genuine, make_token, read_token
+from zetcd.auth.tokens import Proof, is_genuine, make_token, read_token
 from zetcd.errors import InvalidAuthToken, Unhealthy
-from zetcd.gateway.auth.identity import Proof
 from zetcd.messages.auth import AuthState, Caller
 
 
 class SimpleTokens:
-    """Implements `zetcd.gateway.auth.identity.Tokens`."""
+    """Implements `zetcd.auth.tokens.Tokens`."""
 
     def __init__(
         self, ttl_seconds: float, wall_seconds: Callable[[], int], nonce: Callable[[], bytes]
