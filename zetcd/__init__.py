@@ -3,7 +3,7 @@
 Programs
     commands       `zetcd`, which `__main__` starts too     ctl    `zetcdctl`
     client         the Python client                        utl    `zetcdutl`
-    offline_check  `zetcd check`
+    backup         the engine of `zetcd backup`             offline  work on a stopped member's files
 
 One node
     supervisor     starts, restarts and stops the actors; supervision decides when
@@ -21,8 +21,7 @@ Cores, which decide and never wait
     archive        continuous backup
 
 What all of them use
-    messages, config, metrics, errors, scalars, version, compiled, varint, name_lookup, curve_keys, encryption_keys,
-    unreadable, process_list, http2
+    messages, config, metrics, errors, scalars, version, compiled, varint, name_lookup, keys, process_list, http2
 
 `docs/architecture.md` says how they work together.
 """

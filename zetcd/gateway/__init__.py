@@ -38,18 +38,12 @@ Files
     service           routes each kind of request     gateway           what both protocols' cores offer
     batching          mutations → proposals           native            the native protocol
     batch_wait        waits for a larger batch        etcd              the etcd API
-    read_rounds       reads → ReadIndex               grpc, http        its transports
-    read_server       reads in bounded slices         grpc_server       sockets of gRPC
-    leader_questions  keep-alive, time-to-live        http_server       sockets of HTTP/1.1
-    member_changes    changes of the members          stream_requests   plain requests over HTTP/2
-    maintenance       status, snapshots, ...          slow_requests     notices requests that took long
+    read_rounds       reads → ReadIndex               transport         gRPC and HTTP
+    read_server       reads in bounded slices         auth              callers, permissions, limits
+    leader_questions  keep-alive, time-to-live        audit             who did what; slow requests
+    member_changes    changes of the members
+    maintenance       status, snapshots, ...
     quota             refuses what a full store cannot take
-    identity          who makes a request             logins            log-ins that wait for bcrypt
-    admission         lets known callers go on        user_answers      what is asked about users and roles
-    guard             who may do what                 simple_tokens     tokens of logged-in users
-    limits            limits on rates and watches     limit_accounts    what is used of one limit
-    written_bytes     what writes pay to write rates
-    audit             who did what                     audit_lines       the format of audit lines
     leader_absence    ends streams that want a leader
     checks, lease_ids, pending, options
 

@@ -1,4 +1,4 @@
-"""Effects that know nothing of zetcd's protocols: clocks, files, mailboxes, LMDB, processes.
+"""The effects that actors wait on: clocks, files, mailboxes, sockets, LMDB, processes.
 
 How it works
     The cores decide and the actors wait; what an actor waits on lives here. Everything has a small
@@ -7,12 +7,11 @@ How it works
 
 Files
     mailbox           messages between actors       files        files, directories, the log on disk
-    clock             the only place with a clock   lmdb         the store on disk
+    clock             the actors' clock             lmdb         the store on disk
     client_socket     clients of the native port    peers        connections between members
     client_listeners  sockets of the etcd API       processes    forking, signals
     listening         whether a port is free        tls          certificates and encryption
-    stores            places for backups            sockets      the ZeroMQ calls of a turn
-    memory_backend    the store in memory           tokens       tokens of logged-in users
+    memory_backend    the store in memory           sockets      the ZeroMQ calls of a turn
     jwt_keys          tokens that are signed with keys in files
     native_keys       keys of the native port, and who may connect
 

@@ -19,10 +19,9 @@ Worked example, a cluster of one moved to etcd and back
         zetcd supervise config.toml                                       with data-dir = "member.data"
 
 Files
-    main          its commands                  restoring    file → data directory
-    command_line  arguments in etcdutl's order  stopped      the store of a member that does not run
-    files         opening and verifying files   rebuilding   the same from log and checkpoints
-    owner         the owner of written files    lone_member  a survivor without the others
+    main          its commands; `zetcd.offline` does their work
+    command_line  arguments in etcdutl's order
+    files         opens and verifies snapshot files
     new_member    options that describe a member of a new cluster
 
 Not implemented

@@ -13,8 +13,6 @@ import zmq
 from rich.console import Console
 
 from zetcd.commands.status import (
-    NodeReply,
-    ask,
     duration,
     local_configs,
     node_table,
@@ -23,6 +21,7 @@ from zetcd.commands.status import (
 )
 from zetcd.config import Config
 from zetcd.supervision.node_status import CONTROL_NAME, ActorStatus, NodeStatus
+from zetcd.supervision.status_query import NodeReply, ask
 
 RAFT = ActorStatus(
     "raft-0",

@@ -2,10 +2,10 @@
 
 How it works
     `checkpointer` makes checkpoints, `transfer` sends and receives them,
-    `backups` makes the snapshots that clients save,
+    `client_snapshots` makes the snapshots that clients save,
     `replaced_stores` removes the files that defragmentations have replaced,
     `divergence_check` compares members by the hashes of `hash_jobs`, and `auto_compaction` proposes compactions.
 
 Not implemented
-    Sending snapshots to a store. Continuous backup is a separate process: `zetcd.commands.backup`.
+    Sending snapshots to a store. Continuous backup is a separate process: `zetcd.backup`.
 """

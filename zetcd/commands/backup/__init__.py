@@ -1,1 +1,1 @@
-"""The command lines of ``zetcd backup``. `zetcd.backup` does the work."""
+"""The command lines of ``zetcd backup``: `commands` and their shared `options`. `zetcd.backup` does the work."""
