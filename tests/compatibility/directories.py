@@ -17,7 +17,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
-from tests.integration.cluster import Cluster, Node, client_of, free_ports, wait_until
+from tests.integration.cluster import Cluster, Node, client_of, wait_until
+from tests.ports import free_ports
 from zetcd.client import Client, delete, put, version
 from zetcd.messages.kv import KeyValue
 

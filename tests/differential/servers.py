@@ -11,7 +11,8 @@ import grpc
 
 from bench.peers.build import build_program
 from tests.differential.peer import Peer
-from tests.integration.cluster import Cluster, free_ports, wait_until
+from tests.integration.cluster import Cluster, wait_until
+from tests.ports import free_ports
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 NAME = "node0"

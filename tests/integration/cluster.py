@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import contextlib
-import itertools
 import os
 import signal
-import socket
 import subprocess
 import sys
 import time
@@ -17,6 +15,7 @@ from typing import Self
 
 import psutil
 
+from tests.ports import free_ports
 from zetcd.client import Client
 from zetcd.config import Config, load_config
 from zetcd.errors import ZetcdError
@@ -28,8 +27,6 @@ from zetcd.supervision.status_query import ask
 PATIENCE_SECONDS = 60.0
 #: Characters of each node's log that a failed test shows.
 _LOG_TAIL_MAX = 8_000
-#: Below the range that outgoing connections are given; test processes side by side start apart.
-_PORTS = itertools.islice(itertools.cycle(range(20_000, 32_000)), os.getpid() * 97 % 12_000, None)
 
 
 def wait_until(condition: Callable[[], bool], what: str, seconds: float = PATIENCE_SECONDS) -> None:
@@ -38,22 +35,6 @@ def wait_until(condition: Callable[[], bool], what: str, seconds: float = PATIEN
     while not condition():
         assert time.monotonic() < deadline, f"not within {seconds} s: {what}"
         time.sleep(0.02)
-
-
-def is_free(port: int) -> bool:
-    """Say whether a listener could have ``port`` now."""
-    with socket.socket() as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            probe.bind(("127.0.0.1", port))
-        except OSError:
-            return False
-    return True
-
-
-def free_ports(count: int) -> list[int]:
-    """Return TCP ports that nobody listens on; none is given out twice in a test run."""
-    return list(itertools.islice(filter(is_free, _PORTS), count))
 
 
 def has_ended(process: psutil.Process) -> bool:

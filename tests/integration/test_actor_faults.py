@@ -17,10 +17,10 @@ from tests.integration.cluster import (
     assert_same_history,
     client_of,
     has_ended,
-    is_free,
     wait_until,
 )
 from tests.integration.load import Watcher, Writer
+from tests.ports import is_free
 from zetcd.client import Client
 from zetcd.errors import ExitCode, UnknownOutcome
 from zetcd.messages.kv import PutTTLRequest

@@ -16,8 +16,9 @@ from urllib.request import urlopen
 import pytest
 
 from tests.bounded import run_bounded
-from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, free_ports, wait_until
+from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 from tests.manual.blocks import chapters
+from tests.ports import free_ports
 from zetcd.archive.object_names import parse_piece
 from zetcd.client import Client
 from zetcd.commands.status import node_table

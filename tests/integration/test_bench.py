@@ -17,7 +17,8 @@ from bench.guard import leftovers
 from bench.histogram import bucket_of
 from bench.peers.build import BuildUnavailable, build_program
 from bench.results import from_json
-from tests.integration.cluster import free_ports, is_free, wait_until
+from tests.integration.cluster import wait_until
+from tests.ports import free_base_port, free_ports
 
 pytestmark = pytest.mark.integration
 #: Members have ports at P, P+1 and P+2, P+10 and so on.
@@ -32,17 +33,17 @@ def program(name: str) -> Path:
         pytest.skip(str(error))
 
 
-def base_port() -> int:
-    """Return a port with enough free ones behind it."""
-    while True:
-        first = free_ports(1)[0]
-        if all(is_free(first + each) for each in range(_PORTS_OF_A_CLUSTER)):
-            return first
-
-
 def command(tmp_path: Path, *arguments: str) -> list[str]:
     return [
-        *(sys.executable, "-m", "bench", "run", *arguments, "--base-port", str(base_port())),
+        *(
+            sys.executable,
+            "-m",
+            "bench",
+            "run",
+            *arguments,
+            "--base-port",
+            str(free_base_port(_PORTS_OF_A_CLUSTER)),
+        ),
         *("--repeats", "0"),
         *("--dir", str(tmp_path / "runs"), "--output", str(tmp_path / "report")),
     ]

@@ -16,8 +16,9 @@ from typing import Final
 import pytest
 
 from bench.peers.build import BuildUnavailable, build_program
-from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, free_ports, wait_until
+from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 from tests.integration.test_membership import join, new_node
+from tests.ports import free_ports
 from zetcd.bolt import BoltReader
 from zetcd.client import Client
 

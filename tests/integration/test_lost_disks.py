@@ -7,15 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.cluster import (
-    Cluster,
-    Node,
-    assert_same_history,
-    client_of,
-    free_ports,
-    wait_until,
-)
+from tests.integration.cluster import Cluster, Node, assert_same_history, client_of, wait_until
 from tests.integration.test_membership import write_joining_config
+from tests.ports import free_ports
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
 

@@ -16,11 +16,11 @@ from tests.integration.cluster import (
     Cluster,
     Node,
     assert_same_history,
-    free_ports,
     wait_until,
 )
 from tests.integration.etcd_api.stubs import EtcdClient
 from tests.integration.load import Writer
+from tests.ports import free_ports
 from zetcd.client import Client
 from zetcd.errors import (
     ExitCode,

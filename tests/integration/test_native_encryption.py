@@ -11,7 +11,8 @@ from typing import Final
 
 import pytest
 
-from tests.integration.cluster import PATIENCE_SECONDS, Node, free_ports, wait_until
+from tests.integration.cluster import PATIENCE_SECONDS, Node, wait_until
+from tests.ports import free_ports
 from zetcd.client import Client, ClientOptions
 from zetcd.client.curve import CurveOptions
 from zetcd.errors import NotConnected, PermissionDenied, UnknownOutcome, ZetcdError

@@ -17,12 +17,12 @@ from tests.integration.cluster import (
     Cluster,
     Node,
     assert_same_history,
-    free_ports,
     wait_until,
 )
 from tests.integration.load import Writer
 from tests.integration.test_restart_paths import events, frequent, grow_until_released
 from tests.peer_security import member_certificate, peer_security, replace_certificate
+from tests.ports import free_ports
 from zetcd.client import Client
 from zetcd.runtime.peers.routes import Channel
 

@@ -12,15 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.cluster import (
-    PATIENCE_SECONDS,
-    Cluster,
-    Node,
-    free_ports,
-    has_ended,
-    is_free,
-    wait_until,
-)
+from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, has_ended, wait_until
+from tests.ports import free_ports, is_free
 from zetcd.client import Client, get, prefix_end, put, value, version
 from zetcd.errors import Compacted, ExitCode, FutureRev, LeaseNotFound
 from zetcd.messages.kv import EventType, PutResponse, RangeResponse

@@ -14,7 +14,8 @@ from urllib.parse import urlsplit
 
 import psutil
 
-from tests.integration.cluster import Cluster, Node, free_ports
+from tests.integration.cluster import Cluster, Node
+from tests.ports import free_ports
 from tests.robustness.checkers.hygiene import Footprint
 from tests.robustness.proxy import Network, Place
 from tests.robustness.snapshot_proxy import PROXY_HOST, SnapshotProxy

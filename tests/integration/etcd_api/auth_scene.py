@@ -16,7 +16,7 @@ from google.protobuf.message import Message
 
 from bench.peers.build import BuildUnavailable, build_program
 from tests.certificates import Authority
-from tests.integration.cluster import Cluster, Node, free_ports, wait_until
+from tests.integration.cluster import Cluster, Node, wait_until
 from tests.integration.etcd_api.auth_cases import (
     EMPTY,
     FOREIGN,
@@ -34,6 +34,7 @@ from tests.integration.etcd_api.auth_cases import (
 )
 from tests.integration.etcd_api.auth_etcdctl import Etcdctl
 from tests.integration.etcd_api.auth_ways import Grpc, Json, Native, Ports, Way, Who
+from tests.ports import free_ports
 from zetcd.gateway.etcd.proto import auth_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 

@@ -10,8 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, free_ports, wait_until
+from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 from tests.integration.etcd_api.etcdctl import Etcdctl
+from tests.ports import free_ports
 
 pytestmark = [pytest.mark.integration, pytest.mark.clients, pytest.mark.timeout(2400)]
 

@@ -15,9 +15,10 @@ from typing import Any
 import grpc
 import pytest
 
-from tests.integration.cluster import Cluster, free_ports, wait_until
+from tests.integration.cluster import Cluster, wait_until
 from tests.integration.etcd_api.stubs import EtcdClient
 from tests.integration.etcd_api.test_kv import get, put
+from tests.ports import free_ports
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]

@@ -13,7 +13,8 @@ from typing import Self
 
 import psutil
 
-from tests.integration.cluster import PATIENCE_SECONDS, free_ports, has_ended, wait_until
+from tests.integration.cluster import PATIENCE_SECONDS, has_ended, wait_until
+from tests.ports import free_ports
 
 ROOT = Path(__file__).parents[3]
 READY = "ready to serve client requests"

@@ -15,9 +15,10 @@ import pytest
 import yaml
 
 from tests.certificates import Authority
-from tests.integration.cluster import free_ports, wait_until
+from tests.integration.cluster import wait_until
 from tests.integration.etcd_api.stubs import EtcdClient
 from tests.integration.launcher.members import READY, Member
+from tests.ports import free_ports
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]

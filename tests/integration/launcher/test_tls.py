@@ -15,9 +15,10 @@ import grpc
 import pytest
 
 from tests.certificates import Authority, Issued, client_context
-from tests.integration.cluster import free_ports, wait_until
+from tests.integration.cluster import wait_until
 from tests.integration.etcd_api.stubs import EtcdClient, refusal
 from tests.integration.launcher.members import READY, Member, cluster_arguments
+from tests.ports import free_ports
 from zetcd.ctl.main import run
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 

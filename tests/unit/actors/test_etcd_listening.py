@@ -13,7 +13,7 @@ import uvloop
 from structlog.testing import capture_logs
 
 from tests.certificates import Authority, Issued
-from tests.integration.cluster import free_ports
+from tests.ports import free_ports
 from tests.unit.gateway.stage import options_of
 from zetcd.actors.etcd_listening import EtcdListening, bound_listeners
 from zetcd.config import parse_config

@@ -18,6 +18,7 @@ import psutil
 import pytest
 import zmq
 
+from tests.ports import free_port
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL
 from zetcd.errors import ExitCode
 from zetcd.messages.base import Message
@@ -193,9 +194,7 @@ def test_signals_are_the_supervisors_matter_and_a_request_to_stop_ends_well(node
 
 
 def test_every_thread_of_raft_has_its_priority(node: Node) -> None:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        url = f"tcp://127.0.0.1:{probe.getsockname()[1]}"
+    url = f"tcp://127.0.0.1:{free_port()}"
     node.configure(listen_peer_urls=[url])
     with node.config_file.open("a") as file:
         file.write("[raft]\nnice = 7\n")

@@ -17,6 +17,7 @@ import pytest
 from msgspec.structs import replace
 from rich.console import Console
 
+from tests.ports import free_base_port
 from zetcd.commands.local import LocalOptions, prepare
 from zetcd.commands.local_view import LiveView, PlainView, WriteRates, cluster_table
 from zetcd.commands.status import local_configs
@@ -41,23 +42,6 @@ def is_gone(pid: int) -> bool:
         return bool(psutil.Process(pid).status() == psutil.STATUS_ZOMBIE)
     except psutil.NoSuchProcess:
         return True
-
-
-def free_base_port(nodes: int) -> int:
-    """Return a base port whose cluster finds its ports free."""
-    for base in range(21_000 + os.getpid() % 500 * 20, 32_000, 10):
-        probes = [socket.socket() for _ in range(nodes * 3)]
-        try:
-            for number, probe in enumerate(probes):
-                probe.bind(("127.0.0.1", base + 10 * (number // 3) + number % 3))
-        except OSError:
-            continue
-        else:
-            return base
-        finally:
-            for probe in probes:
-                probe.close()
-    raise AssertionError("no free ports")
 
 
 def test_files_of_a_new_cluster_follow_the_documented_ports(tmp_path: Path) -> None:
@@ -100,7 +84,7 @@ class LocalProcess:
     def __init__(self, directory: Path, nodes: int) -> None:
         self.directory = directory
         self.log_file = directory.with_suffix(".log")
-        arguments = ["local", str(directory), str(nodes), str(free_base_port(nodes))]
+        arguments = ["local", str(directory), str(nodes), str(free_base_port(10 * nodes))]
         self.command = [sys.executable, str(ROOT / "tests/unit/small_node.py"), *arguments]
         self.environment = {**os.environ, "PYTHONPATH": str(ROOT)}
         self.process: subprocess.Popen[bytes] | None = None

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import socket
 import struct
 import time
 from collections.abc import Callable, Iterator
@@ -10,6 +9,7 @@ from collections.abc import Callable, Iterator
 import pytest
 import zmq
 
+from tests.ports import free_port
 from zetcd.errors import PortInUse
 from zetcd.runtime.peers.links import KIND_CONTROL, KIND_RAFT, PeerFrame, ZmqPeerLinks
 
@@ -19,9 +19,7 @@ PATIENCE_SECONDS = 20.0
 
 
 def free_url() -> str:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return f"tcp://127.0.0.1:{probe.getsockname()[1]}"
+    return f"tcp://127.0.0.1:{free_port()}"
 
 
 class Network:

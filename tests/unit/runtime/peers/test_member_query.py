@@ -10,6 +10,7 @@ from typing import Self
 import pytest
 import zmq
 
+from tests.ports import free_port
 from zetcd.errors import CannotJoin, PortInUse
 from zetcd.membership import Joining
 from zetcd.messages.cluster import Member
@@ -22,9 +23,7 @@ Respond = Callable[[MembersQuery], MembersAnswer | bytes | None]
 
 
 def free_url() -> str:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return f"tcp://127.0.0.1:{probe.getsockname()[1]}"
+    return f"tcp://127.0.0.1:{free_port()}"
 
 
 class PlayedMember:

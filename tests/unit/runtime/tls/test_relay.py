@@ -20,6 +20,7 @@ from structlog.testing import capture_logs
 
 from tests.certificates import Authority
 from tests.peer_security import member_certificate, peer_security
+from tests.ports import free_port
 from zetcd.config import Config, parse_config
 from zetcd.errors import PortInUse
 from zetcd.runtime.peers.routes import Channel, PeerRoutes
@@ -28,12 +29,6 @@ from zetcd.runtime.peers.tunnel import with_tunnel
 from zetcd.runtime.tls.relay import PeerRelay
 
 _MS = 20_000
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 class Member:
