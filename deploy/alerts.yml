@@ -1,4 +1,4 @@
-# Alerting rules for Prometheus. docs/operations.md says for each what it means and what to type.
+# Alerting rules for Prometheus. docs/monitoring.md says for each what it means and what to type.
 # The job of the scrape is expected to be called zetcd.
 
 groups:

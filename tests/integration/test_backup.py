@@ -17,7 +17,7 @@ import pytest
 
 from tests.bounded import run_bounded
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
-from tests.manual.blocks import chapters
+from tests.manual.blocks import other_chapters
 from tests.ports import free_ports
 from zetcd.archive.object_names import parse_piece
 from zetcd.client import Client
@@ -27,7 +27,6 @@ from zetcd.supervision.status_query import ask
 
 pytestmark = pytest.mark.integration
 
-PAGE = Path(__file__).parents[2] / "docs" / "backups.md"
 _UNTIL_ARCHIVED = """
 revision=$(zetcdctl get x -w fields | sed -n 's/^"Revision" : //p')
 until zetcd backup list backups --json | grep -q "last_revision\\": $revision,"; do sleep 0.2; done
@@ -127,7 +126,7 @@ def keys_at(client: Client, revision: int) -> Keys:
 @pytest.mark.timeout(400)
 def test_the_commands_of_the_manual_work(tmp_path: Path) -> None:
     """They are typed into one shell; before each block, what was written so far gets into the archive."""
-    blocks = [each.script for found in chapters(PAGE.read_text()).values() for each in found]
+    blocks = [each.script for found in other_chapters("backups.md").values() for each in found]
     assert len(blocks) >= 5
     with Cluster(tmp_path, size=1) as cluster:
         node = cluster.nodes[0]

@@ -264,7 +264,7 @@ def _segment(node: Node) -> Path:
 
 
 def _batches(content: bytes) -> list[int]:
-    """Return where batches begin, see docs/wal-format.md."""
+    """Return where batches begin, see docs/internals/wal-format.md."""
     return [at for at in range(512, len(content), 64) if content[at : at + 4] == b"zWB1"]
 
 

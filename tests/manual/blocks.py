@@ -1,4 +1,4 @@
-"""Responsible for finding the commands in the manual.
+"""Finds the commands in the manual, and puts them in the order in which an operator types them.
 
 A block of commands begins with ``sh`` and says where it is typed: nothing is the first machine, ``every`` the members
 at once, ``each`` the members one after the other, ``everywhere`` also the machine that joins later, ``checkout`` a
@@ -12,7 +12,20 @@ from pathlib import Path
 from textwrap import dedent
 from typing import NamedTuple
 
-MANUAL = Path(__file__).parents[2] / "docs" / "operations.md"
+DOCS = Path(__file__).parents[2] / "docs"
+#: Page and chapter, in the order of typing. ``None`` stands for the page's chapters that are not named here.
+#: tests/integration/test_backup.py types the other chapters of backups.md.
+ORDER = (
+    ("operations.md", "Install"),
+    ("security.md", "TLS"),
+    ("operations.md", "Start"),
+    ("security.md", None),
+    ("monitoring.md", None),
+    ("backups.md", "Snapshots"),
+    ("operations.md", None),
+    ("upgrade.md", None),
+    ("troubleshooting.md", None),
+)
 _BLOCK = re.compile(r"^ *```sh *(?P<where>\S*)\n(?P<script>.*?)^ *```$", re.MULTILINE | re.DOTALL)
 _CHAPTER = re.compile(r"^##+ (?P<title>.+)$", re.MULTILINE)
 
@@ -32,3 +45,20 @@ def chapters(text: str) -> dict[str, list[Block]]:
         for title, body in zip(parts[1::2], parts[2::2], strict=True)
     }
     return {title: blocks for title, blocks in found.items() if blocks}
+
+
+def operators_chapters() -> dict[str, list[Block]]:
+    """Return the blocks that are typed on the manual's machines, by chapter, in the order of typing."""
+    found: dict[str, list[Block]] = {}
+    for page, named in ORDER:
+        on_page = chapters((DOCS / page).read_text())
+        for title in [named] if named else other_chapters(page):
+            assert title not in found, f"{page}: another page has the chapter {title!r} too"
+            found[title] = on_page[title]
+    return found
+
+
+def other_chapters(page: str) -> dict[str, list[Block]]:
+    """Return the chapters of ``page`` that `ORDER` does not name."""
+    on_page = chapters((DOCS / page).read_text())
+    return {title: blocks for title, blocks in on_page.items() if (page, title) not in ORDER}

@@ -1,4 +1,4 @@
-"""Every command of docs/operations.md is typed, in the order of the page, on machines like those that it speaks of."""
+"""Every command of the operator's pages is typed, in the order of `blocks.ORDER`, on machines like theirs."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from tests.bounded import run_bounded
-from tests.manual.blocks import MANUAL, Block, chapters
+from tests.manual.blocks import Block, operators_chapters
 from tests.manual.machines import Machine, deliver
 
 ROOT = Path(__file__).parents[2]
-CHAPTERS = chapters(MANUAL.read_text())
+CHAPTERS = operators_chapters()
 #: It needs a cluster that an earlier version founded: test_roll_back.py types it.
 ROLL_BACK = CHAPTERS.pop("Roll back")
 #: The machines of the cluster; another one joins in a chapter of its own.

@@ -41,7 +41,7 @@ def found_with_the_released_version(members: dict[str, Machine], directory: Path
         machine.copy(ROOT / "deploy", f"{HOME}/deploy")
     _, install = CHAPTERS["Install"]
     start, name_endpoints, _ = CHAPTERS["Start"]
-    for block in (install, *CHAPTERS["Secure"], start):
+    for block in (install, *CHAPTERS["TLS"], start):
         type_block(members, block)
     members["node1"].run("zetcdctl put /1 founded")
     type_block(members, name_endpoints)
@@ -51,7 +51,7 @@ def upgrade(members: dict[str, Machine], directory: Path) -> None:
     keep = "mkdir old; mv zetcd-*.whl old/; cp /etc/zetcd/config.toml old/"
     type_block(members, Block("every", keep))
     send_wheel(members, ROOT, directory)
-    for block in CHAPTERS["Upgrade and roll back"]:
+    for block in CHAPTERS["Upgrade"]:
         type_block(members, block)
 
 
@@ -89,4 +89,4 @@ def test_an_upgraded_cluster_goes_back_with_all_its_keys(
 
     first.run("zetcdctl put /4 back")
     assert_serving(members, "0.1.0", ["founded", "upgraded", "mixed", "back"])
-    type_block(members, CHAPTERS["Back up and restore"][0])
+    type_block(members, CHAPTERS["Snapshots"][0])

@@ -9,12 +9,13 @@ import click
 import pytest
 
 from tests.bounded import run_bounded
-from tests.manual.blocks import MANUAL, chapters
+from tests.manual.blocks import DOCS, ORDER, operators_chapters
 from zetcd import __version__
 from zetcd.ctl.main import root
 
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text()
+OPERATORS_PAGES = sorted({DOCS / page for page, _ in ORDER})
 
 
 def test_the_readme_begins_with_clone_run_and_test() -> None:
@@ -28,11 +29,13 @@ def test_the_readme_names_this_version() -> None:
     assert f"This is version {__version__.rpartition('.')[0]}." in README
 
 
-@pytest.mark.parametrize("page", [ROOT / "README.md", MANUAL], ids=lambda page: page.name)
+@pytest.mark.parametrize("page", [ROOT / "README.md", *OPERATORS_PAGES], ids=lambda page: page.name)
 def test_pip_installs_into_virtual_environments_only(page: Path) -> None:
     """Debian refuses any other place."""
     text = page.read_text()
-    environments = re.findall(r"python3 -m venv (\S+)", text)
+    # The operator's pages continue from the installation in operations.md.
+    before = (DOCS / "operations.md").read_text() if page in OPERATORS_PAGES else ""
+    environments = re.findall(r"python3 -m venv (\S+)", before + text)
     pips = set(re.findall(r"(\S*pip3?) install", text))
     assert pips <= {f"{each}/bin/pip" for each in environments}
 
@@ -46,15 +49,16 @@ def test_make_run_takes_other_ports() -> None:
 
 def test_the_manual_has_commands_for_each_part_of_an_operators_life() -> None:
     parts = [
-        "Install", "Secure", "Start", "Back up and restore", "Change the members",
-        "Upgrade and roll back", "Roll back", "Lost quorum", "A full store",
+        "Install", "TLS", "Start", "Snapshots", "Change the members",
+        "Upgrade", "Roll back", "Lost quorum", "A full store",
     ]  # fmt: skip
-    assert [each for each in chapters(MANUAL.read_text()) if each in parts] == parts
+    assert [each for each in operators_chapters() if each in parts] == parts
 
 
 def test_the_manual_names_every_port_of_its_configuration() -> None:
     ports = set(re.findall(r":(\d{4})\b", (ROOT / "deploy/config.toml").read_text()))
-    assert set(re.findall(r"^\| (\d{4}) \|", MANUAL.read_text(), re.MULTILINE)) >= ports > set()
+    page = (DOCS / "operations.md").read_text()
+    assert set(re.findall(r"^\| (\d{4}) \|", page, re.MULTILINE)) >= ports > set()
 
 
 def test_the_commands_that_are_called_absent_are_those_that_are() -> None:
@@ -70,7 +74,7 @@ def test_the_commands_that_are_called_absent_are_those_that_are() -> None:
                 found.add(path + name)
         return found
 
-    page = (ROOT / "docs/clients.md").read_text()
+    page = (ROOT / "docs/zetcdctl.md").read_text()
     (line,) = re.findall(
         r"^These are not implemented yet and say so: (.*), the flags", page, re.MULTILINE
     )

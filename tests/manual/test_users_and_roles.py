@@ -1,4 +1,4 @@
-"""Every command of docs/users-and-roles.md is typed, in the order of the page, and says what the page says."""
+"""Every command of docs/users-and-roles.md and docs/limits.md is typed, and prints what the page shows."""
 
 from __future__ import annotations
 
@@ -23,7 +23,11 @@ from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_unti
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(2400)]
 
 ROOT: Final = Path(__file__).parents[2]
-PAGE: Final = (ROOT / "docs" / "users-and-roles.md").read_text()
+USERS: Final = (ROOT / "docs" / "users-and-roles.md").read_text().split("\n## ")
+LIMITS: Final = (ROOT / "docs" / "limits.md").read_text().split("\n## ")
+#: The page about limits continues from the two teams.
+_TEAMS: Final = [each.partition("\n")[0] for each in USERS].index("Two teams") + 1
+CHAPTERS: Final = USERS[:_TEAMS] + LIMITS + USERS[_TEAMS:]
 #: What is typed: a block of a language, or a command in a sentence or a table.
 TYPED: Final = re.compile(
     r"^```(?P<language>\w+)\n(?P<block>.*?)^```$|`(?P<command>zetcdctl [^`]+)`",
@@ -164,7 +168,7 @@ def reader(tmp_path: Path) -> Iterator[Reader]:
 
 def test_the_page_is_right(reader: Reader) -> None:
     typed = 0
-    for chapter in PAGE.split("\n## "):
+    for chapter in CHAPTERS:
         for found in TYPED.finditer(chapter):
             if found["language"]:
                 reader.follow(found["language"], found["block"])

@@ -25,6 +25,11 @@ MODULE_FILE = re.compile(r"(?<![\w./*-])[\w/]*\w\.py\b")
 #: A module, or what is in it, as it is imported.
 DOTTED = re.compile(r"(?<![\w./-])zetcd(?:\.[A-Za-z_]\w*)+(?![\w/-])")
 PAGES = {str(file.relative_to(ROOT)): file.read_text() for file in sorted(DOCS.rglob("*.md"))}
+MARKDOWN = sorted(
+    file
+    for pattern in ("*.md", "docs/**/*.md", "protocol/**/*.md", "clients/*.md", "clients/*/*.md")
+    for file in ROOT.glob(pattern)
+)
 ESSAYS = {
     str(file.relative_to(ROOT)): ast.get_docstring(ast.parse(file.read_text())) or ""
     for file in sorted((ROOT / "zetcd").rglob("__init__.py"))
@@ -32,27 +37,19 @@ ESSAYS = {
 
 
 def test_every_tagged_message_is_in_the_table_of_messages() -> None:
-    text = (DOCS / "messages.md").read_text()
+    text = (DOCS / "internals/messages.md").read_text()
     missing = [message.__name__ for message in TAGS.values() if f"`{message.__name__}`" not in text]
     assert missing == []
 
 
 def test_the_table_of_messages_names_no_message_that_does_not_exist() -> None:
-    text = (DOCS / "messages.md").read_text()
+    text = (DOCS / "internals/messages.md").read_text()
     cells = [line.split("|")[2] for line in text.splitlines() if line.count("|") >= 4]
     named = {name for cell in cells for name in re.findall(r"`([A-Z]\w+)`", cell)}
     assert sorted(named - {message.__name__ for message in TAGS.values()}) == []
 
 
-@pytest.mark.parametrize(
-    "file",
-    [
-        DOCS.parent / "README.md",
-        *sorted(DOCS.rglob("*.md")),
-        *sorted((ROOT / "protocol").rglob("*.md")),
-    ],
-    ids=lambda file: str(file.relative_to(DOCS.parent)),
-)
+@pytest.mark.parametrize("file", MARKDOWN, ids=lambda file: str(file.relative_to(ROOT)))
 def test_links_lead_somewhere(file: Path) -> None:
     local = [link for link in LINK.findall(file.read_text()) if "://" not in link]
     assert [link for link in local if not (file.parent / link).exists()] == []
@@ -60,18 +57,20 @@ def test_links_lead_somewhere(file: Path) -> None:
 
 def test_links_to_headings_lead_to_one() -> None:
     links, missing = 0, []
-    for file in (
-        ROOT / "README.md",
-        ROOT / "CHANGELOG.md",
-        ROOT / "CONTRIBUTING.md",
-        *DOCS.rglob("*.md"),
-    ):
+    for file in MARKDOWN:
         for page, anchor in LINK_TO_HEADING.findall(file.read_text()):
             links += 1
             if anchor not in anchors_of((file.parent / page) if page else file):
                 missing.append(f"{file.name}: {page}#{anchor}")
     assert links > 50
     assert missing == []
+
+
+def test_the_index_of_the_manual_lists_every_page() -> None:
+    pages = {
+        str(file.relative_to(DOCS)) for file in (*DOCS.glob("*.md"), *DOCS.glob("internals/*.md"))
+    }
+    assert sorted(pages - set(LINK.findall(PAGES["docs/README.md"]))) == ["README.md"]
 
 
 def anchors_of(file: Path) -> set[str]:

@@ -4,7 +4,7 @@
 
 The first bytes hold everything but the entries. A piece that was cut anywhere, or altered, is recognised.
 Encrypted entries are in *parts*: a process without the key can put the parts of several pieces into one.
-Byte by byte: docs/formats.md.
+Byte by byte: docs/internals/formats.md.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
     slices of the checkpoint, each encrypted | index (MessagePack) | trailer (24 bytes)
 
 Slices can be decrypted one by one, so nobody needs memory or disk for all of them. The index says what a list of the
-archive needs without the key. Byte by byte: docs/formats.md.
+archive needs without the key. Byte by byte: docs/internals/formats.md.
 """
 
 from __future__ import annotations

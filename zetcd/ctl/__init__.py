@@ -10,7 +10,7 @@ How it works
     The client speaks what the endpoints ask for: the native protocol (``tcp://``, the default, the scheme
     may be left out) or the etcd API (``http://``, ``https://``). No command knows the difference.
 
-    Differences from etcdctl are listed in docs/clients.md.
+    Differences from etcdctl are listed in docs/zetcdctl.md.
 
 Commands
     `keys` has put, get, del and compaction. `txn`, `watch`, `lease`, `lock`, `member`, `endpoint`, `alarm`, `defrag`,

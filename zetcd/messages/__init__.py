@@ -27,7 +27,7 @@ The map (sender → receiver: messages)
     raft    → everybody   LeaderInfo
     everybody ↔ supervisor  ActorReport, Drained; Shutdown, ActorGone
 
-    `docs/messages.md` says for each what order, durability and loss it promises.
+    `docs/internals/messages.md` says for each what order, durability and loss it promises.
 
 Files
     A module for each family: `client`, `kv`, `lease`, `watch`, `auth`, `limits`, `cluster`, `raft`, `storage`,

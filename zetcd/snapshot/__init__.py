@@ -3,7 +3,7 @@
 How it works
     A *checkpoint* is one file with the whole state machine at one applied index: a compacted copy of
     the LMDB file, then a description, then a trailer with a SHA-256 over all of it
-    (`checkpoint_format`, docs/formats.md). It serves as restart base, as raft snapshot to a
+    (`checkpoint_format`, docs/internals/formats.md). It serves as restart base, as raft snapshot to a
     lagging peer (Raft §7) and as backup. `policy` decides when the next one is due, so that log and
     checkpoints together write at most three times the bytes of the log.
 

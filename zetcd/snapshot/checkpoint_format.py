@@ -4,7 +4,7 @@
 
 The trailer is found from the end of the file and says where everything else is. Its digest covers
 every byte before it, so it also names the content: equal digest, equal checkpoint.
-Byte by byte: docs/formats.md.
+Byte by byte: docs/internals/formats.md.
 """
 
 from __future__ import annotations

@@ -27,7 +27,7 @@ Worked example
     replays as entry 1 of term 1 and entry 2 of term 2. If the power fails before the fdatasync of
     batch 2, any of its sectors may be missing (zeros); it is cut and the log is entries 1 and 2 of
     term 1. If a bit of batch 1 flips, batch 2 proves that batch 1 had been durable:
-    `WalCorruption`, and the member refuses to start. `docs/wal-format.md` has every byte.
+    `WalCorruption`, and the member refuses to start. `docs/internals/wal-format.md` has every byte.
 
     The shape of the log follows Raft §5.3 (overwriting a conflicting suffix) and §7 (a snapshot
     replaces a prefix); telling a torn write from corruption follows "Protocol-Aware Recovery"
