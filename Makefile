@@ -32,7 +32,7 @@ RELEASE := build/release
 # bench and tests of this repository on the compiled zetcd: -P keeps the sources in the current directory out.
 COMPILED := PYTHONSAFEPATH=1 PYTHONPATH="$(CURDIR)/$(RELEASE):$(CURDIR)"
 PREFER_COMPILED = $(MAKE) --no-print-directory $(RELEASE)/.stamp || { rm -rf $(RELEASE); echo "zetcd: measuring the sources"; }
-CODE   := hatch_build.py zetcd tests protocol clients $(if $(wildcard bench/*.py),bench)
+CODE   := hatch_build.py zetcd tests tools protocol clients $(if $(wildcard bench/*.py),bench)
 
 .PHONY: help
 help: ## list the targets
@@ -117,7 +117,7 @@ test-install: $(VENV)/.dev-stamp ## install each of clients/ into a new project 
 
 .PHONY: generate
 generate: $(VENV)/.dev-stamp ## write tables, vectors and the clients' types after a change of protocol/schema.json (needs Go and Cargo)
-	@$(BIN)/python -m pytest -q --rewrite tests/tidy/test_tidy.py -k generated_files_of_the_protocol
+	@$(BIN)/python -m tools
 	$(BIN)/python clients/c/tools/messages.py
 	go -C clients/go generate
 	ZETCD_WRITE=1 exec cargo test --quiet --locked --all-features --manifest-path clients/rust/Cargo.toml --test schema
@@ -125,7 +125,7 @@ generate: $(VENV)/.dev-stamp ## write tables, vectors and the clients' types aft
 .PHONY: bench
 bench: $(VENV)/.bench-stamp ## measure zetcd beside etcd on this machine, in ten minutes (WORKLOADS="put-100 get-100" ROUNDS=3)
 	@$(PREFER_COMPILED)
-	$(if $(WORKLOADS),,$(COMPILED) $(BIN)/python -m bench.native_encryption --disk)
+	$(if $(WORKLOADS),,$(COMPILED) $(BIN)/python -m bench native_encryption --disk)
 	$(COMPILED) exec $(BIN)/python -m bench short $(WORKLOADS) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 .PHONY: bench-sweep

@@ -22,20 +22,10 @@ How it works
     and after each run, and `repeats` measures a disturbed round once more. CPU is compared beside time, and so are
     instructions where `counters` can count them.
 
-Other commands
-    ::
-
-        python -m bench.quick               zetcd alone, without etcd and Go: a table in a few minutes
-        python -m bench.slow_disk           what a slow disk of one member, or of all, costs
-        python -m bench.tails               what the slowest puts wait for during any long work
-        python -m bench.native_encryption   what keys cost native clients; --disk: what encrypted disks cost
-        python -m bench.noisy_neighbour     what a limit saves the other users
-        python -m bench.archiving           what continuous backup costs the cluster
-        python -m bench.restoring           from an archive with a million keys to a member that serves
-        python -m bench.put_cost            instructions and system calls of one put, counted by callgrind
-        python -m bench.micro.parts         CPU of single parts, without a cluster; more in `bench/micro`
-
-    Most of them start a `local_cluster` and send it the closed loops of `load`.
+Other programs
+    `experiments` holds the stand-alone benchmarks, such as ``python -m bench tails``; ``python -m bench --help``
+    lists them. Most start a `local_cluster` and send it the closed loops of `load`. `micro` measures single parts
+    without a cluster.
 
 Files
     scenarios, sweep     what `__main__` runs beside sessions: long workloads, and disks of every speed

@@ -1,4 +1,4 @@
-"""Responsible for the command line: `python -m bench …`."""
+"""The command line: `python -m bench …`."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
 
+from bench import experiments
 from bench.guard import ROOT, RUNS_DIR, Refused, clean, interruptible, only_one
 from bench.machine import name_of_machine
 from bench.report import write_report
@@ -177,6 +178,8 @@ def parser() -> argparse.ArgumentParser:
     cleaning = commands.add_parser("clean", help="remove what an earlier run left")
     cleaning.add_argument("--dir", default=str(RUNS_DIR))
     cleaning.set_defaults(run=_clean)
+    for name, summary in experiments.summaries().items():
+        commands.add_parser(name, help=summary.replace("%", "%%"))
     return main
 
 
@@ -199,6 +202,8 @@ def _common(each: argparse.ArgumentParser, *, rounds: int, seconds: float, minut
 
 def main() -> int:
     """Run a command."""
+    if sys.argv[1:] and sys.argv[1] in experiments.summaries():
+        return experiments.run(sys.argv[1], sys.argv[2:])
     arguments = parser().parse_args()
     try:
         return int(arguments.run(arguments))

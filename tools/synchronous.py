@@ -1,6 +1,6 @@
 """Makes the synchronous half of the Python client from the asyncio half: one text, two clients.
 
-`test_tidy.py` compares them, and ``pytest --rewrite tests/tidy`` writes what is missing.
+``python -m tools`` writes it, and tests/tidy checks that it is current.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-CLIENT = Path(__file__).parents[2] / "zetcd" / "client"
+CLIENT = Path(__file__).parents[1] / "zetcd" / "client"
 #: Each is made from the file with ``async_`` before its name.
 MADE = ("base", "calls", "users", "watch")
 
@@ -22,7 +22,7 @@ _RULES = (
     (r"\bAsync(?=[A-Z])", ""),
     (r"\basync_(?=[a-z])", ""),
 )
-_TITLE = "# Made from async_{name}.py by tests/tidy/synchronous.py: change that file.\n\n"
+_TITLE = "# Made from async_{name}.py by tools/synchronous.py: change that file.\n\n"
 
 
 def made(name: str) -> str:

@@ -1,4 +1,4 @@
-"""`python -m bench.archiving`: what continuous backup costs the cluster that is archived.
+"""`python -m bench archiving`: what continuous backup costs the cluster that is archived.
 
 Two clusters of three members run side by side; beside a member of one of them runs `zetcd backup run`. Stretches on
 them alternate, because a shared machine is not the same from one minute to the next: the ratio within each pair is
@@ -124,7 +124,3 @@ def show(pairs: Sequence[tuple[Stretch, Stretch]]) -> None:
         spread = f"{median(ratios):.2f} [{min(ratios):.2f} to {max(ratios):.2f}]"
         table.add_row(name, f"{median(one):,.1f}", f"{median(other):,.1f}", spread)
     Console(width=100).print(table)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

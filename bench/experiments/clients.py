@@ -1,4 +1,4 @@
-"""`python -m bench.clients`: the Go and Rust clients against zetcd, beside etcd's clientv3 against etcd.
+"""`python -m bench clients`: the Go and Rust clients against zetcd, beside etcd's clientv3 against etcd.
 
 Two clusters of three members run side by side. The clients take turns, because a shared machine is not the
 same from one minute to the next: the ratio within each round is what counts. All callers of a program share
@@ -136,7 +136,7 @@ def table(results: Results) -> str:
 
 def main() -> int:
     """Measure, and print the table with what it was measured on."""
-    parser = argparse.ArgumentParser(prog="python -m bench.clients", description=__doc__)
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=float, default=2.5, help="length of a client's turn")
     parser.add_argument("--rounds", type=int, default=3, help="turns of each client in each row")
     parser.add_argument("--base-port", type=int, default=23_800, help="the first of 100 ports")
@@ -154,7 +154,3 @@ def main() -> int:
         return 130
     print("\n" + "; ".join(f"{name}: {fact}" for name, fact in facts.items()))
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

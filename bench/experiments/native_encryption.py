@@ -1,4 +1,4 @@
-"""`python -m bench.native_encryption`: what keys cost native clients, beside clear text in the same run.
+"""`python -m bench native_encryption`: what keys cost native clients, beside clear text in the same run.
 
 With ``--disk`` it is the cost of encrypting what goes to disk instead, while clients speak clear text.
 
@@ -13,7 +13,6 @@ import base64
 import itertools
 import json
 import os
-import sys
 import tempfile
 from collections.abc import Callable
 from pathlib import Path
@@ -130,7 +129,3 @@ def main() -> int:
                     table.add_row(name, str(clients), figure, *figures, spread)
     Console(width=100).print(table)
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,4 +1,4 @@
-"""`python -m bench.noisy_neighbour`: how long one team waits while another floods the store, without and with a limit.
+"""`python -m bench noisy_neighbour`: how long one team waits while another floods the store, without and with a limit.
 
 The quiet team has a few clients below ``/quiet/``. The noisy one has many below ``/noisy/``, which ask again as soon as
 they are answered or refused. Two stretches make a round: the quiet team alone, and beside its neighbour under a limit.
@@ -9,7 +9,6 @@ unwritten pages behind, which would slow down the next stretch.
 from __future__ import annotations
 
 import argparse
-import sys
 from collections.abc import Sequence
 from concurrent.futures import ProcessPoolExecutor
 from multiprocessing import get_context
@@ -144,7 +143,3 @@ def show(alone: list[Stretch], found: dict[str, list[Stretch]]) -> None:
             f"{median(refused):,.0f}",
         )
     Console(width=130).print(table)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,4 +1,4 @@
-"""`python -m bench.put_cost`: instructions and system calls of one client's put, by actor, over three members.
+"""`python -m bench put_cost`: instructions and system calls of one client's put, by actor, over three members.
 
 Members run below callgrind, which counts whatever else the machine does. They are some forty times slower there,
 so timers would count too often: ticks are rare, and what an idle cluster does in the same time is subtracted.
@@ -102,7 +102,7 @@ def measure(cluster: ZetcdCluster, puts: int) -> Counts:
 
 def main() -> None:
     """Measure and print."""
-    parser = argparse.ArgumentParser(prog="python -m bench.put_cost", description=__doc__)
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--puts", type=int, default=500)
     parser.add_argument("--base-port", type=int, default=24_800)
     parser.add_argument("--keep", type=Path, help="a directory for callgrind's profiles")
@@ -124,7 +124,3 @@ def main() -> None:
     for event in _EVENTS:
         row = [counts[actor, event] / arguments.puts for actor in _ACTORS]
         print(f"{event:<14}", *(f"{each:>13,.0f}" for each in (*row, sum(row))))
-
-
-if __name__ == "__main__":
-    main()

@@ -1,8 +1,8 @@
-"""`python -m bench.quick`: three nodes and the clients on this machine, a table in a few minutes.
+"""`python -m bench quick`: three nodes and the clients on this machine, a table in a few minutes.
 
 It needs no etcd and no Go. Puts of 256-byte values with 1, 100 and 1,000 clients, linearizable gets with 1 and 100,
 and how late heartbeats were meanwhile. CPU per operation and actor is the sum over all nodes.
-`bench.slow_disk` measures slow disks.
+`python -m bench slow_disk` measures slow disks.
 """
 
 from __future__ import annotations
@@ -111,7 +111,7 @@ def print_row(row: Row) -> None:
 
 def main() -> None:
     """Run the table."""
-    parser = argparse.ArgumentParser(prog="python -m bench.quick")
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=float, default=5.0, help="of each workload")
     parser.add_argument("--base-port", type=int, default=23_900)
     parser.add_argument("--json", type=Path, help="also write the figures there")
@@ -136,7 +136,3 @@ def main() -> None:
     if arguments.json is not None:
         arguments.json.write_text(json.dumps([asdict(row) for row in rows], indent=2))
     sys.exit(1 if any(row.errors for row in rows) else 0)
-
-
-if __name__ == "__main__":
-    main()

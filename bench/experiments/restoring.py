@@ -1,4 +1,4 @@
-"""`python -m bench.restoring`: how long it takes from an archive to a member that serves.
+"""`python -m bench restoring`: how long it takes from an archive to a member that serves.
 
 A cluster of one gets a million keys of 1 KiB, and its log goes into an archive. Then a new member is restored and
 started, as the manual says. Memory is what the restoring process has allocated, without files that it maps.
@@ -81,7 +81,3 @@ def main() -> int:
             count = client.get(b"\0", range_end=b"\0", count_only=True).count
             print(f"served after {time.monotonic() - begun:.1f} s more: {count} keys")
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

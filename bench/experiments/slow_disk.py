@@ -1,4 +1,4 @@
-"""`python -m bench.slow_disk`: what slow disks cost, each case against the healthy cluster beside it.
+"""`python -m bench slow_disk`: what slow disks cost, each case against the healthy cluster beside it.
 
 Three nodes and the clients on this machine, puts of 256-byte values. In each row the disks named there take so
 much longer for every fdatasync. Slow and healthy stretches alternate within one cluster, because a
@@ -235,7 +235,7 @@ def print_table(rows: list[Row]) -> None:
 
 def main() -> None:
     """Run the table."""
-    parser = argparse.ArgumentParser(prog="python -m bench.slow_disk", description=__doc__)
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=float, default=4.0, help="of each stretch")
     parser.add_argument("--rounds", type=int, default=3, help="pairs of stretches")
     parser.add_argument("--base-port", type=int, default=24_100)
@@ -271,7 +271,3 @@ def main() -> None:
         if arguments.json is not None:
             arguments.json.write_text(text)
     sys.exit(1 if any(row.problems for row in rows) else 0)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,4 @@
-"""`python -m bench.tails`: what the slowest puts wait for while a member does long work.
+"""`python -m bench tails`: what the slowest puts wait for while a member does long work.
 
 Three nodes and the client on this machine. 500 puts a second come at fixed times, and latency counts from the time when
 a put was due. Each long work is measured beside a quiet time just before it, round after round. Below each line stands
@@ -244,7 +244,7 @@ def run(arguments: argparse.Namespace) -> None:
 
 def main() -> None:
     """Measure and print."""
-    parser = argparse.ArgumentParser(prog="python -m bench.tails", description=__doc__)
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("works", nargs="*", help=", ".join(f'"{each.name}"' for each in WORKS))
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=10.0, help="of each of the two times")
@@ -256,7 +256,3 @@ def main() -> None:
     if unknown:
         parser.error(f"no such work: {', '.join(sorted(unknown))}")
     run(arguments)
-
-
-if __name__ == "__main__":
-    main()

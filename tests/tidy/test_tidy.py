@@ -12,8 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.tidy import synchronous
-from tests.tidy.protocol import files
+from tools import settings, synchronous
+from tools.protocol import files
+from zetcd.config import Config
 from zetcd.errors import BY_NUMBER
 from zetcd.messages.codec import TAGS
 
@@ -51,7 +52,7 @@ TESTED_ELSEWHERE: dict[str, str] = {}
 SOURCES = sorted(path for path in PACKAGE.rglob("*.py") if not path.stem.endswith("_pb2"))
 ALL_PYTHON = sorted(
     path
-    for folder in ("zetcd", "tests", "bench", "protocol")
+    for folder in ("zetcd", "tests", "tools", "bench", "protocol")
     for path in (ROOT / folder).rglob("*.py")
     if "__pycache__" not in path.parts and not path.stem.endswith("_pb2")
 )
@@ -300,7 +301,8 @@ TEXT_SUFFIXES = {".py", ".md", ".toml", ".txt", ".lock", ".yaml", ".yml", ".json
 
 def text_files() -> Iterator[Path]:
     folders = [
-        ROOT / name for name in ("zetcd", "tests", "bench", "docs", "examples", "protocol", ".ci")
+        ROOT / name
+        for name in ("zetcd", "tests", "tools", "bench", "docs", "examples", "protocol", ".ci")
     ]
     for folder in folders:
         yield from (
@@ -328,7 +330,7 @@ def test_the_synchronous_client_says_what_the_asyncio_client_says(name: str, rew
     path, text = synchronous.CLIENT / f"{name}.py", synchronous.made(name)
     if rewrite:
         path.write_text(text)
-    assert path.read_text() == text, "pytest --rewrite tests/tidy writes it again"
+    assert path.read_text() == text, "python -m tools writes it again"
 
 
 @pytest.mark.parametrize("path", files.MADE, ids=relative)
@@ -337,14 +339,26 @@ def test_the_generated_files_of_the_protocol_are_current(path: Path, rewrite: bo
     if rewrite:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text)
-    assert path.read_text() == text, "pytest --rewrite tests/tidy writes it again"
+    assert path.read_text() == text, "python -m tools writes it again"
+
+
+def test_the_reference_of_the_settings_is_current(rewrite: bool) -> None:
+    if rewrite:
+        settings.FILE.write_text(settings.text())
+    assert settings.FILE.read_text() == settings.text(), "python -m tools writes it again"
+
+
+def test_the_reference_has_every_setting_that_a_member_prints() -> None:
+    printed = re.findall(r"^([\w-]+) = ", Config().to_toml(is_whole=True), re.MULTILINE)
+    listed = re.findall(r"^\| `([\w-]+)` \|", settings.FILE.read_text(), re.MULTILINE)
+    assert set(listed) == set(printed) != set()
 
 
 # --- the tools ---------------------------------------------------------------------------------
 
 CODE = [
     folder
-    for folder in ("zetcd", "tests", "bench", "protocol")
+    for folder in ("zetcd", "tests", "tools", "bench", "protocol")
     if any((ROOT / folder).rglob("*.py"))
 ]
 

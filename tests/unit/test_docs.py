@@ -19,7 +19,7 @@ LINK_TO_HEADING = re.compile(r"\]\(([^):#\s]*)#([^)\s]+)\)")
 HEADING = re.compile(r"^#+ (.+)$", re.MULTILINE)
 ROOT = DOCS.parent
 #: A path from the root of the repository, which may hold wildcards.
-ROOTED = re.compile(r"(?<![\w./-])(?:bench|deploy|docs|examples|tests|zetcd)/[\w./*-]*[\w*]")
+ROOTED = re.compile(r"(?<![\w./-])(?:bench|deploy|docs|examples|tests|tools|zetcd)/[\w./*-]*[\w*]")
 #: A module as a file, from any directory on.
 MODULE_FILE = re.compile(r"(?<![\w./*-])[\w/]*\w\.py\b")
 #: A module, or what is in it, as it is imported.
@@ -119,7 +119,7 @@ def test_the_index_of_decisions_names_every_record_once() -> None:
 
 
 def test_paths_that_pages_and_essays_cite_exist() -> None:
-    tops = [ROOT / top for top in ("bench", "tests", "zetcd")]
+    tops = [ROOT / top for top in ("bench", "tests", "tools", "zetcd")]
     files_here = [*ROOT.glob("*.py"), *(file for top in tops for file in top.rglob("*.py"))]
     modules = [f"/{file.relative_to(ROOT)}" for file in files_here]
     cited, missing = 0, []

@@ -11,7 +11,7 @@ import msgpack
 import msgspec
 
 from protocol.tables import SCHEMA
-from tests.tidy.protocol.examples import (
+from tools.protocol.examples import (
     HEADER,
     KV,
     REQUESTS,
@@ -34,7 +34,7 @@ from zetcd.messages.watch import (
     WatchCredit,
 )
 
-FILE: Final = Path(__file__).parents[3] / "protocol" / "vectors" / "codec.json"
+FILE: Final = Path(__file__).parents[2] / "protocol" / "vectors" / "codec.json"
 #: What every language can read as a number; anything beyond is written as text.
 _EXACT_MAX: Final = 2**53 - 1
 #: Fields of a later version.

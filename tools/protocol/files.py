@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from protocol import tables
-from tests.tidy.protocol import codec_vectors, server_vectors
+from tools.protocol import codec_vectors, server_vectors
 
 MADE: Final[dict[Path, Callable[[], str]]] = {
     each.FILE: each.text for each in (tables, codec_vectors, server_vectors)

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 import msgpack
 
-from tests.tidy.protocol.examples import HEADER, UINT64_MAX
+from tools.protocol.examples import HEADER, UINT64_MAX
 from zetcd import errors
 from zetcd.messages.base import Message
 from zetcd.messages.client import ClientHello, FrameType, pack_frame
@@ -37,7 +37,7 @@ from zetcd.messages.watch import (
     WatchCreateRequest,
 )
 
-FILE: Final = Path(__file__).parents[3] / "protocol" / "vectors" / "server.json"
+FILE: Final = Path(__file__).parents[2] / "protocol" / "vectors" / "server.json"
 
 #: Complete, so that it meets the same refusal wherever the decoder of a server gives up, if it does.
 _BOTTOMLESS = b"\x93\x04\x90\x91" * 4_000 + b"\x91\x04"

@@ -40,7 +40,7 @@ Files
     curve                   keys of encrypted native endpoints
 
     `base`, `calls`, `users` and `watch` are made from `async_base`, `async_calls`, `async_users` and
-    `async_watch`. ``pytest --rewrite tests/tidy`` makes them anew after a change.
+    `async_watch`. ``python -m tools`` writes them again after a change.
 
 Worked example
     >>> from zetcd.client import Client, get, put, value

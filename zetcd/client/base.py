@@ -3,7 +3,7 @@
 How a client waits is said by `Client`.
 """
 
-# Made from async_base.py by tests/tidy/synchronous.py: change that file.
+# Made from async_base.py by tools/synchronous.py: change that file.
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Responsible for the calls of a client: keys, leases, the cluster, watches."""
 
-# Made from async_calls.py by tests/tidy/synchronous.py: change that file.
+# Made from async_calls.py by tools/synchronous.py: change that file.
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Responsible for the calls about users, roles and authentication."""
 
-# Made from async_users.py by tests/tidy/synchronous.py: change that file.
+# Made from async_users.py by tools/synchronous.py: change that file.
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Responsible for watches as a client's user sees them, and for recipes, which consist of them and of calls."""
 
-# Made from async_watch.py by tests/tidy/synchronous.py: change that file.
+# Made from async_watch.py by tools/synchronous.py: change that file.
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Responsible for the settings of each actor: every queue, batch and retry has its limit here.
+"""The settings of each actor: every queue, batch and retry has its limit here.
 
 Each setting states its unit and the reason for its default. `Seconds` are plain numbers where the
-key ends in ``-seconds``, and texts such as ``"5m"`` where etcd has a duration of that name.
+key ends in ``-seconds``, and strings such as ``"5m"`` where etcd has a duration of that name.
 """
 
 from __future__ import annotations
@@ -90,13 +90,13 @@ class ApplyConfig:
     lag_entries_max: int = setting(5000, "entries", low=1, high=1_000_000)
     #: How often remaining TTLs are written to the log (etcd: 5 minutes).
     lease_checkpoint_interval: float = setting(
-        300.0, "a new leader goes on from the last one", low=0.1, high=86_400, is_duration=True
+        300.0, "a new leader resumes from the last one", low=0.1, high=86_400, is_duration=True
     )
     #: Leases in one checkpoint (etcd: 1000).
     lease_checkpoint_leases_max: int = setting(1000, "leases", low=1, high=100_000)
     #: Expired leases revoked per second (etcd: 1000). The limit leaves room for writes.
     lease_revokes_per_second_max: int = setting(1000, "leases/s", low=1, high=1_000_000)
-    #: How often the leader looks for expired leases (etcd: 500 ms).
+    #: How often the leader checks for expired leases (etcd: 500 ms).
     lease_expiry_interval: float = setting(
         0.5, "how late an expiry may be", low=0.01, high=60, is_duration=True
     )
@@ -167,7 +167,7 @@ class GatewayConfig:
 class SnapshotConfig:
     """``[snapshot]``: checkpoints, and snapshots sent to peers. This work is slow on purpose."""
 
-    #: Bytes of log that must lie between two checkpoints, whatever ``snapshot-count`` says. The member uses
+    #: Bytes of log that must lie between two checkpoints, regardless of ``snapshot-count``. The member uses
     #: half the size of a checkpoint if that is more. So log and checkpoints together write at most three
     #: times the bytes of the log.
     log_bytes_min: int = setting(64 * MIB, "bytes; limits what is written", low=0, high=64 * GIB)
@@ -218,7 +218,7 @@ class AuditConfig:
     file_bytes_max: int = setting(100 * MIB, "bytes", low=64 * KIB, high=1024 * GIB)
     #: Renamed files that are kept, the newest ones.
     files_kept: int = setting(10, "files", low=1, high=1000)
-    #: Share of successful reads and keep-alives that gets a line. All else gets one.
+    #: Share of successful reads and keep-alives that gets a line. Every other request gets one.
     read_share: float = setting(0.01, "0 = none, 1 = all", low=0, high=1)
 
 
@@ -254,7 +254,7 @@ class SupervisorConfig:
     #: The same for password, which cannot report while it computes a hash: each step of ``bcrypt-cost``
     #: doubles the time, 10 takes less than a tenth of a second.
     password_silent_seconds_max: float = setting(
-        30.0, "s; a costly hash is no death", low=1, high=3600
+        30.0, "s; a slow hash is not a dead process", low=1, high=3600
     )
 
 
@@ -273,7 +273,7 @@ class TransportSecurity:
     client_cert_file: str = setting("")
     #: Its private key; empty = ``key-file``.
     client_key_file: str = setting("")
-    #: Require a certificate from everybody who connects.
+    #: Require a certificate on every incoming connection.
     client_cert_auth: bool = setting(False)
     #: CA certificates that verify those certificates, PEM. As in etcd, this also requires a certificate.
     trusted_ca_file: str = setting("")

@@ -1,4 +1,4 @@
-"""Responsible for the whole configuration of one node: etcd's parameters and a section per actor.
+"""The whole configuration of one node: etcd's parameters and a section per actor.
 
 Invariant: a `Config` never changes; it is read once, checked whole, and handed down.
 """
@@ -76,7 +76,7 @@ class Config:
 
     # --- member ---------------------------------------------------------------------------
 
-    #: Name for people; must be one of ``initial-cluster``.
+    #: Name of this member; it must appear in ``initial-cluster``.
     name: str = setting("default")
     #: Directory of everything durable; empty = ``<name>.zetcd``.
     data_dir: str = setting("")
@@ -87,22 +87,22 @@ class Config:
     encryption_key_file: str = setting("")
     #: Directory of the sockets between actors; empty = ``<data-dir>/run`` if that is short enough.
     runtime_dir: str = setting("")
-    #: Where peers connect to.
+    #: URLs on which this member listens for other members; ``https`` for TLS.
     listen_peer_urls: tuple[str, ...] = setting(("tcp://127.0.0.1:2380",))
-    #: Where clients of the native protocol connect to.
+    #: URLs on which it listens for clients of the native protocol.
     listen_native_client_urls: tuple[str, ...] = setting(("tcp://127.0.0.1:2382",))
     #: Secret key with which the native protocol is encrypted, on all its URLs: a file that ``zetcd keys``
-    #: made. Empty = clear text.
+    #: made. Empty = unencrypted.
     native_key_file: str = setting("")
     #: Public keys of the clients that may connect then, and their users' names; empty = every client that
     #: knows this member's public key. Both files are read again when they change.
     native_client_keys_file: str = setting("")
-    #: Allow ``listen-native-client-urls`` beyond the loopback interface without ``native-key-file``. Anybody
+    #: Allow ``listen-native-client-urls`` beyond the loopback interface without ``native-key-file``. Anyone
     #: on that network can then read and change passwords and values.
     allow_clear_native_clients: bool = setting(False)
-    #: Where clients of the etcd API connect to.
+    #: URLs on which it listens for clients of the etcd API: gRPC, JSON, ``/health``, ``/version``.
     listen_client_urls: tuple[str, ...] = setting(("http://127.0.0.1:2379",))
-    #: Where clients use HTTP/1.1 instead of gRPC; empty = ``listen-client-urls``.
+    #: URLs that serve HTTP/1.1 instead of gRPC; empty = ``listen-client-urls``.
     listen_client_http_urls: tuple[str, ...] = setting(())
     #: More URLs for /metrics, /health, /livez and /readyz. They serve nothing else.
     listen_metrics_urls: tuple[str, ...] = setting(())
@@ -112,7 +112,7 @@ class Config:
     cors: tuple[str, ...] = setting(("*",))
     #: Hosts that HTTP requests without TLS may name; ``"*"`` = every one.
     host_whitelist: tuple[str, ...] = setting(("*",))
-    #: Serve ``/debug/pprof``, which says how to profile a process.
+    #: Serve ``/debug/pprof``, which explains how to profile a process.
     enable_pprof: bool = setting(False)
     #: ``extensive`` adds to /metrics how long the calls of each method take.
     metrics: str = setting("basic", choices=("basic", "extensive"))
@@ -128,7 +128,7 @@ class Config:
     snapshot_count: int = setting(10_000, "entries", low=1, high=100_000_000)
     #: Entries before a checkpoint that stay in the log, for slow followers.
     snapshot_catchup_entries: int = setting(5000, "entries", low=0, high=100_000_000)
-    #: Bytes of keys, values and history; 0 = 2 GiB, negative = no limit.
+    #: Bytes of keys, values and history at which the alarm NOSPACE is raised; 0 = 2 GiB, negative = no limit.
     quota_backend_bytes: int = setting(0, "bytes", high=1 << 46)
     #: Bytes of one request (etcd: 1.5 MiB); more than 10 MiB makes elections unstable.
     max_request_bytes: int = setting(
@@ -136,7 +136,7 @@ class Config:
     )
     #: Operations in one transaction.
     max_txn_ops: int = setting(128, "operations", low=1, high=1_000_000)
-    #: Members that follow without a vote; each costs the leader as much as a voter.
+    #: Learners (members without a vote) that a cluster may have; each costs the leader as much as a voter.
     max_learners: int = setting(1, "members", low=0, high=64)
 
     #: Calls that one connection of the etcd API may have open.
@@ -172,7 +172,7 @@ class Config:
     #: Refuse membership changes that would lose the quorum.
     strict_reconfig_check: bool = setting(True)
 
-    # --- compaction, watch --------------------------------------------------------------------
+    # --- compaction and watches ---------------------------------------------------------------
 
     #: Whether ``auto-compaction-retention`` is a time or a number of revisions.
     auto_compaction_mode: str = setting("periodic", choices=("periodic", "revision"))
@@ -193,7 +193,7 @@ class Config:
         60.0, "a member that diverged must not serve for long", low=0, high=86_400, is_duration=True
     )
 
-    # --- security: for clients and for members ------------------------------------------------
+    # --- TLS for clients and members ----------------------------------------------------------
 
     #: Cipher suites up to TLS 1.2, by Go's names; empty = those of OpenSSL's defaults.
     cipher_suites: tuple[str, ...] = setting(())
@@ -206,17 +206,17 @@ class Config:
 
     # --- users --------------------------------------------------------------------------------
 
-    #: What a user gets who has logged in: ``simple``, or JSON web tokens, as in ``"jwt,sign-method=RS256,
-    #: pub-key=/path,priv-key=/path,ttl=10m"``; empty = nobody logs in by password.
+    #: Kind of token that a login returns: ``simple``, or JSON web tokens, as in ``"jwt,sign-method=RS256,
+    #: pub-key=/path,priv-key=/path,ttl=10m"``; empty = no logins by password.
     auth_token: str = setting("simple")
-    #: Seconds without use after which a simple token ends.
+    #: Seconds without use after which a simple token expires.
     auth_token_ttl: int = setting(300, "seconds", low=1, high=31_536_000)
-    #: Cost of the hashes of new passwords; one more doubles the time of each log-in.
+    #: Cost of the hashes of new passwords; one more doubles the time of each login.
     bcrypt_cost: int = setting(10, "bcrypt's limits", low=4, high=31)
-    #: New passwords have at least this many characters; 0 = any will do (etcd).
-    password_length_min: int = setting(0, "characters; bcrypt looks at 72 bytes", low=0, high=72)
+    #: New passwords have at least this many characters; 0 = no minimum, as in etcd.
+    password_length_min: int = setting(0, "characters; bcrypt uses 72 bytes", low=0, high=72)
 
-    # --- logging, unsafe ------------------------------------------------------------------
+    # --- logging and unsafe settings ------------------------------------------------------
 
     #: ``native``, or ``zap`` for lines that look like etcd's.
     logger: str = setting("native", choices=("native", "zap"))
@@ -228,7 +228,7 @@ class Config:
     log_outputs: tuple[str, ...] = setting(("stderr",))
     #: A batch that takes longer to apply is logged, and a read that takes longer to answer.
     warning_apply_duration: float = setting(
-        0.1, "everybody waits for it", low=0, high=86_400, is_duration=True
+        0.1, "all requests wait for it", low=0, high=86_400, is_duration=True
     )
     #: A request that takes longer, from its arrival to its answer, is logged.
     warning_unary_request_duration: float = setting(

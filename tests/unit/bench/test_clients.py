@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bench.clients import REFERENCE, table
+from bench.experiments.clients import REFERENCE, table
 from bench.results import Report
 
 

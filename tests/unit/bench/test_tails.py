@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bench.tails import WAITS, Side, waits_of
+from bench.experiments.tails import WAITS, Side, waits_of
 from zetcd.metrics import DEFINITIONS, Histogram, exposition, histogram_figure
 
 

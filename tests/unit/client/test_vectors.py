@@ -7,8 +7,8 @@ from typing import Final
 
 import pytest
 
-from tests.tidy.protocol import codec_vectors
 from tests.unit.client.dialogue import Dialogue
+from tools.protocol import codec_vectors
 from zetcd.errors import BadFrame
 from zetcd.messages.client import HEADER_BYTES, FrameType, pack_frame
 from zetcd.messages.codec import encode

@@ -9,7 +9,7 @@ from typing import Final, get_args
 import pytest
 
 from protocol.tables import FILE, SCHEMA
-from tests.tidy.protocol.schema import CLASSES, fields
+from tools.protocol.schema import CLASSES, fields
 from zetcd.client.call import REPEATABLE
 from zetcd.errors import BY_NUMBER, RetryClass
 from zetcd.gateway.native import gateway

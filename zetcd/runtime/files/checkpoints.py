@@ -36,7 +36,7 @@ from zetcd.snapshot.checkpoint_format import (
 )
 
 #: Bytes read, hashed or copied in one step, unless said otherwise: half a millisecond. What a step sends to the disk
-#: delays the next fdatasync of the log (`python -m bench.tails`).
+#: delays the next fdatasync of the log (`python -m bench tails`).
 SLICE_BYTES: Final = 512 * 1024
 #: The file that LMDB keeps its tables in.
 TABLES_NAME: Final = "data.mdb"

@@ -1,6 +1,6 @@
 //go:build unix
 
-// Command load makes the puts and gets that `python -m bench.clients` measures.
+// Command load makes the puts and gets that `python -m bench clients` measures.
 //
 // It reads a spec as JSON from its standard input and writes a report, as bench/peers/loadgen does.
 // All callers share one client. The first call that fails ends the program.

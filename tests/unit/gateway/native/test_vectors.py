@@ -10,8 +10,8 @@ import msgpack
 import pytest
 
 from protocol.tables import SCHEMA
-from tests.tidy.protocol import codec_vectors, schema, server_vectors
 from tests.unit.gateway.stage import ALICE, Stage, decoded, options_of
+from tools.protocol import codec_vectors, schema, server_vectors
 from zetcd.errors import BY_NUMBER
 from zetcd.messages.client import HEADER_BYTES, ErrorBody, FrameType, pack_frame, unpack_header
 

@@ -1,0 +1,21 @@
+"""`python -m tools`: writes every generated file again, and names those that changed."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from tools import settings, synchronous
+from tools.protocol import files
+
+MADE = {
+    settings.FILE: settings.text,
+    **{synchronous.CLIENT / f"{n}.py": partial(synchronous.made, n) for n in synchronous.MADE},
+    **files.MADE,
+}
+
+if __name__ == "__main__":
+    for path, make in MADE.items():
+        text = make()
+        if not path.exists() or path.read_text() != text:
+            path.write_text(text)
+            print(f"wrote {path}")
