@@ -45,6 +45,7 @@ Files
     maintenance       status, snapshots, ...
     quota             refuses what a full store cannot take
     leader_absence    ends streams that want a leader
+    request_kinds     the table of requests: route, authorization, limit, audit
     checks, lease_ids, pending, options
 
 Not implemented

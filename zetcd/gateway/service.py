@@ -1,6 +1,6 @@
 """Responsible for what becomes of a request, whatever protocol it came in: the gateway's core.
 
-A request is checked, then takes one of four ways:
+A request is checked, then takes the route that `request_kinds` names:
 
     mutation        → `ProposalQueue` → raft → log → apply → its result
     read            → `ReadRounds` (unless serializable) → `ReadServer` → answered from the store
@@ -46,7 +46,6 @@ from zetcd.gateway import checks
 from zetcd.gateway.auth.admission import Admission
 from zetcd.gateway.auth.guard import Doubt
 from zetcd.gateway.auth.logins import Logins
-from zetcd.gateway.auth.user_answers import Question
 from zetcd.gateway.batching import ProposalQueue
 from zetcd.gateway.leader_absence import LeaderAbsence
 from zetcd.gateway.leader_questions import LeaderQuestions
@@ -58,6 +57,7 @@ from zetcd.gateway.pending import INSIDE, Pending, Replies, begun_nothing
 from zetcd.gateway.quota import Quota
 from zetcd.gateway.read_rounds import ReadRounds
 from zetcd.gateway.read_server import ReadServer
+from zetcd.gateway.request_kinds import KINDS, Route, kinds_with
 from zetcd.messages.auth import (
     AuthChange,
     AuthEnableRequest,
@@ -71,20 +71,14 @@ from zetcd.messages.cluster import (
     AlarmRequest,
     AlarmType,
     DefragmentRequest,
-    HashKVRequest,
     MemberAddRequest,
     MemberListRequest,
     MemberListResponse,
-    MemberPromoteRequest,
-    MemberRemoveRequest,
-    MemberUpdateRequest,
     MoveLeaderRequest,
     SnapshotReadRequest,
     StatusRequest,
 )
 from zetcd.messages.kv import (
-    CompactionRequest,
-    DeleteRangeRequest,
     PutRequest,
     PutTTLRequest,
     RangeRequest,
@@ -93,12 +87,9 @@ from zetcd.messages.kv import (
 )
 from zetcd.messages.lease import (
     LeaseGrantRequest,
-    LeaseKeepAliveRequest,
     LeaseLeasesRequest,
-    LeaseRevokeRequest,
-    LeaseTimeToLiveRequest,
 )
-from zetcd.messages.limits import ExtendedLimitSetRequest, LimitListRequest, LimitSetRequest
+from zetcd.messages.limits import ExtendedLimitSetRequest, LimitSetRequest
 from zetcd.messages.node import (
     ActorRole,
     ApplyReached,
@@ -188,38 +179,36 @@ class Service:
         #: Since they were last taken from here, in order.
         self.to_raft: list[ToRaft] = []
         self.to_apply: list[ToApply] = []
-        self._handlers: dict[type[Message], Callable[[Pending], None]] = {
+        self._handlers = self._handlers_by_kind()
+
+    def _handlers_by_kind(self) -> dict[type[Message], Callable[[Pending], None]]:
+        """Return what takes each request: its route, unless it needs checks or preparation of its own."""
+        routes: dict[Route, Callable[[Pending], None]] = {
+            Route.LOG: self._mutate,
+            Route.STORE: self._local,
+            Route.CONFIRMED: self._linearizable,
+            Route.LESSOR: self._question,
+            Route.MEMBER_TABLE: self._member_list,
+            Route.MEMBER_CHANGE: self._change_member,
+            Route.LOGIN: self._linearizable,
+        }
+        own: dict[type[Message], Callable[[Pending], None]] = {
             PutRequest: self._put,
             PutTTLRequest: self._put_ttl,
-            DeleteRangeRequest: self._mutate,
             TxnRequest: self._txn,
-            CompactionRequest: self._mutate,
-            LeaseGrantRequest: self._lease_grant,
-            LeaseRevokeRequest: self._mutate,
             RangeRequest: self._range,
-            MemberListRequest: self._member_list,
+            LeaseGrantRequest: self._lease_grant,
             # etcd answers it without asking anybody.
-            LeaseLeasesRequest: self._local if awaits_leader else self._linearizable,
-            HashKVRequest: self._local,
-            LeaseKeepAliveRequest: self._question,
-            LeaseTimeToLiveRequest: self._question,
+            LeaseLeasesRequest: self._local if self._awaits_leader else self._linearizable,
             AlarmRequest: self._alarm,
-            MemberAddRequest: self._change_member,
-            MemberRemoveRequest: self._change_member,
-            MemberUpdateRequest: self._change_member,
-            MemberPromoteRequest: self._change_member,
             StatusRequest: self._maintenance.status,
             MoveLeaderRequest: self._move_leader,
             DefragmentRequest: self._defragment,
             SnapshotReadRequest: self._read_snapshot,
-            AuthenticateRequest: self._linearizable,
-            **dict.fromkeys(get_args(Question), self._linearizable),
             **dict.fromkeys(get_args(AuthChange), self._change_users),
             LimitSetRequest: self._limit_set,
-            # `Admission.ask_again` submits what was proposed.
-            ExtendedLimitSetRequest: self._propose,
-            LimitListRequest: self._linearizable,
         }
+        return {kind: own.get(kind) or routes[row.route] for kind, row in KINDS.items()}
 
     # --- requests -------------------------------------------------------------------------------
 
@@ -699,17 +688,14 @@ class Service:
 
 #: Signs tokens.
 _TOKEN_KEY_BYTES: Final = 32
-#: Nobody but the leader can answer these.
-_NEED_LESSOR: Final = frozenset({LeaseKeepAliveRequest, LeaseTimeToLiveRequest})
-#: What never gets into the log. Alarms do in etcd, even to be listed.
-_READS: Final = frozenset(
-    {RangeRequest, HashKVRequest, LeaseLeasesRequest, MemberListRequest, StatusRequest}
-)
-_NEED_APPLY: Final = frozenset({_Barrier, Doubt, MemberListRequest, AuthenticateRequest})
+_NEED_LESSOR: Final = kinds_with(Route.LESSOR)
+#: What etcd does not propose.
+_NOT_PROPOSED: Final = kinds_with(Route.STORE, Route.MEMBER_TABLE, Route.MAINTENANCE)
+_NEED_APPLY: Final = kinds_with(Route.MEMBER_TABLE, Route.LOGIN) | {_Barrier, Doubt}
 
 
 def _is_for_log(request: Message) -> bool:
     """Whether etcd proposes a request, which needs a leader from the start."""
     if type(request) is TxnRequest:
         return not checks.is_read_only(request)
-    return type(request) not in _READS
+    return type(request) not in _NOT_PROPOSED

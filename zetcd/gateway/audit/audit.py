@@ -16,11 +16,11 @@ from zetcd.errors import Code, ZetcdError
 from zetcd.gateway.audit.lines import described, has_written, is_read, is_vital, text_of
 from zetcd.gateway.auth.guard import Verdict
 from zetcd.gateway.pending import INSIDE, Credentials, Pending
+from zetcd.gateway.request_kinds import Audited, kinds_with
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, UnaryResponse
 from zetcd.messages.codec import UnionDecoder, decoder_of
-from zetcd.messages.kv import DeleteRangeRequest, PutRequest, PutTTLRequest, TxnRequest
 from zetcd.messages.node import AuditLines
 from zetcd.messages.watch import WatchCreateRequest
 
@@ -30,7 +30,7 @@ WAITING_BYTES_MAX: Final = 4 * 1024 * 1024
 _BATCH_BYTES: Final = 256 * 1024
 _BATCH_SECONDS: Final = 0.2
 
-_WRITES: Final = frozenset({PutRequest, PutTTLRequest, DeleteRangeRequest, TxnRequest})
+_WRITES: Final = kinds_with(Audited.WRITE)
 _decode_response: Final = UnionDecoder(UnaryResponse).decode
 _decode_error: Final = decoder_of(ErrorBody).decode
 _encode: Final = msgspec.json.Encoder().encode

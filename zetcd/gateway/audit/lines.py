@@ -11,12 +11,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from enum import IntEnum
-from typing import Final, get_args
+from typing import Final
 
+from zetcd.gateway.request_kinds import Audited, kinds_with
 from zetcd.messages.auth import (
-    AuthChange,
     AuthenticateRequest,
-    AuthQuestion,
     Permission,
     RoleAddRequest,
     RoleDeleteRequest,
@@ -34,15 +33,12 @@ from zetcd.messages.base import Message
 from zetcd.messages.cluster import (
     AlarmAction,
     AlarmRequest,
-    HashKVRequest,
     MemberAddRequest,
-    MemberListRequest,
     MemberPromoteRequest,
     MemberRemoveRequest,
     MemberUpdateRequest,
     MoveLeaderRequest,
     SnapshotReadRequest,
-    StatusRequest,
 )
 from zetcd.messages.kv import (
     CompactionRequest,
@@ -58,11 +54,10 @@ from zetcd.messages.kv import (
 from zetcd.messages.lease import (
     LeaseGrantRequest,
     LeaseKeepAliveRequest,
-    LeaseLeasesRequest,
     LeaseRevokeRequest,
     LeaseTimeToLiveRequest,
 )
-from zetcd.messages.limits import ExtendedLimitSetRequest, Limit, LimitListRequest, LimitSetRequest
+from zetcd.messages.limits import ExtendedLimitSetRequest, Limit, LimitSetRequest
 from zetcd.messages.watch import WatchCreateRequest
 from zetcd.mvcc.validation import is_read_only
 
@@ -118,32 +113,8 @@ _FIELDS: Final = {
 }
 #: They are numbers that clients show like this.
 _HEXADECIMAL: Final = frozenset({"lease", "member_id"})
-_READS: Final = frozenset(
-    {
-        RangeRequest,
-        HashKVRequest,
-        LeaseKeepAliveRequest,
-        LeaseTimeToLiveRequest,
-        LeaseLeasesRequest,
-        MemberListRequest,
-        StatusRequest,
-        LimitListRequest,
-        *get_args(AuthQuestion),
-    }
-) - {AuthenticateRequest}
-_VITAL: Final = frozenset(
-    {
-        AuthenticateRequest,
-        AlarmRequest,
-        MemberAddRequest,
-        MemberRemoveRequest,
-        MemberUpdateRequest,
-        MemberPromoteRequest,
-        LimitSetRequest,
-        ExtendedLimitSetRequest,
-        *get_args(AuthChange),
-    }
-)
+_READS: Final = kinds_with(Audited.READ)
+_VITAL: Final = kinds_with(Audited.VITAL)
 
 
 def is_read(request: Message) -> bool:

@@ -13,33 +13,20 @@ it is certain once everything is applied that was committed when the request cam
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Final, get_args
+from typing import Final
 
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.apply.tables import load_leases
 from zetcd.auth import Rights
 from zetcd.errors import InvalidAuthToken, Timeout, UserEmpty, ZetcdError
 from zetcd.gateway.auth.identity import ANONYMOUS, Identity
-from zetcd.gateway.auth.user_answers import Question
 from zetcd.gateway.pending import Credentials, begun_nothing
-from zetcd.messages.auth import AuthenticateRequest, Caller
+from zetcd.gateway.request_kinds import Authorized, kinds_with
+from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
-from zetcd.messages.cluster import HashKVRequest
-from zetcd.messages.kv import (
-    DeleteRangeRequest,
-    PutRequest,
-    PutTTLRequest,
-    RangeRequest,
-    TxnRequest,
-)
 from zetcd.messages.lease import (
-    LeaseGrantRequest,
-    LeaseKeepAliveRequest,
     LeaseLeasesRequest,
-    LeaseRevokeRequest,
-    LeaseTimeToLiveRequest,
 )
-from zetcd.messages.limits import LimitListRequest
 from zetcd.mvcc.backend import Backend, ReadTransaction
 from zetcd.mvcc.lease_key import places_of_lease
 from zetcd.mvcc.store import keys_of_lease
@@ -49,30 +36,8 @@ from zetcd.scalars import LeaseID
 #: Takes who makes a request, or why he may not.
 Verdict = Callable[[Caller | ZetcdError], None]
 
-#: What is judged in the turn that reads it. A log-in needs no identity: it may carry an old token.
-_JUDGED_WHEN_READ: Final = frozenset(
-    {
-        RangeRequest,
-        HashKVRequest,
-        LeaseLeasesRequest,
-        AuthenticateRequest,
-        LimitListRequest,
-        *get_args(Question),
-    }
-)
-#: What apply or the leader judges. Here it is only refused early, without a look at the keys of leases.
-_JUDGED_LATER: Final = frozenset(
-    {
-        PutRequest,
-        PutTTLRequest,
-        DeleteRangeRequest,
-        TxnRequest,
-        LeaseGrantRequest,
-        LeaseRevokeRequest,
-        LeaseKeepAliveRequest,
-        LeaseTimeToLiveRequest,
-    }
-)
+_JUDGED_WHEN_READ: Final = kinds_with(Authorized.WHEN_READ)
+_JUDGED_LATER: Final = kinds_with(Authorized.LATER)
 
 
 class Asker:

@@ -22,7 +22,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from heapq import heappop, heappush
-from typing import Final
+from typing import Final, cast
 
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.apply.tables import load_lease
@@ -33,9 +33,9 @@ from zetcd.gateway.auth.limit_accounts import Account, Rate
 from zetcd.gateway.auth.written_bytes import Payment, WrittenBytes, has_copy
 from zetcd.gateway.checks import check_request
 from zetcd.gateway.pending import Credentials, Pending, Replies
-from zetcd.messages.auth import AuthenticateRequest, Caller, RoleGetRequest, UserGetRequest
+from zetcd.gateway.request_kinds import KINDS, Counted, kinds_with
+from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
-from zetcd.messages.cluster import AlarmRequest, MemberListRequest, StatusRequest
 from zetcd.messages.kv import (
     DeleteRangeRequest,
     PutRequest,
@@ -44,11 +44,7 @@ from zetcd.messages.kv import (
     TxnRequest,
 )
 from zetcd.messages.lease import (
-    LeaseGrantRequest,
-    LeaseKeepAliveRequest,
-    LeaseLeasesRequest,
     LeaseRevokeRequest,
-    LeaseTimeToLiveRequest,
 )
 from zetcd.messages.watch import WatchCreateRequest
 from zetcd.mvcc.backend import Backend
@@ -60,20 +56,8 @@ REFUSED_BYTES_MAX: Final = 16 * 1024 * 1024
 REFUSED_BYTES_MIN: Final = 4096
 #: Watches are counted at most this often.
 COUNT_SECONDS: Final = 0.02
-#: Requests without keys that count for their user.
-_COUNTED_FOR_USER: Final = frozenset(
-    {
-        LeaseGrantRequest,
-        LeaseTimeToLiveRequest,
-        LeaseLeasesRequest,
-        StatusRequest,
-        MemberListRequest,
-        AlarmRequest,
-        UserGetRequest,
-        RoleGetRequest,
-    }
-)
-_NEVER_COUNTED: Final = frozenset({AuthenticateRequest, LeaseKeepAliveRequest})
+_COUNTED_FOR_USER: Final = kinds_with(Counted.USER)
+_NEVER_COUNTED: Final = kinds_with(Counted.LOGIN, Counted.RENEWAL)
 
 #: Yields user and first key of each watch.
 Watches = Callable[[], Iterable[tuple[str, bytes]]]
@@ -231,14 +215,14 @@ class Limits:
         Raises:
             InvalidArgument: the id of the lease has more than 64 bits.
         """
-        if type(request) is not LeaseRevokeRequest:
+        if KINDS[type(request)].counted is Counted.UNLESS_ADMIN:
             return self._guard.seems_allowed(caller, request)
         check_request(request)
         # The grant of an own lease was counted. Other ids can be tried without end, and each is an entry of the log.
         if self._backend is None:
             return True
         with self._backend.read() as transaction:
-            lease = load_lease(transaction, request.id)
+            lease = load_lease(transaction, cast(LeaseRevokeRequest, request).id)
         return lease is not None and lease.owner == caller.user
 
     def _payments(self, accounts: list[Account], request: Message) -> list[Payment]:
