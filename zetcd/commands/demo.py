@@ -1,4 +1,4 @@
-"""Responsible for showing a new cluster at work: a put, a get, a watch, and what to type next."""
+"""Shows a new cluster at work: a put, a get, a watch, and what to type next."""
 
 from __future__ import annotations
 
@@ -45,9 +45,10 @@ def run_demo(endpoints: Sequence[str], say: Callable[[str], None]) -> None:
 
 def next_steps(endpoints: Sequence[str]) -> list[str]:
     """Return what to type next in another terminal."""
-    control = f"{sibling_command('zetcdctl')} --endpoints {','.join(endpoints)}"
+    control = sibling_command("zetcdctl")
     return [
         "try in another terminal:",
+        f"  export ETCDCTL_ENDPOINTS={','.join(endpoints)}",
         f"  {control} put key value",
         f"  {control} get key",
         f"  {control} watch key",

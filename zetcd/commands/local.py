@@ -1,4 +1,4 @@
-"""Responsible for a cluster of nodes on this machine, for trying things out and for tests.
+"""A cluster of nodes on this machine, for trying things out and for tests.
 
 How it works
     Everything is imported once, then each node is forked from this process and supervises itself as
@@ -7,7 +7,8 @@ How it works
     the cluster as before, and is ended with it.
 
     Node i has the ports P+10·i (etcd API), +1 (peers) and +2 (native protocol), its
-    configuration in ``<dir>/node<i>/config.toml`` and its data in ``<dir>/node<i>/data``.
+    configuration in ``<dir>/node<i>/config.toml`` and its data in ``<dir>/node<i>/data``. On a terminal
+    and with ``--demo`` it logs to ``<dir>/node<i>/log``, otherwise to standard error.
 
 Invariant: nothing outlives this process, not even after SIGKILL (PDEATHSIG).
 """
@@ -49,9 +50,9 @@ BASE_PORT_DEFAULT: Final = 2380
 NODES_MAX: Final = 9
 _PORTS_PER_NODE: Final = 10
 _HOST: Final = "127.0.0.1"
-#: Seconds between two looks at the nodes: while they start, and afterwards.
-_START_LOOK_SECONDS: Final = 0.05
-_LOOK_SECONDS: Final = 1.0
+#: Seconds between two polls of the nodes: while they start, and afterwards.
+_START_POLL_SECONDS: Final = 0.05
+_POLL_SECONDS: Final = 1.0
 #: A node that does not answer within this is shown as down; the others must not wait for it.
 _ASK_SECONDS: Final = 0.3
 #: Beyond the nodes' own drain time, until they are killed.
@@ -85,7 +86,7 @@ class LocalNode:
 
     @property
     def log_file(self) -> Path:
-        """Where its log goes while a live view has the terminal."""
+        """Where its log goes while a person reads the output."""
         return self.file.parent / "log"
 
     def start(self, program: ActorProgram, log_file: Path | None) -> None:
@@ -165,8 +166,8 @@ def prepare(options: LocalOptions, directory: Path) -> list[LocalNode]:
             config = node_config(number, options, directory)
             (home / "config.toml").write_text(config.to_toml(), encoding="utf-8")
     elif len(written) != options.nodes:
-        mend = f"use --nodes {len(written)} or another --dir"
-        problem = Problem("--nodes", str(options.nodes), f"{directory} holds another cluster", mend)
+        fix = f"use --nodes {len(written)} or another --dir"
+        problem = Problem("--nodes", str(options.nodes), f"{directory} holds another cluster", fix)
         raise ConfigError(problems=[problem], source=str(directory))
     configs = local_configs(directory)
     _check_base_port(configs[0], options, directory)
@@ -177,9 +178,9 @@ def _check_base_port(config: Config, options: LocalOptions, directory: Path) -> 
     expected = node_config(0, options, directory)
     if config.listen_native_client_urls != expected.listen_native_client_urls:
         found = ", ".join(config.listen_native_client_urls)
-        mend = "use the --base-port of the first run or another --dir"
+        fix = "use the --base-port of the first run or another --dir"
         why = f"the cluster in {directory} listens on {found}"
-        raise ConfigError(problems=[Problem("--base-port", str(options.base_port), why, mend)])
+        raise ConfigError(problems=[Problem("--base-port", str(options.base_port), why, fix)])
 
 
 class LocalCluster:
@@ -190,27 +191,27 @@ class LocalCluster:
         self._nodes = nodes
         self._view = view
         self._options = options
+        self._logs_to_files = view.owns_terminal or options.demo is not None
         self._was_healthy = False
         self._replies: list[NodeReply] = []
 
     def run(self, signals: int) -> ExitCode:
         """Start the nodes, watch them until a signal arrives, stop them."""
         for node in self._nodes:
-            log_file = node.log_file if self._view.owns_terminal else None
-            node.start(self._options.program, log_file)
+            node.start(self._options.program, node.log_file if self._logs_to_files else None)
         code = ExitCode.OK
         try:
             with self._view:
                 while code is ExitCode.OK and not arrived(signals):
-                    code = self._look()
-                    seconds = _LOOK_SECONDS if self._was_healthy else _START_LOOK_SECONDS
+                    code = self._poll()
+                    seconds = _POLL_SECONDS if self._was_healthy else _START_POLL_SECONDS
                     select.select([signals], [], [], seconds)
         finally:
             self._stop(signals)
         return code
 
-    def _look(self) -> ExitCode:
-        """Look at every node once; not OK = the cluster could not be started."""
+    def _poll(self) -> ExitCode:
+        """Poll every node once; not OK = the cluster could not be started."""
         for node in self._nodes:
             if not node.reap():
                 continue
@@ -229,7 +230,7 @@ class LocalCluster:
 
     def _failed(self, node: LocalNode) -> ExitCode:
         self._view.say(f"{node.config.name} did not start: exit code {node.exit_code}")
-        if self._view.owns_terminal:
+        if self._logs_to_files:
             lines = node.log_file.read_text(errors="replace").splitlines()
             for line in lines[-5:]:
                 self._view.say(f"  {line}")
@@ -238,7 +239,7 @@ class LocalCluster:
         return code if code is not ExitCode.OK else ExitCode.FAILED
 
     def _greet(self) -> ExitCode:
-        """Say that the cluster is healthy; not OK = the demonstration failed."""
+        """Report that the cluster is healthy; not OK = the demonstration failed."""
         leader = next(
             (r.name for r in self._replies if r.status and r.status.role == "leader"), "?"
         )
@@ -248,6 +249,8 @@ class LocalCluster:
         urls = [url for n in self._nodes for url in n.config.advertise_native_client_urls]
         self._view.say(f"  endpoints {','.join(urls)}")
         directory = self._nodes[0].file.parent.parent
+        if self._logs_to_files:
+            self._view.say(f"  logs {directory}/{'node*' if count > 1 else 'node0'}/log")
         if self._options.demo is not None:
             try:
                 self._options.demo(urls, self._view.say)
@@ -255,7 +258,7 @@ class LocalCluster:
                 self._view.say(f"the demonstration failed: {error}")
                 return ExitCode.FAILED
         self._view.say(f"  {sibling_command('zetcd')} status --dir {directory}")
-        self._view.say("Ctrl-C ends the cluster.")
+        self._view.say("Ctrl-C stops the cluster.")
         return ExitCode.OK
 
     def _stop(self, signals: int) -> None:

@@ -1,4 +1,4 @@
-"""Responsible for showing a local cluster: a live table on a terminal, plain lines elsewhere."""
+"""Shows a local cluster: a live table on a terminal, plain lines elsewhere."""
 
 from __future__ import annotations
 
@@ -69,14 +69,14 @@ def view_for(stream: TextIO) -> LocalView:
 
 
 class WriteRates:
-    """Writes per second of each node, from one look to the next."""
+    """Writes per second of each node, from one poll to the next."""
 
     def __init__(self) -> None:
-        """Start without a look."""
+        """Start without a poll."""
         self._seen: dict[str, tuple[float, int]] = {}
 
     def rate(self, status: NodeStatus, now: float) -> float:
-        """Return the writes that the node has applied per second since the last look."""
+        """Return the writes that the node has applied per second since the last poll."""
         count = status.fact_sum("apply", "requests")
         before = self._seen.get(status.name)
         self._seen[status.name] = (now, count)
@@ -180,7 +180,7 @@ class LiveView:
         self._live.update(cluster_table(replies, self._rates, now, width), refresh=True)
 
     def _start_over(self) -> None:
-        """Draw everything anew: a terminal that was resized has broken the lines elsewhere."""
+        """Draw everything again: a terminal that was resized has broken the lines elsewhere."""
         assert self._live is not None
         self._live.transient = True
         self._live.stop()

@@ -1,4 +1,4 @@
-"""Responsible for the command line of ``zetcd``: flags to a `Config`, and a `Config` to a process.
+"""The command line of ``zetcd``: flags to a `Config`, and a `Config` to a process.
 
 The only place that reads the environment. Imports lazily: ``zetcd --help`` must answer at once.
 """
@@ -91,9 +91,14 @@ def supervise(config_file: Path | None, name: str | None, data_dir: str | None) 
     type=click.IntRange(1024, 65_000),
     help="Node i listens on this port + 10*i (etcd API), + 1 (peers), + 2 (native clients).",
 )
-@click.option("--demo", "with_demo", is_flag=True, help="Run a put, a get and a watch.")
+@click.option(
+    "--demo", "with_demo", is_flag=True, help="Run a put, a get and a watch, and show what to type."
+)
 def local(nodes: int, directory: Path | None, base_port: int, *, with_demo: bool) -> None:
-    """Run a cluster on this machine until SIGTERM or SIGINT."""
+    """Run a cluster on this machine until SIGTERM or SIGINT.
+
+    On a terminal and with --demo, each node logs to a file in its directory. Otherwise all log to standard error.
+    """
     from zetcd.commands.local import LocalOptions, run_local  # noqa: PLC0415
 
     demo = None

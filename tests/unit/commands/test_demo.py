@@ -12,7 +12,10 @@ from zetcd.commands.demo import next_steps
 def test_names_every_endpoint(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sys.argv", ["zetcd"])
     lines = next_steps(["tcp://a:1", "tcp://b:2"])
-    assert "  zetcdctl --endpoints tcp://a:1,tcp://b:2 put key value" in lines
+    assert lines[1:3] == [
+        "  export ETCDCTL_ENDPOINTS=tcp://a:1,tcp://b:2",
+        "  zetcdctl put key value",
+    ]
 
 
 def test_a_command_beside_this_one_is_named_with_its_path(
@@ -20,4 +23,4 @@ def test_a_command_beside_this_one_is_named_with_its_path(
 ) -> None:
     (tmp_path / "zetcdctl").touch()
     monkeypatch.setattr("sys.argv", [str(tmp_path / "zetcd")])
-    assert next_steps(["tcp://a:1"])[1].startswith(f"  {tmp_path}/zetcdctl --endpoints")
+    assert next_steps(["tcp://a:1"])[2] == f"  {tmp_path}/zetcdctl put key value"

@@ -17,6 +17,7 @@ import pytest
 from msgspec.structs import replace
 from rich.console import Console
 
+from tests.bounded import run_bounded
 from tests.ports import free_base_port
 from zetcd.commands.local import LocalOptions, prepare
 from zetcd.commands.local_view import LiveView, PlainView, WriteRates, cluster_table
@@ -200,6 +201,8 @@ def test_on_a_terminal_the_nodes_log_to_files_and_a_table_is_shown(cluster: Loca
 
     wait_until(lambda: has_shown(b"cluster is healthy"), "the line is shown")
     wait_until(lambda: has_shown(b"node1") and has_shown(b"writes/s"), "the table is shown")
+    named = f"logs {cluster.directory}/node*/log".encode()
+    wait_until(lambda: has_shown(named), "the logs are named")
     log = cluster.directory / "node0" / "log"
     assert "ready" in log.read_text()
     assert cluster.process is not None
@@ -207,6 +210,27 @@ def test_on_a_terminal_the_nodes_log_to_files_and_a_table_is_shown(cluster: Loca
     wait_until(lambda: has_shown(b"") and cluster.process.poll() is not None, "it ends")  # type: ignore[union-attr]
     assert cluster.process.returncode == ExitCode.OK
     os.close(terminal)
+
+
+@pytest.mark.integration
+def test_the_demo_shows_the_state_and_commands_that_work_and_no_log(cluster: LocalProcess) -> None:
+    """What `make run` prints into a pipe."""
+    zetcd = str(Path(sys.executable).with_name("zetcd"))
+    where = ["--dir", str(cluster.directory), "--base-port", cluster.command[-1]]
+    cluster.command = [zetcd, "local", "--nodes", "2", *where, "--demo"]
+    cluster.start()
+    wait_until(lambda: "Ctrl-C" in cluster.log(), "the demonstration is over")
+    shown = cluster.log()
+    assert "cluster is healthy: 2 nodes" in shown
+    assert f"logs {cluster.directory}/node*/log" in shown
+    assert "actor=" not in shown
+    assert "actor=" in (cluster.directory / "node1" / "log").read_text()
+    commands = shown.partition("another terminal:\n")[2].partition("Ctrl-C")[0].splitlines()
+    script = "\n".join(each for each in commands if not each.endswith("watch key"))
+    code, output = run_bounded(["bash", "-euc", script], ROOT, 2 * PATIENCE_SECONDS)
+    assert code == 0, output
+    assert output.startswith("OK\nkey\nvalue\n")
+    assert cluster.end(signal.SIGINT) == ExitCode.OK
 
 
 def status_of(name: str, *, state: str = "ready", term: int = 3, requests: int = 0) -> NodeStatus:
