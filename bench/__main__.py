@@ -19,7 +19,8 @@ from bench.session import ETCD, NATIVE, ZETCD, Options, new_session, run_rounds
 from bench.sweep import DELAYS_MS, WHO, SweepPlan, require_strace, run_sweep
 from bench.workloads import WORKLOADS, chosen
 
-RESULTS_DIR = ROOT / "bench" / "results"
+#: Ignored by git; `publish` copies what stays to bench/results.
+RESULTS_DIR = ROOT / "bench-results"
 #: What `make bench` may take on two cores, the report included.
 _SHORT_MINUTES = 9.0
 _SHORT_SECONDS = 2.5
@@ -62,7 +63,7 @@ def _measure(
             try:
                 run(session, options)
             except KeyboardInterrupt:
-                session.notes.append("interrupted: this is not the whole of it")
+                session.notes.append("interrupted: the results are incomplete")
                 code = 130
     except Refused as error:
         print(f"bench: {error}", file=sys.stderr)
@@ -152,7 +153,7 @@ def parser() -> argparse.ArgumentParser:
             "--repeats",
             type=int,
             default=_REPEATS,
-            help="measure so many disturbed rounds once more, if there is time",
+            help="measure this many disturbed rounds once more, if there is time",
         )
     sweep = commands.add_parser("sweep", help="slow disks")
     _common(sweep, rounds=1, seconds=6.0, minutes=0.0)
@@ -171,8 +172,10 @@ def parser() -> argparse.ArgumentParser:
     )
     report.add_argument("directory")
     report.set_defaults(run=_report)
-    publishing = commands.add_parser("publish", help="write figures into README and documents")
-    publishing.add_argument("directory", help="with short/ and sweep/, for example bench/results/…")
+    publishing = commands.add_parser(
+        "publish", help="write a run's results into README and performance.md"
+    )
+    publishing.add_argument("directory", help="with short/ and sweep/, for example bench-results/…")
     publishing.set_defaults(run=_publish)
     commands.add_parser("list", help="workloads and scenarios").set_defaults(run=_list)
     cleaning = commands.add_parser("clean", help="remove what an earlier run left")
@@ -197,7 +200,7 @@ def _common(each: argparse.ArgumentParser, *, rounds: int, seconds: float, minut
         default=str(RUNS_DIR),
         help="where members keep their files: the disk that is measured",
     )
-    each.add_argument("--output", help="directory of the report; default: bench/results/…")
+    each.add_argument("--output", help="directory of the report; default: bench-results/…")
 
 
 def main() -> int:

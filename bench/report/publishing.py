@@ -1,7 +1,7 @@
-"""Responsible for the figures in the documents: compact tables and the plot, between two marks in each file.
+"""Publishes a run: keeps its small files in git, and writes its tables and plot into the documents.
 
-``<!-- bench: begin -->`` and ``<!-- bench: end -->`` stand in docs/performance.md, which has every figure, and in
-README.md, which has the headline. What is between them is written from committed results, and by nobody's hand.
+``<!-- bench: begin -->`` and ``<!-- bench: end -->`` stand in docs/performance.md, which has both tables, and in
+README.md, which has the headline. The text between them comes from the summaries in ``bench/results``.
 """
 
 from __future__ import annotations
@@ -10,48 +10,105 @@ import shutil
 from collections.abc import Sequence
 from pathlib import Path
 
+import msgspec
+
 from bench.report.tables import NAMES, NOTHING, number, ratio
-from bench.results import Session, SweepPoint, from_json
+from bench.results import Session, SweepPoint
 from bench.summary import Line, lines_of
 
 BEGIN = "<!-- bench: begin -->"
 END = "<!-- bench: end -->"
-_RESULTS = "results.json"
+SUMMARY = "summary.json"
+_PUBLISHED = "bench/results"
 _PLOT = "slow-disk.svg"
-#: What a reader must know about a figure that has a doubt.
+#: Marks a line with a result that may be wrong.
 _DOUBTED = "\\*"
 #: The workloads of the headline: one that zetcd loses, and one that it wins, for writes, reads and Kubernetes.
 HEADLINE = ("put-1", "put-100", "get-100", "kubernetes-20")
 
 
+class Summary(msgspec.Struct, frozen=True):
+    """What the documents show of one run: no histograms, so that it can stay in git."""
+
+    #: When, where and how it was measured.
+    caption: str
+    #: Lines of Markdown tables, with their two lines of heading; empty = not measured.
+    workloads: list[str]
+    sweep: list[str]
+
+
+def summary_of(session: Session) -> Summary:
+    """Return the summary of a run."""
+    lines = lines_of(session)
+    return Summary(
+        made_with(session),
+        workload_table(lines).splitlines() if lines else [],
+        sweep_table(session.sweep).splitlines() if session.sweep else [],
+    )
+
+
+def write_summary(session: Session, directory: Path) -> None:
+    """Write the summary of a run beside its report."""
+    text = msgspec.json.format(msgspec.json.encode(summary_of(session)), indent=1)
+    (directory / SUMMARY).write_bytes(text + b"\n")
+
+
+def _summaries(directory: Path) -> dict[str, Summary]:
+    return {
+        file.parent.name: msgspec.json.decode(file.read_bytes(), type=Summary)
+        for file in sorted(directory.glob(f"*/{SUMMARY}"))
+    }
+
+
 def publish(directory: Path, root: Path) -> list[Path]:
-    """Write the figures of ``directory`` into the documents below ``root``; return what was written.
+    """Publish the runs in ``directory`` in the repository ``root``; return what was written.
+
+    A published run that ``directory`` lacks stays, with its own caption.
 
     Raises:
         ValueError: there are no results, or a document has no place for them.
     """
-    parts = {
-        name: from_json(path.read_bytes())
-        for name in ("short", "sweep")
-        if (path := directory / name / _RESULTS).exists()
-    }
-    if not parts:
+    names = list(_summaries(directory))
+    if not names:
         raise ValueError(
-            f"no results in {directory}: expected short/{_RESULTS} or sweep/{_RESULTS}"
+            f"no results in {directory}: expected short/{SUMMARY} or sweep/{SUMMARY}; "
+            "`python -m bench report` writes them from results.json"
         )
     written = []
-    plot = directory / "sweep" / _PLOT
-    images = root / "docs" / "images"
-    if plot.exists():
-        images.mkdir(exist_ok=True)
-        written.append(Path(shutil.copy(plot, images / _PLOT)))
-    documents = {
-        root / "README.md": headline_of(parts, f"docs/images/{_PLOT}" if plot.exists() else ""),
-        root / "docs/performance.md": figures_of(parts, f"images/{_PLOT}" if plot.exists() else ""),
+    if directory.resolve() != (root / _PUBLISHED).resolve():
+        written += [_keep(directory / name, root / _PUBLISHED / name) for name in names]
+        if "sweep" in names:
+            written += _keep_plot(directory / "sweep" / _PLOT, root / "docs/images" / _PLOT)
+    for document, text in documents(root).items():
+        document.write_text(text)
+        written.append(document)
+    return written
+
+
+def _keep(run: Path, target: Path) -> Path:
+    shutil.rmtree(target, ignore_errors=True)
+    target.mkdir(parents=True)
+    for file in (run / SUMMARY, *run.glob("*.csv")):
+        shutil.copy(file, target)
+    return target
+
+
+def _keep_plot(plot: Path, target: Path) -> list[Path]:
+    """Replace the plot. The old one goes even if there is no new one: the caption is the new run's."""
+    target.unlink(missing_ok=True)
+    target.parent.mkdir(exist_ok=True)
+    return [Path(shutil.copy(plot, target))] if plot.exists() else []
+
+
+def documents(root: Path) -> dict[Path, str]:
+    """Return the text that each document has with the published results."""
+    parts = _summaries(root / _PUBLISHED)
+    has_plot = (root / "docs/images" / _PLOT).exists()
+    blocks = {
+        root / "README.md": headline_of(parts, f"docs/images/{_PLOT}" if has_plot else ""),
+        root / "docs/performance.md": figures_of(parts, f"images/{_PLOT}" if has_plot else ""),
     }
-    for document, text in documents.items():
-        document.write_text(replaced(document.read_text(), text, document.name))
-    return [*written, *documents]
+    return {file: replaced(file.read_text(), text, file.name) for file, text in blocks.items()}
 
 
 def replaced(text: str, figures: str, name: str) -> str:
@@ -67,43 +124,48 @@ def replaced(text: str, figures: str, name: str) -> str:
     return f"{before}{BEGIN}\n{figures}\n{END}{after}"
 
 
-def headline_of(parts: dict[str, Session], plot: str) -> str:
-    """Return the picture and the lines of a few workloads; ``plot`` is its address, if there is one."""
-    blocks = [_picture(plot)] if plot else []
-    if "short" in parts:
-        lines = [line for line in lines_of(parts["short"]) if line.workload in HEADLINE]
-        blocks += [made_with(parts["short"]), workload_table(lines), *_footnote(lines)]
-    return "\n\n".join(blocks)
-
-
-def _picture(address: str) -> str:
-    return f"![Throughput, latency and elections while disks become slow]({address})"
-
-
-def figures_of(parts: dict[str, Session], plot: str) -> str:
-    """Return the picture and every table; ``plot`` is the address of the picture, if there is one."""
+def headline_of(parts: dict[str, Summary], plot: str) -> str:
+    """Return a few workloads and the plot, each with its own caption; ``plot`` is its address, if there is one."""
     blocks = []
-    if "sweep" in parts:
-        if plot:
-            blocks.append(_picture(plot))
-        blocks += [made_with(parts["sweep"]), sweep_table(parts["sweep"].sweep)]
     if "short" in parts:
-        lines = lines_of(parts["short"])
-        blocks += [made_with(parts["short"]), workload_table(lines), *_footnote(lines)]
+        table = parts["short"].workloads
+        rows = [row for row in table[2:] if row.split()[1].removesuffix(_DOUBTED) in HEADLINE]
+        blocks += _workloads(parts["short"].caption, table[:2] + rows)
+    if "sweep" in parts and plot:
+        blocks += _slow_disks(parts["sweep"].caption, plot)
     return "\n\n".join(blocks)
 
 
-def _footnote(lines: Sequence[Line]) -> list[str]:
-    if not any(line.doubts for line in lines):
-        return []
-    return [f"{_DOUBTED} There is a reason to doubt a figure of this line; the report says which."]
+def figures_of(parts: dict[str, Summary], plot: str) -> str:
+    """Return both tables and the plot; ``plot`` is its address, if there is one."""
+    blocks = []
+    if "short" in parts:
+        blocks += _workloads(parts["short"].caption, parts["short"].workloads)
+    if "sweep" in parts:
+        blocks += [*_slow_disks(parts["sweep"].caption, plot), "\n".join(parts["sweep"].sweep)]
+    return "\n\n".join(blocks)
+
+
+def _workloads(caption: str, table: Sequence[str]) -> list[str]:
+    blocks = [f"**Throughput.** {caption}", "\n".join(table)]
+    if any(_DOUBTED in row for row in table):
+        why = f"`{_PUBLISHED}/short/workloads.csv` gives the reason"
+        blocks.append(f"{_DOUBTED} A result of this line may be inexact; {why}.")
+    return blocks
+
+
+def _slow_disks(caption: str, plot: str) -> list[str]:
+    picture = f"![Throughput, latency and elections while disks become slow]({plot})"
+    return [f"**Slow disks.** {caption}", *([picture] if plot else [])]
 
 
 def made_with(session: Session) -> str:
-    """Return when, where and how figures were made."""
+    """Return when, where and how a run was measured."""
     machine, versions = session.machine, session.versions
+    release, *build = versions.get("zetcd", "?").split()
     facts = [
         f"{machine.get('cores', '?')} cores ({machine.get('processor', '?')})",
+        f"zetcd {release} {'compiled' if 'compiled' in build else 'from sources'}",
         f"Python {versions.get('Python', '?').rpartition(' ')[2]}",
         f"etcd {versions.get('etcd', '?').removeprefix('v')}",
     ]

@@ -1,4 +1,4 @@
-"""Responsible for the tables of a session as rows of text: the terminal, CSV and HTML show the same ones."""
+"""The tables of a session as rows of text: the terminal, CSV and HTML show the same ones."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from bench.results import Noise, Report, Session, SweepPoint
 from bench.summary import PERCENTILES, Line, Spread, lines_of
 
 _MIB = 1024 * 1024
-#: What a cell says when there is no figure.
+#: What a cell shows when there is no result.
 NOTHING = "-"
 NAMES = {"zetcd": "zetcd (gRPC)", "zetcd-native": "zetcd (ZeroMQ)", "etcd": "etcd (gRPC)"}
 
@@ -258,7 +258,7 @@ def _sweep(points: Sequence[SweepPoint]) -> Table:
             "remarks",
         ),
     )
-    title = "Every fdatasync takes so much longer; puts of 100 clients, latency at a fixed rate"
+    title = "Each fdatasync is delayed; puts of 100 clients, latency at a fixed rate"
     return Table("sweep", title, columns, tuple(rows))
 
 

@@ -1,9 +1,9 @@
-"""Responsible for the files of a report: JSON, CSV, plots and the page, in one directory."""
+"""Writes the files of a report (JSON, CSV, plots, the page), and prints its main tables."""
 
 from __future__ import annotations
 
 import csv
-import sys
+import shutil
 from pathlib import Path
 
 from rich.console import Console
@@ -11,19 +11,29 @@ from rich.table import Table as ConsoleTable
 
 from bench.report.page import page_of
 from bench.report.plots import PlotsUnavailable, write_plots
+from bench.report.publishing import write_summary
 from bench.report.tables import Table, tables_of
 from bench.results import Session, to_json
 
-#: A terminal is as wide as it is; a file takes what it is given.
-_WIDTH_OF_FILES = 220
-#: On the terminal; the others are in the files.
-_SHOWN = ("workloads", "sweep", "scenarios")
+_WIDTH_MAX = 100
+#: The tables that are printed, with their columns; empty = all. The files have the rest.
+_SHOWN = {
+    "workloads": ("workload", "system", "per s", "to etcd", "p50 ms", "p99 ms", "failed"),
+    "sweep": (
+        *("slow disk of", "ms added", "system", "puts/s", "of healthy"),
+        *("p99 ms", "elections", "failed"),
+    ),
+    "scenarios": (),
+}
+#: Columns that hold names; all others are aligned to the right.
+_NAMES = ("workload", "system", "slow disk of", "scenario", "figure", "to etcd")
 
 
 def write_report(session: Session, directory: Path) -> None:
     """Write every file of the report, and print the tables."""
     directory.mkdir(parents=True, exist_ok=True)
     (directory / "results.json").write_bytes(to_json(session))
+    write_summary(session, directory)
     tables = tables_of(session)
     for table in tables:
         _write_csv(table, directory / f"{table.name}.csv")
@@ -35,8 +45,8 @@ def write_report(session: Session, directory: Path) -> None:
     except PlotsUnavailable as error:
         remark = str(error)
     (directory / "report.html").write_text(page_of(session, tables, plots))
-    print_tables(session, tables)
     print(*filter(None, [remark, f"report: {directory / 'report.html'}"]), sep="\n")
+    print_tables(session, tables)
 
 
 def _write_csv(table: Table, path: Path) -> None:
@@ -47,18 +57,30 @@ def _write_csv(table: Table, path: Path) -> None:
 
 
 def print_tables(session: Session, tables: list[Table]) -> None:
-    """Show the tables on the terminal."""
-    console = Console(width=None if sys.stdout.isatty() else _WIDTH_OF_FILES, highlight=False)
+    """Print the machine, the notes and, last, the main tables within 100 columns."""
+    width = min(_WIDTH_MAX, shutil.get_terminal_size((_WIDTH_MAX, 0)).columns)
+    console = Console(width=width, highlight=False, markup=False, emoji=False)
     facts = [*session.machine.items(), *session.versions.items()]
-    console.print("  ".join(f"{name}: {value}" for name, value in facts), markup=False)
+    console.print("  ".join(f"{name}: {value}" for name, value in facts))
+    absent = [f"{system} was not measured: {why}" for system, why in session.absent.items()]
+    for note in (*absent, *session.notes):
+        console.print(f"NOTE {note}")
     for table in tables:
-        if table.name not in _SHOWN:
-            continue
-        shown = ConsoleTable(title=table.title.replace("[", "\\["), title_justify="left")
-        for column in table.columns:
-            shown.add_column(column, overflow="fold")
-        for row in table.rows:
-            shown.add_row(*(cell.replace("[", "\\[") for cell in row))
-        console.print(shown)
-    for note in session.notes:
-        console.print(f"NOTE {note}", markup=False)
+        if table.name in _SHOWN:
+            console.print(f"\n{table.title}")
+            rows = [dict(zip(table.columns, row, strict=True)) for row in table.rows]
+            if any(row.get("remarks") for row in rows):
+                console.print("* the report has a remark on this line")
+            console.print(_narrow(_SHOWN[table.name] or table.columns, rows))
+
+
+def _narrow(columns: tuple[str, ...], rows: list[dict[str, str]]) -> ConsoleTable:
+    shown = ConsoleTable(box=None, pad_edge=False)
+    for column in columns:
+        shown.add_column(column, justify="left" if column in _NAMES else "right", overflow="fold")
+    for row in rows:
+        # The ratio has the spread of the rounds too.
+        row["per s"] = row.get("per s", "").partition(" [")[0]
+        first, *others = (row[column] for column in columns)
+        shown.add_row(f"{first} *" if row.get("remarks") else first, *others)
+    return shown

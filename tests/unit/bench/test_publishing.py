@@ -6,8 +6,17 @@ from pathlib import Path
 
 import pytest
 
-from bench.report.publishing import BEGIN, END, figures_of, headline_of, publish, replaced
-from bench.results import to_json
+from bench.report.publishing import (
+    BEGIN,
+    END,
+    documents,
+    figures_of,
+    headline_of,
+    publish,
+    replaced,
+    summary_of,
+    write_summary,
+)
 from tests.unit.bench.samples import measurement, session
 
 ROOT = Path(__file__).parents[3]
@@ -28,8 +37,15 @@ def test_the_documents_have_their_marks(name: str) -> None:
     replaced((ROOT / name).read_text(), "new", name)
 
 
+def test_the_documents_show_the_published_results() -> None:
+    for file, text in documents(ROOT).items():
+        assert file.read_text() == text, "python -m bench publish bench/results writes it again"
+
+
 def test_figures_say_when_where_and_how_they_were_made() -> None:
-    text = figures_of({"short": session(), "sweep": session()}, "images/slow-disk.svg")
+    text = figures_of(
+        dict.fromkeys(("short", "sweep"), summary_of(session())), "images/slow-disk.svg"
+    )
     assert "(images/slow-disk.svg)" in text
     assert text.count("2026-01-02, 2 cores") == 2
     assert "`python -m bench short`" in text
@@ -41,8 +57,12 @@ def test_figures_say_when_where_and_how_they_were_made() -> None:
 def test_the_headline_has_the_picture_and_a_few_workloads() -> None:
     made = session()
     made.measurements.append(measurement("zetcd", 0, 70, workload="watch-100"))
-    text = headline_of({"short": made}, "images/slow-disk.svg")
-    assert "(images/slow-disk.svg)" in text
+    earlier = session()
+    earlier.started = "2025-06-07"
+    parts = {"short": summary_of(made), "sweep": summary_of(earlier)}
+    text = headline_of(parts, "images/slow-disk.svg")
+    marks = ("2026-01-02", "| put-100 |", "2025-06-07", "(images/slow-disk.svg)")
+    assert sorted(marks, key=text.index) == list(marks), "each has the caption of its own run"
     assert "| put-100 | 550 | 1,250 | 3.50x [2.00 to 5.00] | - | - |" in text
     assert "watch-100" not in text
 
@@ -58,9 +78,13 @@ def test_documents_and_plot_are_written(tmp_path: Path) -> None:
         (tmp_path / name).write_text(f"{BEGIN}\n{END}\n")
     results = tmp_path / "results" / "sweep"
     results.mkdir(parents=True)
-    (results / "results.json").write_bytes(to_json(session()))
+    write_summary(session(), results)
+    for name in ("results.json", "report.html", "slow-disk.png", "sweep.csv"):
+        (results / name).touch()
     (results / "slow-disk.svg").write_text("<svg/>")
     publish(tmp_path / "results", tmp_path)
+    kept = {each.name for each in (tmp_path / "bench/results/sweep").iterdir()}
+    assert kept == {"summary.json", "sweep.csv"}
     assert (tmp_path / "docs" / "images" / "slow-disk.svg").read_text() == "<svg/>"
     assert "(docs/images/slow-disk.svg)" in (tmp_path / "README.md").read_text()
     assert "(images/slow-disk.svg)" in (tmp_path / "docs" / "performance.md").read_text()

@@ -6,13 +6,17 @@ import csv
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
+from bench.__main__ import RESULTS_DIR
+from bench.guard import ROOT
 from bench.report.page import page_of
 from bench.report.tables import number, ratio, spread, tables_of
-from bench.report.writing import write_report
+from bench.report.writing import print_tables, write_report
 from bench.results import Session, from_json, to_json
 from bench.summary import Spread
-from tests.unit.bench.samples import session
+from bench.workloads import WORKLOADS
+from tests.unit.bench.samples import measurement, session
 
 
 def test_figures_have_three_digits_that_mean_something() -> None:
@@ -78,6 +82,31 @@ def test_a_report_is_a_directory_of_files(
         rows = list(csv.DictReader(file))
     assert [row["to etcd"] for row in rows] == ["-", "3.50x [2.00 to 5.00]"]
     assert "put-100" in capsys.readouterr().out
+
+
+def test_the_output_ends_with_a_table_whose_lines_fit_100_columns_unbroken(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("COLUMNS", "200")
+    longest = max((each.name for each in WORKLOADS), key=len)
+    made = session()
+    made.scenarios = []
+    made.measurements = [
+        replace(measurement(system, number, rate + number, workload=longest), doubts=("x" * 200,))
+        for number in range(2)
+        for system, rate in (("etcd", 1000), ("zetcd-native", 100_000))
+    ]
+    print_tables(made, tables_of(made))
+    lines = capsys.readouterr().out.splitlines()
+    assert max(map(len, lines)) <= 100
+    row = next(line for line in lines if "ZeroMQ" in line).split()
+    assert row[:6] == [longest, "*", "zetcd", "(ZeroMQ)", "100,000", "100.0x"]
+    assert len(row) == 12
+    assert lines[-1].split()[:3] == ["leader", "*", "3000"]
+
+
+def test_results_go_where_git_ignores_them() -> None:
+    assert f"/{RESULTS_DIR.relative_to(ROOT)}/" in (ROOT / ".gitignore").read_text().splitlines()
 
 
 def test_an_empty_session_makes_an_empty_report(tmp_path: Path) -> None:
