@@ -157,6 +157,13 @@ class GatewayConfig:
     handshake_timeout: float = setting(5.0, "seconds", low=0.05, high=600, is_duration=True)
     #: Bytes of one part of a streamed range response.
     fragment_bytes: int = setting(1 * MIB, "bytes", low=4 * KIB, high=16 * MIB)
+    #: Live keys that one request may visit: those that it reads, compares or deletes.
+    request_keys_max: int = setting(10_000_000, "keys", low=1, high=1 << 40)
+    #: Bytes of keys and values in the response to one read. gRPC carries no more than the default.
+    response_bytes_max: int = setting(2 * GIB, "bytes", low=1 * KIB, high=1024 * GIB)
+    #: The same for a request that goes through the log, such as a deletion with ``prev_kv``. Its response is built in
+    #: memory as a whole.
+    write_response_bytes_max: int = setting(1 * GIB, "bytes", low=1 * KIB, high=2 * GIB)
     #: Transactions within transactions.
     txn_depth_max: int = setting(32, "levels", low=1, high=64)
     #: Time after which an unanswered read index is requested again (etcd: 500 ms).

@@ -31,6 +31,15 @@ class Limit(Message, frozen=True):
     write_rate: int = 0
 
 
+class Budget(Message, frozen=True):
+    """What one request may cost; 0 = no limit. `zetcd.mvcc.budget` counts it."""
+
+    #: Live keys that it may visit.
+    keys: int = 0
+    #: Bytes of the keys and values in its response.
+    response_bytes: int = 0
+
+
 class LimitUse(Message, frozen=True):
     """A limit, and how much of it is used."""
 

@@ -30,7 +30,7 @@ from zetcd.messages.lease import (
     LeaseGrantRequest,
     LeaseRevokeRequest,
 )
-from zetcd.messages.limits import ExtendedLimitSetRequest, LimitSetRequest
+from zetcd.messages.limits import Budget, ExtendedLimitSetRequest, LimitSetRequest
 from zetcd.messages.raft import ConfChange, EntryType
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit
 from zetcd.scalars import Index, NodeID, RequestID, Revision, Term, WatchID
@@ -205,6 +205,9 @@ class ProposalBatch(Message, frozen=True):
     caller_of: bytes = b""
     #: Of the node itself, not of a client: nobody is asked whether he may.
     is_internal: bool = False
+    #: The budget of each request of the caller at the same position; a single one is that of all requests.
+    #: Empty = no budget. Filled in only if all members have version 3 of the log: earlier ones ignore it.
+    budgets: tuple[Budget, ...] = ()
 
 
 class RawProposalBatch(Message, frozen=True):

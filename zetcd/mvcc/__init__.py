@@ -28,7 +28,7 @@ Files
     validation   what is wrong with a request            key_blocks  counting without visiting
     recent       what lists have just read               key_count   keeping those counts
     usage        keys and bytes that count for limits    prefix_map  what is said of a key's prefixes
-    span_map     which limits count a key
+    span_map     which limits count a key                budget      what one request may cost
 
 Not implemented
     Storing the hashes of past compactions. Of keys deleted and not yet compacted a range still

@@ -1,0 +1,63 @@
+"""Counts what one request costs, and refuses the request when that exceeds its `Budget`.
+
+The count must be the same on every member. So it depends only on keys that are live at the revision that is read,
+and never on time, on tombstones, or on how far a compaction has come.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from zetcd.errors import LimitReached
+from zetcd.messages.kv import KeyValue
+from zetcd.messages.limits import Budget
+
+#: What a key in a response counts beside its own bytes and those of its value: its revisions, version and lease.
+KV_OVERHEAD_BYTES: Final = 16
+
+
+def response_bytes(kvs: Sequence[KeyValue]) -> int:
+    """Return what keys in a response count towards `Budget.response_bytes`."""
+    total = KV_OVERHEAD_BYTES * len(kvs)
+    for kv in kvs:
+        total += len(kv.key) + len(kv.value)
+    return total
+
+
+class Meter:
+    """What one request has used of its budget."""
+
+    __slots__ = ("budget", "keys", "response_bytes")
+
+    def __init__(self, budget: Budget) -> None:
+        """Start with nothing used."""
+        self.budget = budget
+        self.keys = 0
+        self.response_bytes = 0
+
+    def visit(self, keys: int) -> None:
+        """Count live keys that the request visits.
+
+        Raises:
+            LimitReached: they exceed the budget.
+        """
+        self.keys += keys
+        if 0 < self.budget.keys < self.keys:
+            raise LimitReached(
+                f"the request visits at least {self.keys} keys, and the limit for one request is "
+                f"{self.budget.keys}; split it into smaller ranges"
+            )
+
+    def answer(self, size: int) -> None:
+        """Count bytes of the response.
+
+        Raises:
+            LimitReached: they exceed the budget.
+        """
+        self.response_bytes += size
+        if 0 < self.budget.response_bytes < self.response_bytes:
+            raise LimitReached(
+                f"the response has at least {self.response_bytes} bytes, and the limit for one request is "
+                f"{self.budget.response_bytes}; ask for fewer keys or values at a time"
+            )
