@@ -1,4 +1,4 @@
-"""Responsible for one running node: starts its actors, watches, restarts and stops them.
+"""Runs one node: starts its actors, watches, restarts and stops them.
 
 It decides nothing itself: `RestartPolicy` says whom to start and kill, `ShutdownPlan` in which
 order to stop. Here the spawner is asked, messages are sent and questions about the node answered.
@@ -18,7 +18,8 @@ from typing import Final
 import zmq
 
 from zetcd import __version__
-from zetcd.actors.actor import AUDIT, PASSWORD, RAFT, SUPERVISOR, gateway_addresses
+from zetcd.actors.actor import APPLY, AUDIT, PASSWORD, RAFT, SUPERVISOR, gateway_addresses
+from zetcd.actors.apply.entry_mark import EntryMark
 from zetcd.actors.apply.store_failures import distrust_store, note_death
 from zetcd.config import Config
 from zetcd.errors import ExitCode
@@ -135,6 +136,8 @@ class Supervisor:
             context=context,
         )
         self._control = ControlServer(context, Path(config.runtime_dir), self.status)
+        self._entry_mark = EntryMark(config.runtime_dir)
+        self._entry_mark.clear()
         self._names = NameLookups()
         #: What was said last of each name that could not be looked up.
         self._name_errors: dict[str, str] = {}
@@ -194,8 +197,10 @@ class Supervisor:
         for answer in self._names.answers():
             self._tell_found(answer)
         # Usually nobody: only then is the kernel asked.
-        suspects = self._policy.suspects(now)
-        self._policy.handle_timer(now, self._processes.stopped(suspects) if suspects else ())
+        for key in self._policy.suspects(now):
+            if (activity := self._processes.activity(key)) is not None:
+                self._policy.observed(key, activity, now)
+        self._policy.handle_timer(now)
         self._perform(now)
         self._advance_stop(now)
         self._note_readiness(now)
@@ -262,7 +267,8 @@ class Supervisor:
         process = self._processes.exited(pid)
         # Before apply hears of the death, or starts again.
         note_death(self._config, process.address.role, code)
-        self._policy.exited(process.address, code, now)
+        entry = self._entry_mark.read() if process.address == APPLY else 0
+        self._policy.exited(process.address, code, now, entry)
         if self._plan is not None:
             self._plan.exited(process.address)
         elif code == ExitCode.RESTORE:
@@ -284,7 +290,8 @@ class Supervisor:
     def _perform(self, now: float) -> None:
         actions = self._policy.ready()
         for key in actions.kill:
-            self._log.warning("killing an actor", killed=str(Address(*key)))
+            reason = self._policy.kill_reason(key)
+            self._log.warning("killing an actor", killed=str(Address(*key)), reason=reason)
             self._kill(key)
         for key in actions.start:
             address, incarnation = Address(*key), self._data.next_incarnation()
@@ -328,7 +335,9 @@ class Supervisor:
             if process is not None and not process.is_unwanted:
                 if self._exit_code is ExitCode.OK:
                     self._log.warning(
-                        "killing an actor that did not stop", killed=str(Address(*key))
+                        "killing an actor that did not stop",
+                        killed=str(Address(*key)),
+                        reason=f"still runs {now - self._stop_began:.1f} s after the signal to stop",
                     )
                 self._kill(key)
         if plan.is_done() or now >= self._give_up_at:

@@ -125,12 +125,12 @@ def test_five_deaths_in_a_row_stop_the_member(node: Node) -> None:
     """An actor that dies again and again stops its member, with a reason and its own exit code."""
     processes = node.processes()
     for _ in range(4):
-        old_pid = node.kill_actor("watch-0")
-        node.wait_actor_back("watch-0", old_pid)
+        old_pid = node.kill_actor("apply-0")
+        node.wait_actor_back("apply-0", old_pid)
     processes += node.processes()
-    node.kill_actor("watch-0")
+    node.kill_actor("apply-0")
     assert node.wait_exit(processes) == ExitCode.GIVE_UP
-    assert "watch-0 was ended by signal 9: death 5 of watch-0" in node.log()
+    assert "apply-0 was ended by signal 9: death 5 of apply-0" in node.log()
 
 
 def test_sigkill_of_the_supervisor_leaves_no_orphan(node: Node) -> None:

@@ -62,6 +62,11 @@ class SmallActor(Actor):
             super().shut_down(request, now)
 
 
+def compute_until(file: Path) -> None:
+    while not file.exists():
+        pass
+
+
 def run_small_actor(config: Config, address: Address, incarnation: int) -> int:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     data_dir = Path(config.data_dir)
@@ -81,6 +86,8 @@ def run_small_actor(config: Config, address: Address, incarnation: int) -> int:
     )
     if order == "slow":
         time.sleep(3)
+    if order == "busy":
+        signal.signal(signal.SIGUSR1, lambda *_: compute_until(data_dir / "enough"))
     run(SmallActor(mailbox, data_dir, order), [mailbox])
     mailbox.close()
     return 0

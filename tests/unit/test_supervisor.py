@@ -174,6 +174,25 @@ def test_a_stopped_actor_is_killed_and_replaced(tmp_path: Path) -> None:
     node.start_ready()
     os.kill(node.actor("watch-0").pid, signal.SIGSTOP)
     wait_until(restarted(node, "watch-0"), "watch is replaced")
+    reason = next(e["reason"] for e in node.events() if e.get("killed") == "watch-0")
+    assert reason.startswith("was stopped by a signal")
+    node.signal(signal.SIGTERM)
+    assert node.wait() == ExitCode.OK
+
+
+def test_an_actor_that_computes_outlives_one_that_is_stopped(tmp_path: Path) -> None:
+    node = SmallNode(tmp_path, "silent-seconds-max = 1.0")
+    node.order("apply-0", "busy")
+    node.start_ready()
+    busy = node.actor("apply-0").pid
+    os.kill(busy, signal.SIGUSR1)
+    for _ in range(2):
+        stopped = node.actor("watch-0").pid
+        os.kill(stopped, signal.SIGSTOP)
+        wait_until(lambda pid=stopped: node.actor("watch-0").pid not in (0, pid), "replaced")
+        wait_until(lambda: node.state() == "ready", "the node is ready")
+    assert node.actor("apply-0").pid == busy
+    (node.data_dir / "enough").touch()
     node.signal(signal.SIGTERM)
     assert node.wait() == ExitCode.OK
 

@@ -233,7 +233,8 @@ class AuditConfig:
 class SupervisorConfig:
     """``[supervisor]``: when actors are restarted, and when the member gives up."""
 
-    #: Deaths within the window after which the member stops.
+    #: Deaths within the window after which the member stops; also the attempts at one entry of the log. Deaths that a
+    #: client can cause do not count.
     restarts_max: int = setting(5, "deaths", low=0, high=1000)
     #: Length of this window.
     restart_window_seconds: float = setting(30.0, "s", low=0.1, high=3600)
@@ -243,14 +244,16 @@ class SupervisorConfig:
     restart_pause_seconds_max: float = setting(2.0, "s", low=0, high=600)
     #: Time from SIGTERM until the processes that still run are killed.
     drain_seconds: float = setting(1.5, "s", low=0, high=600)
-    #: Time an actor has to become ready before it counts as failed to start.
+    #: Time for which a starting actor may do no work, or processor time that it may use, before the member stops.
     start_seconds_max: float = setting(
         300.0, "s; recovery reads the whole log, or copies a checkpoint", low=0.5, high=86_400
     )
-    #: An actor without a report for this long is killed and restarted.
+    #: An actor that has neither reported nor done any work for this long is killed and restarted.
     silent_seconds_max: float = setting(5.0, "s; a stuck actor is replaced", low=1, high=3600)
-    #: The same for wal, which cannot report while a slow disk syncs. Meanwhile the member still votes and
-    #: serves reads. A wal that was stopped by SIGSTOP does not get this extra time.
+    #: Processor time that an actor may use without a report. Long work reports between its slices.
+    busy_seconds_max: float = setting(120.0, "s; an endless loop is replaced", low=1, high=86_400)
+    #: As ``silent-seconds-max``, for wal, which cannot report while a slow disk syncs, and for any actor that the
+    #: kernel shows as waiting for a disk. A process that was stopped by SIGSTOP does not get this extra time.
     wal_silent_seconds_max: float = setting(
         30.0, "s; a slow disk is not a dead process", low=1, high=3600
     )

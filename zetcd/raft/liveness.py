@@ -4,7 +4,8 @@ Raft lives in a process of its own, so it can be well while the two that make a 
 stopped by a signal, stuck. Whatever they say shows that they live. One that has said nothing for a while is
 asked; one question at a time, so that a stopped process finds one, not a pile, when it wakes up.
 
-* apply never waits for a disk: silent for an election timeout, it counts as stuck.
+* apply never waits for a disk: silent for an election timeout, it counts as stuck. Only while its process
+  works, as in the commit of a large deletion, does it have as long as wal.
 * wal waits for fdatasync, and a slow disk is no reason to hand over: a leader commits through its
   followers. So its silence counts after an election timeout only if its process is stopped or gone, which
   the caller finds out; else when it is twice as long as a write may wait for the disk. (The core
@@ -82,13 +83,18 @@ class Liveness:
         """Let one tick pass."""
         return Questions(self.wal.tick(), self.apply.tick())
 
-    def complaint(self, is_wal_stopped: Callable[[], bool]) -> str:
+    def complaint(
+        self, is_wal_stopped: Callable[[], bool], is_apply_busy: Callable[[], bool] = bool
+    ) -> str:
         """Return why this member cannot do a leader's work; empty = it can.
 
         Args:
             is_wal_stopped: says whether the process of wal is stopped or gone; called only in doubt.
+            is_apply_busy: says whether the process of apply works; the same.
         """
-        if self.apply.ticks >= self._silence_ticks_max:
+        if self.apply.ticks >= self._silence_ticks_max and (
+            self.apply.ticks >= self._wal_ticks_max or not is_apply_busy()
+        ):
             return "apply is silent"
         if self.wal.ticks >= self._wal_ticks_max:
             return "wal is silent"

@@ -1,4 +1,4 @@
-"""Responsible for knowing which process each actor is, and how it is.
+"""Knows which process each actor is, and how it is.
 
 Invariant: an actor has at most one process; a new incarnation replaces one that was reported dead.
 """
@@ -11,8 +11,8 @@ from dataclasses import dataclass
 
 from zetcd.messages.node import ActorReport, Figure
 from zetcd.runtime.mailbox import Address
+from zetcd.runtime.processes.activity import Activity, activity_of
 from zetcd.runtime.processes.figures import Figures, ProcessFigures
-from zetcd.runtime.processes.process import is_stopped
 from zetcd.supervision.node_status import ActorStatus
 from zetcd.supervision.restart_policy import ActorKey, RestartPolicy
 
@@ -78,10 +78,10 @@ class ProcessTable:
         """Return every actor's process."""
         return tuple(self._by_address.values())
 
-    def stopped(self, keys: Iterable[ActorKey]) -> tuple[ActorKey, ...]:
-        """Return those of ``keys`` whose process the kernel has stopped (SIGSTOP)."""
-        found = [(key, self._by_address.get(Address(*key))) for key in keys]
-        return tuple(key for key, each in found if each and each.pid and is_stopped(each.pid))
+    def activity(self, key: ActorKey) -> Activity | None:
+        """Return what the kernel says of an actor's thread; None if it has no process."""
+        process = self._by_address.get(Address(*key))
+        return activity_of(process.pid) if process is not None and process.pid else None
 
     def reported(self, address: Address, report: ActorReport) -> None:
         """Keep what an actor says of itself."""

@@ -1,4 +1,4 @@
-"""Responsible for deciding which actors to start, kill and restart, and when to give up; pure.
+"""Decides which actors to start, kill and restart, and when to give up; pure.
 
 How it works
     Each actor is in one phase. Deaths, reports and time move it; what is to be done comes out of
@@ -8,8 +8,18 @@ How it works
         WAITING ──pause over──► STARTING ──first report──► RUNNING
            ▲                        │                         │
            ├──────── died ──────────┴─────────────────────────┤
-           │                                                  │ silent, or another of its
+           │                                                  │ stuck, or another of its
            └──────── died ───────── KILLED ◄──────────────────┘ group has died
+
+Busy is not dead
+    An actor that does not report is not stuck for that alone. The supervisor asks the kernel what its thread does
+    (`Activity`). One that computes, or waits for a core, makes progress. One that sleeps or is stopped does not, and is
+    replaced. So is one that computes for minutes without a report. Long work runs in slices, so that is a defect.
+
+Which deaths stop the member
+    Only those that no client can cause at will. An actor that handles what clients or strangers send (`EXPOSED`) is
+    restarted however often it dies, once it has started. A death of apply within an entry counts against that
+    entry only: the member stops when the same entry has failed too often, and names it.
 
 Worked example
     wal dies at 10.0 s: `ready` says gone={wal-0}, kill={raft-0}. raft's death arrives at 10.01 s;
@@ -31,7 +41,7 @@ Not implemented
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Final, NamedTuple
@@ -39,6 +49,8 @@ from typing import Final, NamedTuple
 from zetcd.config import SupervisorConfig
 from zetcd.errors import ExitCode
 from zetcd.messages.node import ActorRole
+from zetcd.runtime.processes.activity import Activity
+from zetcd.scalars import Index
 
 #: Role and instance of an actor.
 ActorKey = tuple[ActorRole, int]
@@ -48,6 +60,20 @@ SHARED_FATES: Final = ((ActorRole.RAFT, ActorRole.WAL),)
 
 #: Roles that are restarted however often they die: without them the member serves all but log-ins.
 EXPENDABLE: Final = frozenset({ActorRole.PASSWORD, ActorRole.AUDIT})
+
+#: Roles whose work clients or strangers choose. Their deaths count only while they start.
+EXPOSED: Final = frozenset(
+    {
+        ActorRole.GATEWAY,
+        ActorRole.ETCD_GATEWAY,
+        ActorRole.WATCH,
+        ActorRole.SNAPSHOT,
+        ActorRole.PEER_TLS,
+    }
+)
+
+#: Roles that write no file: an error of the operating system that ends them came from a socket.
+_WITHOUT_WRITES: Final = EXPOSED - {ActorRole.SNAPSHOT}
 
 #: A native client can make libzmq abort the gateway (SIGABRT). That must not stop the member, however often it happens.
 _CAUSED_BY_CLIENT: Final = (ActorRole.GATEWAY, -6)
@@ -67,6 +93,14 @@ FATAL_EXIT_CODES: Final = frozenset(
 
 #: A longer gap between two looks at the clock means that the supervisor itself did not run.
 OWN_PAUSE_SECONDS_MIN: Final = 1.5
+#: The pause before a restart has long reached its limit by then.
+_DOUBLINGS_MAX: Final = 32
+
+_WAY_OUT: Final = (
+    "If memory ran out, give the member more and start it again. If the other members serve, replace this one: "
+    "it then gets a snapshot from after the entry. If all members stop here, restore the cluster from a backup, or "
+    "with `zetcd backup restore --to-revision` to the revision that apply has logged"
+)
 
 
 class Phase(IntEnum):
@@ -109,9 +143,23 @@ class _Actor:
     phase: Phase = Phase.WAITING
     #: Seconds at which it was last heard of: forked, or reported.
     heard_at: float = 0.0
+    #: When the kernel last showed that it works, although it did not report.
+    active_at: float = 0.0
+    #: What the kernel said first and last since its last report; None = it was not asked.
+    first_seen: Activity | None = None
+    last_seen: Activity | None = None
+    #: Why it is being killed.
+    kill_reason: str = ""
     is_ready: bool = False
     #: Times it has been started, minus one.
     restarts: int = -1
+
+    @property
+    def busy_seconds(self) -> float:
+        """Processor time that it was seen to use since its last report."""
+        if self.first_seen is None or self.last_seen is None:
+            return 0.0
+        return self.last_seen.cpu_seconds - self.first_seen.cpu_seconds
 
 
 @dataclass(slots=True)
@@ -122,6 +170,8 @@ class _Group:
     members: tuple[ActorKey, ...]
     #: Seconds of the deaths within the window, oldest first.
     deaths: deque[float] = field(default_factory=deque)
+    #: Those of them that count towards stopping the member.
+    counted: deque[float] = field(default_factory=deque)
     #: Its waiting members start at this time.
     start_at: float = 0.0
 
@@ -142,6 +192,9 @@ class RestartPolicy:
         self._kill: list[ActorKey] = []
         self._stop: Stop | None = None
         self._is_stopped = False
+        #: The entry within which apply died last, and how often it did.
+        self._failed_entry: Index = 0
+        self._entry_failures = 0
 
     # --- events ---------------------------------------------------------------------------------
 
@@ -151,62 +204,97 @@ class RestartPolicy:
         if actor.phase in (Phase.STARTING, Phase.RUNNING):
             actor.phase = Phase.RUNNING
             actor.heard_at = now
+            actor.first_seen = actor.last_seen = None
             actor.is_ready = is_ready
 
-    def exited(self, key: ActorKey, exit_code: int, now: float) -> None:
-        """Note the death of an actor's process; a negative ``exit_code`` is a signal's number."""
+    def exited(self, key: ActorKey, exit_code: int, now: float, entry: Index = 0) -> None:
+        """Note the death of an actor's process.
+
+        Args:
+            key: The actor.
+            exit_code: Negative = the number of a signal.
+            now: Monotonic seconds.
+            entry: The entry of the log that it was executing; 0 = none.
+        """
         actor = self._actors[key]
         assert actor.phase is not Phase.WAITING, f"{_name(key)} died without a process"
-        was_expected = actor.phase is Phase.KILLED
-        actor.phase = Phase.WAITING
+        phase, actor.phase = actor.phase, Phase.WAITING
         actor.is_ready = False
         self._gone.append(key)
-        if exit_code in FATAL_EXIT_CODES:
+        is_socket_error = (
+            exit_code == ExitCode.DISK and key[0] in _WITHOUT_WRITES and phase is not Phase.STARTING
+        )
+        if exit_code in FATAL_EXIT_CODES and not is_socket_error:
             code = ExitCode(exit_code)
             self._decide_stop(code, f"{_name(key)} ended with {code.name} ({exit_code})")
         elif exit_code == ExitCode.RESTORE:
-            # No failure: it begins anew from a checkpoint.
+            # No failure: it starts again from a checkpoint.
             self._group_of[key].start_at = now
         elif (key[0], exit_code) == _CAUSED_BY_CLIENT:
             self._group_of[key].start_at = now + self._config.restart_pause_seconds_max
-        elif not was_expected:
-            self._count_death(key, _ended(exit_code), now)
+        elif entry:
+            how = actor.kill_reason if phase is Phase.KILLED else _ended(exit_code)
+            self._fail_entry(key, entry, how, now)
+        elif phase is not Phase.KILLED:
+            self._count_death(key, _ended(exit_code), now, has_started=phase is Phase.RUNNING)
 
     def suspects(self, now: float) -> tuple[ActorKey, ...]:
-        """Return the actors that are silent, and may be so if only they wait for a slow disk."""
+        """Return the actors whose report is overdue: tell `observed` what the kernel says of each."""
         return tuple(
             key
             for key, actor in self._actors.items()
-            if actor.phase is Phase.RUNNING
-            and self._config.silent_seconds_max < now - actor.heard_at <= self._silence_max(key)
+            if actor.phase in (Phase.STARTING, Phase.RUNNING)
+            and now - actor.heard_at > self._config.silent_seconds_max / 2
         )
 
-    def handle_timer(self, now: float, stopped: Collection[ActorKey] = ()) -> None:
-        """Look for actors that are silent or failed to start; call it with the inbox drained.
+    def observed(self, key: ActorKey, activity: Activity, now: float) -> None:
+        """Note what a silent actor's thread does."""
+        actor = self._actors[key]
+        before, actor.last_seen = actor.last_seen, activity
+        actor.first_seen = actor.first_seen or activity
+        if activity.is_runnable or (before is not None and activity.has_worked_since(before)):
+            actor.active_at = now
 
-        Args:
-            now: monotonic seconds.
-            stopped: those of `suspects` whose process the kernel has stopped: they wait for no disk.
-        """
+    def handle_timer(self, now: float) -> None:
+        """Look for actors that are stuck or failed to start; call it with the inbox drained."""
         own_pause = now - self._now
         self._now = now
         if own_pause >= OWN_PAUSE_SECONDS_MIN:
             for actor in self._actors.values():
                 actor.heard_at += own_pause
+                actor.active_at += own_pause
         for key, actor in self._actors.items():
-            silence = now - actor.heard_at
-            silence_max = (
-                self._config.silent_seconds_max if key in stopped else self._silence_max(key)
-            )
-            if actor.phase is Phase.RUNNING and silence > silence_max:
-                self._kill_actor(key)
-                self._count_death(key, f"was silent for {silence:.1f} s", now)
-            elif actor.phase is Phase.STARTING and silence > self._config.start_seconds_max:
-                reason = f"{_name(key)} did not start within {silence:.0f} s"
-                self._decide_stop(ExitCode.FAILED, reason)
+            if actor.phase is Phase.RUNNING and (how := self._how_stuck(key, now)):
+                self._kill_actor(key, how)
+                self._count_death(key, how, now, has_started=True)
+            elif actor.phase is Phase.STARTING:
+                self._check_start(key, now)
+
+    def _how_stuck(self, key: ActorKey, now: float) -> str:
+        """Return why a running actor counts as stuck; empty = it does not."""
+        actor, config = self._actors[key], self._config
+        idle, seen = now - max(actor.heard_at, actor.active_at), actor.last_seen
+        if seen is not None and seen.is_stopped:
+            is_stuck = idle > config.silent_seconds_max
+            return f"was stopped by a signal for {idle:.1f} s" if is_stuck else ""
+        if actor.busy_seconds > config.busy_seconds_max:
+            return f"used {actor.busy_seconds:.0f} s of processor time without a report"
+        if seen is not None and seen.waits_for_disk:
+            is_stuck = idle > max(self._silence_max(key), config.wal_silent_seconds_max)
+            return f"waited for a disk for {idle:.1f} s" if is_stuck else ""
+        is_stuck = idle > self._silence_max(key)
+        return f"was silent for {idle:.1f} s and did no work" if is_stuck else ""
+
+    def _check_start(self, key: ActorKey, now: float) -> None:
+        """Stop the member if a starting actor has done nothing for too long, or computes without end."""
+        actor = self._actors[key]
+        idle = now - max(actor.heard_at, actor.active_at)
+        if max(idle, actor.busy_seconds) > self._config.start_seconds_max:
+            reason = f"{_name(key)} did not start within {now - actor.heard_at:.0f} s"
+            self._decide_stop(ExitCode.FAILED, reason)
 
     def _silence_max(self, key: ActorKey) -> float:
-        """Return the seconds of silence after which an actor counts as stuck."""
+        """Return the seconds without report and without work after which an actor counts as stuck."""
         config = self._config
         if key[0] is ActorRole.WAL:
             return config.wal_silent_seconds_max
@@ -247,35 +335,52 @@ class RestartPolicy:
             actor = self._actors[key]
             actor.phase = Phase.STARTING
             actor.heard_at = self._now
+            actor.first_seen = actor.last_seen = None
             actor.restarts += 1
         return tuple(sorted(started))
 
     def _is_waiting(self, group: _Group) -> bool:
         return all(self._actors[key].phase is Phase.WAITING for key in group.members)
 
-    def _count_death(self, key: ActorKey, how: str, now: float) -> None:
+    def _count_death(self, key: ActorKey, how: str, now: float, *, has_started: bool) -> None:
         """Give up if the group died too often, otherwise restart it after a pause."""
-        group, config = self._group_of[key], self._config
-        window = config.restart_window_seconds
-        group.deaths.append(now)
-        while group.deaths[0] < now - window:
-            group.deaths.popleft()
-        count = len(group.deaths)
-        if count >= config.restarts_max and key[0] not in EXPENDABLE:
-            self._decide_stop(
-                ExitCode.GIVE_UP,
-                f"{_name(key)} {how}: death {count} of {_names(group.members)} within {window:g} s",
-            )
+        group, window = self._group_of[key], self._config.restart_window_seconds
+        if key[0] not in EXPENDABLE and not (has_started and key[0] in EXPOSED):
+            count = _note(group.counted, now, window)
+            if count >= self._config.restarts_max:
+                names = _names(group.members)
+                reason = f"{_name(key)} {how}: death {count} of {names} within {window:g} s"
+                self._decide_stop(ExitCode.GIVE_UP, reason)
+                return
+        self._restart_later(key, now)
+
+    def _fail_entry(self, key: ActorKey, entry: Index, how: str, now: float) -> None:
+        """Give up if this entry has failed too often, however long each attempt took."""
+        self._entry_failures = 1 + (self._entry_failures if entry == self._failed_entry else 0)
+        self._failed_entry = entry
+        if self._entry_failures < self._config.restarts_max:
+            self._restart_later(key, now)
             return
+        self._decide_stop(
+            ExitCode.GIVE_UP,
+            f"entry {entry} of the log cannot be executed: {_name(key)} {how} in attempt "
+            f"{self._entry_failures}. {_WAY_OUT}",
+        )
+
+    def _restart_later(self, key: ActorKey, now: float) -> None:
+        """Plan the restart of a group, and kill what still runs of it."""
+        group, config = self._group_of[key], self._config
+        count = min(_note(group.deaths, now, config.restart_window_seconds), _DOUBLINGS_MAX)
         pause = config.restart_pause_seconds * 2 ** (count - 1)
         group.start_at = now + min(pause, config.restart_pause_seconds_max)
         for other in group.members:
             if self._actors[other].phase in (Phase.STARTING, Phase.RUNNING):
-                self._kill_actor(other)
+                self._kill_actor(other, f"restarts together with {_name(key)}")
 
-    def _kill_actor(self, key: ActorKey) -> None:
+    def _kill_actor(self, key: ActorKey, reason: str) -> None:
         actor = self._actors[key]
         actor.phase = Phase.KILLED
+        actor.kill_reason = reason
         actor.is_ready = False
         self._kill.append(key)
 
@@ -294,6 +399,10 @@ class RestartPolicy:
     def phase(self, key: ActorKey) -> Phase:
         """Return where an actor is in its life."""
         return self._actors[key].phase
+
+    def kill_reason(self, key: ActorKey) -> str:
+        """Return why an actor that `ready` has named is to be killed."""
+        return self._actors[key].kill_reason
 
     def is_actor_ready(self, key: ActorKey) -> bool:
         """Say whether one actor does its work."""
@@ -324,6 +433,14 @@ def _groups(actors: Iterable[ActorKey]) -> tuple[_Group, ...]:
         fates = [roles for roles in SHARED_FATES if key[0] in roles]
         groups.setdefault(fates[0] if fates else key, []).append(key)
     return tuple(_Group(tuple(members)) for members in groups.values())
+
+
+def _note(times: deque[float], now: float, window: float) -> int:
+    """Add ``now`` to ``times``; return how many of them lie within the window."""
+    times.append(now)
+    while times[0] < now - window:
+        times.popleft()
+    return len(times)
 
 
 def _ended(exit_code: int) -> str:

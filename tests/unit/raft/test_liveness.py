@@ -75,3 +75,14 @@ def test_a_new_process_is_asked_anew_and_has_yet_to_answer() -> None:
     assert node.tick().apply
     node.apply.heard()
     assert node.complaint(never) == ""
+
+
+def test_a_silent_apply_that_works_has_as_long_as_wal() -> None:
+    liveness = Liveness(silence_ticks_max=10, unstable_ticks_max=50)
+    for _ in range(99):
+        liveness.tick()
+        liveness.wal.heard()
+    assert liveness.complaint(lambda: False, lambda: True) == ""
+    assert liveness.complaint(lambda: False, lambda: False) == "apply is silent"
+    liveness.tick()
+    assert liveness.complaint(lambda: False, lambda: True) == "apply is silent"

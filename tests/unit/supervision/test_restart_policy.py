@@ -10,6 +10,7 @@ import pytest
 from zetcd.config import SupervisorConfig
 from zetcd.errors import ExitCode
 from zetcd.messages.node import ActorRole
+from zetcd.runtime.processes.activity import Activity
 from zetcd.supervision.restart_policy import Actions, ActorKey, Phase, RestartPolicy, Stop
 
 RAFT: ActorKey = (ActorRole.RAFT, 0)
@@ -37,6 +38,8 @@ class Node:
 
     def __init__(self, config: SupervisorConfig = CONFIG) -> None:
         self.now = 100.0
+        #: What the kernel says of an actor at a time; the others sleep.
+        self.kernel = {}
         self.policy = RestartPolicy(config, ALL, self.now)
 
     def ready(self) -> Actions:
@@ -67,6 +70,9 @@ class Node:
             self.now = min(end, self.now + 0.5)
             alive = (Phase.STARTING, Phase.RUNNING)
             self.report(*(k for k in ALL if k not in silent and self.policy.phase(k) in alive))
+            for key in self.policy.suspects(self.now):
+                seen = self.kernel.get(key, lambda _: Activity(b"S"))
+                self.policy.observed(key, seen(self.now), self.now)
             self.policy.handle_timer(self.now)
             more = self.ready()
             found = Actions(
@@ -121,11 +127,88 @@ def test_an_unasked_clean_exit_is_a_death_too(node: Node) -> None:
 
 def test_the_fifth_death_within_the_window_stops_the_member(node: Node) -> None:
     for _ in range(4):
+        assert node.exit(APPLY, 1).stop is None
+        assert node.wait(0.5).start == (APPLY,)
+        node.report(APPLY)
+    reason = "apply-0 ended with 1: death 5 of apply-0 within 30 s"
+    assert node.exit(APPLY, 1) == Actions(gone=(APPLY,), stop=Stop(ExitCode.GIVE_UP, reason))
+
+
+@pytest.mark.parametrize("key", [GATEWAY, WATCH])
+@pytest.mark.parametrize("code", [1, KILLED, ExitCode.DISK])
+def test_deaths_that_a_client_can_repeat_never_stop_the_member(node, key, code):
+    for _ in range(3 * CONFIG.restarts_max):
+        assert node.exit(key, code).stop is None
+        assert node.wait(0.5).start == (key,)
+        node.report(key)
+
+
+def test_a_gateway_that_cannot_start_stops_the_member():
+    node = Node()
+    node.ready()
+    for _ in range(4):
         assert node.exit(GATEWAY, 1).stop is None
-        assert node.wait(0.5).start == (GATEWAY,)
-        node.report(GATEWAY)
-    reason = "gateway-0 ended with 1: death 5 of gateway-0 within 30 s"
-    assert node.exit(GATEWAY, 1) == Actions(gone=(GATEWAY,), stop=Stop(ExitCode.GIVE_UP, reason))
+        assert node.wait(0.5, silent=(GATEWAY,)).start == (GATEWAY,)
+    assert node.exit(GATEWAY, 1).stop.exit_code is ExitCode.GIVE_UP
+
+
+def test_deaths_within_different_entries_never_stop_the_member(node):
+    for entry in range(1, 3 * CONFIG.restarts_max):
+        node.policy.exited(APPLY, KILLED, node.now, entry)
+        assert node.wait(0.5).start == (APPLY,)
+
+
+def test_an_entry_that_always_fails_is_named_however_long_each_attempt_takes(node):
+    for _ in range(4):
+        node.policy.exited(APPLY, KILLED, node.now, 4711)
+        assert node.wait(100.0).stop is None
+    node.policy.exited(APPLY, KILLED, node.now, 4711)
+    stop = node.ready().stop
+    assert stop.exit_code is ExitCode.GIVE_UP
+    assert stop.reason.startswith("entry 4711 of the log cannot be executed: apply-0 was ended by")
+    assert "replace this one" in stop.reason
+
+
+@pytest.mark.parametrize(
+    "seen",
+    [
+        pytest.param(lambda now: Activity(b"R", cpu_seconds=now), id="computes"),
+        pytest.param(lambda _: Activity(b"R"), id="waits for a core"),
+        pytest.param(lambda now: Activity(b"D", page_faults=int(now)), id="reads pages"),
+    ],
+)
+def test_a_silent_actor_that_works_is_not_killed(node, seen):
+    node.kernel[APPLY] = seen
+    assert node.wait(100.0, silent=(APPLY,)) == Actions()
+
+
+def test_an_actor_that_has_ceased_to_work_is_killed(node):
+    ceases = node.now + 20
+    node.kernel[APPLY] = lambda now: Activity(b"S", cpu_seconds=min(now, ceases))
+    assert node.wait(25.0, silent=(APPLY,)) == Actions()
+    assert node.wait(0.5, silent=(APPLY,)).kill == (APPLY,)
+    assert node.policy.kill_reason(APPLY) == "was silent for 5.5 s and did no work"
+
+
+def test_an_endless_loop_is_killed(node):
+    node.kernel[GATEWAY] = lambda now: Activity(b"R", cpu_seconds=now)
+    assert node.wait(CONFIG.busy_seconds_max, silent=(GATEWAY,)) == Actions()
+    assert node.wait(5.0, silent=(GATEWAY,)).kill == (GATEWAY,)
+    assert "processor time without a report" in node.policy.kill_reason(GATEWAY)
+
+
+def test_any_actor_may_wait_for_a_disk_as_long_as_wal(node):
+    node.kernel[APPLY] = lambda _: Activity(b"D")
+    assert node.wait(30.0, silent=(APPLY,)) == Actions()
+    assert node.wait(0.5, silent=(APPLY,)).kill == (APPLY,)
+    assert node.policy.kill_reason(APPLY) == "waited for a disk for 30.5 s"
+
+
+def test_a_start_that_works_may_take_longer_than_the_limit():
+    node = Node()
+    node.ready()
+    node.kernel[WAL] = lambda now: Activity(b"D", cpu_seconds=now / 10)
+    assert node.wait(5 * CONFIG.start_seconds_max, silent=(WAL,)) == Actions()
 
 
 def test_the_member_serves_on_however_often_passwords_end_their_actor(node: Node) -> None:
@@ -147,8 +230,8 @@ def test_a_costly_hash_is_not_taken_for_a_stuck_actor_too_soon(node: Node) -> No
 
 def test_deaths_outside_the_window_do_not_count(node: Node) -> None:
     for _ in range(8):
-        assert node.exit(GATEWAY, 1).stop is None
-        assert node.wait(8.0).start == (GATEWAY,)
+        assert node.exit(APPLY, 1).stop is None
+        assert node.wait(8.0).start == (APPLY,)
 
 
 def test_deaths_of_other_groups_do_not_count(node: Node) -> None:
@@ -182,7 +265,7 @@ def test_the_pause_doubles_up_to_its_limit(node: Node) -> None:
 def test_no_restart_at_all_when_none_is_allowed() -> None:
     node = Node(dataclasses.replace(CONFIG, restarts_max=0))
     node.run()
-    assert node.exit(WATCH, 1).stop is not None
+    assert node.exit(APPLY, 1).stop is not None
 
 
 @pytest.mark.parametrize(
@@ -217,14 +300,12 @@ def test_a_wal_that_waits_for_a_slow_disk_is_not_taken_for_stuck_too_soon(node: 
 
 def test_a_stopped_wal_is_not_taken_for_one_that_waits_for_its_disk(node: Node) -> None:
     assert node.policy.suspects(node.now) == ()
+    node.kernel[WAL] = lambda _: Activity(b"T")
     assert node.wait(5.0, silent=(WAL,)) == Actions()
-    node.now += 0.5
-    node.report(*(key for key in ALL if key != WAL))
     assert node.policy.suspects(node.now) == (WAL,)
-    node.policy.handle_timer(node.now)
-    assert node.ready() == Actions()
-    node.policy.handle_timer(node.now, (WAL,))
-    assert node.ready().kill == (RAFT, WAL)
+    assert node.wait(0.5, silent=(WAL,)).kill == (RAFT, WAL)
+    assert node.policy.kill_reason(WAL) == "was stopped by a signal for 5.5 s"
+    assert node.policy.kill_reason(RAFT) == "restarts together with wal-0"
     assert node.policy.suspects(node.now) == ()
 
 

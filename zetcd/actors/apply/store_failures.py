@@ -41,6 +41,9 @@ def store_failed(config: Config, error: lmdb.Error) -> ExitCode:
 
 def note_death(config: Config, role: ActorRole, exit_code: int) -> None:
     """Distrust the store if an actor died as processes do that read a damaged file."""
+    if (role, -exit_code) == (ActorRole.GATEWAY, signal.SIGABRT):
+        # A native client can make libzmq do that, and must not cost the member its store each time.
+        return
     if -exit_code in _SIGNALS and role not in _WITHOUT_STORE:
         distrust_store(config, f"{role.name.lower()} died of {signal.Signals(-exit_code).name}")
 

@@ -14,6 +14,7 @@ from zetcd.messages.storage import LivenessAnswer, LivenessQuery
 from zetcd.raft.liveness import Liveness
 from zetcd.raft.raw_node import RawNode
 from zetcd.runtime.mailbox import Address, Mailbox
+from zetcd.runtime.processes.activity import activity_of
 from zetcd.runtime.processes.process import is_stopped
 
 
@@ -32,6 +33,7 @@ class LivenessCheck:
         self.wal, self.apply = self._liveness.wal, self._liveness.apply
         #: The process that wal is; 0 = not known yet.
         self.wal_pid = 0
+        self._apply_pid = 0
         self._was_fit = True
 
     def answered(self, sender: Address, answer: LivenessAnswer) -> None:
@@ -40,6 +42,7 @@ class LivenessCheck:
             self.wal_pid = answer.pid
             self.wal.heard()
         else:
+            self._apply_pid = answer.pid
             self.apply.heard()
 
     def tick(self, core: RawNode) -> None:
@@ -49,7 +52,7 @@ class LivenessCheck:
             self._mailbox.send(WAL, LivenessQuery())
         if questions.apply:
             self._mailbox.send(APPLY, LivenessQuery())
-        complaint = self._liveness.complaint(self._is_wal_stopped)
+        complaint = self._liveness.complaint(self._is_wal_stopped, self._is_apply_busy)
         core.set_fit(is_fit=not complaint)
         if core.is_fit == self._was_fit:
             return
@@ -61,3 +64,7 @@ class LivenessCheck:
 
     def _is_wal_stopped(self) -> bool:
         return self.wal_pid != 0 and is_stopped(self.wal_pid)
+
+    def _is_apply_busy(self) -> bool:
+        seen = activity_of(self._apply_pid) if self._apply_pid else None
+        return seen is not None and (seen.is_runnable or seen.waits_for_disk)

@@ -2,7 +2,8 @@
 
 How it works
     `spawner` forks actors on request, so that no process with threads ever forks. `process` has the set-up
-    that all processes share. `figures` measures their resources. `stop_signals` catches SIGTERM and SIGINT.
+    that all processes share. `figures` measures their resources, and `activity` whether they work.
+    `stop_signals` catches SIGTERM and SIGINT.
     `service_notify` tells systemd that a node is ready.
     `core_files` keeps the memory of a crashed process off the disk.
 

@@ -1,0 +1,37 @@
+"""Keeps the index of a long or failing entry in a file, where it outlives the apply that dies of it.
+
+The supervisor reads it to count attempts at one entry, and to name that entry. The next apply reads it and executes the
+entry without building its responses, which may be what memory did not suffice for. Losing the file costs only that.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from pathlib import Path
+
+from zetcd.scalars import Index
+
+
+class EntryMark:
+    """The file in a node's runtime directory."""
+
+    def __init__(self, runtime_dir: str) -> None:
+        """Touch nothing yet."""
+        self._path = Path(runtime_dir) / "apply-entry"
+
+    def read(self) -> Index:
+        """Return the marked index; 0 = none."""
+        try:
+            return int(self._path.read_bytes())
+        except (OSError, ValueError):
+            return 0
+
+    def write(self, index: Index) -> None:
+        """Mark an entry."""
+        with contextlib.suppress(OSError):
+            self._path.write_bytes(b"%d" % index)
+
+    def clear(self) -> None:
+        """Mark none."""
+        with contextlib.suppress(OSError):
+            self._path.unlink()

@@ -1,0 +1,56 @@
+"""Asks the kernel whether a process works, sleeps or is stopped.
+
+Only its main thread counts: ZeroMQ's threads go on receiving while an actor is stuck.
+"""
+
+from __future__ import annotations
+
+import os
+from typing import Final, NamedTuple
+
+from zetcd.process_list import stat_fields
+
+#: Positions in /proc/<pid>/task/<tid>/stat, after the command's closing bracket.
+_MAJOR_FAULTS: Final = 9
+_USER_TICKS: Final = 11
+_SYSTEM_TICKS: Final = 12
+_TICKS_PER_SECOND: Final = os.sysconf("SC_CLK_TCK")
+
+
+class Activity(NamedTuple):
+    """One look at a thread."""
+
+    #: The kernel's letter, as ``ps`` shows it.
+    state: bytes
+    cpu_seconds: float = 0.0
+    #: Pages that it has read from a disk.
+    page_faults: int = 0
+
+    @property
+    def is_runnable(self) -> bool:
+        """It computes, or waits for a core."""
+        return self.state == b"R"
+
+    @property
+    def waits_for_disk(self) -> bool:
+        """It is in a wait that no signal interrupts."""
+        return self.state == b"D"
+
+    @property
+    def is_stopped(self) -> bool:
+        """A signal has stopped it, or it has ended."""
+        return self.state in (b"T", b"Z", b"X")
+
+    def has_worked_since(self, before: Activity) -> bool:
+        """Return whether it has computed or read pages since an earlier look."""
+        return self.cpu_seconds > before.cpu_seconds or self.page_faults > before.page_faults
+
+
+def activity_of(pid: int) -> Activity | None:
+    """Return what the main thread of a process does; None if the kernel does not say. Never waits."""
+    try:
+        fields = stat_fields(f"{pid}/task/{pid}")
+        ticks = int(fields[_USER_TICKS]) + int(fields[_SYSTEM_TICKS])
+        return Activity(fields[0], ticks / _TICKS_PER_SECOND, int(fields[_MAJOR_FAULTS]))
+    except (OSError, IndexError):
+        return None
