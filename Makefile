@@ -43,8 +43,26 @@ run: $(VENV)/.run-stamp ## start a local cluster of three nodes, try it, and say
 	@exec $(BIN)/zetcd local --nodes $(NODES) $(if $(BASE_PORT),--base-port $(BASE_PORT)) --demo
 
 .PHONY: test
-test: $(VENV)/.dev-stamp ## run every test, linters and type checks included (JOBS=2 runs some side by side)
-	@exec $(BIN)/python -m pytest $(if $(JOBS),-n $(JOBS)) $(PYTEST)
+test: $(VENV)/.dev-stamp ## run linters, type checks, the tests without clusters, and one story for each feature (JOBS=1 runs them in turn)
+	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m "not extended" $(PYTEST)
+
+.PHONY: test-extended
+test-extended: $(VENV)/.dev-stamp ## run the tests that `make test` leaves out: clusters, simulation, clients, releases, the manual
+	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m extended $(PYTEST)
+
+.PHONY: test-rest
+test-rest: ## run what CI runs after `make test`
+	@$(MAKE) --no-print-directory test-extended
+	$(MAKE) --no-print-directory test-compiled
+
+.PHONY: test-all
+test-all: ## run everything that CI runs
+	@$(MAKE) --no-print-directory test
+	$(MAKE) --no-print-directory test-rest
+
+.PHONY: test-long
+test-long: ## run what is too long for CI, before a release: planted bugs, every fault, clients that must be built
+	@for target in mutants robustness clients test-install; do $(MAKE) --no-print-directory $$target; done
 
 .PHONY: wheel
 wheel: $(RELEASE)/.stamp ## build dist/*.whl with the busiest modules compiled: for production, and what `make bench` measures
@@ -64,8 +82,8 @@ fresh: ## run the README's commands on bare Debians, as root (DEBIAN=trixie PYTE
 	@PYTEST="$(PYTEST)" exec .ci/fresh $(DEBIAN)
 
 .PHONY: test-compiled
-test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## run those tests on the compiled modules that concern them (part of `make test`)
-	@$(COMPILED) ZETCD_IS_COMPILED=1 $(BIN)/python -m pytest -o pythonpath= -m "not interpreted" \
+test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## run those tests on the compiled modules that concern them (part of `make test-all`)
+	@$(COMPILED) ZETCD_IS_COMPILED=1 $(BIN)/python -m pytest -n $(or $(JOBS),3) -o pythonpath= -m "not interpreted" \
 	  tests/unit/test_compiled.py tests/unit/{actors,apply,gateway,http2,lease,mvcc,raft,runtime,wal,watch} tests/datadriven \
 	  tests/integration/test_single_node.py tests/integration/test_cluster_faults.py tests/integration/grpc_transport \
 	  tests/integration/etcd_api/test_{http,kv,metrics,services,watch}.py $(PYTEST)
@@ -108,7 +126,7 @@ protocol: $(VENV)/.dev-stamp ## play the protocol's dialogues to every client, o
 	@exec $(BIN)/python -m protocol.conformance $(if $(CLUSTER),--cluster) $(if $(MATCH),--match "$(MATCH)") $(if $(DRIVER),-- $(DRIVER))
 
 .PHONY: test-clients
-test-clients: $(VENV)/.dev-stamp ## run the own tests and linters of clients/, and try keys and users (part of `make test`; MATCH=rust)
+test-clients: $(VENV)/.dev-stamp ## run the own tests and linters of clients/, and try keys and users (part of `make test-all`; MATCH=rust)
 	@exec $(BIN)/python -m pytest -v tests/integration/native_clients $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
 
 .PHONY: test-install

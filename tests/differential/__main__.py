@@ -1,6 +1,6 @@
 """Command line of the comparison with etcd.
 
-python -m tests.differential                          the run of `make test`
+python -m tests.differential                          the run of `make test-all`
 python -m tests.differential --count 100000 --seed 7  a long one
 """
 

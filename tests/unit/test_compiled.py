@@ -1,4 +1,4 @@
-"""What may be compiled (docs/decisions/0090-compiled-wheels.md); integration/test_compiled.py shows that it works."""
+"""What may be compiled (docs/decisions/0090-compiled-wheels.md); `make test-compiled` shows that it works."""
 
 from __future__ import annotations
 

@@ -1,0 +1,77 @@
+"""Decides which tests `make test` runs, and which tests must share a worker.
+
+`make test` runs the suites without clusters, except for tests marked ``slow``, and the `STORIES`.
+Every other test gets the marker ``extended``, and `make test-extended` runs it. So no test is in both or in neither.
+"""
+
+from __future__ import annotations
+
+QUICK_SUITES = ("tidy", "unit", "datadriven", "property", "fuzz")
+#: The cheap suites first, so that a mistake shows early. Then the longest groups, so that workers end together.
+_ORDER = (*QUICK_SUITES, "protocol", "robustness", "compatibility", "manual", "simulation")
+
+_REAL = "tests/integration"
+#: For each feature, one test on real processes that needs only Python and no root.
+STORIES = {
+    "one member": f"{_REAL}/test_single_node.py::test_the_api_end_to_end",
+    "failover": f"{_REAL}/test_cluster_faults.py::test_sigterm_of_the_leader_hands_leadership_over",
+    "durability": f"{_REAL}/test_cluster_faults.py::test_all_nodes_killed_at_once_keep_what_was_acknowledged",
+    "slow disks": f"{_REAL}/test_slow_disk.py::test_a_leader_with_a_slow_disk_commits_through_its_followers",
+    "watches": f"{_REAL}/test_watch_lease.py::test_a_watch_from_the_past_and_one_from_now_see_the_same",
+    "leases": f"{_REAL}/test_watch_lease.py::test_a_lease_expires_everywhere_and_never_early",
+    "members": f"{_REAL}/test_membership.py::test_a_dead_member_is_replaced",
+    "lost disks": f"{_REAL}/test_lost_disks.py::test_an_empty_member_does_not_outvote_what_was_acknowledged",
+    "catching up": f"{_REAL}/test_snapshot_transfer.py::test_a_follower_that_got_a_snapshot_restarts_from_it",
+    "quota": f"{_REAL}/test_maintenance.py::test_a_full_store_refuses_until_there_is_room_and_somebody_disarms_it",
+    "snapshots": f"{_REAL}/test_etcd_snapshots.py::test_three_members_restore_one_file_and_form_a_cluster",
+    "backups": f"{_REAL}/test_backup.py::test_everything_is_deleted_and_a_revision_before_comes_back",
+    "divergence": f"{_REAL}/test_divergence.py::test_a_changed_value_raises_the_alarm_and_stops_writes",
+    "offline check": f"{_REAL}/test_offline_check.py::test_a_changed_value_is_found_and_named",
+    "users": f"{_REAL}/test_logged_in_clients.py::test_a_client_with_a_password_stays_logged_in",
+    "audit log": f"{_REAL}/test_audit.py::test_who_did_what",
+    "limits": f"{_REAL}/test_audit.py::test_a_call_of_an_election_that_a_limit_refuses",
+    "encrypted disks": f"{_REAL}/test_encryption.py::test_a_running_cluster_is_encrypted_once_all_members_have_the_key",
+    "peer TLS": f"{_REAL}/test_peer_tls.py::test_certificates_that_members_make_themselves",
+    "client TLS": f"{_REAL}/launcher/test_tls.py::test_zetcdctl_checks_and_is_checked",
+    "native keys": f"{_REAL}/test_native_encryption.py::test_zetcdctl_with_keys",
+    "etcd's flags": f"{_REAL}/launcher/test_cluster.py::test_a_cluster_as_in_the_clustering_guide",
+    "gRPC": f"{_REAL}/etcd_api/test_kv.py::test_a_transaction_takes_one_branch_and_nests",
+    "JSON": f"{_REAL}/etcd_api/test_http.py::test_a_key_goes_in_by_json_and_comes_out_by_grpc",
+    "zetcdctl": f"{_REAL}/test_zetcdctl.py::test_put_get_and_del",
+    "simulation": "tests/simulation/test_simulation.py::test_seeds_that_once_failed_pass",
+}
+
+#: Tests that one worker runs in turn, because they share builds, fixed addresses or a cluster.
+_GROUPS = {
+    "tests/protocol/": "clients",
+    f"{_REAL}/native_clients/": "clients",
+    "tests/manual/": "manual",
+    "tests/compatibility/": "releases",
+    "tests/robustness/": "robustness",
+    f"{_REAL}/etcd_api/test_kv.py": "etcd API",
+    f"{_REAL}/etcd_api/test_http.py": "etcd API",
+}
+
+
+def suite_of(node_id: str) -> str:
+    """Return the folder below ``tests`` that a test is in."""
+    return node_id.removeprefix("tests/").split("/")[0]
+
+
+def position_of(node_id: str) -> int:
+    """Return a number by which tests are sorted; those of one suite keep their order."""
+    suite = suite_of(node_id)
+    return _ORDER.index(suite) if suite in _ORDER else len(_ORDER)
+
+
+def is_extended(node_id: str, *, is_slow: bool) -> bool:
+    """Return whether a test is left to `make test-extended`."""
+    if node_id.partition("[")[0] in STORIES.values():
+        return False
+    return is_slow or suite_of(node_id) not in QUICK_SUITES
+
+
+def group_of(node_id: str) -> str:
+    """Return a name that all tests have in common which must run on one worker; at least those of one file."""
+    shared = (group for start, group in _GROUPS.items() if node_id.startswith(start))
+    return next(shared, node_id.partition("::")[0])
