@@ -39,7 +39,7 @@ help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
 
 .PHONY: run
-run: $(VENV)/.run-stamp ## start a local cluster of three nodes, try it, and say what to type next (BASE_PORT=5000 moves its ports)
+run: $(VENV)/.run-stamp ## start a local cluster of three nodes, try it, and show what to type next (BASE_PORT=5000 moves its ports)
 	@exec $(BIN)/zetcd local --nodes $(NODES) $(if $(BASE_PORT),--base-port $(BASE_PORT)) --demo
 
 .PHONY: test
@@ -103,12 +103,12 @@ verify: $(VENV)/.dev-stamp ## gate that changes nothing: lint, format, types, im
 	$(BIN)/python -m pytest -q tests/tidy/test_tidy.py
 
 .PHONY: fix
-fix: $(VENV)/.dev-stamp ## rewrite what the linters can mend by themselves
+fix: $(VENV)/.dev-stamp ## rewrite what the linters can fix by themselves
 	@$(BIN)/ruff check --fix --exit-zero $(CODE)
 	$(BIN)/ruff format $(CODE)
 
 .PHONY: sim
-sim: $(VENV)/.dev-stamp ## run simulated clusters (SEED=n replays one, COUNT=n runs so many from there, MILD=1, UPGRADE=1)
+sim: $(VENV)/.dev-stamp ## run simulated clusters (SEED=n replays one, COUNT=n runs this many from there, MILD=1, UPGRADE=1)
 	@exec $(BIN)/python -m tests.simulation --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,100)) $(if $(MILD),--mild) \
 	  $(if $(UPGRADE),--upgrade)
 
@@ -117,7 +117,7 @@ mutants: $(VENV)/.dev-stamp ## plant known bugs in copies of the code: simulator
 	@exec $(BIN)/python -m tests.mutants $(if $(MATCH),--match "$(MATCH)") $(if $(JOBS),--jobs $(JOBS))
 
 .PHONY: robustness
-robustness: $(VENV)/.dev-stamp ## hurt real clusters and check every promise (ROW=3 ROUNDS=5 MATCH=text JSON=1 KEEP=1)
+robustness: $(VENV)/.dev-stamp ## inject faults into real clusters and check every promise (ROW=3 ROUNDS=5 MATCH=text JSON=1 KEEP=1)
 	@exec $(BIN)/python -m tests.robustness $(if $(ROW),--row $(ROW)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 	  $(if $(SEED),--seed $(SEED)) $(if $(MATCH),--match "$(MATCH)") $(if $(JSON),--json) $(if $(KEEP),--keep)
 
@@ -126,7 +126,7 @@ protocol: $(VENV)/.dev-stamp ## play the protocol's dialogues to every client, o
 	@exec $(BIN)/python -m protocol.conformance $(if $(CLUSTER),--cluster) $(if $(MATCH),--match "$(MATCH)") $(if $(DRIVER),-- $(DRIVER))
 
 .PHONY: test-clients
-test-clients: $(VENV)/.dev-stamp ## run the own tests and linters of clients/, and try keys and users (part of `make test-all`; MATCH=rust)
+test-clients: $(VENV)/.dev-stamp ## run the tests and linters in clients/, and try keys and users (part of `make test-all`; MATCH=rust)
 	@exec $(BIN)/python -m pytest -v tests/integration/native_clients $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
 
 .PHONY: test-install
@@ -152,7 +152,7 @@ bench-sweep: $(VENV)/.bench-stamp ## measure what slow disks cost zetcd and etcd
 	$(COMPILED) exec $(BIN)/python -m bench sweep
 
 .PHONY: lock
-lock: $(VENV)/.dev-stamp ## pin the dependencies anew (needs uv in .venv)
+lock: $(VENV)/.dev-stamp ## pin the dependencies again (needs uv in .venv)
 	@options="--generate-hashes --no-emit-index-url --no-header --universal --python-version 3.11 --quiet"
 	$(BIN)/uv pip compile pyproject.toml --group build $$options --output-file requirements.lock
 	$(BIN)/uv pip compile pyproject.toml --group build --group dev $$options \

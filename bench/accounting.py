@@ -1,4 +1,4 @@
-"""Responsible for what processes used: CPU, memory and wake-ups by actor, and what others took meanwhile."""
+"""What processes used: CPU, memory and wake-ups by actor, and what others took meanwhile."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for counting the instructions of processes, where the processor counts them for us.
+"""Counts the instructions of processes, where the processor counts them for us.
 
 Instructions hardly depend on what else a machine does; time does. Many virtual machines have no such counters, and
 some systems refuse them: then there are no figures, and the rest of the benchmark goes on.

@@ -1,4 +1,4 @@
-"""Responsible for running the clients: a process of its own each time, with a limit in time."""
+"""Runs the clients: a process of its own each time, with a limit in time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what sockets and disk alone cost one caller of three members on this machine.
+"""What sockets and disk alone cost one caller of three members on this machine.
 
 Each member is one process with blocking TCP sockets. It parses nothing, decides nothing and has no store.
 For a put, all three write and sync, and the leader waits for one follower. For a get, it only waits for one follower.

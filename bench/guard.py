@@ -1,4 +1,4 @@
-"""Responsible for leaving nothing behind: directories with the processes that belong to them, and the end.
+"""Leaves nothing behind: directories with the processes that belong to them, and the end.
 
 Every cluster has a directory below ``.bench-runs`` at the root of the repository, on the file system of
 the repository itself. It names the processes that were started for it, each with its start time, because

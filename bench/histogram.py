@@ -1,4 +1,4 @@
-"""Responsible for latencies in a small, mergeable form: counts in buckets of bounded relative width.
+"""Latencies in a small, mergeable form: counts in buckets of bounded relative width.
 
 Exact below 256 µs, then 128 buckets for each power of two: no value is off by more than 0.8 %. The rule
 is the same as in ``bench/peers/loadgen/histogram.go``.

@@ -1,4 +1,4 @@
-"""Responsible for the facts about this machine and its software that figures depend on."""
+"""The facts about this machine and its software that figures depend on."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for how busy the machine was with other things, before, during and after a run.
+"""How busy the machine was with other things, before, during and after a run.
 
 A loop of known work is the measure: if its CPU time grows, the processor is slower than it was, because the host
 gave it to others, a neighbour shares the core, or it is too hot. The kernel adds what it knows: time that the host took

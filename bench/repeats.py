@@ -1,4 +1,4 @@
-"""Responsible for measuring a round once more if the machine was busy with other things.
+"""Measures a round once more if the machine was busy with other things.
 
 A round of a group of workloads is repeated as a whole, on every system: ratios are formed within a round.
 """

@@ -1,4 +1,4 @@
-"""Responsible for the shape of what was measured: what the drivers report and what is kept in JSON."""
+"""The shape of what was measured: what the drivers report and what is kept in JSON."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for scenarios of several steps: a large keyspace, and a member that catches up by snapshot."""
+"""Scenarios of several steps: a large keyspace, and a member that catches up by snapshot."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for when the operations of an open loop are due: evenly spaced, whatever the answers do.
+"""When the operations of an open loop are due: evenly spaced, whatever the answers do.
 
 Latency counts from the time when an operation was due. If it counted from when it was sent, a server that
 stands still for a second would cost one slow request instead of all those that should have been sent

@@ -1,4 +1,4 @@
-"""Responsible for a session: rounds of workloads on both systems, each round's order the other way round."""
+"""A session: rounds of workloads on both systems, each round's order the other way round."""
 
 from __future__ import annotations
 

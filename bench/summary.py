@@ -1,4 +1,4 @@
-"""Responsible for what the rounds of a workload say together: medians, spread, ratios within rounds."""
+"""What the rounds of a workload say together: medians, spread, ratios within rounds."""
 
 from __future__ import annotations
 

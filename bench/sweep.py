@@ -1,4 +1,4 @@
-"""Responsible for the sweep: what slow disks cost, on both systems alike, from nothing to 3 s per fdatasync.
+"""The sweep: what slow disks cost, on both systems alike, from nothing to 3 s per fdatasync.
 
 strace holds the thread before each fdatasync, as a slow disk would: etcd's log and its bbolt file, and
 zetcd's wal process. With 0 ms it traces and delays nothing, so the cost of tracing is in every point.

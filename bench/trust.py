@@ -1,4 +1,4 @@
-"""Responsible for saying when a figure is not to be believed, and why."""
+"""Finds the reasons why a result may be wrong."""
 
 from __future__ import annotations
 

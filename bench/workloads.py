@@ -1,4 +1,4 @@
-"""Responsible for the named, seeded workloads and for which of them belong together.
+"""The named, seeded workloads and which of them belong together.
 
 A name says the kind and the number of clients: ``put-100``; then what is unusual, ``put-100-4k``. Every
 run of a workload sends the same keys and values in the same order for each client.

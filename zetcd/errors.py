@@ -1,4 +1,4 @@
-"""Responsible for every error and exit code zetcd has; the only place they are defined.
+"""Every error and exit code zetcd has; the only place they are defined.
 
 Two families
     Operating errors (`ZetcdError`) are values of the protocol: they carry a gRPC code, etcd's exact
@@ -47,7 +47,7 @@ class RetryClass(IntEnum):
 
     #: Nothing was done; the same request may be sent again, here or to another member.
     SAFE = 0
-    #: The outcome is unknown; a mutation must not be sent again without looking first.
+    #: The outcome is unknown; a mutation must not be sent again without checking first.
     AMBIGUOUS = 1
     #: Nothing was done, and the same request will fail again until something else changes.
     NEVER = 2
@@ -73,7 +73,7 @@ class ExitCode(IntEnum):
     DATA_DIR = 7
     #: A listen address is in use.
     PORT_IN_USE = 8
-    #: An actor's: start me again at once, I have to begin anew, from a checkpoint or with another key.
+    #: An actor's: start me again at once, I have to begin again, from a checkpoint or with another key.
     RESTORE = 9
     #: The member was removed from the cluster; its data directory is of no use any more.
     REMOVED = 10

@@ -1,4 +1,4 @@
-"""Responsible for the HTML page of a session: one file, readable without a network."""
+"""The HTML page of a session: one file, readable without a network."""
 
 from __future__ import annotations
 

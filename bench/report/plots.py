@@ -1,4 +1,4 @@
-"""Responsible for the plots of a session, as PNG and SVG files.
+"""The plots of a session, as PNG and SVG files.
 
 matplotlib is in the dependency group ``bench`` only; without it there are no plots, and the report says so.
 """

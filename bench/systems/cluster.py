@@ -1,4 +1,4 @@
-"""Responsible for three members as one system: ready, led by whom we say, and stopped at the end."""
+"""Three members as one system: ready, led by whom we say, and stopped at the end."""
 
 from __future__ import annotations
 

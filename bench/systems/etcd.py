@@ -1,4 +1,4 @@
-"""Responsible for how members of etcd are started: its defaults, heartbeat and election written out."""
+"""How members of etcd are started: its defaults, heartbeat and election written out."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for one member as a process: started, stopped, killed, and never left behind."""
+"""One member as a process: started, stopped, killed, and never left behind."""
 
 from __future__ import annotations
 

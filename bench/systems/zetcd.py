@@ -1,4 +1,4 @@
-"""Responsible for how members of zetcd are started: `zetcd supervise`, as in production."""
+"""How members of zetcd are started: `zetcd supervise`, as in production."""
 
 from __future__ import annotations
 

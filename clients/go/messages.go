@@ -240,7 +240,7 @@ func (m *AuthStatusResponse) walk(c *coder) {
 type AuthenticateRequest struct {
 	// Name of the user.
 	Name string
-	// In clear; see 12.
+	// Unencrypted; see 12.
 	Password string
 }
 
@@ -338,7 +338,7 @@ func (m *Compare) walk(c *coder) {
 	c.bytes(&m.RangeEnd)
 }
 
-// DefragmentRequest: gives the free pages of the serving member's store back to its file system, while it goes on. The server sets no deadline; a client that gives up does not stop it.
+// DefragmentRequest: gives the free pages of the serving member's store back to its file system, while it serves. The server sets no deadline; a client that gives up does not stop it.
 type DefragmentRequest struct {
 }
 
@@ -672,7 +672,7 @@ type Limit struct {
 	Requests int64
 	// Open watchers, at each gateway.
 	Watches int64
-	// Leases that the user was granted and that have not ended; not for a prefix.
+	// Leases that the user was granted and that still exist; not for a prefix.
 	Leases int64
 	// Keys below the prefix, or in the ranges that the roles of the user may write.
 	Keys int64
@@ -1452,7 +1452,7 @@ func (m *TxnResponse) walk(c *coder) {
 type UserAddRequest struct {
 	// Name of the user.
 	Name string
-	// In clear; at most 72 bytes.
+	// Unencrypted; at most 72 bytes.
 	Password string
 	// The user logs in by certificate only.
 	NoPassword bool
@@ -1485,7 +1485,7 @@ func (m *UserAddResponse) walk(c *coder) {
 type UserChangePasswordRequest struct {
 	// Name of the user.
 	Name string
-	// In clear; at most 72 bytes.
+	// Unencrypted; at most 72 bytes.
 	Password string
 	// A hash of bcrypt; counts if `password` is empty.
 	PasswordHash []byte

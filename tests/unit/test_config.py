@@ -236,13 +236,13 @@ def test_an_unknown_key_is_an_error_with_a_suggestion(text: str, key: str, meant
 @pytest.mark.parametrize(
     ("text", "key", "why"),
     [
-        ("name = 5", "name", "a text in quotes"),
+        ("name = 5", "name", "a string in quotes"),
         ("heartbeat-interval = '100'", "heartbeat-interval", "a whole number"),
         ("heartbeat-interval = 100.5", "heartbeat-interval", "a whole number"),
         ("heartbeat-interval = true", "heartbeat-interval", "a whole number"),
         ("pre-vote = 1", "pre-vote", "true or false"),
-        ("log-outputs = [1]", "log-outputs", "a list of texts"),
-        ("compaction-sleep-interval = 10", "compaction-sleep-interval", "a text with a unit"),
+        ("log-outputs = [1]", "log-outputs", "a list of strings"),
+        ("compaction-sleep-interval = 10", "compaction-sleep-interval", "a string with a unit"),
         ("compaction-sleep-interval = '10'", "compaction-sleep-interval", "not a duration"),
         ("raft = 5", "raft", "must be a table"),
     ],
@@ -645,7 +645,7 @@ def test_members_have_tls_if_a_url_or_a_setting_says_so() -> None:
 @pytest.mark.parametrize("host", ["0.0.0.0", "10.0.0.1", "[::]"])
 def test_native_clients_in_clear_off_this_machine_need_consent(host: str) -> None:
     text = f'listen-native-client-urls = "tcp://{host}:2382"\nadvertise-native-client-urls = "tcp://a:1"\n'
-    assert "in clear" in problems_of(text)["listen-native-client-urls"]
+    assert "unencrypted" in problems_of(text)["listen-native-client-urls"]
     assert parse_config(text + "allow-clear-native-clients = true").allow_clear_native_clients
     assert parse_config(text + 'native-key-file = "node1.key"').native_key_file == "node1.key"
     # Where nobody listens, nothing is in clear.

@@ -81,6 +81,16 @@ def anchors_of(file: Path) -> set[str]:
     }
 
 
+def test_names_that_the_glossary_finds_in_the_code_are_there() -> None:
+    rows = [line.split("|") for line in PAGES["docs/glossary.md"].splitlines() if line[:1] == "|"]
+    named = {name for row in rows for name in re.findall(r"`(\w+)`", row[3])}
+    modules = [ast.parse(file.read_text()) for file in (ROOT / "zetcd").rglob("*.py")]
+    nodes = [node for module in modules for node in ast.walk(module)]
+    known = {getattr(node, field, None) for node in nodes for field in ("name", "id", "attr")}
+    assert len(named) > 50
+    assert sorted(named - known) == []
+
+
 def test_tests_that_documents_name_exist() -> None:
     named = {
         (path, name)

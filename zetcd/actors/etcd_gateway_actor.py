@@ -1,9 +1,9 @@
 """Responsible for the gateway process of the etcd API: sockets around `EtcdGateway`.
 
-A connection of the client port belongs to gRPC until its first octets say that it speaks HTTP/1.1; then
+A connection of the client port belongs to gRPC until its first bytes show that it speaks HTTP/1.1; then
 its socket is handed to the other server. Both servers fill the same turns.
 
-The one actor on an event loop: asyncio's transports carry thousands of connections for less than a
+Like peer-tls, it runs on an event loop: asyncio's transports carry thousands of connections for less than a
 poll loop of our own would cost. A turn is what it is elsewhere: messages of the node, calls of
 clients, then everything the core wants sent. It runs whenever either side has something.
 

@@ -218,7 +218,7 @@ class LocalCluster:
             if not self._was_healthy:
                 return self._failed(node)
             self._view.say(
-                f"{node.config.name} ended with {node.exit_code}; start it again: "
+                f"{node.config.name} exited with {node.exit_code}; start it again: "
                 f"{node.start_command()}"
             )
         self._replies = [ask(node.config, _ASK_SECONDS) for node in self._nodes]

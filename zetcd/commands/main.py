@@ -169,8 +169,8 @@ def status(
 def keys(names: tuple[str, ...], directory: Path) -> None:
     """Make keys for the native protocol: NAME.key and NAME.pub.
 
-    The secret key in NAME.key is for its owner only. The public one in NAME.pub is for the other side: that of a
-    member for all clients, that of a client for all members. A client's NAME is that of its user.
+    The secret key in NAME.key is for its owner only. Give the public key in NAME.pub to the other side:
+    a member's to all clients, a client's to all members. For a client, NAME is its user name.
     """
     from zetcd.keys.curve import UnusableKeys, write_keys  # noqa: PLC0415 - see the module's docstring
 

@@ -1,4 +1,4 @@
-"""Responsible for putting a node together in the right order, and for its exit code.
+"""Puts a node together in the right order, and decides its exit code.
 
     1  data directory made or verified, and locked      no second supervisor, no old actor
     2  listen addresses tried                           or an error that names the URL

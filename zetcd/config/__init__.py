@@ -5,7 +5,7 @@ How it works
     `tree` declare every setting with its default, unit, reason and limits; `rules` reads and checks
     them generically; `cross_checks` looks at what no setting can tell alone; `loading` puts it
     together. All problems are reported at once, each with its key, its value, the limit and how to
-    mend it. A key that nobody knows is an error, with the key that was probably meant.
+    fix it. An unknown key is an error, with the key that was probably meant.
 
 Files
     urls, native_urls    reading URLs, and dividing them among gateways

@@ -1,4 +1,4 @@
-"""Responsible for reading ``auth-token``, which chooses the kind of tokens, as etcd reads it; pure."""
+"""Reads ``auth-token``, which chooses the kind of tokens, as etcd reads it; pure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what ``auto-compaction-retention`` means in each mode."""
+"""What ``auto-compaction-retention`` means in each mode."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the names of cipher suites: Go's, which etcd takes, and OpenSSL's, which do the work; pure.
+"""The names of cipher suites: Go's, which etcd takes, and OpenSSL's, which do the work; pure.
 
 TLS 1.3 has suites of its own, which cannot be chosen, here as there.
 """

@@ -1,4 +1,4 @@
-"""Responsible for what no setting can tell alone: timings, URLs, membership, limits in limits."""
+"""Checks what no setting can tell alone: timings, URLs, membership, limits in limits."""
 
 from __future__ import annotations
 
@@ -167,7 +167,7 @@ def _check_clear_text(config: Config) -> Iterator[Problem]:
             yield Problem(
                 key_of(attribute),
                 shown(url),
-                "would let everybody who reaches it read and write everything, in clear",
+                "would let anyone who reaches it read and write everything, unencrypted",
                 "encrypt it (zetcd keys NAME, native-key-file), listen on 127.0.0.1, "
                 "or set allow-clear-native-clients = true on a network you trust",
             )

@@ -1,4 +1,4 @@
-"""Responsible for port 0: a free port of this machine stands there instead, wherever the member names it."""
+"""Port 0: a free port of this machine stands there instead, wherever the member names it."""
 
 from __future__ import annotations
 

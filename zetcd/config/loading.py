@@ -1,4 +1,4 @@
-"""Responsible for turning a TOML file into a checked `Config`.
+"""Turns a TOML file into a checked `Config`.
 
 The only place that asks the environment: where temporary directories are, and who the user is.
 """
@@ -80,7 +80,7 @@ def parse_config(text: str, source: str = "") -> Config:
     try:
         table = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        problem = Problem("syntax", "", str(error), "mend the TOML; texts need quotes")
+        problem = Problem("syntax", "", str(error), "fix the TOML: strings need quotes")
         raise ConfigError(problems=[problem], source=source) from error
     return config_from_table(table, source)
 

@@ -1,4 +1,4 @@
-"""Responsible for computing member and cluster ids exactly as etcd does; pure.
+"""Computes member and cluster ids exactly as etcd does; pure.
 
 The ids of a statically configured cluster follow from its peer URLs and its token alone, so every
 member computes the same ones without asking anybody.

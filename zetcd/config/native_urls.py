@@ -1,4 +1,4 @@
-"""Responsible for dividing the native listen URLs among the gateways of a node."""
+"""Divides the native listen URLs among the gateways of a node."""
 
 from __future__ import annotations
 

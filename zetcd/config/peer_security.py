@@ -1,4 +1,4 @@
-"""Responsible for what URLs and certificates must have in common, in etcd's words; pure."""
+"""What URLs and certificates must have in common, in etcd's words; pure."""
 
 from __future__ import annotations
 

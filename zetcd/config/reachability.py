@@ -1,4 +1,4 @@
-"""Responsible for noticing addresses that are told to others and not listened on.
+"""Finds addresses that are advertised and not listened on.
 
 That is no error: a proxy or a tunnel may stand between. Mostly it is a line that is missing.
 """

@@ -1,4 +1,4 @@
-"""Responsible for settings that can be used and are probably not what was meant; pure."""
+"""Settings that can be used and are probably not what was meant; pure."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def remarks(config: Config) -> Iterator[Problem]:
     yield from _slowed_disk(config)
     tokens = parse_auth_token(config.auth_token)
     for name in tokens.unknown if tokens else ():
-        yield Problem("auth-token", name, "is no option of tokens, and is ignored", "remove it")
+        yield Problem("auth-token", name, "is not a token option, and is ignored", "remove it")
 
 
 def _slowed_disk(config: Config) -> Iterator[Problem]:

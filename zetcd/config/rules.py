@@ -1,4 +1,4 @@
-"""Responsible for how one setting is declared, limited, read from TOML and written back.
+"""How one setting is declared, limited, read from TOML and written back.
 
 Knows nothing of any particular setting: the tree in `sections` and `tree` is data for this module.
 A setting is an attribute of a frozen dataclass; its TOML key is the attribute with hyphens.
@@ -202,7 +202,7 @@ def _convert(value: object, declared: Field[Any]) -> object:
         return float(cast(float, _expect(value, (int, float), "a number")))
     if _rule(declared).accepts_number and type(value) is int:
         return str(value)
-    return _choice(str(_expect(value, str, "a text in quotes")), _rule(declared).choices)
+    return _choice(str(_expect(value, str, "a string in quotes")), _rule(declared).choices)
 
 
 def _choice(text: str, choices: Iterable[str]) -> str:
@@ -222,16 +222,16 @@ def _convert_duration(value: object) -> float:
         return parse_duration(value)
     if value == 0 and not isinstance(value, bool):
         return 0.0
-    raise ValueError("must be a text with a unit")
+    raise ValueError("must be a string with a unit")
 
 
 def _convert_list(value: object) -> tuple[str, ...]:
-    """Accept a list of texts or, as etcd does, one text with commas."""
+    """Accept a list of strings or, as etcd does, one string with commas."""
     if isinstance(value, str):
         return tuple(part.strip() for part in value.split(",") if part.strip())
     if isinstance(value, list) and all(isinstance(part, str) for part in value):
         return tuple(value)
-    raise ValueError("must be a list of texts")
+    raise ValueError("must be a list of strings")
 
 
 def _example(declared: Field[Any]) -> str:

@@ -1,4 +1,4 @@
-"""Responsible for the text of configuration files, however an editor saved them."""
+"""The text of configuration files, however an editor saved them."""
 
 from __future__ import annotations
 

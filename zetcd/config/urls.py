@@ -1,4 +1,4 @@
-"""Responsible for reading URLs and ``initial-cluster``; pure."""
+"""Reads URLs and ``initial-cluster``; pure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for limits of users and prefixes: what sets and lists them, and what is stored of them."""
+"""Limits of users and prefixes: what sets and lists them, and what is stored of them."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Limit(Message, frozen=True):
     requests: int = 0
     #: Open at the same time, at each gateway.
     watches: int = 0
-    #: Of a user: those that he was granted and that have not ended.
+    #: Of a user: those that were granted to the user and still exist.
     leases: int = 0
     #: Below the prefix, or in the ranges that the roles of the user may write.
     keys: int = 0

@@ -893,8 +893,8 @@ struct zetcd_alarm_response {
 };
 
 /**
- * Gives the free pages of the serving member's store back to its file system, while it goes on.
- * The server sets no deadline; a client that gives up does not stop it.
+ * Gives the free pages of the serving member's store back to its file system, while it serves. The
+ * server sets no deadline; a client that gives up does not stop it.
  */
 struct zetcd_defragment_request {
     /** Nothing: C wants a field. */
@@ -987,7 +987,7 @@ struct zetcd_auth_status_response {
 struct zetcd_authenticate_request {
     /** Name of the user. */
     zetcd_bytes name;
-    /** In clear; see 12. */
+    /** Unencrypted; see 12. */
     zetcd_bytes password;
 };
 
@@ -1003,7 +1003,7 @@ struct zetcd_authenticate_response {
 struct zetcd_user_add_request {
     /** Name of the user. */
     zetcd_bytes name;
-    /** In clear; at most 72 bytes. */
+    /** Unencrypted; at most 72 bytes. */
     zetcd_bytes password;
     /** The user logs in by certificate only. */
     bool no_password;
@@ -1063,7 +1063,7 @@ struct zetcd_user_delete_response {
 struct zetcd_user_change_password_request {
     /** Name of the user. */
     zetcd_bytes name;
-    /** In clear; at most 72 bytes. */
+    /** Unencrypted; at most 72 bytes. */
     zetcd_bytes password;
     /** A hash of bcrypt; counts if password is empty. */
     zetcd_bytes password_hash;
@@ -1210,7 +1210,7 @@ struct zetcd_limit {
     int64_t requests;
     /** Open watchers, at each gateway. */
     int64_t watches;
-    /** Leases that the user was granted and that have not ended; not for a prefix. */
+    /** Leases that the user was granted and that still exist; not for a prefix. */
     int64_t leases;
     /** Keys below the prefix, or in the ranges that the roles of the user may write. */
     int64_t keys;
@@ -1316,8 +1316,8 @@ ZETCD_CALL(member_update, ZETCD_MEMBER_UPDATE_REQUEST)
 /** Makes a voter of a learner that has caught up with the leader. */
 ZETCD_CALL(member_promote, ZETCD_MEMBER_PROMOTE_REQUEST)
 /**
- * Gives the free pages of the serving member's store back to its file system, while it goes on.
- * The server sets no deadline; a client that gives up does not stop it.
+ * Gives the free pages of the serving member's store back to its file system, while it serves. The
+ * server sets no deadline; a client that gives up does not stop it.
  */
 ZETCD_CALL(defragment, ZETCD_DEFRAGMENT_REQUEST)
 /**

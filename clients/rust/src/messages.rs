@@ -149,7 +149,7 @@ parts! {
         requests: i64 = 0,
         /// Open watchers, at each gateway.
         watches: i64 = 0,
-        /// Leases that the user was granted and that have not ended; not for a prefix.
+        /// Leases that the user was granted and that still exist; not for a prefix.
         leases: i64 = 0,
         /// Keys below the prefix, or in the ranges that the roles of the user may write.
         keys: i64 = 0,
@@ -287,7 +287,7 @@ messages! {
     AuthenticateRequest = 39 {
         /// Name of the user.
         name: String,
-        /// In clear; see 12.
+        /// Unencrypted; see 12.
         password: String = Default::default(),
     }
 
@@ -325,7 +325,7 @@ messages! {
         header: ResponseHeader,
     }
 
-    /// Gives the free pages of the serving member's store back to its file system, while it goes on. The server sets no deadline; a client that gives up does not stop it.
+    /// Gives the free pages of the serving member's store back to its file system, while it serves. The server sets no deadline; a client that gives up does not stop it.
     DefragmentRequest = 46 {
     }
 
@@ -841,7 +841,7 @@ messages! {
     UserAddRequest = 48 {
         /// Name of the user.
         name: String,
-        /// In clear; at most 72 bytes.
+        /// Unencrypted; at most 72 bytes.
         password: String = Default::default(),
         /// The user logs in by certificate only.
         no_password: bool = false,
@@ -859,7 +859,7 @@ messages! {
     UserChangePasswordRequest = 52 {
         /// Name of the user.
         name: String,
-        /// In clear; at most 72 bytes.
+        /// Unencrypted; at most 72 bytes.
         password: String = Default::default(),
         /// A hash of bcrypt; counts if `password` is empty.
         password_hash: Vec<u8> = Default::default(),

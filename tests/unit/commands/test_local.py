@@ -159,7 +159,7 @@ def test_a_killed_node_is_shown_and_may_be_started_again_by_hand(cluster: LocalP
     assert status is not None
     os.kill(status.pid, signal.SIGKILL)
     file = cluster.directory / "node1" / "config.toml"
-    hint = f"node1 ended with -9; start it again: zetcd supervise {file}"
+    hint = f"node1 exited with -9; start it again: zetcd supervise {file}"
     wait_until(lambda: hint in cluster.log(), "the command is shown")
     wait_until(lambda: "node1: down" in cluster.log(), "it is shown as down")
     with cluster.log_file.open("ab") as log:

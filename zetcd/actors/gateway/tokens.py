@@ -1,4 +1,4 @@
-"""Responsible for the kind of tokens that ``auth-token`` chooses."""
+"""The kind of tokens that ``auth-token`` chooses."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def tokens_of(config: Config) -> Tokens | None:
         return JwtTokens(options, _wall_seconds)
     except (OSError, ValueError) as error:
         problem = Problem(
-            "auth-token", config.auth_token, f"cannot be used: {error}", "mend or replace the files"
+            "auth-token", config.auth_token, f"cannot be used: {error}", "fix or replace the files"
         )
         raise ConfigError(problems=[problem]) from None
 
