@@ -20,6 +20,7 @@ STORIES = {
     "watches": f"{_REAL}/test_watch_lease.py::test_a_watch_from_the_past_and_one_from_now_see_the_same",
     "leases": f"{_REAL}/test_watch_lease.py::test_a_lease_expires_everywhere_and_never_early",
     "members": f"{_REAL}/test_membership.py::test_a_dead_member_is_replaced",
+    "health": f"{_REAL}/test_health.py::test_the_verdict_follows_failures_down_to_a_lost_quorum_with_users_on",
     "lost disks": f"{_REAL}/test_lost_disks.py::test_an_empty_member_does_not_outvote_what_was_acknowledged",
     "catching up": f"{_REAL}/test_snapshot_transfer.py::test_a_follower_that_got_a_snapshot_restarts_from_it",
     "quota": f"{_REAL}/test_maintenance.py::test_a_full_store_refuses_until_there_is_room_and_somebody_disarms_it",

@@ -18,7 +18,7 @@ Cores, which decide and never wait
     membership     changes of the members
     compactor      automatic compaction                     divergence compares the members' data
     bolt           etcd's database files                    etcd_snapshot  our tables as such a file
-    archive        continuous backup
+    archive        continuous backup                        health     the verdict on a cluster
 
 What all of them use
     messages, config, metrics, errors, scalars, version, compiled, varint, name_lookup, keys, process_list, http2

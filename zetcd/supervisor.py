@@ -12,9 +12,11 @@ from __future__ import annotations
 
 import os
 import signal
+import time
 from pathlib import Path
 from typing import Final
 
+import msgspec
 import zmq
 
 from zetcd import __version__
@@ -24,12 +26,12 @@ from zetcd.actors.apply.store_failures import distrust_store, note_death
 from zetcd.config import Config
 from zetcd.errors import ExitCode
 from zetcd.messages.codec import UnionDecoder
+from zetcd.messages.health import ClusterView
 from zetcd.messages.node import (
     ActorGone,
     ActorReport,
     ActorRole,
     Drained,
-    Figure,
     FiguresRequest,
     Hello,
     LeaderInfo,
@@ -49,6 +51,7 @@ from zetcd.runtime.processes.spawner import EventKind, Spawner, SpawnerEvent
 from zetcd.runtime.processes.stop_signals import arrived
 from zetcd.supervision.control import ControlServer
 from zetcd.supervision.figures import archive_figures, node_figures
+from zetcd.supervision.health import NodeHealth, verdict_figures
 from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.processes import ProcessTable
 from zetcd.supervision.restart_policy import ActorKey, RestartPolicy, Stop
@@ -56,7 +59,7 @@ from zetcd.supervision.shutdown_plan import ShutdownPlan
 from zetcd.telemetry import etcd_lines
 from zetcd.telemetry import log as telemetry
 
-_Inbox = Hello | ActorReport | Drained | LeaderInfo | FiguresRequest | NamesWanted
+_Inbox = Hello | ActorReport | Drained | LeaderInfo | FiguresRequest | NamesWanted | ClusterView
 #: Decodes what the supervisor may receive.
 INBOX: Final = UnionDecoder(_Inbox)
 
@@ -138,6 +141,7 @@ class Supervisor:
         self._control = ControlServer(context, Path(config.runtime_dir), self.status)
         self._entry_mark = EntryMark(config.runtime_dir)
         self._entry_mark.clear()
+        self._health = NodeHealth(config)
         self._names = NameLookups()
         #: What was said last of each name that could not be looked up.
         self._name_errors: dict[str, str] = {}
@@ -191,7 +195,9 @@ class Supervisor:
                 self._leader = message
                 telemetry.set_term(message.term)
             elif isinstance(message, FiguresRequest):
-                self._mailbox.send(sender, NodeFigures(message.request_id, self._figures()))
+                self._mailbox.send(sender, self._figures(message.request_id))
+            elif isinstance(message, ClusterView):
+                self._take_view(message, now)
             elif isinstance(message, NamesWanted):
                 self._look_up(message)
         for answer in self._names.answers():
@@ -231,6 +237,12 @@ class Supervisor:
             elif now >= self._stop_began + _SIGNAL_ECHO_SECONDS:
                 self._log.warning("stopping at once", signal=name)
                 self._begin_stop(now, 0.0)
+
+    def _take_view(self, view: ClusterView, now: float) -> None:
+        restarts = {str(each): self._policy.restarts(each) for each in self._addresses}
+        condition = self._health.viewed(view, self._processes.reported_figures(), restarts, now)
+        if condition is not None:
+            self._mailbox.send(RAFT, condition)
 
     def _look_up(self, wanted: NamesWanted) -> None:
         """Look names up for raft; one that has just started needs what is known already."""
@@ -374,11 +386,14 @@ class Supervisor:
             return "ready"
         return "not ready" if self._was_ready else "starting"
 
-    def _figures(self) -> tuple[Figure, ...]:
-        """Return everything for /metrics."""
+    def _figures(self, request_id: int) -> NodeFigures:
+        """Return everything for /metrics and /health/cluster."""
         status = self.status()
+        assert status.verdict is not None
         own = node_figures(self._config, status.actors, status.uptime_seconds)
-        return (*own, *archive_figures(status), *self._processes.reported_figures())
+        own += verdict_figures(status.verdict)
+        figures = (*own, *archive_figures(status), *self._processes.reported_figures())
+        return NodeFigures(request_id, figures, msgspec.json.encode(status.verdict))
 
     def status(self) -> NodeStatus:
         """Return what `zetcd status` shows."""
@@ -401,6 +416,7 @@ class Supervisor:
                 self._addresses, self._policy, incarnation=self._mailbox.incarnation, now=now
             ),
             archive=read_summary(Path(config.wal_dir)),
+            verdict=self._health.verdict(now, time.time()),
         )
 
 

@@ -485,6 +485,33 @@ func (m *HashKVResponse) walk(c *coder) {
 	c.int(&m.HashRevision)
 }
 
+// HealthRequest: asks for the serving member's verdict on the cluster; needs neither a leader nor a user. Since zetcd 0.3.0.
+type HealthRequest struct {
+}
+
+func (*HealthRequest) layout() layout { return layout{17, 0, 0} }
+
+func (*HealthRequest) walk(c *coder) {
+}
+
+// HealthResponse: answers HealthRequest.
+type HealthResponse struct {
+	// Where the store stood.
+	Header ResponseHeader
+	// A JSON object; docs/monitoring.md has its fields.
+	Verdict string
+	// The members that were removed, by id; empty while authentication is on and nobody has logged in.
+	Removed []Member
+}
+
+func (*HealthResponse) layout() layout { return layout{81, 2, 3} }
+
+func (m *HealthResponse) walk(c *coder) {
+	c.message(&m.Header)
+	c.text(&m.Verdict)
+	list(c, &m.Removed, part)
+}
+
 // KeyValue: a key at some revision.
 type KeyValue struct {
 	// Any bytes, not empty.
@@ -1955,6 +1982,9 @@ func (*LimitSetRequest) isRepeatable() bool          { return false }
 func (*LimitListRequest) response() *LimitListResponse { return &LimitListResponse{} }
 func (*LimitListRequest) isRepeatable() bool           { return false }
 
+func (*HealthRequest) response() *HealthResponse { return &HealthResponse{} }
+func (*HealthRequest) isRepeatable() bool        { return true }
+
 // newMessage returns an empty message with this tag, nil if there is none.
 func newMessage(tag int64) Message {
 	switch tag {
@@ -2000,6 +2030,10 @@ func newMessage(tag int64) Message {
 		return &HashKVRequest{}
 	case 96:
 		return &HashKVResponse{}
+	case 17:
+		return &HealthRequest{}
+	case 81:
+		return &HealthResponse{}
 	case 10:
 		return &LeaseGrantRequest{}
 	case 74:

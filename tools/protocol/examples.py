@@ -52,6 +52,8 @@ from zetcd.messages.cluster import (
     DefragmentResponse,
     HashKVRequest,
     HashKVResponse,
+    HealthRequest,
+    HealthResponse,
     Member,
     MemberAddRequest,
     MemberAddResponse,
@@ -222,6 +224,7 @@ REQUESTS: dict[str, Message] = {
     "limit of a user": LimitSetRequest(_LIMIT),
     "limit of a prefix, removed": LimitSetRequest(Limit(prefix=b"/a/")),
     "limits": LimitListRequest(),
+    "health": HealthRequest(),
 }
 
 RESPONSES: dict[str, Message] = {
@@ -305,6 +308,9 @@ RESPONSES: dict[str, Message] = {
     "role loss of a permission": RoleRevokePermissionResponse(HEADER),
     "limit of a user": LimitSetResponse(HEADER),
     "limit of a prefix, removed": LimitSetResponse(HEADER, Limit(prefix=b"/a/", keys=9)),
+    "health": HealthResponse(
+        HEADER, '{"status":"healthy"}', (Member(3, "node3", ("http://node3:2380",)),)
+    ),
     "limits": LimitListResponse(
         HEADER,
         (

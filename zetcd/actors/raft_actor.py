@@ -19,6 +19,7 @@ from zetcd.actors.actor import APPLY, SNAPSHOT, SUPERVISOR, WAL, WATCH, Actor, g
 from zetcd.actors.raft.answer_route import AnswerRoute
 from zetcd.actors.raft.apply_feed import ApplyFeed
 from zetcd.actors.raft.figures import RaftFigures, status_answer
+from zetcd.actors.raft.health import HealthExchange
 from zetcd.actors.raft.liveness import LivenessCheck
 from zetcd.actors.raft.log_release import RaftLogRelease
 from zetcd.actors.raft.lost_log import how_to_rejoin
@@ -39,6 +40,7 @@ from zetcd.errors import (
 )
 from zetcd.messages.base import Message
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
+from zetcd.messages.health import NodeCondition
 from zetcd.messages.node import (
     ActorGone,
     ChangeMember,
@@ -113,6 +115,7 @@ _Inbox = (
     | LeaderAnswer
     | MemberTable
     | NameFound
+    | NodeCondition
     | TransferLeader
     | ChangeMember
     | RaftStatusRequest
@@ -180,6 +183,7 @@ class RaftActor(Actor):
         self._tick_seconds = config.raft_tick_seconds()
         self._next_tick = self.clock.now() + self._tick_seconds
         self._figures = RaftFigures(self._node_id, config.election_timeout / 1000)
+        self._health = HealthExchange(config, self._peers, links)
         self._route = AnswerRoute(setting, links)
         self._changes = MemberChanges(config, self._peers, links, self._route)
         self._reads = Reads(setting, links, self._route, self._figures)
@@ -209,6 +213,7 @@ class RaftActor(Actor):
             HashQuery: self._on_comparison,
             HashAnswer: self._on_comparison,
             MemberTable: self._on_member_table,
+            NodeCondition: self._health.set_condition,
             NameFound: self._on_name_found,
             TransferLeader: self._on_transfer,
             ChangeMember: self._on_change_member,
@@ -259,7 +264,20 @@ class RaftActor(Actor):
         self._liveness.tick(core)
         core.tick()
         self._release.tell(core)
+        self._report_health(core, now)
         self._new_log.tell(core, self._info, now)
+
+    def _report_health(self, core: RawNode, now: float) -> None:
+        is_recovering = core.new_log() is not None
+        if is_recovering != self._info.is_recovering:
+            self._info = msgspec.structs.replace(self._info, is_recovering=is_recovering)
+            self._health.changed()
+            # Without a leader, `NewLogNotice` tells them.
+            for gateway in gateway_addresses(self._config) if self._info.leader else ():
+                self.mailbox.send(gateway, self._info)
+        view = self._health.tick(core, now)
+        if view is not None:
+            self.mailbox.send(SUPERVISOR, view)
 
     def _receive_from_peers(self, now: float) -> None:
         core, peers = self._core, self._peers
@@ -387,6 +405,7 @@ class RaftActor(Actor):
         )
 
     def _on_member_table(self, table: MemberTable) -> None:
+        self._health.changed()
         self._figures.set_members(tuple(member.id for member in table.members))
         self._tell_senders(self._peers.update(table, self.clock.now()))
 
@@ -478,6 +497,8 @@ class RaftActor(Actor):
             self._route.send(message)
         elif isinstance(message, ChangeMember):
             self._changes.decide(self._core, self._info.leader, message, self.clock.now())
+        elif isinstance(message, PeerIntroduction) and message.report is not None:
+            self._health.received(message.report, self.clock.now())
         elif isinstance(message, PeerIntroduction):
             self._tell_senders(self._peers.introduced(message))
         elif isinstance(message, PeerRejected):
@@ -504,7 +525,11 @@ class RaftActor(Actor):
 
     def _announce_leader(self, state: SoftState) -> None:
         before = self._info
-        self._info = LeaderInfo(state.term, state.leader, state.role, state.is_learner)
+        is_recovering = self._core is not None and self._core.new_log() is not None
+        self._info = LeaderInfo(
+            state.term, state.leader, state.role, state.is_learner, is_recovering=is_recovering
+        )
+        self._health.changed()
         self._reads.leader_changed(self._info)
         self._figures.led(before, self._info)
         self._feed.hand_over()
@@ -540,7 +565,11 @@ class RaftActor(Actor):
 
     def _on_status(self, sender: Address, request: RaftStatusRequest) -> None:
         status = None if self._core is None else self._core.status()
-        self.mailbox.send(sender, status_answer(request.request_id, self._node_id, status))
+        answer = status_answer(request.request_id, self._node_id, status)
+        if request.wants_view:
+            view = self._health.view(self._core, self.clock.now())
+            answer = msgspec.structs.replace(answer, view=view)
+        self.mailbox.send(sender, answer)
 
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return term, role, leader, cursors and heartbeat jitter for `zetcd status`."""

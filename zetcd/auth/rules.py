@@ -37,6 +37,8 @@ RULES: Final[dict[type[Message], checks.Check]] = {
     cluster.MemberUpdateRequest: checks.admin,
     cluster.MemberPromoteRequest: checks.admin,
     cluster.StatusRequest: checks.somebody,
+    # Like /health and /metrics: without a quorum nobody can log in.
+    cluster.HealthRequest: checks.anybody,
     cluster.AlarmRequest: checks.alarm,
     cluster.HashKVRequest: checks.admin,
     cluster.MoveLeaderRequest: checks.admin,

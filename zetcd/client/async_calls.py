@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import AsyncIterator, Callable, Sequence
-from typing import Unpack, overload
+from typing import TYPE_CHECKING, Unpack, overload
 
 from zetcd.client.async_base import AsyncClientBase
 from zetcd.client.async_users import AsyncUserCalls
@@ -34,6 +34,8 @@ from zetcd.messages.cluster import (
     DefragmentResponse,
     HashKVRequest,
     HashKVResponse,
+    HealthRequest,
+    HealthResponse,
     MemberAddRequest,
     MemberAddResponse,
     MemberListRequest,
@@ -75,6 +77,9 @@ from zetcd.messages.lease import (
     LeaseTimeToLiveResponse,
 )
 from zetcd.scalars import LeaseID, NodeID, Revision
+
+if TYPE_CHECKING:
+    from zetcd.health import Verdict
 
 
 class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
@@ -238,6 +243,13 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
     async def status(self, *, timeout: float | None = None) -> StatusResponse:
         """Return the status of the member this client talks to."""
         return await self.call(StatusRequest(), StatusResponse, timeout)
+
+    async def health(self, *, timeout: float | None = None) -> Verdict:
+        """Return the verdict on the cluster of the member this client talks to; needs no quorum."""
+        from zetcd.health.verdict import from_json  # noqa: PLC0415 - costs time to load
+
+        response = await self.call(HealthRequest(), HealthResponse, timeout)
+        return from_json(response.verdict)
 
     async def hash_kv(
         self, revision: Revision = 0, *, timeout: float | None = None

@@ -18,6 +18,7 @@ from zetcd.messages.client import WRITE_RATE
 from zetcd.messages.cluster import (
     AlarmRequest,
     HashKVRequest,
+    HealthRequest,
     MemberListRequest,
     MoveLeaderRequest,
     StatusRequest,
@@ -39,6 +40,7 @@ REPEATABLE: Final = frozenset(
         AlarmRequest,
         RangeRequest,
         HashKVRequest,
+        HealthRequest,
         LeaseKeepAliveRequest,
         LeaseLeasesRequest,
         LeaseTimeToLiveRequest,

@@ -20,13 +20,13 @@ from zetcd.runtime.processes.core_files import forbid_core_files
 
 if TYPE_CHECKING:
     from zetcd.config import Config
-    from zetcd.supervision.status_query import NodeReply
 
 #: Commands that live elsewhere and are imported only when they are asked for.
 _LAZY_COMMANDS: Final = {
     "backup": ("zetcd.commands.backup.commands", "backup_group"),
     "check": ("zetcd.commands.check", "check_command"),
     "etcd": ("zetcd.commands.etcd.command", "etcd_command"),
+    "status": ("zetcd.commands.status", "status_command"),
     "wal": ("zetcd.commands.wal_dump", "wal_group"),
 }
 _FILE: Final = click.Path(path_type=Path, dir_okay=False)
@@ -107,58 +107,6 @@ def local(nodes: int, directory: Path | None, base_port: int, *, with_demo: bool
 
         demo = run_demo
     sys.exit(run_local(LocalOptions(nodes, directory, base_port, demo)))
-
-
-@main.command()
-@click.argument("file", required=False, metavar="[CONFIG_FILE]", type=_FILE)
-@click.option("--config", "config_file", type=_FILE, help="The same as CONFIG_FILE.")
-@click.option("--data-dir", help="Data directory of a node that runs without a configuration.")
-@click.option("--dir", "directory", type=_DIRECTORY, help="Directory of a local cluster.")
-@click.option(
-    "-w", "--write-out", default="table", show_default=True, type=click.Choice(["table", "json"])
-)
-def status(
-    file: Path | None,
-    config_file: Path | None,
-    data_dir: str | None,
-    directory: Path | None,
-    write_out: str,
-) -> None:
-    """Show the processes of running nodes.
-
-    CONFIG_FILE or --data-dir names one node, --dir a local cluster. Without them: ./default.zetcd.
-    The exit code is 1 if a node is not running.
-    """
-    from zetcd.commands.status import local_configs, node_view, to_json  # noqa: PLC0415
-    from zetcd.supervision.status_query import ask  # noqa: PLC0415
-
-    if sum(each is not None for each in (file, config_file, data_dir, directory)) > 1:
-        raise click.UsageError("use only one of CONFIG_FILE, --config, --data-dir and --dir")
-    config_file = file or config_file
-    if directory is not None:
-        try:
-            configs = local_configs(directory)
-        except FileNotFoundError as error:
-            raise click.UsageError(str(error)) from error
-        except ConfigError as error:
-            _refuse(error)
-    else:
-        configs = (_load(config_file, {} if data_dir is None else {"data-dir": data_dir}),)
-    replies: list[NodeReply] = [ask(each) for each in configs]
-    if write_out == "json":
-        click.echo(to_json(replies))
-    else:
-        from rich.console import Console  # noqa: PLC0415
-
-        # Facts must survive a pipe: a width that does not depend on the terminal there.
-        console = Console(width=None if sys.stdout.isatty() else 160)
-        for reply in replies:
-            if reply.status is not None:
-                console.print(node_view(reply.status, console.width))
-    for reply in replies:
-        if reply.status is None:
-            click.echo(f"{reply.name}: {reply.reason}", err=True)
-    sys.exit(ExitCode.FAILED if any(reply.status is None for reply in replies) else ExitCode.OK)
 
 
 @main.command()

@@ -1,20 +1,26 @@
-"""Responsible for asking running nodes how they are and for showing the answer.
+"""``zetcd status``: finds the nodes of this machine, and shows their processes and the verdict on their cluster.
 
 A node is found by its runtime directory, which follows from its configuration.
 """
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+import click
 import msgspec
 
 from zetcd.archive.times import time_text
-from zetcd.config import Config, load_config
+from zetcd.config import Config, config_from_table, load_config
+from zetcd.errors import ConfigError, ExitCode
+from zetcd.health import Verdict, most_informed, unknown
+from zetcd.health.text import verdict_text
+from zetcd.health.verdict import EXIT_CODES
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
-from zetcd.supervision.status_query import NodeReply
+from zetcd.supervision.status_query import NodeReply, ask, ask_running
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -23,6 +29,118 @@ if TYPE_CHECKING:
 #: From here on a table has room for what the actors report.
 _WIDE_COLUMNS: Final = 120
 _MIB: Final = 1024 * 1024
+#: Where docs/operations.md puts it.
+_USUAL_CONFIG: Final = Path("/etc/zetcd/config.toml")
+_FILE: Final = click.Path(path_type=Path, dir_okay=False)
+
+
+@click.command("status")
+@click.argument("file", required=False, metavar="[CONFIG_FILE]", type=_FILE)
+@click.option("--config", "config_file", type=_FILE, help="The same as CONFIG_FILE.")
+@click.option("--data-dir", help="Data directory of a node that runs without a configuration.")
+@click.option(
+    "--dir",
+    "directory",
+    type=click.Path(path_type=Path, file_okay=False),
+    help="Directory of a local cluster.",
+)
+@click.option(
+    "-w", "--write-out", default="table", show_default=True, type=click.Choice(["table", "json"])
+)
+@click.option(
+    "--check",
+    is_flag=True,
+    help="Exit with 0 if healthy, 20 warning, 21 at risk, 22 writes do not work, 23 not known.",
+)
+def status_command(
+    *,
+    file: Path | None,
+    config_file: Path | None,
+    data_dir: str | None,
+    directory: Path | None,
+    write_out: str,
+    check: bool,
+) -> None:
+    """Show the processes of running nodes, and the health of their cluster.
+
+    CONFIG_FILE or --data-dir names one node, --dir a local cluster. Without them: ./default.zetcd if it exists,
+    else /etc/zetcd/config.toml if it exists, else every node that runs on this machine.
+    The exit code is 1 if a node is not running.
+    """
+    if sum(each is not None for each in (file, config_file, data_dir, directory)) > 1:
+        raise click.UsageError("use only one of CONFIG_FILE, --config, --data-dir and --dir")
+    try:
+        replies = _replies(file or config_file, data_dir, directory)
+    except ConfigError as error:
+        click.echo(str(error), err=True)
+        sys.exit(ExitCode.CONFIG)
+    verdicts = _verdicts(replies)
+    if write_out == "json":
+        click.echo(to_json(replies))
+    else:
+        _show(replies, verdicts)
+    for reply in replies:
+        if reply.status is None:
+            click.echo(f"{reply.name}: {reply.reason}", err=True)
+    code = ExitCode.FAILED if any(reply.status is None for reply in replies) else ExitCode.OK
+    checked = max(EXIT_CODES[each.status] for each in verdicts or [unknown("")]) if check else 0
+    sys.exit(checked or code)
+
+
+def _replies(file: Path | None, data_dir: str | None, directory: Path | None) -> list[NodeReply]:
+    if directory is not None:
+        try:
+            return [ask(each) for each in local_configs(directory)]
+        except FileNotFoundError as error:
+            raise click.UsageError(str(error)) from error
+    if file is not None:
+        return [ask(load_config(file))]
+    if data_dir is not None:
+        return [ask(config_from_table({"data-dir": data_dir}))]
+    return usual_replies(_USUAL_CONFIG)
+
+
+def usual_replies(usual_config: Path) -> list[NodeReply]:
+    """Ask the nodes that are meant if none is named."""
+    default = config_from_table({})
+    if Path(default.data_dir).exists():
+        return [ask(default)]
+    try:
+        usual_config.read_bytes()
+        return [ask(load_config(usual_config))]
+    except FileNotFoundError:
+        reason = f"no node runs on this machine, and there is no {usual_config}"
+        unfound = NodeReply(default.name, None, f"{ask(default).reason}; {reason}")
+    except OSError as error:
+        reason = f"cannot be read ({error.strerror}): run this as root, or as the member's user"
+        unfound = NodeReply(str(usual_config), None, reason)
+    except ConfigError as error:
+        # It may have been edited since the node started.
+        unfound = NodeReply(str(usual_config), None, str(error))
+    return ask_running() or [unfound]
+
+
+def _verdicts(replies: Sequence[NodeReply]) -> list[Verdict]:
+    """Return one verdict for each cluster."""
+    clusters: dict[str, list[Verdict]] = {}
+    for _, status, _ in replies:
+        if status is not None:
+            old = f"{status.name} runs zetcd {status.version}, which gives no verdict."
+            clusters.setdefault(status.cluster_id, []).append(status.verdict or unknown(old))
+    return [most_informed(each) for each in clusters.values()]
+
+
+def _show(replies: Sequence[NodeReply], verdicts: Sequence[Verdict]) -> None:
+    from rich.console import Console  # noqa: PLC0415 - rich costs start-up time elsewhere
+
+    # Facts must survive a pipe: a width that does not depend on the terminal there.
+    console = Console(width=None if sys.stdout.isatty() else 160)
+    for reply in replies:
+        if reply.status is not None:
+            console.print(node_view(reply.status, console.width))
+    # Last, so that it stays on the screen.
+    for verdict in verdicts:
+        click.echo(f"\n{verdict_text(verdict)}", nl=False)
 
 
 def local_configs(directory: Path) -> tuple[Config, ...]:

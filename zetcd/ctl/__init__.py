@@ -14,7 +14,8 @@ How it works
 
 Commands
     `keys` has put, get, del and compaction. `txn`, `watch`, `lease`, `lock`, `member`, `endpoint`, `alarm`, `defrag`,
-    `snapshot`, `check`, `user`, `role`, `limit` and `auth` have the commands of their names. `mirror` has make-mirror,
+    `snapshot`, `check`, `user`, `role`, `limit`, `auth` and `status` have the commands of their names.
+    `replace` has member replace, `mirror` make-mirror,
     `about` version, help and completion, and `absent` the commands that are not implemented.
 
 Files

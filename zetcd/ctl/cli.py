@@ -10,7 +10,7 @@ import os
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, cast
 
 import click
@@ -180,16 +180,18 @@ class Cli:
 
     def options(self, endpoints: Sequence[str] = ()) -> ClientOptions:
         """Return a client's options; without endpoints, those of the flags."""
-        flags = self.flags
         user, password = self.credentials
+        anonymous, token = self.anonymous_options(endpoints), self.flags.auth_jwt_token
+        return replace(anonymous, user=user, password=password, token=token)
+
+    def anonymous_options(self, endpoints: Sequence[str] = ()) -> ClientOptions:
+        """Return the options of a client that does not log in."""
+        flags = self.flags
         return ClientOptions(
             endpoints=tuple(endpoints) or self.endpoints,
             timeout=flags.command_timeout,
             connect_timeout=flags.dial_timeout,
             client="zetcdctl",
-            user=user,
-            password=password,
-            token=flags.auth_jwt_token,
             tls=TlsOptions(
                 ca_file=flags.cacert,
                 cert_file=flags.cert,
@@ -219,15 +221,15 @@ class Cli:
     def client(self) -> Client:
         """The client of this run."""
         if not self._clients:
-            self._clients.append(self._connected(self.options()))
+            self._clients.append(self.connected(self.options()))
         return self._clients[0]
 
     def client_of(self, endpoint: str) -> Client:
         """Return a further client, of one endpoint; the caller closes it."""
-        return self._connected(self.options((endpoint,)))
+        return self.connected(self.options((endpoint,)))
 
     @staticmethod
-    def _connected(options: ClientOptions) -> Client:
+    def connected(options: ClientOptions) -> Client:
         """Return a client; a wrong port is told at once instead of after the whole time-out."""
         if all(each.startswith("tcp://") for each in options.endpoints):
             has_keys = bool(options.curve.server_keys_file)

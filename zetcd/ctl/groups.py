@@ -12,6 +12,8 @@ from zetcd.ctl.exits import CtlError
 
 #: Changes of letters within which a name is taken for a slip of the hand.
 _DISTANCE_MAX: Final = 2
+#: Commands that came later than others with the same beginning, which stays theirs: scripts may use it.
+_LATER: Final = (("zetcdctl", "status"), ("member", "replace"))
 
 
 class CtlGroup(click.Group):
@@ -38,6 +40,8 @@ class CtlGroup(click.Group):
         if typed in names:
             return typed
         found = [each for each in names if typed and each.startswith(typed)]
+        if len(found) > 1:
+            found = [each for each in found if (self.name, each) not in _LATER]
         return found[0] if len(found) == 1 else None
 
     def resolve_command(

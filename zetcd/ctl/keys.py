@@ -259,14 +259,19 @@ def delete(cli: Cli, **flags: Unpack[DeleteFlags]) -> None:
 @click.option("--physical", is_flag=True, help="wait until all old revisions are removed")
 @click.pass_obj
 def compaction(cli: Cli, arguments: tuple[str, ...], *, physical: bool) -> None:
-    """Drop the history before REVISION."""
+    """Drop the history before REVISION; "current" stands for the newest revision."""
     cli.check()
     if len(arguments) != 1:
         raise bad_arguments("compaction command needs 1 argument")
     try:
-        revision = parse_int(arguments[0])
+        revision = None if arguments[0] == "current" else parse_int(arguments[0])
     except ValueError as error:
         raise bad_arguments(f"bad revision ({error})") from None
+    if revision is None:
+        # A linearizable read: the member that answers may be behind.
+        revision = cli.client.call(
+            RangeRequest(b"\0", count_only=True), RangeResponse
+        ).header.revision
     response: CompactionResponse = cli.client.compact(revision, physical=physical)
     if cli.is_simple:
         emit(b"compacted revision %d\n" % revision)

@@ -39,6 +39,7 @@ _COMMANDS: Final = {
     "put": "keys:put",
     "role": "role:role",
     "snapshot": "snapshot:snapshot",
+    "status": "status:status",
     "txn": "txn:txn",
     "user": "user:user",
     "version": "about:version",

@@ -1,18 +1,22 @@
-"""Responsible for the commands about members and leadership."""
+"""The commands about members and leadership."""
 
 from __future__ import annotations
 
 import sys
+from typing import Final
 
 import click
 
 from zetcd.client import Client
 from zetcd.ctl.cli import Cli, command
 from zetcd.ctl.exits import CtlError, bad_arguments
-from zetcd.ctl.go_text import parse_uint
+from zetcd.ctl.go_text import parse_uint, quote
 from zetcd.ctl.groups import CtlGroup
 from zetcd.ctl.printer import LeaderMoved, MemberAdded, MemberChange
+from zetcd.ctl.replace import replace_member
 from zetcd.errors import ZetcdError
+
+_ID_DIGITS: Final = 16
 
 
 @click.group("member", cls=CtlGroup, short_help="Membership related commands")
@@ -55,35 +59,36 @@ def add_member(cli: Cli, arguments: tuple[str, ...], *, peer_urls: str, learner:
 
 
 @command("remove", short_help="Removes a member from the cluster")
-@click.argument("arguments", nargs=-1, metavar="MEMBER_ID")
+@click.argument("arguments", nargs=-1, metavar="MEMBER")
 @click.pass_obj
 def remove_member(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Remove a member for good, given by its hexadecimal id."""
+    """Remove a member for good, given by its name or its ID."""
     cli.check()
-    member_id = _member_id(arguments)
+    member_id = _member_id(cli, arguments)
     response = cli.client.member_remove(member_id)
     cli.show(MemberChange(member_id, "removed from", _cluster_id(cli), response))
 
 
 @command("update", short_help="Updates a member in the cluster")
-@click.argument("arguments", nargs=-1, metavar="MEMBER_ID")
+@click.argument("arguments", nargs=-1, metavar="MEMBER")
 @click.option("--peer-urls", default="", help="comma separated peer URLs of the member")
 @click.pass_obj
 def update_member(cli: Cli, arguments: tuple[str, ...], *, peer_urls: str) -> None:
-    """Tell the cluster where a member, given by its hexadecimal id, is reached."""
+    """Tell the cluster where a member, given by its name or its ID, is reached."""
     cli.check()
-    member_id = _member_id(arguments)
-    response = cli.client.member_update(member_id, _urls(peer_urls))
+    urls = _urls(peer_urls)
+    member_id = _member_id(cli, arguments)
+    response = cli.client.member_update(member_id, urls)
     cli.show(MemberChange(member_id, "updated in", _cluster_id(cli), response))
 
 
 @command("promote", short_help="Promotes a non-voting member in the cluster")
-@click.argument("arguments", nargs=-1, metavar="MEMBER_ID")
+@click.argument("arguments", nargs=-1, metavar="MEMBER")
 @click.pass_obj
 def promote_member(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Make a voter of a learner, given by its hexadecimal id."""
+    """Make a voter of a learner, given by its name or its ID."""
     cli.check()
-    member_id = _member_id(arguments)
+    member_id = _member_id(cli, arguments)
     response = cli.client.member_promote(member_id)
     cli.show(MemberChange(member_id, "promoted in", _cluster_id(cli), response))
 
@@ -94,31 +99,65 @@ def _urls(text: str) -> tuple[str, ...]:
     return tuple(each.strip() for each in text.split(","))
 
 
-def _member_id(arguments: tuple[str, ...]) -> int:
+def _member_id(cli: Cli, arguments: tuple[str, ...]) -> int:
     if len(arguments) != 1:
         raise bad_arguments("member ID is not provided")
+    return _id_of(cli, arguments[0], "bad member ID arg")
+
+
+def _id_of(cli: Cli, text: str, complaint: str) -> int:
+    """Return the id of the member with this id or, if there is none, this name.
+
+    A name such as ``db1`` is a hexadecimal number, too. An id that no member has is left for the cluster to refuse.
+    """
+    number, reason = None, ""
     try:
-        return parse_uint(arguments[0], 16)
+        number = parse_uint(text, 16)
     except ValueError as error:
-        raise bad_arguments(f"bad member ID arg ({error}), expecting ID in Hex") from None
+        reason = str(error)
+    if number is not None and len(text) == _ID_DIGITS:
+        return number
+    try:
+        members = cli.client.member_list().members
+    except ZetcdError as error:
+        if number is not None:
+            raise
+        # The exit code is the one that this argument had before names were taken.
+        raise bad_arguments(
+            f"cannot look up {quote(text)} as a name: {error}; as an ID it is a {complaint}"
+        ) from error
+    named = [each.id for each in members if text and each.name == text]
+    if number is not None and (not named or any(each.id == number for each in members)):
+        return number
+    if len(named) == 1:
+        return named[0]
+    if named:
+        ids = ", ".join(f"{each:x}" for each in named)
+        raise bad_arguments(f"several members are named {quote(text)}: give one of the IDs {ids}")
+    known = ", ".join(quote(each.name) if each.name else f"{each.id:x}" for each in members)
+    raise bad_arguments(f"{complaint} ({reason}), expecting ID in Hex or a name: {known}")
 
 
-for each_command in (list_members, add_member, remove_member, update_member, promote_member):
+for each_command in (
+    list_members,
+    add_member,
+    remove_member,
+    replace_member,
+    update_member,
+    promote_member,
+):
     member.add_command(each_command)
 
 
 @command("move-leader", short_help="Transfers leadership to another member")
-@click.argument("arguments", nargs=-1, metavar="TRANSFEREE_MEMBER_ID")
+@click.argument("arguments", nargs=-1, metavar="MEMBER")
 @click.pass_obj
 def move_leader(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Transfer leadership to a member, given by its hexadecimal id; must reach the leader."""
+    """Transfer leadership to a member, given by its name or its ID; must reach the leader."""
     cli.check()
     if len(arguments) != 1:
         raise bad_arguments("move-leader command needs 1 argument")
-    try:
-        target_id = parse_uint(arguments[0], 16)
-    except ValueError as error:
-        raise bad_arguments(f"bad member ID ({error}), expecting ID in Hex") from None
+    target_id = _id_of(cli, arguments[0], "bad member ID")
     for endpoint in cli.endpoints:
         with cli.client_of(endpoint) as client:
             leader_id = _leader_id(client)

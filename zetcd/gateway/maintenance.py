@@ -8,6 +8,9 @@ from __future__ import annotations
 
 from typing import Final, cast
 
+import msgspec
+from msgspec.structs import replace
+
 from zetcd.apply.alarms import alarm_text
 from zetcd.errors import (
     BadLeaderTransferee,
@@ -19,14 +22,18 @@ from zetcd.errors import (
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
 from zetcd.gateway.read_server import ReadServer
+from zetcd.health import judge
 from zetcd.messages.cluster import (
     DefragmentResponse,
+    HealthRequest,
+    HealthResponse,
     MoveLeaderRequest,
     MoveLeaderResponse,
     SnapshotReadRequest,
     SnapshotReadResponse,
     StatusResponse,
 )
+from zetcd.messages.health import ClusterView
 from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.node import (
     Defragment,
@@ -43,6 +50,7 @@ from zetcd.mvcc.backend import BackendSize
 from zetcd.scalars import Term
 from zetcd.version import STORAGE_VERSION
 
+NO_VOTE: Final = "this member has a new log, and no vote until a leader admits it"
 #: A question to raft without an answer is asked again.
 STATUS_RESEND_SECONDS: Final = 0.5
 #: Long work may rest during this share of the time that its client waits, and for so many seconds at most.
@@ -91,10 +99,11 @@ class Maintenance:
             return None
         self.ask_status_at = now + STATUS_RESEND_SECONDS
         self._last_status_id += 1
-        return RaftStatusRequest(self._last_status_id)
+        wants_view = any(type(each.request) is HealthRequest for each in self._statuses)
+        return RaftStatusRequest(self._last_status_id, wants_view)
 
-    def raft_status(self, status: RaftStatus) -> None:
-        """Answer everybody who asked for the status."""
+    def raft_status(self, status: RaftStatus, members: MemberTable, *, needs_user: bool) -> None:
+        """Answer everybody who asked for the status or the verdict; ``needs_user``: authentication is on."""
         if status.request_id != self._last_status_id:
             return
         statuses, self._statuses = self._statuses, []
@@ -116,8 +125,23 @@ class Maintenance:
             STORAGE_VERSION,
             max(self._options.quota_bytes, 0),
         )
+        verdict = "" if status.view is None else self._verdict(status.view)
         for pending in statuses:
-            self._replies.answer(pending, response)
+            if type(pending.request) is not HealthRequest:
+                self._replies.answer(pending, response)
+            elif not verdict:
+                # It came after raft was asked.
+                self.status(pending)
+            else:
+                is_known = pending.caller is not None and bool(pending.caller.user)
+                removed = members.removed if is_known or not needs_user else ()
+                self._replies.answer(pending, HealthResponse(response.header, verdict, removed))
+
+    def _verdict(self, view: ClusterView) -> str:
+        """Return the verdict as JSON; the store has newer alarms than raft."""
+        condition = replace(view.own.condition, alarms=tuple(self._reads.alarms()))
+        view = replace(view, own=replace(view.own, condition=condition))
+        return msgspec.json.encode(judge(view, self._options.wall_seconds())).decode()
 
     def raft_restarted(self, now: float) -> None:
         """Ask again: the new raft knows nothing of the question."""

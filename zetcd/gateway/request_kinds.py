@@ -118,6 +118,7 @@ KINDS: Final[Mapping[type[Message], RequestKind]] = {
     cluster.MemberPromoteRequest: _MEMBER_CHANGE,
 
     cluster.StatusRequest: RequestKind(Route.MAINTENANCE, Authorized.FIRST, Counted.USER, Audited.READ),
+    cluster.HealthRequest: RequestKind(Route.MAINTENANCE, Authorized.FIRST, Counted.USER, Audited.READ),
     cluster.AlarmRequest: RequestKind(Route.LOG, Authorized.FIRST, Counted.USER, Audited.VITAL),
     cluster.HashKVRequest: RequestKind(Route.STORE, Authorized.WHEN_READ, Counted.UNLESS_ADMIN, Audited.READ),
     cluster.MoveLeaderRequest: _MAINTENANCE,

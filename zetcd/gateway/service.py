@@ -50,7 +50,7 @@ from zetcd.gateway.batching import ProposalQueue
 from zetcd.gateway.leader_absence import LeaderAbsence
 from zetcd.gateway.leader_questions import LeaderQuestions
 from zetcd.gateway.lease_ids import LeaseIDs
-from zetcd.gateway.maintenance import Maintenance
+from zetcd.gateway.maintenance import NO_VOTE, Maintenance
 from zetcd.gateway.member_changes import MemberChanges
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import INSIDE, Pending, Replies, begun_nothing
@@ -71,6 +71,7 @@ from zetcd.messages.cluster import (
     AlarmRequest,
     AlarmType,
     DefragmentRequest,
+    HealthRequest,
     MemberAddRequest,
     MemberListRequest,
     MemberListResponse,
@@ -202,6 +203,7 @@ class Service:
             LeaseLeasesRequest: self._local if self._awaits_leader else self._linearizable,
             AlarmRequest: self._alarm,
             StatusRequest: self._maintenance.status,
+            HealthRequest: self._maintenance.status,
             MoveLeaderRequest: self._move_leader,
             DefragmentRequest: self._defragment,
             SnapshotReadRequest: self._read_snapshot,
@@ -385,6 +387,9 @@ class Service:
     def _alarm(self, pending: Pending) -> None:
         request = cast(AlarmRequest, pending.request)
         if request.action is AlarmAction.GET:
+            if self._info.is_recovering and self._info.leader:
+                # `endpoint health` lists the alarms, and must not pass at a member without a vote.
+                raise Unhealthy(NO_VOTE)
             self._linearizable(pending)
         else:
             checks.check_alarm(request)
@@ -422,7 +427,9 @@ class Service:
         elif type(message) is SnapshotPart:
             self._maintenance.snapshot_part(message, self._info.term)
         elif type(message) is RaftStatus:
-            self._maintenance.raft_status(message)
+            self._maintenance.raft_status(
+                message, self._members, needs_user=self.identity.is_enabled
+            )
         elif type(message) is LeaderInfo:
             self._on_leader_info(message, now)
         elif type(message) is MemberTable:

@@ -23,6 +23,8 @@ from zetcd.messages.cluster import (
     DefragmentResponse,
     HashKVRequest,
     HashKVResponse,
+    HealthRequest,
+    HealthResponse,
     MemberAddRequest,
     MemberAddResponse,
     MemberListRequest,
@@ -240,6 +242,7 @@ UnaryRequest = (
     | AuthQuestion
     | LimitSetRequest
     | LimitListRequest
+    | HealthRequest
 )
 
 UnaryResponse = (
@@ -268,6 +271,7 @@ UnaryResponse = (
     | AuthResponse
     | LimitSetResponse
     | LimitListResponse
+    | HealthResponse
 )
 
 WatchRequest = WatchCreateRequest | WatchCancelRequest | WatchProgressRequest | WatchCloseRequest

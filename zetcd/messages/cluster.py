@@ -119,6 +119,20 @@ class StatusResponse(Message, frozen=True, tag=95):
     db_size_quota: int = 0
 
 
+class HealthRequest(Message, frozen=True, tag=17):
+    """Asks for the serving member's verdict on the cluster; needs neither a leader nor a user."""
+
+
+class HealthResponse(Message, frozen=True, tag=81):
+    """Answers `HealthRequest`."""
+
+    header: ResponseHeader
+    #: A `zetcd.health.Verdict`, as JSON.
+    verdict: str
+    #: The members that were removed, by id; only for a caller who may list the members.
+    removed: tuple[Member, ...] = ()
+
+
 class HashKVRequest(Message, frozen=True, tag=32):
     """Asks for the hash of the key-value history up to a revision (0 = current)."""
 

@@ -7,7 +7,19 @@ from typing import Any, Final, TypeVar, get_args
 
 import msgspec
 
-from zetcd.messages import auth, client, cluster, kv, lease, node, raft, snapshot, storage, watch
+from zetcd.messages import (
+    auth,
+    client,
+    cluster,
+    health,
+    kv,
+    lease,
+    node,
+    raft,
+    snapshot,
+    storage,
+    watch,
+)
 from zetcd.messages.base import Message
 
 _ENCODER: Final = msgspec.msgpack.Encoder()
@@ -25,7 +37,7 @@ T = TypeVar("T")
 def _registry() -> dict[int, type[Message]]:
     """Return every tagged message class by its tag, refusing duplicates."""
     tags: dict[int, type[Message]] = {}
-    for module in (auth, client, cluster, kv, lease, node, raft, snapshot, storage, watch):
+    for module in (auth, client, cluster, health, kv, lease, node, raft, snapshot, storage, watch):
         for candidate in vars(module).values():
             if not (isinstance(candidate, type) and issubclass(candidate, Message)):
                 continue

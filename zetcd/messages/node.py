@@ -15,6 +15,7 @@ from zetcd.messages.auth import AuthChange, Caller
 from zetcd.messages.base import ConfidentialMessage, Message
 from zetcd.messages.client import WatchRequest
 from zetcd.messages.cluster import AlarmRequest, Member, PublishRequest
+from zetcd.messages.health import ClusterView, MemberReport
 from zetcd.messages.kv import (
     CompactionRequest,
     DeleteRangeRequest,
@@ -274,6 +275,8 @@ class LeaderInfo(Message, frozen=True, tag=181):
     is_learner: bool = False
     #: Without a leader: the members that this one waits for, by name. Gateways are told while that lasts.
     missing: tuple[str, ...] = ()
+    #: Its log is new and has no vote yet. Gateways are told when that changes.
+    is_recovering: bool = False
 
 
 class TransferLeader(Message, frozen=True, tag=182):
@@ -286,6 +289,7 @@ class RaftStatusRequest(Message, frozen=True, tag=183):
     """anyone → raft."""
 
     request_id: RequestID
+    wants_view: bool = False
 
 
 class RaftStatus(Message, frozen=True, tag=184):
@@ -302,6 +306,8 @@ class RaftStatus(Message, frozen=True, tag=184):
     #: (peer id, match index, recently active) of each other member; empty unless leader.
     progress: tuple[tuple[NodeID, Index, bool], ...] = ()
     is_learner: bool = False
+    #: None unless it was asked for.
+    view: ClusterView | None = None
 
 
 # --- comparison of histories between members --------------------------------------------------------
@@ -416,6 +422,8 @@ class PeerIntroduction(Message, frozen=True, tag=218):
     peer_urls: tuple[str, ...]
     #: What the sender's log says, if that differs from ``peer_urls`` of its configuration. Either may be old.
     logged_urls: tuple[str, ...] = ()
+    #: Sent twice a second to every member, with no URLs: see `zetcd.actors.raft.health`.
+    report: MemberReport | None = None
 
 
 class MembersQuery(Message, frozen=True, tag=205):
@@ -627,6 +635,8 @@ class NodeFigures(Message, frozen=True, tag=241):
     request_id: RequestID
     #: Of several actors; the same name and labels may come more than once.
     figures: tuple[Figure, ...]
+    #: The member's `zetcd.health.Verdict`, as JSON.
+    verdict: bytes = b""
 
 
 class NamesWanted(Message, frozen=True, tag=250):

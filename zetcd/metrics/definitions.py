@@ -146,6 +146,10 @@ _TABLE: Final = (
     _gauge("process_start_time_seconds", "When the node started, in seconds since 1970."),
     # zetcd's own
     _gauge("zetcd_build_info", "Always 1. The label is the version of zetcd.", "version"),
+    _gauge("zetcd_cluster_status", "1 for the status in this member's verdict, 0 for the others.", "status"),
+    _gauge("zetcd_cluster_writable", "1 if writes work as far as this member knows, otherwise 0."),
+    _gauge("zetcd_cluster_failures_tolerated", "Voting members that may still fail without stopping writes."),
+    _gauge("zetcd_cluster_members", "Members in each state, as this member sees them.", "state"),
     _counter("zetcd_actor_cpu_seconds_total", "CPU time of an actor's process.", "actor"),
     _gauge("zetcd_actor_resident_memory_bytes", "Resident memory of an actor's process.", "actor"),
     _gauge("zetcd_actor_open_fds", "Open files of an actor's process.", "actor"),

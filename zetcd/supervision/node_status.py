@@ -11,6 +11,7 @@ from typing import Final
 import msgspec
 
 from zetcd.archive.summary import Summary
+from zetcd.health import Verdict
 
 #: Name of the control socket in the runtime directory.
 CONTROL_NAME: Final = "control"
@@ -76,6 +77,8 @@ class NodeStatus(msgspec.Struct, frozen=True):
     actors: tuple[ActorStatus, ...] = ()
     #: None without continuous backup.
     archive: Summary | None = None
+    #: On the whole cluster; None from versions before 0.3.0.
+    verdict: Verdict | None = None
 
     def fact(self, role: str, key: str) -> str:
         """Return what the first actor of ``role`` (for example ``apply``) reports under ``key``."""

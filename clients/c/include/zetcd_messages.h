@@ -41,6 +41,8 @@ enum zetcd_tag {
     ZETCD_MEMBER_PROMOTE_RESPONSE = 107,
     ZETCD_STATUS_REQUEST = 31,
     ZETCD_STATUS_RESPONSE = 95,
+    ZETCD_HEALTH_REQUEST = 17,
+    ZETCD_HEALTH_RESPONSE = 81,
     ZETCD_HASH_KV_REQUEST = 32,
     ZETCD_HASH_KV_RESPONSE = 96,
     ZETCD_MOVE_LEADER_REQUEST = 33,
@@ -297,6 +299,8 @@ typedef struct zetcd_member_promote_request zetcd_member_promote_request;
 typedef struct zetcd_member_promote_response zetcd_member_promote_response;
 typedef struct zetcd_status_request zetcd_status_request;
 typedef struct zetcd_status_response zetcd_status_response;
+typedef struct zetcd_health_request zetcd_health_request;
+typedef struct zetcd_health_response zetcd_health_response;
 typedef struct zetcd_hash_kv_request zetcd_hash_kv_request;
 typedef struct zetcd_hash_kv_response zetcd_hash_kv_response;
 typedef struct zetcd_move_leader_request zetcd_move_leader_request;
@@ -843,6 +847,29 @@ struct zetcd_status_response {
     int64_t db_size_quota;
 };
 
+/**
+ * Asks for the serving member's verdict on the cluster; needs neither a leader nor a user. Since
+ * zetcd 0.3.0.
+ */
+struct zetcd_health_request {
+    /** Nothing: C wants a field. */
+    bool unused;
+};
+
+/** Answers HealthRequest. */
+struct zetcd_health_response {
+    /** Where the store stood. */
+    zetcd_response_header header;
+    /** A JSON object; docs/monitoring.md has its fields. */
+    zetcd_bytes verdict;
+    /**
+     * The members that were removed, by id; empty while authentication is on and nobody has logged
+     * in.
+     */
+    const zetcd_member *removed;
+    size_t removed_count;
+};
+
 /** Asks for the hash of the key-value history up to a revision (0 = current). */
 struct zetcd_hash_kv_request {
     /** 0 = current. */
@@ -1366,6 +1393,11 @@ ZETCD_CALL(role_list, ZETCD_ROLE_LIST_REQUEST)
 ZETCD_CALL(limit_set, ZETCD_LIMIT_SET_REQUEST)
 /** Asks for all limits. */
 ZETCD_CALL(limit_list, ZETCD_LIMIT_LIST_REQUEST)
+/**
+ * Asks for the serving member's verdict on the cluster; needs neither a leader nor a user. Since
+ * zetcd 0.3.0.
+ */
+ZETCD_CALL(health, ZETCD_HEALTH_REQUEST)
 
 #undef ZETCD_CALL
 #endif

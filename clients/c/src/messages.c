@@ -373,6 +373,15 @@ static const message_field fields_status_response[] = {
 };
 const message_type type_status_response = {"StatusResponse", 95, sizeof(zetcd_status_response), fields_status_response, 12};
 
+const message_type type_health_request = {"HealthRequest", 17, sizeof(zetcd_health_request), NULL, 0};
+
+static const message_field fields_health_response[] = {
+    FIELD(zetcd_health_response, header, REQUIRED, KIND_MESSAGE, SHAPE_ONE, &type_response_header),
+    FIELD(zetcd_health_response, verdict, REQUIRED, KIND_STR, SHAPE_ONE, NULL),
+    ARRAY(zetcd_health_response, removed, OPTIONAL, KIND_MESSAGE, &type_member),
+};
+const message_type type_health_response = {"HealthResponse", 81, sizeof(zetcd_health_response), fields_health_response, 3};
+
 static const message_field fields_hash_kv_request[] = {
     FIELD(zetcd_hash_kv_request, revision, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
 };
@@ -710,6 +719,8 @@ const message_type *const message_types[] = {
     &type_member_promote_response,
     &type_status_request,
     &type_status_response,
+    &type_health_request,
+    &type_health_response,
     &type_hash_kv_request,
     &type_hash_kv_response,
     &type_move_leader_request,
@@ -807,6 +818,7 @@ const request_type request_types[] = {
     {&type_role_list_request, &type_role_list_response, REPEAT_ALWAYS},
     {&type_limit_set_request, &type_limit_set_response, REPEAT_NEVER},
     {&type_limit_list_request, &type_limit_list_response, REPEAT_NEVER},
+    {&type_health_request, &type_health_response, REPEAT_ALWAYS},
     {NULL, NULL, REPEAT_NEVER},
 };
 

@@ -200,6 +200,8 @@ extern const message_type type_member_promote_request;
 extern const message_type type_member_promote_response;
 extern const message_type type_status_request;
 extern const message_type type_status_response;
+extern const message_type type_health_request;
+extern const message_type type_health_response;
 extern const message_type type_hash_kv_request;
 extern const message_type type_hash_kv_response;
 extern const message_type type_move_leader_request;

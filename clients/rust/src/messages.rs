@@ -395,6 +395,20 @@ messages! {
         hash_revision: i64,
     }
 
+    /// Asks for the serving member's verdict on the cluster; needs neither a leader nor a user. Since zetcd 0.3.0.
+    HealthRequest = 17 {
+    }
+
+    /// Answers HealthRequest.
+    HealthResponse = 81 {
+        /// Where the store stood.
+        header: ResponseHeader,
+        /// A JSON object; docs/monitoring.md has its fields.
+        verdict: String,
+        /// The members that were removed, by id; empty while authentication is on and nobody has logged in.
+        removed: Vec<Member> = Default::default(),
+    }
+
     /// Creates a lease.
     LeaseGrantRequest = 10 {
         /// Seconds; raised silently to the minimum TTL.
@@ -1084,6 +1098,7 @@ requests! {
     RoleListRequest => RoleListResponse, |_| true;
     LimitSetRequest => LimitSetResponse, |_| false;
     LimitListRequest => LimitListResponse, |_| false;
+    HealthRequest => HealthResponse, |_| true;
 }
 
 catalogue! {

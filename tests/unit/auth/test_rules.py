@@ -89,6 +89,7 @@ SHAPES: Final[list[tuple[_Make, str]]] = [
     (lambda _k, _e: cluster.MemberUpdateRequest(1, ("http://a:1",)), "+"),
     (lambda _k, _e: cluster.MemberPromoteRequest(1), "+"),
     (lambda _k, _e: cluster.StatusRequest(), "-"),
+    (lambda _k, _e: cluster.HealthRequest(), ""),
     (lambda _k, _e: cluster.AlarmRequest(), "-"),
     (lambda _k, _e: cluster.AlarmRequest(cluster.AlarmAction.DEACTIVATE), "+"),
     (lambda _k, _e: cluster.AlarmRequest(cluster.AlarmAction.ACTIVATE), "+"),

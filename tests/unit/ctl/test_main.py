@@ -19,6 +19,9 @@ from zetcd.messages.client import FrameType
 from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
 
+#: Names of members are looked up, and nobody answers.
+NOBODY = ("--endpoints=tcp://127.0.0.1:9", "--command-timeout=100ms")
+
 
 def ctl(
     server: ScriptedServer,
@@ -163,8 +166,8 @@ def test_an_error_of_the_server_is_printed_with_its_text() -> None:
         (["compaction", "9" * 20], Exit.BAD_ARGUMENTS),
         (["lease", "grant", "9" * 20], Exit.BAD_ARGUMENTS),
         (["lease", "revoke", "f" * 17], Exit.BAD_ARGUMENTS),
-        (["move-leader", "f" * 17], Exit.BAD_ARGUMENTS),
-        (["move-leader", "leader"], Exit.BAD_ARGUMENTS),
+        (["move-leader", "f" * 17, *NOBODY], Exit.BAD_ARGUMENTS),
+        (["move-leader", "leader", *NOBODY], Exit.BAD_ARGUMENTS),
         (["get", "a", "--rev=" + "9" * 20], Exit.ERROR),
         (["watch", "a", "--rev=soon"], Exit.ERROR),
         (["lock"], Exit.BAD_ARGUMENTS),
@@ -215,10 +218,15 @@ def test_what_is_not_implemented_says_so(
         (["add", "n", "tcp://h:1"], "too many arguments, did you mean --peer-urls=tcp://h:1"),
         (["remove"], "member ID is not provided"),
         (["remove", "1", "2"], "member ID is not provided"),
-        (["remove", "xyz"], "bad member ID arg"),
+        (["remove", "xyz", *NOBODY], "bad member ID arg"),
         (["update", "1"], "member peer urls not provided"),
         (["update", "--peer-urls=tcp://h:1"], "member ID is not provided"),
-        (["promote", "1ffffffffffffffff"], "bad member ID arg"),
+        (["replace"], "needs one argument"),
+        (["replace", "n", "--peer-urls=h:2380"], "--peer-urls has 'h:2380'"),
+        (["replace", "n", "--peer-urls=https://h"], "--peer-urls has 'https://h'"),
+        # As before there was `replace`.
+        (["re"], "member ID is not provided"),
+        (["promote", "1ffffffffffffffff", *NOBODY], "bad member ID arg"),
     ],
 )
 def test_a_change_of_members_that_is_not_complete_is_refused_here(

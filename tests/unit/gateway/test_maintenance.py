@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.datadriven.health_text import described, view_of
 from tests.unit.gateway.stage import ALICE, BOB, NODE, TERM, Stage
 from zetcd.errors import (
     BadLeaderTransferee,
@@ -12,9 +13,12 @@ from zetcd.errors import (
     SnapshotUnavailable,
     TimeoutLeaderTransfer,
 )
+from zetcd.health.verdict import from_json
 from zetcd.messages.cluster import (
+    AlarmRequest,
     DefragmentRequest,
     DefragmentResponse,
+    HealthRequest,
     MoveLeaderRequest,
     MoveLeaderResponse,
     SnapshotReadRequest,
@@ -155,3 +159,25 @@ def test_parts_of_a_snapshot_are_the_snapshot_actors_matter(stage: Stage) -> Non
     assert answer.version == "3.6.0"
     assert stage.error(second).detail == "not there any more"
     assert stage.error(lost).number == SnapshotUnavailable.number
+
+
+def test_a_verdict_that_is_asked_for_late_gets_a_question_of_its_own(stage: Stage) -> None:
+    stage.request(StatusRequest())
+    stage.turn()
+    [first] = stage.taken(RaftStatusRequest)
+    request_id = stage.request(HealthRequest())
+    stage.step_node(RaftStatus(first.request_id, NODE, 7, 0, Role.FOLLOWER, 11, 10, 12))
+    stage.turn()
+    [second] = stage.taken(RaftStatusRequest)
+    assert (first.wants_view, second.wants_view) == (False, True)
+    view = view_of(described("a leader\nb\nc down"))
+    stage.step_node(RaftStatus(second.request_id, NODE, 7, 0, Role.LEADER, 11, 10, 12, view=view))
+    stage.turn()
+    assert from_json(stage.answer(request_id).verdict).status == "at-risk"
+
+
+def test_a_member_without_a_vote_refuses_the_alarm_list_of_endpoint_health(stage: Stage) -> None:
+    stage.step_node(LeaderInfo(7, NODE + 1, Role.FOLLOWER, is_recovering=True))
+    request_id = stage.request(AlarmRequest())
+    stage.turn()
+    assert "no vote" in stage.answer(request_id).detail

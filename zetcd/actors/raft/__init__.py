@@ -12,6 +12,7 @@ How it works
     log_release     how much of the log may be deleted
     new_log         logs which members a member without a leader waits for
     lost_log        logs that this member's log was lost, and how to join again
+    health          exchanges health reports with the other members
     figures         what raft measures
 
 Not implemented

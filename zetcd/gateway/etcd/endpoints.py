@@ -1,4 +1,4 @@
-"""Responsible for what is asked over HTTP beside calls: version, health, readiness, metrics, variables.
+"""What is asked over HTTP beside calls: version, health, readiness, metrics, variables.
 
 Bodies, statuses and names are etcd's; probes of orchestrators and dashboards depend on them. A check
 that has to read is a generator: it yields the read and is sent its error, or None.
@@ -15,9 +15,11 @@ import msgspec
 from zetcd.errors import NoLeader, ZetcdError
 from zetcd.gateway.etcd.debug import PPROF_PATHS, VARS, pprof_answer, this_process
 from zetcd.gateway.etcd.replies import EtcdReplies
+from zetcd.gateway.maintenance import NO_VOTE
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.transport.http import Answer, HttpRequest, HttpTransport, Request, Surface
 from zetcd.gateway.transport.http.writing import JSON, NO_SNIFF, TEXT, text_error
+from zetcd.health import Verdict, Writes
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.kv import RangeRequest, RangeResponse
@@ -28,6 +30,7 @@ from zetcd.version import CLUSTER_VERSION
 #: A key like any other; whether it is there does not matter.
 _PROBE_KEY: Final = b"health"
 _METRICS: Final = "/metrics"
+_VERDICT: Final = "/health/cluster"
 
 Probe = Generator[RangeRequest, ZetcdError | None, Answer]
 _Reading = Generator[RangeRequest, ZetcdError | None, str]
@@ -54,6 +57,11 @@ class Standing(Protocol):
     @property
     def is_learner(self) -> bool:
         """Whether this member has no vote."""
+        ...
+
+    @property
+    def is_recovering(self) -> bool:
+        """Whether this member's log is new and has no vote yet."""
         ...
 
     def alarms(self) -> tuple[AlarmType, ...]:
@@ -113,7 +121,9 @@ def _is_uncorrupted(standing: Standing) -> _Reading:
 
 def _is_voter(standing: Standing) -> _Reading:
     yield from ()
-    return "not supported for learner" if standing.is_learner else ""
+    if standing.is_learner:
+        return "not supported for learner"
+    return NO_VOTE if standing.is_recovering else ""
 
 
 _Check = Callable[[Standing], _Reading]
@@ -130,6 +140,7 @@ _CHECKS: Final[Mapping[str, Mapping[str, _Check]]] = {
 _MONITORING: Final = frozenset(
     {
         "/health",
+        _VERDICT,
         *(f"/{kind}" for kind in _CHECKS),
         *(f"/{kind}/{name}" for kind, checks in _CHECKS.items() for name in checks),
         _METRICS,
@@ -189,8 +200,16 @@ def _health_problem(request: Request, standing: Standing) -> _Reading:
     serializable = request.query_values("serializable")[:1] == ("true",)
     if not serializable and not standing.has_leader:
         return "RAFT NO LEADER"
+    if not serializable and standing.is_recovering and not standing.is_learner:
+        return "RAFT NO VOTE"
     reason = yield from _read(standing, serializable=serializable)
     return f"RANGE ERROR:{reason}" if reason else ""
+
+
+def _verdict_answer(node: NodeFigures) -> Answer:
+    """Return the verdict on the cluster, with status 503 unless writes work."""
+    writes = msgspec.json.decode(node.verdict, type=Verdict).writes
+    return Answer(200 if writes is Writes.WORK else 503, JSON, node.verdict + b"\n", NO_SNIFF)
 
 
 class Endpoints:
@@ -215,7 +234,7 @@ class Endpoints:
         self._waiting: dict[int, tuple[int, Probe]] = {}
         self._request_ids: dict[int, int] = {}
         #: Requests that wait for the supervisor's figures: until when, and what they become.
-        self._scrapes: dict[int, tuple[float, Callable[[Sequence[Figure]], Answer]]] = {}
+        self._scrapes: dict[int, tuple[float, Callable[[NodeFigures], Answer]]] = {}
         self.figures = HealthFigures()
 
     def handle(self, asked: HttpRequest) -> None:
@@ -226,7 +245,9 @@ class Endpoints:
         elif request.path == _METRICS:
             self._scrape(asked.token, self._metrics)
         elif request.path == VARS:
-            self._scrape(asked.token, self._standing.variables)
+            self._scrape(asked.token, lambda node: self._standing.variables(node.figures))
+        elif request.path == _VERDICT:
+            self._scrape(asked.token, _verdict_answer)
         elif request.path in PPROF_PATHS:
             self._http.respond(asked.token, pprof_answer(request.path, this_process()))
         elif request.path == "/version":
@@ -287,11 +308,11 @@ class Endpoints:
 
     # --- figures ------------------------------------------------------------------------------------
 
-    def _scrape(self, token: int, become: Callable[[Sequence[Figure]], Answer]) -> None:
+    def _scrape(self, token: int, become: Callable[[NodeFigures], Answer]) -> None:
         self._scrapes[token] = (self._standing.ask_figures(token), become)
 
-    def _metrics(self, figures: Sequence[Figure]) -> Answer:
-        text = exposition((*figures, *self._standing.own_figures()))
+    def _metrics(self, node: NodeFigures) -> Answer:
+        text = exposition((*node.figures, *self._standing.own_figures()))
         return Answer(200, CONTENT_TYPE, text)
 
     def node_figures(self, message: NodeFigures) -> None:
@@ -299,7 +320,7 @@ class Endpoints:
         waiting = self._scrapes.pop(message.request_id, None)
         if waiting is not None:
             _, become = waiting
-            self._http.respond(message.request_id, become(message.figures))
+            self._http.respond(message.request_id, become(message))
 
     def advance(self, now: float) -> None:
         """Give up what the supervisor does not answer."""

@@ -70,7 +70,7 @@ from zetcd.gateway.transport.http import Answer as HttpAnswer
 from zetcd.gateway.transport.http import HttpEvent, HttpOptions, HttpRequest, HttpTransport
 from zetcd.messages.auth import AuthStatusRequest, Caller
 from zetcd.messages.base import Message
-from zetcd.messages.cluster import AlarmType, StatusRequest
+from zetcd.messages.cluster import AlarmType, HealthRequest, StatusRequest
 from zetcd.messages.kv import RangeRequest
 from zetcd.messages.node import (
     ActorRole,
@@ -282,7 +282,7 @@ class EtcdGateway(Gateway):
             raise NoLeader
         if self._info.is_learner and not (
             request is None
-            or type(request) is StatusRequest
+            or type(request) in (StatusRequest, HealthRequest)
             or (type(request) is RangeRequest and request.serializable)
         ):
             raise NotSupportedForLearner
@@ -401,6 +401,11 @@ class EtcdGateway(Gateway):
     def is_learner(self) -> bool:
         """Whether this member has no vote."""
         return self._info.is_learner
+
+    @property
+    def is_recovering(self) -> bool:
+        """Whether this member's log is new and has no vote yet."""
+        return self._info.is_recovering
 
     def alarms(self) -> tuple[AlarmType, ...]:
         """Return the alarms that are on."""

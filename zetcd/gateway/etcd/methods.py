@@ -10,6 +10,9 @@ from google.protobuf.descriptor import FileDescriptor
 from zetcd.gateway.etcd.proto import health_pb2, rpc_pb2, v3election_pb2, v3lock_pb2
 from zetcd.gateway.transport.grpc import HandlingTimes, Method, MethodFigures
 
+#: zetcd's own method. Its messages are so small that they have no .proto: docs/monitoring.md has their fields.
+HEALTH_PATH: Final = "/zetcdpb.Health/Verdict"
+
 _FILES: Final[tuple[FileDescriptor, ...]] = (
     rpc_pb2.DESCRIPTOR,
     v3lock_pb2.DESCRIPTOR,
@@ -34,4 +37,6 @@ def etcd_methods(handling_clock: Callable[[], float] | None = None) -> dict[str,
         for service in file.services_by_name.values()
         for method in service.methods
     ]
+    times = handling_clock and HandlingTimes(handling_clock)
+    methods.append(Method(HEALTH_PATH, figures=MethodFigures(times=times)))
     return {method.path: method for method in methods}

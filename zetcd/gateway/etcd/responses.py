@@ -19,6 +19,7 @@ from zetcd.messages.cluster import (
     AlarmResponse,
     DefragmentResponse,
     HashKVResponse,
+    HealthResponse,
     Member,
     MemberAddResponse,
     MemberListResponse,
@@ -47,7 +48,7 @@ from zetcd.messages.lease import (
     LeaseTimeToLiveResponse,
 )
 from zetcd.scalars import NodeID, Revision, Term
-from zetcd.varint import varint
+from zetcd.varint import octets_field, varint
 
 #: Tag of field 1, length-delimited: every response's header.
 _HEADER_TAG: Final = b"\x0a"
@@ -193,6 +194,7 @@ class Responses:
             MemberUpdateResponse: self.member_list,
             MemberPromoteResponse: self.member_list,
             StatusResponse: self.status,
+            HealthResponse: self.health,
             HashKVResponse: self.hash_kv,
             DefragmentResponse: self.without_header,
             MoveLeaderResponse: self.without_header,
@@ -338,6 +340,12 @@ class Responses:
             downgradeInfo=pb.DowngradeInfo(),
         )
         return self.header(response.header) + rest.SerializeToString()
+
+    def health(self, response: HealthResponse) -> bytes:
+        """Return the answer of zetcd's own method: header, verdict and removed members."""
+        removed = [octets_field(3, member(each).SerializeToString()) for each in response.removed]
+        verdict = octets_field(2, response.verdict.encode())
+        return b"".join([self.header(response.header), verdict, *removed])
 
     def hash_kv(self, response: HashKVResponse) -> bytes:
         """Return a HashKVResponse."""

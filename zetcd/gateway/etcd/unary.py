@@ -16,6 +16,7 @@ from zetcd.errors import NotImplementedYet, ZetcdError
 from zetcd.gateway.etcd import election, lock, requests, snapshots
 from zetcd.gateway.etcd.auth_messages import AUTH_REQUESTS
 from zetcd.gateway.etcd.call_transport import CallTransport
+from zetcd.gateway.etcd.methods import HEALTH_PATH
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.proto import v3election_pb2, v3lock_pb2
 from zetcd.gateway.etcd.ranges import RangeAsker, RangeStreamAsker, can_stream
@@ -25,7 +26,7 @@ from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import status_of
 from zetcd.gateway.pending import Pending
 from zetcd.messages.base import Message
-from zetcd.messages.cluster import StatusRequest
+from zetcd.messages.cluster import HealthRequest, StatusRequest
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse
 
 P = TypeVar("P", bound=ProtoMessage)
@@ -130,7 +131,7 @@ def unary_methods(
         f"/etcdserverpb.{service}/{method}": unary
         for service, methods in tables.items()
         for method, unary in methods.items()
-    }
+    } | {HEALTH_PATH: Unary(lambda _message: HealthRequest(), usual)}
 
 
 #: Bytes of a call → the recipe that serves it.

@@ -33,6 +33,7 @@ class Member:
     missing: tuple[str, ...] = ()
     has_cluster_version: bool = True
     is_learner: bool = False
+    is_recovering: bool = False
     on: tuple[AlarmType, ...] = ()
     replies: EtcdReplies = field(default_factory=lambda: EtcdReplies(Transport([])))
     reads: list[Pending] = field(default_factory=list)
@@ -213,6 +214,28 @@ def test_only_get(path: str, method: str) -> None:
             503,
             b"[-]non_learner failed: not supported for learner\n\n",
         ),
+        (
+            "/readyz/non_learner",
+            Member(is_recovering=True),
+            None,
+            503,
+            b"[-]non_learner failed: this member has a new log, and no vote until a leader admits it\n\n",
+        ),
+        (
+            "/health",
+            Member(is_recovering=True),
+            None,
+            503,
+            b'{"health":"false","reason":"RAFT NO VOTE"}\n',
+        ),
+        (
+            "/health?serializable=true",
+            Member(is_recovering=True),
+            None,
+            200,
+            b'{"health":"true","reason":""}',
+        ),
+        ("/livez", Member(is_recovering=True), None, 200, b"ok\n"),
         ("/readyz/non_learner?verbose", Member(), None, 200, b"[+]non_learner ok\nok\n"),
     ],
 )

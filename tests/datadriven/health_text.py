@@ -1,0 +1,106 @@
+"""Builds what a member knows of its cluster from one line for each member.
+
+A line is a name and any of these words:
+
+    leader  learner  recovering  unfit  removed
+    down        it does not run
+    unstarted   it was added and has never run
+    old         it runs a version that sends no report
+    unheard     it runs, and the leader does not hear it
+    unreached   it runs, and the judging member does not reach it
+    lag=N  stalled=SECONDS  elections=N  restarts=N  fsync=MS  store=PERCENT  expires=DAYS
+    alarm=NAME,NAME  version=V  url=URL
+"""
+
+from __future__ import annotations
+
+import codecs
+
+from zetcd.messages.cluster import AlarmMember, AlarmType, Member
+from zetcd.messages.health import ClusterView, Follower, MemberReport, NodeCondition
+
+#: 2030-01-01.
+NOW = 1_893_456_000
+QUOTA = 100 * 2**20
+
+
+class Described:
+    """One line."""
+
+    def __init__(self, number, line):
+        name, *words = line.split()
+        self.id = 0xA0 + number
+        self.name = codecs.decode(name, "unicode_escape")
+        self.words = dict(word.partition("=")[::2] for word in words)
+
+    def has(self, *words):
+        return any(word in self.words for word in words)
+
+    def number(self, word):
+        return int(self.words.get(word, 0))
+
+    def member(self):
+        url = self.words.get("url", f"https://{self.name}:2380")
+        name = "" if self.has("unstarted") else self.name
+        return Member(self.id, name, (url,), is_learner=self.has("learner"))
+
+    def follower(self):
+        return Follower(
+            self.id,
+            is_learner=self.has("learner"),
+            is_heard=not self.has("down", "unstarted", "unheard"),
+            is_recovering=self.has("recovering"),
+            is_fit=not self.has("unfit"),
+            lag=self.number("lag"),
+            is_behind=self.has("lag"),
+        )
+
+    def report(self, lines):
+        leader = next((each for each in lines if each.has("leader")), None)
+        alarms = [
+            AlarmMember(each.id, AlarmType[name])
+            for each in lines
+            for name in filter(None, each.words.get("alarm", "").split(","))
+        ]
+        expires = NOW + 86_400 * self.number("expires")
+        condition = NodeCondition(
+            tuple(alarms),
+            QUOTA * int(self.words.get("store", 1)) // 100,
+            QUOTA,
+            self.number("fsync"),
+            (("peer cert-file", expires),) if self.has("expires") else (),
+            (("apply-0", self.number("restarts")),),
+        )
+        followers = [each.follower() for each in lines if each is not self]
+        return MemberReport(
+            self.id,
+            self.name,
+            self.words.get("version", "0.3.0"),
+            term=2,
+            leader=leader.id if leader else 0,
+            is_recovering=self.has("recovering"),
+            is_fit=not self.has("unfit"),
+            condition=condition,
+            elections=self.number("elections"),
+            followers=tuple(followers) if self is leader else (),
+            stalled_seconds=self.number("stalled"),
+        )
+
+
+def described(text):
+    return [Described(number, line) for number, line in enumerate(text.splitlines(), 1)]
+
+
+def view_of(lines, at=0):
+    """Return the view of the member in one line."""
+    own, lines = lines[at], [each for each in lines if not each.has("removed")]
+    reached = [
+        each for each in lines if each is not own and not each.has("down", "unstarted", "unreached")
+    ]
+    return ClusterView(
+        0xC1,
+        own.report(lines),
+        tuple(each.member() for each in lines),
+        tuple(each.report(lines) for each in reached if not each.has("old")),
+        tuple(each.id for each in reached),
+    )

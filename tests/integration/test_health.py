@@ -1,0 +1,169 @@
+"""The verdict and ``member replace`` on real members, as an operator types them."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+import sys
+import urllib.error
+import urllib.request
+
+import pytest
+
+from tests.integration.cluster import PATIENCE_SECONDS, Cluster, client_of, wait_until
+from tests.integration.test_zetcdctl import Control
+from zetcd import __version__
+from zetcd.client import Client
+from zetcd.commands.status import usual_replies
+from zetcd.messages.cluster import HealthRequest, HealthResponse
+
+pytestmark = pytest.mark.integration
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    with Cluster(tmp_path) as running:
+        yield running
+
+
+def web(node):
+    return f"http://127.0.0.1:{node.client_port}"
+
+
+def get(node, path):
+    try:
+        with urllib.request.urlopen(web(node) + path, timeout=PATIENCE_SECONDS) as answer:
+            return answer.status, answer.read().decode()
+    except urllib.error.HTTPError as error:
+        with error:
+            return error.code, error.read().decode()
+
+
+def zetcd_status(node, *flags):
+    command = [sys.executable, "-m", "zetcd", "status", str(node.config_path), *flags]
+    return subprocess.run(command, capture_output=True, check=False, text=True, timeout=60)
+
+
+def eventually(run, holds):
+    """Return the first result that holds: a busy machine may make a member seem absent for a moment."""
+    results = []
+    wait_until(lambda: results.append(run()) or holds(results[-1]), "the verdict")
+    return results[-1]
+
+
+def states(node):
+    return {each.name: each.state for each in node.status().verdict.members}
+
+
+def wait_all_ok(node, count=3):
+    wait_until(lambda: list(states(node).values()) == ["ok"] * count, "all members are ok")
+
+
+def test_the_verdict_follows_failures_down_to_a_lost_quorum_with_users_on(
+    cluster, tmp_path, monkeypatch
+):
+    first, second, third = cluster.nodes
+    native, etcd = Control([first.endpoint]), Control([web(first)])
+    with client_of(cluster, 30) as client:
+        client.user_add("root", "secret")
+        client.user_grant_role("root", "root")
+        client.auth_enable()
+    whole = eventually(
+        lambda: native.json("status"),
+        lambda seen: seen["failures_tolerated"] == 1 and all(m["version"] for m in seen["members"]),
+    )
+    assert [each["version"] for each in whole["members"]] == [__version__] * 3
+    monkeypatch.chdir(tmp_path)
+    found = usual_replies(tmp_path / "no-config.toml")
+    assert first.process.pid in [each.status.pid for each in found if each.status]
+    assert [each.name for each in usual_replies(second.config_path)] == ["node1"]
+
+    third.kill()
+    done = eventually(lambda: etcd.run("status", "--check"), lambda done: done.returncode == 21)
+    assert done.stdout.startswith("One more failure can stop writes.")
+    done = eventually(lambda: zetcd_status(first), lambda done: "replace node2" in done.stdout)
+    assert done.returncode == 0
+    at_risk = 'zetcd_cluster_status{status="at-risk"} 1'
+    wait_until(lambda: at_risk in get(first, "/metrics")[1], "the metric")
+
+    second.kill()
+    wait_until(lambda: not first.status().leader and states(first)["node1"] == "missing", "alone")
+    summary = "Writes through node0 are stopped. It reaches 1 of 3 voting members; 2 are needed."
+    for control in (native, etcd):
+        # Nobody can log in now.
+        done = control.run("status", "--user=root:secret", "--command-timeout=30s")
+        assert (done.returncode, done.stdout.splitlines()[0]) == (0, summary)
+        assert "zetcdctl member" not in done.stdout
+    assert zetcd_status(first, "--check").returncode == 22
+    assert json.loads(zetcd_status(first, "-w", "json").stdout)[0]["verdict"]["summary"] == summary
+    code, body = get(first, "/health/cluster")
+    assert (code, json.loads(body)["writes"]) == (503, "stopped")
+    assert Control([third.endpoint]).run("status", "--check").returncode == 23
+
+
+def test_a_replacement_is_refused_interrupted_resumed_and_not_repeated(cluster):
+    first, second, third = cluster.nodes
+    control = Control([web(each) for each in reversed(cluster.nodes)])
+    with client_of(cluster, 30) as client:
+        client.put(b"kept", b"yes")
+        old_id = third.config.member_id()
+    third.kill()
+    wait_until(lambda: states(first)["node2"] == "missing", "node2 is missed")
+    refused = control.run("member", "replace", "node1", "--even-if-running")
+    assert refused.returncode == 1
+    assert "quorum" in refused.stderr
+    assert "Nothing was changed." in refused.stderr
+
+    with control.started("member", "replace", "node2") as running:
+        lines = running.lines(1)
+        while "Waiting for node2 to start" not in lines[-1]:
+            lines += running.lines(1)
+        assert running.interrupt() == 5
+    settings = [each[2:] for each in lines if each.startswith("# ") and " = " in each]
+    shutil.rmtree(third.data_dir)
+    # The printed ports of clients follow from the peer port, and may be taken here.
+    chosen = [each.strip() for each in settings if each.startswith("initial-cluster")]
+    third.write_config(chosen[0].split('"')[1], chosen[1])
+    third.start()
+    resumed = control.run("member", "replace", "node2")
+    assert resumed.returncode == 0, resumed
+    assert "node2 is replaced" in resumed.stderr
+
+    wait_all_ok(first)
+    with client_of(cluster, 30) as client:
+        members = client.member_list().members
+        removed = client.call(HealthRequest(), HealthResponse).removed
+    assert sorted(each.name for each in members if not each.is_learner) == [
+        "node0",
+        "node1",
+        "node2",
+    ]
+    assert [each.id for each in removed] == [old_id]
+    again = control.run("member", "replace", "node2")
+    assert (again.returncode, again.stderr[:13]) == (0, "Nothing to do")
+    with Client(third.endpoint, timeout=30) as client:
+        assert client.get(b"kept").kvs[0].value == b"yes"
+        assert client.member_list().members == members
+
+    assert control.run("member", "remove", "node7").returncode == 128
+    assert "updated" in control("member", "update", "node1", f"--peer-urls={second.peer_url}")
+    eventually(lambda: control.run("move-leader", "node1"), lambda done: done.returncode == 0)
+    assert "removed" in Control([first.endpoint])("member", "remove", "node2")
+
+
+def test_members_that_came_back_empty_pass_no_probe_and_are_not_counted(cluster):
+    leader = cluster.leader()
+    followers = cluster.followers()
+    for node in followers:
+        node.kill()
+    for node in followers:
+        shutil.rmtree(node.data_dir)
+        node.start()
+    wanted = {leader.name: "ok"} | {node.name: "recovering" for node in followers}
+    wait_until(lambda: states(leader) == wanted, "both are known to have no vote")
+    verdict = leader.status().verdict
+    assert (verdict.writes, verdict.failures_tolerated) == ("stopped", 0)
+    assert f"Keep the data of {leader.name}" in zetcd_status(leader).stdout
+    done = Control([web(followers[0])]).run("endpoint", "health", "--command-timeout=1s")
+    assert done.returncode == 1

@@ -1,0 +1,99 @@
+"""Verdicts on every combination of states are true, and their advice is safe."""
+
+from __future__ import annotations
+
+import itertools
+
+import msgspec
+import pytest
+
+from tests.datadriven.health_text import NOW, described, view_of
+from zetcd.errors import BadFrame
+from zetcd.health import Status, Writes, judge, most_informed
+from zetcd.health.replacement import Action, Order, next_move
+from zetcd.health.verdict import from_json
+from zetcd.messages.health import ClusterView, MemberReport
+
+STATES = ("", "down", "unstarted", "recovering", "lag=5", "unfit", "learner", "learner down")
+
+
+def clusters():
+    for size in range(5):
+        for first in ("leader", "", "recovering"):
+            for others in itertools.combinations_with_replacement(STATES, size):
+                yield described("\n".join(f"n{n} {s}" for n, s in enumerate((first, *others))))
+
+
+def can_write(voters, failed=()):
+    voting = [each for each in voters if not each.has("down", "unstarted", "recovering")]
+    return 2 * sum(each not in failed for each in voting) > len(voters)
+
+
+def test_writes_are_said_to_work_exactly_if_a_leader_has_a_quorum():
+    for lines in clusters():
+        voters = [each for each in lines if not each.has("learner")]
+        is_writable = lines[0].has("leader") and can_write(voters)
+        assert (judge(view_of(lines), NOW).writes is Writes.WORK) == is_writable
+
+
+def test_any_of_the_tolerated_failures_leaves_a_quorum():
+    tried = 0
+    for lines in clusters():
+        voters = [each for each in lines if not each.has("learner")]
+        tolerated = judge(view_of(lines), NOW).failures_tolerated
+        for failed in itertools.combinations(voters, tolerated) if tolerated else ():
+            tried += 1
+            assert can_write(voters, failed)
+    assert tried > 50
+
+
+def test_a_cluster_with_a_voter_that_is_not_well_is_never_healthy():
+    for lines in clusters():
+        if any(each.words.keys() - {"leader"} for each in lines if not each.has("learner")):
+            verdict = judge(view_of(lines), NOW)
+            assert verdict.status is not Status.HEALTHY
+            assert verdict.findings[0].steps
+
+
+def test_a_change_of_the_members_is_advised_only_if_a_quorum_remains():
+    advised = set()
+    for lines in clusters():
+        view = view_of(lines)
+        verdict = judge(view, NOW)
+        for step in (step for finding in verdict.findings for step in finding.steps):
+            if not step.command.startswith("zetcdctl member"):
+                continue
+            _, _, verb, who = step.command.split()
+            advised.add(verb)
+            [target] = [each for each in lines if who in (each.name, f"{each.id:x}")]
+            voters = [each for each in lines if not each.has("learner") and each is not target]
+            assert verdict.writes is Writes.WORK
+            assert can_write([*voters, target] if verb == "promote" else voters)
+            if verb == "replace":
+                assert next_move(Order(who), verdict, view.members, ()).action is Action.REMOVE
+    assert advised == {"promote", "remove", "replace"}
+
+
+def test_the_word_of_a_leader_counts_more_than_that_of_a_member_that_is_cut_off():
+    alone = judge(view_of(described("a\nb down\nc down")), NOW)
+    majority = described("a down\nb\nc leader")
+    follower, leader = (judge(view_of(majority, at), NOW) for at in (1, 2))
+    assert most_informed([alone, follower, leader]) is leader
+    assert most_informed([alone, follower]) is follower
+
+
+def test_members_of_two_clusters_give_no_common_verdict():
+    one = judge(view_of(described("a leader")), NOW)
+    both = most_informed([one, msgspec.structs.replace(one, cluster_id="c2")])
+    assert (both.status, both.findings[0].code) == (Status.UNKNOWN, "different-clusters")
+
+
+def test_a_member_that_knows_no_members_does_not_judge():
+    assert judge(ClusterView(1, MemberReport(1, "a", "0.3.0")), NOW).status is Status.UNKNOWN
+
+
+def test_a_verdict_survives_json():
+    verdict = judge(view_of(described("a leader expires=1\nb\nc down")), NOW)
+    assert from_json(msgspec.json.encode(verdict).decode()) == verdict
+    with pytest.raises(BadFrame, match="verdict cannot be read"):
+        from_json("{}")

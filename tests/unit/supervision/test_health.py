@@ -1,0 +1,53 @@
+"""The supervisor sums its node up, and does not judge by an old view."""
+
+from __future__ import annotations
+
+from tests.datadriven.health_text import NOW, described, view_of
+from zetcd.config import config_from_table
+from zetcd.health import Status, Writes
+from zetcd.messages.cluster import AlarmMember, AlarmType
+from zetcd.messages.node import Figure
+from zetcd.supervision.health import NodeHealth, verdict_figures
+
+VIEW = view_of(described("a leader\nb\nc"))
+
+
+def health():
+    return NodeHealth(config_from_table({}))
+
+
+def test_a_silent_raft_makes_the_verdict_unknown():
+    node = health()
+    assert node.verdict(0, NOW).status is Status.UNKNOWN
+    node.viewed(VIEW, (), {}, 10)
+    assert node.verdict(11, NOW).status is Status.HEALTHY
+    assert "silent for 9 s" in node.verdict(19, NOW).summary
+
+
+def test_alarms_and_certificates_come_from_the_actors_figures():
+    node = health()
+    figures = (
+        Figure("etcd_debugging_server_alarms", 1, ("a1", "NOSPACE")),
+        Figure("zetcd_certificate_expiry_time_seconds", NOW, ("peer", "cert-file")),
+    )
+    condition = node.viewed(VIEW, figures, {}, 0)
+    assert condition.alarms == (AlarmMember(0xA1, AlarmType.NOSPACE),)
+    assert condition.certificates == (("peer cert-file", NOW),)
+    verdict = node.verdict(0, NOW)
+    assert verdict.writes is Writes.REFUSED
+    assert Figure("zetcd_cluster_status", 1, ("unavailable",)) in verdict_figures(verdict)
+    assert Figure("zetcd_cluster_writable", 0) in verdict_figures(verdict)
+
+
+def test_restarts_and_slow_fsyncs_are_forgotten_in_time():
+    node = health()
+
+    def at(now, restarts, seconds, count):
+        fsync = Figure("etcd_disk_wal_fsync_duration_seconds", seconds, (), (count,))
+        condition = node.viewed(VIEW, (fsync,), {"apply-0": restarts}, now)
+        return condition.restarts, condition.fsync_ms
+
+    assert at(0, 0, 0, 0) == ((), 0)
+    assert at(10, 1, 2, 2) == ((("apply-0", 1),), 0)
+    assert at(40, 3, 4, 20) == ((("apply-0", 3),), 200)
+    assert at(1000, 3, 4, 20) == ((), 0)

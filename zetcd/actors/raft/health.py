@@ -1,0 +1,140 @@
+"""Exchanges health reports with the other members, and gathers what a verdict rests on (`zetcd.health`).
+
+A report travels in a `PeerIntroduction` without URLs, which versions before 0.3.0 ignore without a complaint.
+Nothing here influences raft: a report that is lost or wrong only changes what people are shown.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from zetcd import __version__
+from zetcd.actors.raft.peers import Peers
+from zetcd.config import Config
+from zetcd.health.recent import Recent
+from zetcd.messages.codec import encode
+from zetcd.messages.health import ClusterView, Follower, MemberReport, NodeCondition
+from zetcd.messages.node import PeerIntroduction, Role
+from zetcd.raft.raw_node import RawNode
+from zetcd.raft.status import Status
+from zetcd.runtime.peers.links import KIND_CONTROL, PeerLinks
+from zetcd.scalars import Index, NodeID, Term
+
+_INTERVAL_SECONDS: Final = 0.5
+#: A report is used for this time, or for two election timeouts if that is longer.
+_FRESH_SECONDS: Final = 2.0
+#: After this time without a report, a member that is still connected is taken for an earlier version.
+_FORGET_SECONDS: Final = 10.0
+#: A follower is behind if it lacks what was committed this long ago.
+_BEHIND_SECONDS: Final = 5.0
+_ELECTIONS_SECONDS: Final = 900.0
+
+
+class HealthExchange:
+    """The own report and those of the other members."""
+
+    def __init__(self, config: Config, peers: Peers, links: PeerLinks) -> None:
+        """Start without reports."""
+        self._name = config.name
+        self._node_id = config.member_id()
+        self._cluster_id = config.cluster_id()
+        self._fresh_seconds = max(_FRESH_SECONDS, 2 * config.election_timeout / 1000)
+        self._peers = peers
+        self._links = links
+        self._condition = NodeCondition()
+        #: The newest report of each member, and when it came.
+        self._reports: dict[NodeID, tuple[MemberReport, float]] = {}
+        self._next_report = 0.0
+        self._committed = Recent(_BEHIND_SECONDS)
+        #: The commit index, and when it last moved or nothing waited for it.
+        self._progress: tuple[Index, float] = (0, 0.0)
+        self._elections = Recent(_ELECTIONS_SECONDS)
+        self._election_count = 0
+        self._led_term: Term = 0
+
+    def set_condition(self, condition: NodeCondition) -> None:
+        """Take the supervisor's word on this node."""
+        self._condition = condition
+        self._next_report = 0.0
+
+    def received(self, report: MemberReport, now: float) -> None:
+        """Take the report of another member."""
+        if any(each.id == report.id for each in self._peers.table.members()):
+            self._reports[report.id] = (report, now)
+
+    def changed(self) -> None:
+        """Report at the next tick: the leader or the members have changed."""
+        self._next_report = 0.0
+
+    def tick(self, core: RawNode, now: float) -> ClusterView | None:
+        """Send the own report if it is due; then return the view, for the supervisor."""
+        if now < self._next_report:
+            return None
+        self._next_report = now + _INTERVAL_SECONDS
+        view = self.view(core, now)
+        frame = encode(PeerIntroduction(self._node_id, (), report=view.own))
+        for member in self._peers.table.members():
+            if member.id != self._node_id:
+                self._links.send(member.id, frame, kind=KIND_CONTROL)
+        return view
+
+    def view(self, core: RawNode | None, now: float) -> ClusterView:
+        """Return what this member knows now."""
+        if core is None:
+            own = MemberReport(self._node_id, self._name, __version__)
+            return ClusterView(self._cluster_id, own)
+        kept = now - max(_FORGET_SECONDS, self._fresh_seconds)
+        self._reports = {each: held for each, held in self._reports.items() if held[1] > kept}
+        fresh = [each for each, at in self._reports.values() if now - at <= self._fresh_seconds]
+        heard, members = self._peers.connected(now), self._peers.table.table.members
+        # Followers of earlier versions do not talk to each other: only the connection shows them.
+        connected = [
+            each.id
+            for each in members
+            if each.id not in self._reports and self._links.is_connected(each.id)
+        ]
+        own = self._report(core, heard, now)
+        return ClusterView(
+            self._cluster_id, own, members, tuple(fresh), tuple(sorted({*heard, *connected}))
+        )
+
+    def _report(self, core: RawNode, heard: frozenset[NodeID], now: float) -> MemberReport:
+        status = core.status()
+        self._note(status, now)
+        return MemberReport(
+            self._node_id,
+            self._name,
+            __version__,
+            term=status.term,
+            leader=status.leader,
+            applied=status.applied,
+            is_recovering=core.new_log() is not None,
+            is_fit=status.is_fit,
+            condition=self._condition,
+            elections=int(self._elections.growth),
+            followers=tuple(
+                Follower(
+                    each.node_id,
+                    is_learner=each.is_learner,
+                    is_heard=each.node_id in heard,
+                    is_recovering=each.is_mute,
+                    is_fit=each.is_fit,
+                    lag=max(0, status.committed - each.match_index),
+                    is_behind=each.match_index < self._committed.oldest,
+                )
+                for each in status.progress
+            ),
+            stalled_seconds=int(now - self._progress[1]),
+        )
+
+    def _note(self, status: Status, now: float) -> None:
+        """Keep the recent past of commits and elections."""
+        self._committed.note(status.committed, now)
+        is_waiting = status.role is Role.LEADER and status.committed < status.last_index
+        if not is_waiting or status.committed != self._progress[0] or status.term != self._led_term:
+            self._progress = (status.committed, now)
+        if status.leader and status.term != self._led_term:
+            # The leader that a member finds at its start may have been elected long ago.
+            self._election_count += bool(self._led_term)
+            self._led_term = status.term
+        self._elections.note(self._election_count, now)

@@ -1,0 +1,116 @@
+"""The command ``status``: asks every endpoint for its verdict on the cluster, and shows the best informed."""
+
+from __future__ import annotations
+
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+import click
+import msgspec
+
+from zetcd.ctl.cli import Cli, command, duration, emit
+from zetcd.ctl.exits import Exit
+from zetcd.ctl.printer import unsupported
+from zetcd.errors import Code, UnknownMessage, ZetcdError
+from zetcd.health import Finding, Severity, Status, Step, Verdict, most_informed, unknown
+from zetcd.health.text import verdict_text
+from zetcd.health.verdict import EXIT_CODES
+from zetcd.health.words import printable
+
+#: Members report twice a second.
+POLL_SECONDS: Final = 0.5
+_TOO_OLD: Final = "it gives no verdict: that needs zetcd 0.3.0 or later"
+
+
+class Answer(NamedTuple):
+    """What one endpoint has said."""
+
+    endpoint: str
+    #: None: it gave none, and ``error`` says why.
+    verdict: Verdict | None
+    error: str = ""
+
+
+def survey(cli: Cli) -> list[Answer]:
+    """Ask all endpoints at once. Nobody logs in: that would need a quorum."""
+    with ThreadPoolExecutor(len(cli.endpoints)) as threads:
+        return list(threads.map(lambda endpoint: _ask(cli, endpoint), cli.endpoints))
+
+
+def _ask(cli: Cli, endpoint: str) -> Answer:
+    options = cli.anonymous_options((endpoint,))
+    if "command_timeout" not in cli.given:
+        # A member answers from memory: one that is down must not hold the verdict up for long.
+        options = replace(options, timeout=options.connect_timeout)
+    try:
+        with cli.connected(options) as client:
+            return Answer(endpoint, client.health())
+    except ZetcdError as error:
+        is_old = isinstance(error, UnknownMessage) or error.code is Code.UNIMPLEMENTED
+        return Answer(endpoint, None, _TOO_OLD if is_old else str(error))
+
+
+def concluded(answers: list[Answer]) -> Verdict:
+    """Return the best informed verdict, with a note for each endpoint that gave none."""
+    verdicts = [each.verdict for each in answers if each.verdict is not None]
+    notes = [
+        Finding("no-verdict", Severity.NOTE, f"No verdict from {each.endpoint}: {each.error}")
+        for each in answers
+        if each.verdict is None
+    ]
+    if verdicts:
+        best = most_informed(verdicts)
+        return msgspec.structs.replace(best, findings=(*best.findings, *notes))
+    if all(each.error == _TOO_OLD for each in answers):
+        step = Step("Earlier versions and etcd answer this:", "zetcdctl endpoint status -w table")
+    else:
+        step = Step("Check --endpoints, or ask on the machine of a member:", "zetcd status")
+    notes[-1] = msgspec.structs.replace(notes[-1], steps=(step,))
+    return unknown("No endpoint gave a verdict.", notes)
+
+
+@command("status", short_help="Says whether writes work, how many members may fail, and what to do")
+@click.option(
+    "--check",
+    is_flag=True,
+    help="exit with 0 if healthy, 20 warning, 21 at risk, 22 writes do not work, 23 not known",
+)
+@click.option(
+    "--wait",
+    type=duration,
+    metavar="DURATION",
+    help="wait this long for the cluster to be healthy; implies --check",
+)
+@click.pass_obj
+def status(cli: Cli, *, check: bool, wait: float | None) -> int:
+    """Show the verdict on the cluster's health. Needs no quorum and no user."""
+    cli.check()
+    if cli.flags.write_out not in ("simple", "table", "json"):
+        raise unsupported(cli.flags.write_out)
+    answers = _wait_until_healthy(cli, wait or 0.0)
+    verdict = concluded(answers)
+    if cli.flags.write_out == "json":
+        emit(msgspec.json.encode(verdict) + b"\n")
+    else:
+        emit(verdict_text(verdict).encode())
+    if check or wait is not None:
+        return EXIT_CODES[verdict.status]
+    return Exit.SUCCESS if any(each.verdict for each in answers) else Exit.BAD_CONNECTION
+
+
+def _wait_until_healthy(cli: Cli, seconds: float) -> list[Answer]:
+    """Return the last answers; says on stderr what it waits for."""
+    deadline, said = time.monotonic() + seconds, ""
+    while True:
+        answers = survey(cli)
+        verdict = concluded(answers)
+        if verdict.status is Status.HEALTHY or time.monotonic() >= deadline:
+            return answers
+        reason = verdict.findings[0].text if verdict.findings else verdict.summary
+        if reason != said:
+            sys.stderr.write(f"Waiting: {printable(reason)}\n")
+            said = reason
+        time.sleep(POLL_SECONDS)

@@ -1,0 +1,54 @@
+"""The verdict on a cluster's health: whether writes work, how many members may fail, and what to do.
+
+How it works
+    Every member sends the others a report about itself twice a second; the leader's also says how far each
+    follower is. So any member can judge from memory, without a quorum. `judge` turns what one member knows
+    into a `Verdict`. ``zetcd status``, ``zetcdctl status``, ``/health/cluster`` and the metrics all show it.
+
+Invariants
+    - A sentence says only what the judging member knows. Without a leader it speaks of writes through
+      that member: the others may be a majority on the far side of a broken network.
+    - ``failures_tolerated`` is a lower bound. A member counts only if it answers, votes and keeps up.
+    - No step advises to delete data, and none advises a change of the members that costs the quorum.
+
+Files
+    `verdict` has the result, which is also the JSON. `roster` finds the state of each member, `findings` what
+    is wrong and what to do, `judgement` the conclusion. `text` writes a verdict for people, in `words`. `replacement`
+    finds the next step of replacing a member. `recent` keeps the last minutes of a counter.
+
+Worked example
+    >>> from zetcd.messages.cluster import Member
+    >>> from zetcd.messages.health import ClusterView, MemberReport
+    >>> members = tuple(Member(number, f"node{number}") for number in (1, 2, 3))
+    >>> judge(ClusterView(7, MemberReport(1, "node1", "0.3.0"), members), now=0).summary
+    'Writes through node1 are stopped. It reaches 1 of 3 voting members; 2 are needed.'
+
+Not implemented
+    The state of the archive and the free space of disks are not judged: they have alerts of their own.
+"""
+
+from zetcd.health.judgement import judge, most_informed, unknown
+from zetcd.health.verdict import (
+    Finding,
+    MemberHealth,
+    MemberState,
+    Severity,
+    Status,
+    Step,
+    Verdict,
+    Writes,
+)
+
+__all__ = [
+    "Finding",
+    "MemberHealth",
+    "MemberState",
+    "Severity",
+    "Status",
+    "Step",
+    "Verdict",
+    "Writes",
+    "judge",
+    "most_informed",
+    "unknown",
+]

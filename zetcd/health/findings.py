@@ -1,0 +1,263 @@
+"""What is wrong with a cluster, and what to do about it. Each rule is a function of the roster."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from zetcd.health.replacement import refusal_to_replace
+from zetcd.health.roster import Roster
+from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step
+from zetcd.health.words import argument, counted, label, listed, printable, timestamp
+from zetcd.messages.cluster import AlarmType
+
+#: A leader that has committed nothing for this time, though entries wait, counts as stalled.
+STALLED_SECONDS: Final = 5
+_SLOW_FSYNC_MS: Final = 100
+_SPACE_LOW_PERCENT: Final = 80
+#: Within 15 minutes; the same as in deploy/alerts.yml.
+_MANY_ELECTIONS: Final = 4
+_MANY_RESTARTS: Final = 3
+_CERTIFICATE_NOTE_SECONDS: Final = 30 * 86_400
+_CERTIFICATE_WARNING_SECONDS: Final = 7 * 86_400
+
+_START: Final = "systemctl start zetcd"
+_READ_LOG: Final = "journalctl -u zetcd -n 100"
+_COMPACT: Final = "zetcdctl compaction --physical current"
+_LOST_QUORUM: Final = '"Lost quorum" in docs/troubleshooting.md'
+
+
+def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
+    """Return every finding, the most severe first; ``now`` is in seconds since 1970."""
+    found = [
+        *_leadership(roster),
+        *_alarms(roster),
+        *(each for member in roster.members for each in _of_member(member, roster)),
+        *_space(roster),
+        *_disks(roster),
+        *_restarts(roster),
+        *_certificates(roster, now),
+        *_versions(roster),
+    ]
+    return tuple(sorted(found, key=lambda each: list(Severity).index(each.severity)))
+
+
+def _ids(members: Sequence[MemberHealth]) -> tuple[str, ...]:
+    return tuple(each.id for each in members)
+
+
+# --- leader and quorum ----------------------------------------------------------------------------
+
+
+def _leadership(roster: Roster) -> Iterator[Finding]:
+    lead = roster.leader_report
+    if roster.leader is None and (elsewhere := _leader_elsewhere(roster)):
+        step = Step("If this lasts, check the network between the two on the peer port.")
+        text = f"{printable(roster.own.name)} does not reach the leader {label(elsewhere)}."
+        yield Finding("leader-unreachable", Severity.CRITICAL, text, (step,), (elsewhere.id,))
+    elif roster.voting_count < roster.quorum:
+        yield _no_quorum(roster)
+    elif roster.leader is None:
+        step = Step("If no leader is elected within seconds, read each member's log:", _READ_LOG)
+        yield Finding("no-leader", Severity.CRITICAL, "No leader is elected yet.", (step,))
+    elif lead is not None and lead.stalled_seconds >= STALLED_SECONDS:
+        step = Step("Check the members' disks, and read their logs:", _READ_LOG)
+        text = f"Too few members have acknowledged a write for {lead.stalled_seconds} s."
+        yield Finding("commits-stalled", Severity.CRITICAL, text, (step,))
+
+
+def _leader_elsewhere(roster: Roster) -> MemberHealth | None:
+    """Return a leader that is out of reach, and that another member follows in a current term."""
+    followed = [
+        f"{report.leader:x}"
+        for report in roster.reports.values()
+        if report is not roster.own and report.term >= roster.own.term
+    ]
+    return next((each for each in roster.voters if each.id in followed and not each.answers), None)
+
+
+def _no_quorum(roster: Roster) -> Finding:
+    absent = [each for each in roster.voters if not each.answers]
+    recovering = [each for each in roster.voters if each.state is MemberState.RECOVERING]
+    holders = [each for each in roster.voters if each.votes]
+    texts, steps = [], []
+    if absent:
+        texts.append(f"No answer from {listed(absent)}.")
+        steps.append(Step("Start each member that is down, on its machine:", _START))
+        steps.append(Step("If they run, check the network between the members on the peer port."))
+    if recovering:
+        texts.append(f"A new log, and so no vote yet: {listed(recovering)}.")
+        steps.append(Step("The log of each of these says what it waits for:", _READ_LOG))
+    if holders:
+        steps.append(Step(f"Keep the data of {listed(holders)}: it may be the only copy."))
+        steps.append(Step(f"Only if the others' data is lost for good, follow {_LOST_QUORUM}."))
+    ids = _ids([*absent, *recovering])
+    return Finding("no-quorum", Severity.CRITICAL, " ".join(texts), tuple(steps), ids)
+
+
+def _alarms(roster: Roster) -> Iterator[Finding]:
+    corrupt = [f"{each.member_id:x}" for each in roster.alarms if each.alarm is AlarmType.CORRUPT]
+    if corrupt:
+        named = [each for each in roster.members if each.id in corrupt]
+        text = f"The alarm CORRUPT is on{f' for {listed(named)}' if named else ''}."
+        step = Step('Follow "Damaged data" in docs/troubleshooting.md before you disarm it.')
+        yield Finding("alarm-corrupt", Severity.CRITICAL, text, (step,), _ids(named))
+    if any(each.alarm is AlarmType.NOSPACE for each in roster.alarms):
+        text = "The alarm NOSPACE is on: a store has reached its quota."
+        steps = (
+            Step("Delete keys that you do not need, or raise quota-backend-bytes."),
+            Step("Discard the history of all keys; watches that are behind then end:", _COMPACT),
+            Step("Then turn the alarm off:", "zetcdctl alarm disarm"),
+        )
+        # To disarm would turn CORRUPT off, too.
+        is_possible = roster.has_quorum and not corrupt
+        yield Finding("alarm-nospace", Severity.CRITICAL, text, steps if is_possible else ())
+
+
+# --- single members -------------------------------------------------------------------------------
+
+
+def _of_member(member: MemberHealth, roster: Roster) -> Iterator[Finding]:
+    """Yield what keeps a member from counting. Without a quorum, `_no_quorum` has named the voters."""
+    if roster.voting_count < roster.quorum and not (member.is_learner or member.votes):
+        return
+    if not member.answers:
+        yield _absent(member, roster)
+    elif member.is_learner:
+        yield _learner(member, roster)
+    elif member.state is not MemberState.OK:
+        yield _not_counting(member)
+
+
+def _absent(member: MemberHealth, roster: Roster) -> Finding:
+    name, typed = label(member), argument(member, roster.members)
+    if member.id in roster.reports and roster.leader_report is not None:
+        text = f"The leader does not hear {name}."
+        step = Step(f"If {name} runs, check the network between the two on the peer port.")
+        return Finding("member-missing", Severity.WARNING, text, (step,), (member.id,))
+    is_unstarted = member.state is MemberState.UNSTARTED
+    steps = [Step("Start it, on its machine:", _START)]
+    if not is_unstarted:
+        steps.append(Step("If it stops again, or runs already, its log says why:", _READ_LOG))
+    if roster.has_quorum and (is_unstarted or member.is_learner):
+        steps.append(Step("If it will not come:", f"zetcdctl member remove {typed}"))
+    elif roster.has_quorum and not refusal_to_replace(member, roster.members):
+        steps.append(Step("If it is lost for good:", f"zetcdctl member replace {typed}"))
+    who = f"The learner {name}" if member.is_learner else name
+    code, text = "member-missing", f"{who} does not answer."
+    if is_unstarted:
+        who = "learner" if member.is_learner else "member"
+        code, text = "member-unstarted", f"The {who} {name} was added and has not started yet."
+    return Finding(code, Severity.WARNING, text, tuple(steps), (member.id,))
+
+
+def _learner(member: MemberHealth, roster: Roster) -> Finding:
+    text = f"{label(member)} is a learner: it has no vote."
+    if not roster.has_quorum or not all(each.counts for each in roster.voters):
+        return Finding("learner", Severity.NOTE, text, (), (member.id,))
+    when = "To give it one" if member.state is MemberState.OK else "Once it has caught up"
+    step = Step(f"{when}:", f"zetcdctl member promote {argument(member, roster.members)}")
+    # With an even number of voters, its vote would let the cluster survive one more failure.
+    severity = Severity.NOTE if len(roster.voters) % 2 else Severity.WARNING
+    return Finding("learner", severity, text, (step,), (member.id,))
+
+
+def _not_counting(member: MemberHealth) -> Finding:
+    name = label(member)
+    texts = {
+        MemberState.RECOVERING: f"{name} has a new log: it has no vote until a leader admits it.",
+        MemberState.BEHIND: f"{name} is {counted(member.lag or 0, 'entry', 'entries')} behind.",
+        MemberState.SLOW: f"{name} does not keep up with writing or applying the log.",
+    }
+    steps = (
+        Step("Wait, and stop no other member meanwhile."),
+        Step(f"If this lasts, read the log of {name}:", _READ_LOG),
+    )
+    code = f"member-{member.state}"
+    return Finding(code, Severity.WARNING, texts[member.state], steps, (member.id,))
+
+
+# --- what members report about their nodes ----------------------------------------------------------
+
+
+def _space(roster: Roster) -> Iterator[Finding]:
+    if any(each.alarm is AlarmType.NOSPACE for each in roster.alarms):
+        return
+    shares = [
+        ((each.store_bytes or 0) * 100 // each.quota_bytes, each)
+        for each in roster.members
+        if each.quota_bytes
+    ]
+    full = [each for percent, each in shares if percent >= _SPACE_LOW_PERCENT]
+    if full:
+        percent, fullest = max(shares, key=lambda share: share[0])
+        text = f"The store of {label(fullest)} uses {percent} % of its quota."
+        step = Step("Delete keys, shorten auto-compaction-retention, or raise quota-backend-bytes.")
+        yield Finding("space-low", Severity.WARNING, text, (step,), _ids(full))
+
+
+def _disks(roster: Roster) -> Iterator[Finding]:
+    voting = [each for each in roster.voters if each.votes and each.id in roster.reports]
+    slow = {
+        each: milliseconds
+        for each in voting
+        if (milliseconds := roster.reports[each.id].condition.fsync_ms) > _SLOW_FSYNC_MS
+    }
+    if not slow or not roster.has_quorum:
+        return
+    times = ", ".join(f"{label(each)} {milliseconds} ms" for each, milliseconds in slow.items())
+    steps = (Step('See "A slow disk" in docs/troubleshooting.md.'),)
+    if roster.voting_count - len(slow) < roster.quorum:
+        text = f"Every write waits for a slow disk. An fdatasync takes: {times}."
+        yield Finding("writes-slow", Severity.WARNING, text, steps, _ids(list(slow)))
+    else:
+        text = f"An fdatasync takes long: {times}. Writes do not need these disks now."
+        yield Finding("disk-slow", Severity.NOTE, text, steps, _ids(list(slow)))
+
+
+def _restarts(roster: Roster) -> Iterator[Finding]:
+    for member in roster.members:
+        report = roster.reports.get(member.id)
+        for actor, count in report.condition.restarts if report else ():
+            if count >= _MANY_RESTARTS:
+                who = f"The process {printable(actor)} of {label(member)}"
+                text = f"{who} restarted {count} times in 15 minutes."
+                step = Step(f"The log of {label(member)} says why:", _READ_LOG)
+                yield Finding("restarts", Severity.WARNING, text, (step,), (member.id,))
+    elections = max(each.elections for each in roster.reports.values())
+    if elections >= _MANY_ELECTIONS:
+        # Only a note: a rolling restart causes as many, and must not wait for it to pass.
+        step = Step("Unless members were restarted, check their CPU and the network between them.")
+        text = f"A leader was elected {elections} times in 15 minutes."
+        yield Finding("elections", Severity.NOTE, text, (step,))
+
+
+def _certificates(roster: Roster, now: float) -> Iterator[Finding]:
+    for member in roster.members:
+        report = roster.reports.get(member.id)
+        if report is None or not report.condition.certificates:
+            continue
+        use, expires = min(report.condition.certificates, key=lambda each: each[1])
+        left = expires - now
+        if left >= _CERTIFICATE_NOTE_SECONDS:
+            continue
+        code, verb = ("expiring", "expires") if left > 0 else ("expired", "expired")
+        text = (
+            f"A certificate of {label(member)} ({printable(use)}) {verb} at {timestamp(expires)}."
+        )
+        severity = Severity.WARNING if left < _CERTIFICATE_WARNING_SECONDS else Severity.NOTE
+        step = Step("Renew it as docs/security.md describes.")
+        yield Finding(f"certificate-{code}", severity, text, (step,), (member.id,))
+
+
+def _versions(roster: Roster) -> Iterator[Finding]:
+    silent = [each for each in roster.members if each.answers and each.id not in roster.reports]
+    if silent:
+        text = f"No health report from {listed(silent)}. Versions before 0.3.0 send none."
+        if roster.leader in silent:
+            text += " Without the leader's, it is not known whether a member is behind."
+        yield Finding("no-report", Severity.NOTE, text, (), _ids(silent))
+    versions = sorted({each.version for each in roster.members if each.answers and each.version})
+    if len(versions) > 1:
+        text = f"The members run different versions: {printable(', '.join(versions))}."
+        yield Finding("mixed-versions", Severity.NOTE, text)

@@ -1,0 +1,134 @@
+"""The conclusion: whether writes work, how many members may fail, and the sentences that say so."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from zetcd.health.findings import STALLED_SECONDS, findings_of
+from zetcd.health.roster import Roster, roster_of
+from zetcd.health.verdict import Finding, Severity, Status, Step, Verdict, Writes
+from zetcd.health.words import counted, label, printable
+from zetcd.messages.health import ClusterView
+
+
+def judge(view: ClusterView, now: float) -> Verdict:
+    """Return the verdict of the member that has this view; ``now`` is in seconds since 1970."""
+    roster = roster_of(view)
+    if not roster.voters:
+        return unknown(f"{printable(view.own.name)} is starting, and knows no members yet.")
+    findings = findings_of(roster, now)
+    writes = _writes(roster)
+    counting = sum(each.counts for each in roster.members)
+    tolerated = max(0, counting - roster.quorum) if writes in (Writes.WORK, Writes.REFUSED) else 0
+    if writes is not Writes.WORK:
+        status = Status.UNKNOWN if writes is Writes.UNKNOWN else Status.UNAVAILABLE
+    elif not tolerated and counting < len(roster.voters):
+        status = Status.AT_RISK
+    elif any(each.severity is not Severity.NOTE for each in findings):
+        status = Status.WARNING
+    else:
+        status = Status.HEALTHY
+    is_writable = writes is Writes.WORK
+    return Verdict(
+        status=status,
+        writes=writes,
+        summary=_working(roster, status, tolerated) if is_writable else _failing(roster, writes),
+        failures_tolerated=tolerated,
+        voters=len(roster.voters),
+        quorum=roster.quorum,
+        cluster_id=f"{view.cluster_id:x}",
+        seen_by=f"{view.own.id:x}",
+        leader=roster.leader.id if roster.leader else "",
+        term=view.own.term,
+        members=roster.members,
+        findings=findings,
+    )
+
+
+def unknown(reason: str, findings: Sequence[Finding] = ()) -> Verdict:
+    """Return the verdict when no member could judge; ``reason`` is a sentence."""
+    return Verdict(
+        status=Status.UNKNOWN,
+        writes=Writes.UNKNOWN,
+        summary=f"Not known whether writes work. {reason}",
+        findings=tuple(findings),
+    )
+
+
+def most_informed(verdicts: Sequence[Verdict]) -> Verdict:
+    """Return the verdict of the newest leader, else that of the member that reaches the most others."""
+    best = max(
+        verdicts,
+        key=lambda each: (
+            each.writes in (Writes.WORK, Writes.REFUSED),
+            each.term if each.leader else 0,
+            bool(each.leader) and each.leader == each.seen_by,
+            sum(member.answers for member in each.members),
+        ),
+    )
+    clusters = sorted({each.cluster_id for each in verdicts if each.cluster_id})
+    if len(clusters) <= 1:
+        return best
+    text = f"The members that were asked belong to different clusters: {', '.join(clusters)}."
+    step = Step("Ask each of them alone to see which is which. Keep the data of all of them.")
+    split = Finding("different-clusters", Severity.CRITICAL, text, (step,))
+    return unknown("More than one cluster answered.", (split,))
+
+
+def _writes(roster: Roster) -> Writes:
+    lead = roster.leader_report
+    if roster.leader is None:
+        return Writes.STOPPED
+    if not roster.has_quorum:
+        # A leader that has not reported may hear members that the judging one does not.
+        return Writes.UNKNOWN if lead is None else Writes.STOPPED
+    if lead is not None and lead.stalled_seconds >= STALLED_SECONDS:
+        return Writes.STOPPED
+    return Writes.REFUSED if roster.alarms else Writes.WORK
+
+
+def _working(roster: Roster, status: Status, tolerated: int) -> str:
+    voters = len(roster.voters)
+    counting = sum(each.counts for each in roster.voters)
+    if counting < voters:
+        state = f"{counting} of {voters} voting members {'is' if counting == 1 else 'are'} ok."
+    else:
+        state = {1: "", 2: "Both voting members are ok."}.get(
+            voters, f"All {voters} voting members are ok."
+        )
+    if status is Status.AT_RISK:
+        return f"One more failure can stop writes. {state} Writes still work."
+    if tolerated:
+        more = " more" if counting < voters else ""
+        spare = f"{tolerated}{more} can fail without stopping writes."
+    elif voters > 1:
+        spare = "Writes stop if one of them fails."
+    else:
+        spare = "Writes stop if the only voting member fails."
+    if status is Status.WARNING:
+        head = "Writes work, with a problem."
+    else:
+        head = "Healthy." if tolerated else "Healthy, without a spare."
+    return " ".join(filter(None, (head, state, spare)))
+
+
+def _failing(roster: Roster, writes: Writes) -> str:
+    name, voters = printable(roster.own.name), len(roster.voters)
+    if writes is Writes.REFUSED:
+        alarms = " and ".join(sorted({each.alarm.name for each in roster.alarms}))
+        return f"Writes are refused because of an alarm: {alarms}."
+    answering = sum(each.answers for each in roster.voters)
+    reach = f"reaches {answering} of {counted(voters, 'voting member', 'voting members')}"
+    if roster.voting_count < answering:
+        reach += f", of which {roster.voting_count} can vote"
+    needed = f"{counted(roster.quorum, 'is', 'are')} needed"
+    if roster.leader is None:
+        why = needed if roster.voting_count < roster.quorum else "none is known to lead"
+        return f"Writes through {name} are stopped. It {reach}; {why}."
+    leader = label(roster.leader)
+    if writes is Writes.UNKNOWN:
+        return f"Not known whether writes work. {name} follows {leader}, but {reach}; {needed}."
+    if roster.has_quorum:
+        return f"Writes are stopped. The leader {leader} cannot commit them."
+    # The members that it does not reach may have elected another leader.
+    return f"Writes through {name} are stopped. The leader {leader} {reach}; {needed}."

@@ -1,0 +1,47 @@
+"""The recent past of a number that only grows."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Final
+
+#: Samples kept over one window.
+_SAMPLES: Final = 30
+
+
+class Recent:
+    """Samples of one counter over a window of time, in bounded memory.
+
+    >>> restarts = Recent(60)
+    >>> for second, total in ((0, 2), (30, 5), (80, 6), (100, 6)):
+    ...     restarts.note(total, second)
+    >>> restarts.oldest, restarts.growth
+    (5, 1)
+    """
+
+    def __init__(self, seconds: float) -> None:
+        """Start without samples."""
+        self._seconds = seconds
+        self._samples: deque[tuple[float, float]] = deque()
+        self._newest = 0.0
+
+    def note(self, value: float, now: float) -> None:
+        """Take the counter's value; one that has fallen belongs to a new process and begins again."""
+        samples = self._samples
+        if value < self._newest:
+            samples.clear()
+        self._newest = value
+        if not samples or now >= samples[-1][0] + self._seconds / _SAMPLES:
+            samples.append((now, value))
+        while len(samples) > 1 and samples[1][0] <= now - self._seconds:
+            samples.popleft()
+
+    @property
+    def oldest(self) -> float:
+        """The value when the window began, or the first one."""
+        return self._samples[0][1] if self._samples else 0
+
+    @property
+    def growth(self) -> float:
+        """By how much it has grown within the window."""
+        return self._newest - self.oldest

@@ -1,0 +1,161 @@
+"""Replacing a member: remove it, add a learner, wait, promote. Finds the next step from the cluster's state.
+
+Nothing is remembered between steps, so a replacement that was interrupted resumes anywhere. The cluster keeps
+its removed members, and that is where the name and the peer URLs are found once the old member is gone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from enum import Enum
+from typing import NamedTuple
+
+from zetcd.health.verdict import MemberHealth, MemberState, Verdict, Writes, quorum_of
+from zetcd.health.words import argument, counted, label, listed, printable
+from zetcd.messages.cluster import Member
+
+
+class Action(Enum):
+    """What is to be done next."""
+
+    REMOVE = "remove"
+    ADD = "add"
+    WAIT = "wait"
+    PROMOTE = "promote"
+    DONE = "done"
+    REFUSE = "refuse"
+
+
+class Order(NamedTuple):
+    """What the user has asked for."""
+
+    #: Name or hexadecimal id of the old member.
+    target: str
+    #: Of the new member; empty = those of the old one.
+    peer_urls: tuple[str, ...] = ()
+    even_if_running: bool = False
+
+
+class Move(NamedTuple):
+    """The next step."""
+
+    action: Action
+    #: The member that it is about; of ADD and WAIT with the name and the peer URLs that the new one is to have.
+    member: Member = Member(0)
+    #: Why it is refused, or what is waited for.
+    text: str = ""
+
+
+def refusal_to_replace(old: MemberHealth, members: Sequence[MemberHealth]) -> str:
+    """Return why a voter cannot be replaced now; empty = it can."""
+    rest = [each for each in members if not each.is_learner and each.id != old.id]
+    if not rest:
+        return f"{label(old)} is the only voting member: add and promote another one first"
+    counting, needed = sum(each.counts for each in rest), quorum_of(len(rest))
+    if counting < needed:
+        states = ", ".join(f"{label(each)} is {each.state}" for each in rest if not each.counts)
+        return (
+            f"without {label(old)}, {counting} of {len(rest)} voting members would be ok, "
+            f"and a quorum needs {needed} ({states})"
+        )
+    learners = [each for each in members if each.is_learner]
+    if learners:
+        return f"promote or remove the learner {listed(learners)} first"
+    return ""
+
+
+def next_move(
+    order: Order, verdict: Verdict, members: Sequence[Member], removed: Sequence[Member]
+) -> Move:
+    """Return the next step, by the verdict and the member list of one voting member."""
+    if verdict.writes in (Writes.STOPPED, Writes.UNKNOWN):
+        return _refuse(f"the members cannot be changed without a quorum. {verdict.summary}")
+    current, former = _matching(order.target, members), _matching(order.target, removed)
+    if len(current) > 1:
+        ids = ", ".join(f"{each.id:x}" for each in current)
+        return _refuse(f"several members have this name: give one of the ids {ids}")
+    if current and not current[0].name:
+        return _refuse(f"it has never started: zetcdctl member remove {current[0].id:x}")
+    if not current and not former:
+        names = printable(", ".join(sorted(each.name for each in members if each.name)))
+        return _refuse(f"no member has this name or id; the members are {names}")
+    if current and not current[0].is_learner:
+        return _of_voter(order, current[0], verdict, members, was_replaced=bool(former))
+    if not former:
+        return _refuse("it is a learner: use member remove and member add --learner")
+    return _after_removal(order, former, verdict, members)
+
+
+def _refuse(text: str) -> Move:
+    return Move(Action.REFUSE, text=text)
+
+
+def _matching(target: str, members: Sequence[Member]) -> list[Member]:
+    by_id = [each for each in members if f"{each.id:x}" == target.lower().lstrip("0")]
+    return by_id or [each for each in members if target and each.name == target]
+
+
+def _health_of(member: Member, verdict: Verdict) -> MemberHealth | None:
+    return next((each for each in verdict.members if each.id == f"{member.id:x}"), None)
+
+
+def _of_voter(
+    order: Order, old: Member, verdict: Verdict, members: Sequence[Member], *, was_replaced: bool
+) -> Move:
+    health = _health_of(old, verdict)
+    if health is None or len(verdict.members) != len(members):
+        return _refuse("the members are being changed: try again")
+    if health.answers and not order.even_if_running:
+        again = f"zetcdctl member replace {argument(health, verdict.members)} --even-if-running"
+        is_in_place = sorted(order.peer_urls or old.peer_urls) == sorted(old.peer_urls)
+        if was_replaced and is_in_place and health.votes:
+            return Move(Action.DONE, old, f"To replace it once more: {again}")
+        refusal = refusal_to_replace(health, verdict.members)
+        return _refuse(refusal or f"it is running. To replace it all the same: {again}")
+    refusal = refusal_to_replace(health, verdict.members) or _taken(order.peer_urls, old, members)
+    return _refuse(refusal) if refusal else Move(Action.REMOVE, old)
+
+
+def _taken(urls: Sequence[str], old: Member, members: Sequence[Member]) -> str:
+    for other in members:
+        for url in urls:
+            if other.id != old.id and url in other.peer_urls:
+                who = printable(other.name) or f"{other.id:x}"
+                return f"{printable(url)} is a peer URL of {who}"
+    return ""
+
+
+def _after_removal(
+    order: Order, former: Sequence[Member], verdict: Verdict, members: Sequence[Member]
+) -> Move:
+    """Find the successor of a removed member, or add one."""
+    name = former[0].name
+    places = sorted({tuple(sorted(order.peer_urls or each.peer_urls)) for each in former})
+    for each in members:
+        is_in_place = not each.name and tuple(sorted(each.peer_urls)) in places
+        if (name and each.name == name) or (each.is_learner and is_in_place):
+            return _of_successor(Member(each.id, name, each.peer_urls), verdict)
+    learner = next((each for each in members if each.is_learner), None)
+    if learner is not None:
+        urls = printable(",".join(learner.peer_urls))
+        return _refuse(
+            f"there is a learner at {urls}. If it is the new member, give --peer-urls={urls}; "
+            f"otherwise promote it, or: zetcdctl member remove {learner.id:x}"
+        )
+    if len(places) > 1:
+        return _refuse("former members of this name had different peer URLs: give --peer-urls")
+    urls_wanted = order.peer_urls or former[0].peer_urls
+    refusal = _taken(urls_wanted, former[0], members)
+    return _refuse(refusal) if refusal else Move(Action.ADD, Member(0, name, urls_wanted))
+
+
+def _of_successor(new: Member, verdict: Verdict) -> Move:
+    health, name = _health_of(new, verdict), printable(new.name)
+    if health is not None and health.votes:
+        return Move(Action.DONE, new)
+    if health is None or not health.answers:
+        return Move(Action.WAIT, new, f"Waiting for {name} to start.")
+    if health.state is not MemberState.OK:
+        left = f": {counted(health.lag, 'entry', 'entries')} to go" if health.lag else ""
+        return Move(Action.WAIT, new, f"{name} is catching up{left}.")
+    return Move(Action.PROMOTE, new)

@@ -1,0 +1,129 @@
+"""Finds the state of each member: by the leader's report if there is one, else by the members' own."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from zetcd.health.verdict import Certificate, MemberHealth, MemberState, quorum_of
+from zetcd.health.words import timestamp
+from zetcd.messages.cluster import AlarmMember
+from zetcd.messages.health import ClusterView, Follower, MemberReport
+
+
+class Roster(NamedTuple):
+    """The members of a cluster, as one of them knows them."""
+
+    #: By name.
+    members: tuple[MemberHealth, ...]
+    #: The recent reports, the own one included, by the id of `MemberHealth`.
+    reports: dict[str, MemberReport]
+    own: MemberReport
+    #: None: the judging member reaches no leader.
+    leader: MemberHealth | None
+    #: None: there is no leader, or it has not reported as one.
+    leader_report: MemberReport | None
+
+    @property
+    def voters(self) -> list[MemberHealth]:
+        """The members that are no learners."""
+        return [each for each in self.members if not each.is_learner]
+
+    @property
+    def quorum(self) -> int:
+        """How many voters a write needs."""
+        return quorum_of(len(self.voters))
+
+    @property
+    def voting_count(self) -> int:
+        """How many members are part of quorums now."""
+        return sum(each.votes for each in self.members)
+
+    @property
+    def has_quorum(self) -> bool:
+        """Whether there is a leader, and enough members vote."""
+        return self.leader is not None and self.voting_count >= self.quorum
+
+    @property
+    def alarms(self) -> tuple[AlarmMember, ...]:
+        """The alarms that are on: the leader's word counts if it has applied more."""
+        report = self.leader_report
+        if report is None or report.applied <= self.own.applied:
+            report = self.own
+        return report.condition.alarms
+
+    def having(self, state: MemberState) -> list[MemberHealth]:
+        """Return the members in one state."""
+        return [each for each in self.members if each.state is state]
+
+
+def roster_of(view: ClusterView) -> Roster:
+    """Return the state of every member."""
+    own = view.own
+    reports = {each.id: each for each in (*view.reports, own)}
+    leader = own.leader if own.leader == own.id or own.leader in view.reached else 0
+    lead = reports.get(leader)
+    if lead is not None and (lead.leader, lead.term) != (leader, own.term):
+        lead = None
+    # A member that is behind may not know the newest change of the members; the leader does.
+    seen = _by_reports(view, reports) if lead is None else _by_leader(lead)
+    names = {each.id: each.name for each in view.members}
+    members = [
+        _member(each, names.get(each.id), reports.get(each.id), leader, has_lag=lead is not None)
+        for each in seen
+    ]
+    members.sort(key=lambda each: (not each.name, each.name, each.id))
+    return Roster(
+        tuple(members),
+        {f"{number:x}": report for number, report in reports.items()},
+        own,
+        next((each for each in members if each.is_leader), None),
+        lead,
+    )
+
+
+def _by_leader(lead: MemberReport) -> list[Follower]:
+    return [Follower(lead.id, is_fit=lead.is_fit), *lead.followers]
+
+
+def _by_reports(view: ClusterView, reports: dict[int, MemberReport]) -> list[Follower]:
+    return [
+        Follower(
+            each.id,
+            is_learner=each.is_learner,
+            is_heard=each.id == view.own.id or each.id in view.reached,
+            is_fit=each.id not in reports or reports[each.id].is_fit,
+        )
+        for each in view.members
+    ]
+
+
+def _member(
+    seen: Follower, name: str | None, report: MemberReport | None, leader: int, *, has_lag: bool
+) -> MemberHealth:
+    condition = None if report is None else report.condition
+    state = _state(seen, report, has_started=name != "" or report is not None)
+    return MemberHealth(
+        id=f"{seen.id:x}",
+        name=name or (report.name if report else ""),
+        state=state,
+        is_leader=seen.id == leader,
+        is_learner=seen.is_learner,
+        version=report.version if report else "",
+        lag=seen.lag if has_lag and seen.is_heard else None,
+        store_bytes=condition.store_bytes if condition else None,
+        quota_bytes=condition.quota_bytes if condition else None,
+        certificates=tuple(
+            Certificate(use, timestamp(expires))
+            for use, expires in (condition.certificates if condition else ())
+        ),
+    )
+
+
+def _state(seen: Follower, report: MemberReport | None, *, has_started: bool) -> MemberState:
+    if not seen.is_heard:
+        return MemberState.MISSING if has_started else MemberState.UNSTARTED
+    if seen.is_recovering or (report is not None and report.is_recovering):
+        return MemberState.RECOVERING
+    if seen.is_behind:
+        return MemberState.BEHIND
+    return MemberState.OK if seen.is_fit else MemberState.SLOW

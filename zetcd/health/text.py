@@ -1,0 +1,59 @@
+"""A verdict for people: the conclusion, a table of the members, then each finding with its steps."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from zetcd.health.verdict import Finding, MemberHealth, Verdict
+from zetcd.health.words import printable
+
+_COLUMNS: Final = ("NAME", "ID", "ROLE", "STATE", "VERSION", "LAG", "STORE", "CERTIFICATE EXPIRES")
+_NOT_KNOWN: Final = "-"
+
+
+def verdict_text(verdict: Verdict) -> str:
+    """Return the lines that ``zetcd status`` and ``zetcdctl status`` print."""
+    parts = [[verdict.summary]]
+    if verdict.members:
+        parts.append(_table([_COLUMNS, *map(_row, verdict.members)]))
+    parts += [list(_finding_lines(each)) for each in verdict.findings]
+    # The verdict may have come over the network.
+    return "\n\n".join("\n".join(map(printable, lines)) for lines in parts) + "\n"
+
+
+def _row(member: MemberHealth) -> tuple[str, ...]:
+    role = "leader" if member.is_leader else "learner" if member.is_learner else "voter"
+    expires = min((each.expires for each in member.certificates), default=_NOT_KNOWN)
+    return (
+        printable(member.name) or _NOT_KNOWN,
+        member.id,
+        role,
+        member.state,
+        printable(member.version) or _NOT_KNOWN,
+        _NOT_KNOWN if member.lag is None else str(member.lag),
+        _store(member),
+        expires.partition("T")[0],
+    )
+
+
+def _store(member: MemberHealth) -> str:
+    if not member.store_bytes:
+        return _NOT_KNOWN
+    size = f"{member.store_bytes / 2**20:,.1f} MiB"
+    if not member.quota_bytes:
+        return size
+    return f"{size} ({member.store_bytes * 100 // member.quota_bytes} %)"
+
+
+def _table(rows: Sequence[Sequence[str]]) -> list[str]:
+    widths = [max(map(len, cells)) for cells in zip(*rows, strict=True)]
+    return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+
+
+def _finding_lines(finding: Finding) -> Iterator[str]:
+    yield f"{finding.severity.capitalize()}: {finding.text}"
+    for step in finding.steps:
+        yield f"  {step.text}"
+        if step.command:
+            yield f"      {step.command}"

@@ -1,0 +1,170 @@
+"""The verdict, as programs read it. Its JSON is a promise: fields and codes of findings are only added."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+
+from zetcd.errors import BadFrame
+
+
+class Status(StrEnum):
+    """The verdict in one word."""
+
+    HEALTHY = "healthy"
+    #: Writes work, and something needs attention.
+    WARNING = "warning"
+    #: Writes work, a voting member does not count, and no other one may fail.
+    AT_RISK = "at-risk"
+    #: Writes are refused or stopped.
+    UNAVAILABLE = "unavailable"
+    UNKNOWN = "unknown"
+
+
+#: What ``--check`` exits with; no other exit code of zetcd or zetcdctl is among the last four.
+EXIT_CODES: Final = {
+    Status.HEALTHY: 0,
+    Status.WARNING: 20,
+    Status.AT_RISK: 21,
+    Status.UNAVAILABLE: 22,
+    Status.UNKNOWN: 23,
+}
+
+
+class Writes(StrEnum):
+    """What becomes of a write."""
+
+    WORK = "work"
+    #: An alarm is on.
+    REFUSED = "refused"
+    #: There is no leader, or it cannot commit.
+    STOPPED = "stopped"
+    UNKNOWN = "unknown"
+
+
+class MemberState(StrEnum):
+    """How a member is; the first of these that applies."""
+
+    #: It was added, and has never run.
+    UNSTARTED = "unstarted"
+    #: The leader does not hear it; without a leader, the judging member does not.
+    MISSING = "missing"
+    #: Its log is new and has no vote yet.
+    RECOVERING = "recovering"
+    #: It lacks entries that were committed some seconds ago.
+    BEHIND = "behind"
+    #: Its disk or its apply does not keep up.
+    SLOW = "slow"
+    OK = "ok"
+
+
+class Severity(StrEnum):
+    """How much a finding matters; a note does not change the status."""
+
+    CRITICAL = "critical"
+    WARNING = "warning"
+    NOTE = "note"
+
+
+class Certificate(msgspec.Struct, frozen=True):
+    """A certificate that a member uses."""
+
+    use: str
+    #: RFC 3339, UTC.
+    expires: str
+
+
+class MemberHealth(msgspec.Struct, frozen=True, kw_only=True):
+    """One member; None and empty texts mean that it is not known."""
+
+    #: Hexadecimal, as ``member list`` prints it.
+    id: str
+    name: str
+    state: MemberState
+    is_leader: bool = False
+    is_learner: bool = False
+    #: Of zetcd.
+    version: str = ""
+    #: Committed entries that it has not acknowledged to the leader.
+    lag: int | None = None
+    store_bytes: int | None = None
+    quota_bytes: int | None = None
+    certificates: tuple[Certificate, ...] = ()
+
+    @property
+    def answers(self) -> bool:
+        """Whether it is running and in reach."""
+        return self.state not in (MemberState.UNSTARTED, MemberState.MISSING)
+
+    @property
+    def votes(self) -> bool:
+        """Whether it is part of quorums now."""
+        return self.answers and not self.is_learner and self.state is not MemberState.RECOVERING
+
+    @property
+    def counts(self) -> bool:
+        """Whether writes could rely on it at once if another member failed."""
+        return self.state is MemberState.OK and not self.is_learner
+
+
+class Step(msgspec.Struct, frozen=True):
+    """One thing to do."""
+
+    text: str
+    #: For a POSIX shell; empty = there is nothing to type.
+    command: str = ""
+
+
+class Finding(msgspec.Struct, frozen=True):
+    """One thing that is wrong or worth knowing."""
+
+    #: For programs, such as ``member-missing``.
+    code: str
+    severity: Severity
+    text: str
+    #: In the order in which to try them.
+    steps: tuple[Step, ...] = ()
+    #: Ids of the members that it is about.
+    members: tuple[str, ...] = ()
+
+
+class Verdict(msgspec.Struct, frozen=True, kw_only=True):
+    """A cluster, as one member sees it."""
+
+    status: Status
+    writes: Writes
+    #: The conclusion, in two or three sentences.
+    summary: str
+    #: Writes go on if this many more voting members fail, whichever they are.
+    failures_tolerated: int = 0
+    voters: int = 0
+    quorum: int = 0
+    cluster_id: str = ""
+    #: Id of the member that judged; empty = none answered.
+    seen_by: str = ""
+    #: Id of the leader; empty = none is known.
+    leader: str = ""
+    term: int = 0
+    #: By name.
+    members: tuple[MemberHealth, ...] = ()
+    #: The most severe first.
+    findings: tuple[Finding, ...] = ()
+
+
+def from_json(text: str) -> Verdict:
+    """Return the verdict that a member has sent.
+
+    Raises:
+        BadFrame: it is none.
+    """
+    try:
+        return msgspec.json.decode(text, type=Verdict)
+    except msgspec.DecodeError as error:
+        raise BadFrame(f"the member's verdict cannot be read: {error}") from None
+
+
+def quorum_of(voters: int) -> int:
+    """Return how many of so many voting members a write needs."""
+    return voters // 2 + 1

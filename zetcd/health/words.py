@@ -1,0 +1,52 @@
+"""Names, numbers and times as the sentences of a verdict write them."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Sequence
+from datetime import UTC, datetime
+from typing import Final
+
+from zetcd.health.verdict import MemberHealth
+
+#: The last second of the year 9999, which a certificate may name.
+_TIME_MAX: Final = 253_402_300_799
+
+
+def printable(text: str) -> str:
+    r"""Return text with its control characters spelled out.
+
+    >>> print(printable("a\x1b[2Jb"))
+    a\x1b[2Jb
+    """
+    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)
+
+
+def label(member: MemberHealth) -> str:
+    """Return what a sentence calls a member."""
+    return printable(member.name) or member.id
+
+
+def listed(members: Iterable[MemberHealth]) -> str:
+    """Return members as in ``a, b and c``."""
+    *first, last = map(label, members)
+    return f"{', '.join(first)} and {last}" if first else last
+
+
+def argument(member: MemberHealth, members: Sequence[MemberHealth]) -> str:
+    """Return what names a member on a command line: its name if that is beyond doubt, else its id."""
+    name = member.name
+    is_unique = sum(name in (each.name, each.id) for each in members) == 1
+    is_usable = name and name.isprintable() and not name.startswith("-")
+    return shlex.quote(name) if is_unique and is_usable else member.id
+
+
+def counted(number: int, one: str, several: str) -> str:
+    """Return a number with the right form of the words that follow it."""
+    return f"{number:,} {one if number == 1 else several}"
+
+
+def timestamp(seconds: int) -> str:
+    """Return seconds since 1970 by RFC 3339."""
+    moment = datetime.fromtimestamp(min(max(seconds, 0), _TIME_MAX), UTC)
+    return moment.strftime("%Y-%m-%dT%H:%M:%SZ")

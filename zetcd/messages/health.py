@@ -1,0 +1,78 @@
+"""What members report about themselves, so that each of them can judge the cluster (`zetcd.health`)."""
+
+from __future__ import annotations
+
+from zetcd.messages.base import Message
+from zetcd.messages.cluster import AlarmMember, Member
+from zetcd.scalars import Index, NodeID, Term
+
+
+class NodeCondition(Message, frozen=True, tag=253):
+    """supervisor → raft, when it changes: what the other actors have reported about this node."""
+
+    #: The alarms that are on, as far as this member has applied the log.
+    alarms: tuple[AlarmMember, ...] = ()
+    #: Bytes of the store that count towards the quota.
+    store_bytes: int = 0
+    #: 0 = no quota.
+    quota_bytes: int = 0
+    #: Mean time of the log's recent fdatasyncs; 0 = too few to tell.
+    fsync_ms: int = 0
+    #: What each certificate is for, and when it expires, in seconds since 1970.
+    certificates: tuple[tuple[str, int], ...] = ()
+    #: Each actor that restarted in the last 15 minutes, and how often.
+    restarts: tuple[tuple[str, int], ...] = ()
+
+
+class Follower(Message, frozen=True):
+    """Another member, as the leader sees it."""
+
+    id: NodeID
+    is_learner: bool = False
+    #: The leader has heard it within an election timeout.
+    is_heard: bool = True
+    #: Its log is new and has no vote yet.
+    is_recovering: bool = False
+    #: Its disk and its apply keep up.
+    is_fit: bool = True
+    #: Committed entries that it has not acknowledged.
+    lag: int = 0
+    #: It lacks entries that were committed some seconds ago.
+    is_behind: bool = False
+
+
+class MemberReport(Message, frozen=True):
+    """What one member knows first-hand; sent to every other member twice a second."""
+
+    id: NodeID
+    name: str
+    #: Of zetcd.
+    version: str
+    term: Term = 0
+    #: 0 = it knows none.
+    leader: NodeID = 0
+    applied: Index = 0
+    #: Its log is new and has no vote yet.
+    is_recovering: bool = False
+    #: Its disk and its apply keep up.
+    is_fit: bool = True
+    condition: NodeCondition = NodeCondition()
+    #: Leaders that it has seen elected in the last 15 minutes.
+    elections: int = 0
+    #: Of a leader: every other member.
+    followers: tuple[Follower, ...] = ()
+    #: Of a leader: for this time entries have waited and none was committed.
+    stalled_seconds: int = 0
+
+
+class ClusterView(Message, frozen=True, tag=254):
+    """raft → supervisor, twice a second; raft → gateway, within `RaftStatus`: all that a verdict rests on."""
+
+    cluster_id: int
+    own: MemberReport
+    #: As far as this member has applied the log; empty while it starts.
+    members: tuple[Member, ...] = ()
+    #: The recent reports of other members.
+    reports: tuple[MemberReport, ...] = ()
+    #: The other members that this one reaches, including those of versions that send no report.
+    reached: tuple[NodeID, ...] = ()

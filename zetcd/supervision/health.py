@@ -1,0 +1,108 @@
+"""The supervisor's part of the verdict: it sums the node up for raft, and judges what raft knows."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Final
+
+from msgspec.structs import replace
+
+from zetcd.config import Config
+from zetcd.health import MemberState, Status, Verdict, Writes, judge, unknown
+from zetcd.health.recent import Recent
+from zetcd.health.words import printable
+from zetcd.messages.cluster import AlarmMember, AlarmType
+from zetcd.messages.health import ClusterView, NodeCondition
+from zetcd.messages.node import Figure
+from zetcd.metrics import figure
+
+_ALARMS: Final = "etcd_debugging_server_alarms"
+_STORE: Final = "etcd_mvcc_db_total_size_in_use_in_bytes"
+_FSYNC: Final = "etcd_disk_wal_fsync_duration_seconds"
+_CERTIFICATES: Final = "zetcd_certificate_expiry_time_seconds"
+_FSYNC_SECONDS: Final = 60.0
+#: One slow fdatasync of an idle member makes no slow disk.
+_FSYNCS_MIN: Final = 10
+_RESTARTS_SECONDS: Final = 900.0
+#: raft sends its view twice a second, or at each tick if ticks are longer.
+_VIEW_SECONDS_MAX: Final = 3.0
+
+
+class NodeHealth:
+    """What a supervisor knows about health."""
+
+    def __init__(self, config: Config) -> None:
+        """Start without a view."""
+        self._name = printable(config.name)
+        self._quota_bytes = config.quota_bytes() or 0
+        self._view_seconds_max = _VIEW_SECONDS_MAX + config.raft_tick_seconds()
+        self._view: tuple[ClusterView, float] | None = None
+        self._fsync_seconds = Recent(_FSYNC_SECONDS)
+        self._fsync_count = Recent(_FSYNC_SECONDS)
+        self._restarts: dict[str, Recent] = {}
+
+    def viewed(
+        self, view: ClusterView, figures: Iterable[Figure], restarts: Mapping[str, int], now: float
+    ) -> NodeCondition | None:
+        """Take raft's view; return the node's condition if raft has another one.
+
+        Args:
+            view: just received.
+            figures: the newest ones of all actors.
+            restarts: of each actor, since the node started.
+            now: monotonic seconds.
+        """
+        condition = self._condition(figures, restarts, now)
+        self._view = (replace(view, own=replace(view.own, condition=condition)), now)
+        return None if condition == view.own.condition else condition
+
+    def verdict(self, now: float, wall_seconds: float) -> Verdict:
+        """Return this member's verdict on its cluster."""
+        if self._view is None:
+            return unknown(f"{self._name} is starting.")
+        view, at = self._view
+        if now - at > self._view_seconds_max:
+            return unknown(
+                f"The raft process of {self._name} has been silent for {now - at:.0f} s."
+            )
+        return judge(view, wall_seconds)
+
+    def _condition(
+        self, figures: Iterable[Figure], restarts: Mapping[str, int], now: float
+    ) -> NodeCondition:
+        alarms: list[AlarmMember] = []
+        certificates: dict[str, int] = {}
+        store_bytes = 0
+        for each in figures:
+            if each.name == _ALARMS:
+                alarms.append(AlarmMember(int(each.labels[0], 16), AlarmType[each.labels[1]]))
+            elif each.name == _STORE:
+                store_bytes = int(each.value)
+            elif each.name == _FSYNC:
+                self._fsync_seconds.note(each.value, now)
+                self._fsync_count.note(sum(each.counts), now)
+            elif each.name == _CERTIFICATES:
+                use, expires = " ".join(each.labels), int(each.value)
+                certificates[use] = min(expires, certificates.get(use, expires))
+        for actor, count in restarts.items():
+            self._restarts.setdefault(actor, Recent(_RESTARTS_SECONDS)).note(count, now)
+        fsyncs = self._fsync_count.growth
+        return NodeCondition(
+            tuple(alarms),
+            store_bytes,
+            self._quota_bytes,
+            int(1000 * self._fsync_seconds.growth / fsyncs) if fsyncs >= _FSYNCS_MIN else 0,
+            tuple(sorted(certificates.items())),
+            tuple((name, int(each.growth)) for name, each in self._restarts.items() if each.growth),
+        )
+
+
+def verdict_figures(verdict: Verdict) -> tuple[Figure, ...]:
+    """Return a verdict for /metrics."""
+    states = [each.state for each in verdict.members]
+    return (
+        *(figure("zetcd_cluster_status", each is verdict.status, each.value) for each in Status),
+        figure("zetcd_cluster_writable", verdict.writes is Writes.WORK),
+        figure("zetcd_cluster_failures_tolerated", verdict.failures_tolerated),
+        *(figure("zetcd_cluster_members", states.count(each), each.value) for each in MemberState),
+    )
