@@ -127,6 +127,19 @@ tests:
               summary: "The archive of cluster c1 has a new gap."
       - {eval_time: 90m, alertname: ZetcdArchiveHasGap}
 
+  - name: a certificate expires after 15 days
+    interval: 1h
+    input_series:
+      - {series: 'zetcd_certificate_expiry_time_seconds{job="zetcd", instance="node1", listener="peer", file="cert-file"}', values: "1296000x30"}
+    alert_rule_test:
+      - {eval_time: 23h, alertname: ZetcdCertificateExpires}
+      - eval_time: 25h
+        alertname: ZetcdCertificateExpires
+        exp_alerts:
+          - exp_labels: {severity: warning, job: zetcd, instance: node1, listener: peer, file: cert-file}
+            exp_annotations:
+              summary: "The peer cert-file of node1 expires within 14 days, or has expired."
+
   - name: the archive was proved at the beginning, and never again
     interval: 1h
     input_series:

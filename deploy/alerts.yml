@@ -81,6 +81,12 @@ groups:
         annotations:
           summary: "A process of {{ $labels.instance }} has {{ $value | humanizePercentage }} of its descriptors open."
 
+      - alert: ZetcdCertificateExpires
+        expr: zetcd_certificate_expiry_time_seconds{job="zetcd"} - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.listener }} {{ $labels.file }} of {{ $labels.instance }} expires within 14 days, or has expired."
+
       - alert: ZetcdArchiveBehind
         expr: zetcd_archive_lag_seconds{job="zetcd"} > 60
         for: 5m

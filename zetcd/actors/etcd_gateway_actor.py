@@ -35,6 +35,7 @@ from zetcd.gateway.transport.grpc.options import UNLIMITED_STREAMS
 from zetcd.gateway.transport.grpc_server import GrpcServer
 from zetcd.gateway.transport.http import HTTP_TOKENS, HttpEvent, HttpOptions
 from zetcd.gateway.transport.http_server import HttpServer
+from zetcd.messages.node import Figure
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.version import API_VERSION
 
@@ -75,6 +76,11 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         if token >= HTTP_TOKENS:
             return "http", self._http_server.remote_of(core.http.connection_of(token))
         return "grpc", self._server.remote_of(connection_of(token))
+
+    def figures(self) -> tuple[Figure, ...]:
+        """Add the expiry of the certificates, in one gateway only: metrics of the same name are summed."""
+        expiry = () if self.mailbox.address.instance else self._listening.expiry
+        return (*super().figures(), *expiry)
 
     # --- the loop ---------------------------------------------------------------------------------
 

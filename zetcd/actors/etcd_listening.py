@@ -16,10 +16,12 @@ from zetcd.config import Config
 from zetcd.gateway.transport.grpc_server import BACKLOG, GrpcServer
 from zetcd.gateway.transport.http import Surface
 from zetcd.gateway.transport.http_server import HttpServer
+from zetcd.messages.node import Figure
 from zetcd.runtime.client_listeners import Listener, bind_listeners, shown_address
-from zetcd.runtime.tls.complaints import Complaints
+from zetcd.runtime.tls.certificate_files import expiry_figures
 from zetcd.runtime.tls.contexts import (
     HTTP_PROTOCOLS,
+    Admission,
     ServerSide,
     WatchedFiles,
     common_name,
@@ -27,6 +29,7 @@ from zetcd.runtime.tls.contexts import (
     server_side,
 )
 from zetcd.runtime.tls.renewal import renewals
+from zetcd.telemetry.complaints import Complaints
 
 _REJECTED: Final = "rejected connection on client endpoint"
 
@@ -87,9 +90,12 @@ class EtcdListening:
         self._tls: ServerSide | None = None
         #: For listeners that speak no gRPC.
         self._http_tls: ServerSide | None = None
+        #: When the certificates in use expire.
+        self.expiry: tuple[Figure, ...] = ()
         self._files = WatchedFiles(files_of(self._security))
         if any(listener.is_secure for listener in listeners.all):
             self._tls, self._http_tls = _read_certificates(config)
+            self.expiry = expiry_figures(self._security, "client")
             server.admits = http.admits = self._admits
             if self._security.client_cert_auth:
                 server.user_of = http.user_of = _user_of
@@ -120,10 +126,22 @@ class EtcdListening:
         read = partial(_read_certificates, self._config)
         async for tls in renewals(self._files, read):
             self._tls, self._http_tls = tls
+            self.expiry = expiry_figures(self._security, "client")
             old = [*self._server.release_listeners(), *self._http.release_listeners()]
             await self.open()
             for listener in old:
                 listener.close()
+            await self._close_revoked(tls[0].admission)
+
+    async def _close_revoked(self, admission: Admission) -> None:
+        """Close the open connections whose certificates are now revoked."""
+        if not admission.revoked:
+            return
+        for connection in (*self._server.sockets(), *self._http.sockets()):
+            tls = None if connection.is_closing() else connection.get_extra_info("ssl_object")
+            if tls is not None and admission.is_revoked(tls) and not self._admits(connection):
+                connection.abort()
+            await asyncio.sleep(0)
 
     def _admits(self, connection: asyncio.Transport) -> bool:
         tls = connection.get_extra_info("ssl_object")

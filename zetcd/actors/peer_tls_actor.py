@@ -1,4 +1,4 @@
-"""Responsible for the process that carries what members say in TLS; the work is `PeerRelay`'s.
+"""The process that carries the TLS traffic between members; the work is `PeerRelay`'s.
 
 It is there only if a peer URL is https. It holds nothing that could be lost: when it dies it is started
 again alone, ZeroMQ connects again, and raft says again what was on its way. Actors wait for it at a
@@ -22,7 +22,7 @@ from zetcd.actors.run import ActorSetting
 from zetcd.config import Config
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
-from zetcd.messages.node import ActorGone, Hello, Shutdown
+from zetcd.messages.node import ActorGone, Figure, Hello, Shutdown
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.runtime.tls.relay import PeerRelay
@@ -89,6 +89,10 @@ class PeerTlsActor(Actor):
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return connections for `zetcd status`."""
         return tuple(sorted(self._relay.facts().items()))
+
+    def figures(self) -> tuple[Figure, ...]:
+        """Return when the certificates expire."""
+        return self._relay.figures()
 
 
 def _on_loop_failure(_loop: asyncio.AbstractEventLoop, context: dict[str, object]) -> None:

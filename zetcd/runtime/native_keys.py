@@ -25,8 +25,8 @@ from zetcd.config.rules import shown
 from zetcd.errors import ConfigError, Problem
 from zetcd.keys.curve import KeyOwner, UnusableKeys, read_pair, read_public
 from zetcd.runtime.sockets.pyzmq_calls import has_input
-from zetcd.runtime.tls.complaints import Complaints
 from zetcd.runtime.tls.contexts import WatchedFiles
+from zetcd.telemetry.complaints import Complaints
 
 #: Where ZeroMQ asks; the same for all sockets of a context.
 _ENDPOINT: Final = "inproc://zeromq.zap.01"

@@ -2,7 +2,8 @@
 
 How it works
     `log` sets logging up and writes lines, as JSON or for people. `zap` gives them etcd's shape, for
-    `zetcd etcd`, and `etcd_lines` has the lines with which an etcd begins.
+    `zetcd etcd`, and `etcd_lines` has the lines with which an etcd begins. `complaints` limits the rate of
+    warnings that clients can cause.
 
 Not implemented
     Sending logs anywhere: a member writes to its standard error or to files.

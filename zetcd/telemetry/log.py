@@ -262,6 +262,8 @@ class _LibraryHandler(logging.Handler):
 
 
 def _catch_library_logs() -> None:
+    # Python would print its warnings between the lines of the log.
+    logging.captureWarnings(capture=True)
     root = logging.getLogger()
     root.handlers[:] = [each for each in root.handlers if not isinstance(each, _LibraryHandler)]
     root.addHandler(_LibraryHandler(logging.WARNING))

@@ -25,6 +25,8 @@ OF_TROUBLE = {
     "zetcd_auth_logins_total",
     # `test_audit.py` looks at it: there is none without an audit log.
     "zetcd_audit_lines_total",
+    # `launcher/test_tls.py` looks at it: there is none without TLS.
+    "zetcd_certificate_expiry_time_seconds",
     "etcd_debugging_mvcc_slow_watcher_total",
     "etcd_debugging_server_alarms",
     "etcd_disk_defrag_inflight",
@@ -62,6 +64,7 @@ WITHOUT_SERIES = {
     "zetcd_archive_lag_seconds",
     *OF_ARCHIVES,
     "zetcd_audit_lines_total",
+    "zetcd_certificate_expiry_time_seconds",
 }
 
 Samples = dict[str, float]

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import grpc
 import pytest
+from cryptography import x509
 
 from tests.certificates import Authority, Issued, client_context
 from tests.integration.cluster import wait_until
@@ -137,6 +138,49 @@ def test_http_is_served_with_tls_too_and_metrics_without(secured: Secured) -> No
     anybody = client_context(secured.authority.file)
     with pytest.raises((urllib.error.URLError, OSError)):
         urllib.request.urlopen(f"https://{secured.target}/version", context=anybody)
+
+
+def test_a_certificate_that_spells_out_a_default_is_served(secured: Secured) -> None:
+    no_authority = x509.UnrecognizedExtension(
+        x509.OID_BASIC_CONSTRAINTS, bytes.fromhex("3003010100")
+    )
+    issued = secured.authority.issue("old-issuer", extensions=(no_authority,))
+    with client_of(secured.target, secured.authority.file, issued) as client:
+        put(client)
+    assert "actor died" not in secured.member.messages()
+
+
+def test_the_expiry_of_the_certificate_in_use_is_a_metric(secured: Secured) -> None:
+    renewed = secured.authority.issue(
+        "renewed", hosts=("localhost",), addresses=("127.0.0.1",), days=30
+    )
+    ends = x509.load_pem_x509_certificate(renewed.certificate.read_bytes()).not_valid_after_utc
+    sample = '_expiry_time_seconds{file="cert-file",listener="client"} '
+
+    def metrics() -> str:
+        with urllib.request.urlopen(f"{secured.metrics_url}/metrics", timeout=60) as answer:
+            return answer.read().decode()
+
+    wait_until(lambda: sample in metrics(), "the expiry is reported")
+    shutil.copy(renewed.key, secured.key)
+    shutil.copy(renewed.certificate, secured.certificate)
+    wait_until(lambda: f"{sample}{ends.timestamp():.0f}\n" in metrics(), "it follows the renewal")
+
+
+def test_revoking_a_certificate_closes_its_open_connections(secured: Secured) -> None:
+    issued = secured.authority.issue("stolen")
+    with client_of(secured.target, secured.authority.file, issued) as client:
+        put(client)
+        secured.authority.revoke(secured.revoked, issued.serial)
+
+        def is_refused() -> bool:
+            try:
+                put(client)
+            except grpc.RpcError:
+                return True
+            return False
+
+        wait_until(is_refused, "the open connection is closed")
 
 
 def test_certificates_are_revoked_and_renewed_while_it_runs(

@@ -170,6 +170,10 @@ class SocketServer(Generic[E]):
         peer = connection.socket.get_extra_info("peername") if connection is not None else None
         return f"{peer[0]}:{peer[1]}" if isinstance(peer, tuple) else ""
 
+    def sockets(self) -> list[asyncio.Transport]:
+        """Return the open connections."""
+        return [each.socket for each in self._connections.values()]
+
     def release_listeners(self) -> list[asyncio.AbstractServer]:
         """Return the listeners there were, which the caller closes once others have taken their place."""
         released, self._listeners = self._listeners, []

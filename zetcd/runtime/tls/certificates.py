@@ -1,4 +1,4 @@
-"""Responsible for a node's certificates before it starts: made if that is asked for, all of them checked."""
+"""Checks a node's certificates before it starts, and makes self-signed ones if configured."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ import structlog
 
 from zetcd.config import Config, TransportSecurity
 from zetcd.config.urls import is_secure, names_file
+from zetcd.runtime.tls.certificate_files import warn_of_weak_keys
 from zetcd.runtime.tls.contexts import check_files, files_of
 from zetcd.runtime.tls.self_signed import self_signed
 
@@ -49,6 +50,7 @@ def _with_client_certificates(config: Config) -> Config:
         log.warning("clients cannot verify this member: its certificate is self-signed")
         config = replace(config, client_transport_security=security)
     check_files(config, security, "client-transport-security")
+    warn_of_weak_keys(security)
     is_needed = security.client_cert_auth or bool(security.trusted_ca_file)
     if is_needed and config.gateway.native_processes and not config.native_client_keys_file:
         log.warning(
@@ -79,6 +81,7 @@ def _with_peer_certificates(config: Config) -> Config:
             )
     config = replace(config, peer_transport_security=security)
     check_files(config, security, "peer-transport-security", connects=True)
+    warn_of_weak_keys(security)
     log.info(
         "starting with peer TLS",
         files=files_of(security),

@@ -1,4 +1,4 @@
-"""Responsible for TLS: contexts from files of certificates, who may connect, and noticing new files.
+"""Builds TLS contexts from certificate files, decides who may connect, and notices changed files.
 
 The rules are etcd's: a file of authorities, or the demand for certificates, makes every connection show
 one; beside its chain it may have to carry a certain name, and must not be revoked.
@@ -21,8 +21,9 @@ from zetcd.config import Config, TransportSecurity
 from zetcd.config.cipher_suites import openssl_ciphers
 from zetcd.config.rules import shown
 from zetcd.errors import ConfigError, Problem
-from zetcd.runtime.tls.certificate_chain import allow_any_use, shown_serials, use_refusal
+from zetcd.runtime.tls.certificate_chain import shown_serials, use_refusal
 from zetcd.runtime.tls.handshakes import Handshake, failure_of
+from zetcd.runtime.tls.openssl import allow_any_usage, choose_issuers_by_signature
 from zetcd.runtime.tls.unusable_files import UnusableFile, naming, revoked_serials
 
 _VERSIONS: Final = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.TLSv1_3}
@@ -33,7 +34,7 @@ HTTP_PROTOCOLS: Final = ("http/1.1",)
 
 #: A certificate as `ssl` shows it.
 PeerCertificate = dict[str, object]
-#: What a file was when it was read: when and how it was last written.
+#: A file's change time, which chmod and chown move too, its size and its inode.
 _Stamp = tuple[int, int, int]
 
 
@@ -52,9 +53,22 @@ class Admission:
         failure = failure_of(connection)
         if failure:
             return failure
+        try:
+            return self._refusal_of_chain(connection)
+        except (ValueError, ssl.SSLError) as error:
+            return f"tls: failed to parse certificate: {error}"
+
+    def is_revoked(self, connection: ssl.SSLObject) -> bool:
+        """Whether the other end has sent a revoked certificate, or one that cannot be checked for it."""
+        try:
+            return bool(self.revoked and self.revoked & shown_serials(connection))
+        except (ValueError, ssl.SSLError):
+            return True
+
+    def _refusal_of_chain(self, connection: ssl.SSLObject) -> str:
         certificate = cast(PeerCertificate | None, connection.getpeercert())
         if certificate:
-            if self.revoked & shown_serials(connection):
+            if self.is_revoked(connection):
                 return "a certificate is revoked, the client's or that of an authority"
             misuse = use_refusal(connection)
             if misuse:
@@ -154,17 +168,24 @@ def client_side(
 def _trust(context: ssl.SSLContext, security: TransportSecurity) -> None:
     with naming(security, "trusted_ca_file"):
         context.load_verify_locations(security.trusted_ca_file)
+        subjects = [each["subject"] for each in context.get_ca_certs()]
+    if len(set(subjects)) < len(subjects):
+        choose_issuers_by_signature(context)
 
 
 def _set_up(context: ssl.SSLContext, config: Config) -> None:
     # As Go: an intermediate authority may be the anchor, and key identifiers need not be there.
     context.verify_flags |= ssl.VerifyFlags.VERIFY_X509_PARTIAL_CHAIN
     context.verify_flags &= ~ssl.VerifyFlags.VERIFY_X509_STRICT
-    allow_any_use()
+    allow_any_usage()
     context.minimum_version = _VERSIONS[config.tls_min_version]
     if config.tls_max_version:
         context.maximum_version = _VERSIONS[config.tls_max_version]
     ciphers = openssl_ciphers(config.cipher_suites)
+    if ssl.OPENSSL_VERSION_INFO >= (3,):
+        # As Go: RSA keys from 1024 bits on, and no SHA-1. Older versions allow SHA-1 at this level.
+        ciphers = ciphers or ":".join(each["name"] for each in context.get_ciphers())
+        ciphers += ":@SECLEVEL=1"
     if ciphers:
         context.set_ciphers(ciphers)
 
@@ -202,10 +223,15 @@ def is_for_host(certificate: PeerCertificate, host: str) -> bool:
         address = ipaddress.ip_address(host)
     except ValueError:
         return any(_matches(name, host) for name in alternative_names(certificate, "DNS"))
-    return any(
-        ipaddress.ip_address(name) == address
-        for name in alternative_names(certificate, "IP Address")
-    )
+    return any(_is_address(name, address) for name in alternative_names(certificate, "IP Address"))
+
+
+def _is_address(name: str, address: ipaddress.IPv4Address | ipaddress.IPv6Address) -> bool:
+    try:
+        return ipaddress.ip_address(name) == address
+    except ValueError:
+        # `ssl` shows an address of another length as "<invalid>".
+        return False
 
 
 def _matches(pattern: str, host: str) -> bool:
@@ -248,7 +274,7 @@ def _stamp(path: str) -> _Stamp | None:
         found = Path(path).stat()
     except OSError:
         return None
-    return found.st_mtime_ns, found.st_size, found.st_ino
+    return found.st_ctime_ns, found.st_size, found.st_ino
 
 
 def files_of(security: TransportSecurity) -> tuple[str, ...]:
@@ -294,5 +320,5 @@ def check_files(
         raise ConfigError(problems=[problem]) from error
     except OSError as error:
         names = ", ".join(files_of(security))
-        problem = Problem(section, names, f"cannot be used: {error}", "mend or replace the files")
+        problem = Problem(section, names, f"cannot be used: {error}", "fix or replace the files")
         raise ConfigError(problems=[problem]) from error

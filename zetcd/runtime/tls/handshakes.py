@@ -1,4 +1,4 @@
-"""Responsible for handshakes of TLS that fail: the client gets its alert, and the server learns of whom and why.
+"""Handles failed TLS handshakes: the client gets its alert, and the server learns who it was and why.
 
 An event loop drops a connection whose handshake fails, together with the alert that OpenSSL has written
 for the client, and tells nobody who it was. Here such a handshake ends like any other. The connection that
@@ -22,20 +22,27 @@ _REASONS: Final = {
     "TLSV1_ALERT_UNKNOWN_CA": "remote error: tls: unknown certificate authority",
     "SSLV3_ALERT_BAD_CERTIFICATE": "remote error: tls: bad certificate",
 }
+#: Causes that OpenSSL's text hides, by its verification error: 18 = self-signed, 7 = bad signature.
+_HINTS: Final = {
+    18: " (or it has its authority's subject and no authority key identifier: reissue it with one of its own)",
+    7: " (another authority of the same name may have signed it)",
+}
 
 
 class Handshake(ssl.SSLObject):
-    """The server's side of a connection; one whose handshake failed is there, and mute."""
+    """The server's side of a connection; one whose handshake failed is there, but reads nothing."""
 
-    failure: ssl.SSLError | None = None
+    failure: ssl.SSLError | ValueError | None = None
 
     def do_handshake(self) -> None:
-        """Go on with the handshake; a failure ends it, and is kept."""
+        """Continue the handshake; a failure ends it, and is kept."""
         try:
             super().do_handshake()
+            # The event loop decodes the certificate next, and cannot handle a failure.
+            super().getpeercert()
         except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
             raise
-        except ssl.SSLError as error:
+        except (ssl.SSLError, ValueError) as error:
             self.failure = error
 
     def getpeercert(self, binary_form: bool = False) -> object:  # type: ignore[override]
@@ -60,6 +67,13 @@ def failure_of(connection: ssl.SSLObject) -> str:
     if failure is None:
         return ""
     if isinstance(failure, ssl.SSLCertVerificationError):
-        return f"tls: failed to verify certificate: {failure.verify_message}"
-    reason = failure.reason or "handshake failure"
+        return f"tls: failed to verify certificate: {failure.verify_message}{hint_of(failure)}"
+    if not isinstance(failure, ssl.SSLError):
+        return f"tls: failed to parse certificate: {failure}"
+    reason = getattr(failure, "reason", "") or "handshake failure"
     return _REASONS.get(reason) or f"tls: {reason.lower().replace('_', ' ')}"
+
+
+def hint_of(failure: ssl.SSLCertVerificationError) -> str:
+    """Return what to append to OpenSSL's text for a certificate that it refused."""
+    return _HINTS.get(failure.verify_code, "")

@@ -1,4 +1,4 @@
-"""Responsible for TLS between members: carries ZeroMQ's octets, and decides who may send any.
+"""TLS between members: carries ZeroMQ's bytes, and decides who may send any.
 
     raft, wal ──┐ SOCKS5                                                        ┌──► raft
                 ├──────────► relay ════ TLS, one per connection ════► relay ────┤
@@ -9,7 +9,7 @@ same connection, and members need one port. Certificates follow etcd's rules (`r
 read again when they change: the next connection uses them.
 
 Invariants
-    - No octet is passed on before both sides have been checked.
+    - No byte is passed on before both sides have been checked.
     - Nothing here waits for ever: handshakes, look-ups and farewells have their time.
 """
 
@@ -27,6 +27,7 @@ from typing import Final, cast
 from zetcd.config import Config
 from zetcd.config.tree import PeerTunnel
 from zetcd.config.urls import is_secure
+from zetcd.messages.node import Figure
 from zetcd.name_lookup import socket_address
 from zetcd.runtime.client_listeners import bind_listeners, shown_address
 from zetcd.runtime.peers.name_cache import NameCache
@@ -41,7 +42,7 @@ from zetcd.runtime.peers.routes import (
     inbound_path,
 )
 from zetcd.runtime.peers.socks import NOT_ALLOWED, SUCCEEDED, SocksRequest, reply
-from zetcd.runtime.tls.complaints import Complaints
+from zetcd.runtime.tls.certificate_files import expiry_figures
 from zetcd.runtime.tls.contexts import (
     Admission,
     PeerCertificate,
@@ -52,8 +53,9 @@ from zetcd.runtime.tls.contexts import (
     files_of,
     server_side,
 )
-from zetcd.runtime.tls.handshakes import FAREWELL_SECONDS
+from zetcd.runtime.tls.handshakes import FAREWELL_SECONDS, hint_of
 from zetcd.runtime.tls.renewal import renewals
+from zetcd.telemetry.complaints import Complaints
 
 #: Time for a TLS handshake on an incoming connection.
 HANDSHAKE_SECONDS: Final = 5.0
@@ -88,6 +90,7 @@ class _Credentials:
     server: ServerSide | None
     clients: dict[Channel, ssl.SSLContext]
     admission: Admission
+    expiry: tuple[Figure, ...]
 
 
 def _read_credentials(config: Config) -> _Credentials:
@@ -100,7 +103,7 @@ def _read_credentials(config: Config) -> _Credentials:
     clients = {
         channel: client_side(config, security, (channel.protocol,)) for channel in SECURE_CHANNELS
     }
-    return _Credentials(server, clients, admission_of(security))
+    return _Credentials(server, clients, admission_of(security), expiry_figures(security, "peer"))
 
 
 class PeerRelay:
@@ -144,6 +147,10 @@ class PeerRelay:
             "connections_refused": str(self._refused_count),
             "connects_failed": str(self._failed_count),
         }
+
+    def figures(self) -> tuple[Figure, ...]:
+        """Return when the certificates in use expire."""
+        return self._credentials.expiry
 
     async def serve(self) -> None:
         """Carry until cancelled; a defect anywhere here is raised."""
@@ -203,6 +210,14 @@ class PeerRelay:
     async def _renew_forever(self) -> None:
         async for credentials in renewals(self._files, lambda: _read_credentials(self._config)):
             self._credentials = credentials
+            for end in (*self._inbound, *self._outbound):
+                self._close_if_revoked(end.transport)
+
+    def _close_if_revoked(self, transport: asyncio.Transport) -> None:
+        tls = transport.get_extra_info("ssl_object")
+        if tls is not None and self._credentials.admission.is_revoked(tls):
+            self._complain("closed a peer connection", "its certificate is revoked")
+            transport.abort()
 
     # --- from other members -----------------------------------------------------------------------
 
@@ -386,6 +401,8 @@ class PeerRelay:
 
     def _complain_of(self, destination: Destination, error: BaseException | str) -> None:
         where = f"{destination.host}:{destination.port}"
+        if isinstance(error, ssl.SSLCertVerificationError):
+            error = f"{error}{hint_of(error)}"
         self._complain("cannot connect to a peer", error, peer=where)
 
 

@@ -1,4 +1,4 @@
-"""Responsible for noticing that certificates were renewed while a process runs."""
+"""Reloads certificates when their files change while a process runs."""
 
 from __future__ import annotations
 
@@ -12,24 +12,28 @@ from zetcd.runtime.tls.contexts import WatchedFiles
 
 T = TypeVar("T")
 
-#: How often files of certificates are looked at.
+#: How often certificate files are checked.
 RENEWAL_INTERVAL_SECONDS: Final = 1.0
 
 
 async def renewals(files: WatchedFiles, read: Callable[[], T]) -> AsyncIterator[T]:
-    """Yield what ``read`` makes of the files, each time they have changed and can be used."""
+    """Yield what ``read`` makes of the files each time they have changed; a failed read is tried again."""
     log = structlog.get_logger()
+    failure = ""
     while True:
         await asyncio.sleep(RENEWAL_INTERVAL_SECONDS)
-        if not files.have_changed():
+        if not files.have_changed() and not failure:
             continue
         try:
             found = read()
         except (OSError, ValueError) as error:
-            # Half of them is written: the next change brings the rest.
-            log.warning(
-                "new certificates cannot be used; the old ones stay in use", error=str(error)
-            )
+            # Half written, unreadable, or the process is out of descriptors.
+            if repr(error) != failure:
+                log.warning(
+                    "new certificates cannot be used; the old ones stay in use", error=str(error)
+                )
+            failure = repr(error)
             continue
+        failure = ""
         yield found
         log.info("new certificates are in use", files=files.paths)

@@ -1,4 +1,4 @@
-"""Responsible for saying which file of certificates cannot be used, why, and what to do: OpenSSL names none."""
+"""Reports which certificate file cannot be used, why, and what to do: OpenSSL names no file."""
 
 from __future__ import annotations
 
@@ -14,6 +14,16 @@ from cryptography.hazmat.primitives.serialization import load_pem_private_key
 from zetcd.config import TransportSecurity
 from zetcd.config.rules import key_of
 from zetcd.keys.unreadable import mend_of
+
+#: OpenSSL's reasons for a key that is not the certificate's.
+_MISMATCHES: Final = ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED")
+#: Its reasons for a certificate that is too weak.
+_WEAKNESSES: Final = {
+    "EE_KEY_TOO_SMALL": "the certificate's key is too short",
+    "CA_KEY_TOO_SMALL": "the key of an authority in the file is too short",
+    "CA_MD_TOO_WEAK": "a certificate is signed with SHA-1 or MD5",
+}
+_REISSUE: Final = "reissue it with SHA-256 and an EC key, or an RSA key of at least 2048 bits"
 
 
 class _Fault(NamedTuple):
@@ -52,10 +62,15 @@ def naming(security: TransportSecurity, *attributes: str) -> Iterator[None]:
             fault = _fault(key, path)
             if fault is not None:
                 raise UnusableFile(key, path, *fault) from error
-        key, path = list(files.items())[-1]
-        others = " and ".join(f"{each} {files[each]}" for each in files if each != key)
-        why = f"does not belong to {others}" if others else f"cannot be used: {error}"
-        raise UnusableFile(key, path, why, "mend or replace the files") from error
+        reason = getattr(error, "reason", "")
+        (key, path), *others = files.items()
+        if reason in _WEAKNESSES:
+            raise UnusableFile(key, path, _WEAKNESSES[reason], _REISSUE) from error
+        why = f"cannot be used: {error}"
+        if others and reason in _MISMATCHES:
+            why = f"does not belong to {key} {path}"
+            key, path = others[-1]
+        raise UnusableFile(key, path, why, "fix or replace the files") from error
 
 
 def revoked_serials(path: str) -> frozenset[int]:
@@ -69,7 +84,10 @@ def revoked_serials(path: str) -> frozenset[int]:
     content = Path(path).read_bytes()
     is_pem = content.lstrip().startswith(b"-----")
     read = x509.load_pem_x509_crl if is_pem else x509.load_der_x509_crl
-    return frozenset(each.serial_number for each in read(content))
+    try:
+        return frozenset(each.serial_number for each in read(content))
+    except x509.InvalidVersion as error:
+        raise ValueError(str(error)) from error
 
 
 def _fault(key: str, path: str) -> _Fault | None:
@@ -83,7 +101,7 @@ def _fault(key: str, path: str) -> _Fault | None:
         read(content, path)
     except TypeError:
         return _Fault("the private key has a password", "write it without one: openssl pkey")
-    except (ValueError, UnsupportedAlgorithm):
+    except (ValueError, UnsupportedAlgorithm, x509.InvalidVersion):
         return _Fault(f"holds no {what}", "name the right file")
     return None
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import dataclasses
 import os
 import ssl
@@ -13,7 +12,7 @@ import pytest
 from cryptography import x509
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from tests.certificates import Authority, Issued, client_context
+from tests.certificates import Authority, Issued, client_context, shake_hands
 from zetcd.config import Config, ConfigError, TransportSecurity
 from zetcd.runtime.tls.contexts import (
     HTTP_PROTOCOLS,
@@ -42,24 +41,6 @@ def make_server(authority: Authority) -> Issued:
 def security_of(server: Issued, **more: object) -> TransportSecurity:
     plain = TransportSecurity(cert_file=str(server.certificate), key_file=str(server.key))
     return dataclasses.replace(plain, **more)  # type: ignore[arg-type]
-
-
-def shake_hands(
-    server: ssl.SSLContext, client: ssl.SSLContext
-) -> tuple[ssl.SSLObject, ssl.SSLObject]:
-    """Return both sides after a handshake in memory; raises as either of them does."""
-    to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
-    sides = (
-        server.wrap_bio(to_server, to_client, server_side=True),
-        client.wrap_bio(to_client, to_server, server_hostname="localhost"),
-    )
-    waiting = [sides[1], sides[0]]
-    for _ in range(4):
-        for side in tuple(waiting):
-            with contextlib.suppress(ssl.SSLWantReadError):
-                side.do_handshake()
-                waiting.remove(side)
-    return sides
 
 
 def context_of(authority: Authority, certificate: Issued | None = None) -> ssl.SSLContext:
@@ -286,3 +267,13 @@ def test_a_certificate_with_several_common_names_is_nobodys() -> None:
     assert common_name(CERTIFICATE) == "alice"
     assert common_name({"subject": several}) == ""
     assert common_name({}) == ""
+
+
+def test_a_change_of_permissions_counts_as_a_change(tmp_path: Path) -> None:
+    file = tmp_path / "renewed.pem"
+    file.touch(mode=0o200)
+    files, before = WatchedFiles((str(file),)), file.stat().st_ctime_ns
+    # The file system's clock is coarse.
+    while file.stat().st_ctime_ns == before:
+        file.chmod(0o640)
+    assert files.have_changed()

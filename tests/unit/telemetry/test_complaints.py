@@ -5,7 +5,7 @@ from __future__ import annotations
 import structlog
 from structlog.testing import capture_logs
 
-from zetcd.runtime.tls.complaints import Complaints
+from zetcd.telemetry.complaints import WARNINGS_MAX, Complaints
 
 
 def test_the_same_trouble_of_the_same_one_is_told_once_in_a_while() -> None:
@@ -23,13 +23,12 @@ def test_the_same_trouble_of_the_same_one_is_told_once_in_a_while() -> None:
     ]
 
 
-def test_few_are_remembered_however_many_come() -> None:
-    """A flood from many addresses costs lines in the log, and no memory."""
+def test_a_flood_from_many_addresses_is_counted_instead_of_logged() -> None:
     structlog.reset_defaults()
     with capture_logs() as logs:
         complaints = Complaints()
         for number in range(1_000):
             complaints.tell("refused", "no", 0.0, str(number))
-        complaints.tell("refused", "no", 0.0, "999")
-        complaints.tell("refused", "no", 0.0, "0")
-    assert len(logs) == 1_001
+        assert len(logs) == WARNINGS_MAX
+        complaints.tell("refused", "no", 5.0, "0")
+    assert logs[-1]["omitted_before"] == 1_000 - WARNINGS_MAX

@@ -1,0 +1,81 @@
+"""Reads what monitoring and warnings need from the configured certificate files: expiry and weak keys."""
+
+from __future__ import annotations
+
+import re
+import warnings
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import structlog
+from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives.asymmetric import rsa
+
+from zetcd.config import TransportSecurity
+from zetcd.config.rules import key_of
+from zetcd.messages.node import Figure
+from zetcd.metrics import figure
+
+_PEM: Final = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
+_FILES: Final = ("cert_file", "client_cert_file", "trusted_ca_file")
+_RSA_BITS_MIN: Final = 2048
+
+
+class Summary(NamedTuple):
+    """One certificate."""
+
+    subject: bytes
+    #: Unix seconds.
+    expires_at: float
+    is_weak: bool
+
+
+def summaries(content: bytes) -> list[Summary]:
+    """Return the certificates in a PEM file, without those that only OpenSSL can parse."""
+    found: list[Summary] = []
+    for block in _PEM.findall(content):
+        with (
+            suppress(ValueError, TypeError, KeyError, x509.InvalidVersion, UnsupportedAlgorithm),
+            # Such as for serial number 0, which OpenSSL and Go accept.
+            warnings.catch_warnings(action="ignore"),
+        ):
+            certificate = x509.load_pem_x509_certificate(block)
+            key = certificate.public_key()
+            is_weak = isinstance(key, rsa.RSAPublicKey) and key.key_size < _RSA_BITS_MIN
+            expires_at = certificate.not_valid_after_utc.timestamp()
+            found.append(Summary(certificate.subject.public_bytes(), expires_at, is_weak))
+    return found
+
+
+def expiry_figures(security: TransportSecurity, listener: str) -> tuple[Figure, ...]:
+    """Return when each file's first certificate expires; an authority's successor of the same name counts for it."""
+    figures: list[Figure] = []
+    for setting, _, found in _files(security):
+        latest = {each.subject: each.expires_at for each in sorted(found)}
+        if latest:
+            name = "zetcd_certificate_expiry_time_seconds"
+            figures.append(figure(name, min(latest.values()), listener, setting))
+    return tuple(figures)
+
+
+def warn_of_weak_keys(security: TransportSecurity) -> None:
+    """Log the files with short RSA keys, which are accepted as in etcd."""
+    for _, path, found in _files(security):
+        if any(each.is_weak for each in found):
+            structlog.get_logger().warning(
+                f"a certificate has an RSA key of less than {_RSA_BITS_MIN} bits; replace it",
+                file=path,
+            )
+
+
+def _files(security: TransportSecurity) -> Iterator[tuple[str, str, list[Summary]]]:
+    for attribute in _FILES:
+        if path := getattr(security, attribute):
+            try:
+                content = Path(path).read_bytes()
+            except OSError:
+                continue
+            yield key_of(attribute), path, summaries(content)

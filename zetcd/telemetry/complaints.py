@@ -1,0 +1,39 @@
+"""Logs warnings that a client or peer can cause at will, at a limited rate."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import structlog
+
+#: The same warning is logged at most this often.
+_INTERVAL_SECONDS: Final = 5.0
+#: Different warnings within that interval. Further ones are counted in the next line.
+WARNINGS_MAX: Final = 64
+
+
+class Complaints:
+    """Warnings in the log, by what is wrong and with whom."""
+
+    def __init__(self) -> None:
+        """Start with nothing logged."""
+        self._log = structlog.get_logger()
+        #: When each may be logged again, ascending.
+        self._next: dict[tuple[str, str, str], float] = {}
+        self._omitted_count = 0
+
+    def tell(
+        self, event: str, error: BaseException | str, now: float, whose: str = "", **fields: str
+    ) -> None:
+        """Log a warning, unless it was just logged for the same party or too many others were."""
+        while self._next and self._next[oldest := next(iter(self._next))] <= now:
+            del self._next[oldest]
+        text = str(error) or type(error).__name__
+        key = event, text, whose
+        if key in self._next or len(self._next) >= WARNINGS_MAX:
+            self._omitted_count += 1
+            return
+        self._next[key] = now + _INTERVAL_SECONDS
+        omitted = {"omitted_before": self._omitted_count} if self._omitted_count else {}
+        self._omitted_count = 0
+        self._log.warning(event, error=text, **fields, **omitted)
