@@ -127,6 +127,19 @@ tests:
               summary: "The archive of cluster c1 has a new gap."
       - {eval_time: 90m, alertname: ZetcdArchiveHasGap}
 
+  - name: a member lacks the disk key
+    interval: 1m
+    input_series:
+      - {series: 'zetcd_encryption_members_without_key{job="zetcd", instance="node1"}', values: "0x10 1x30"}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: ZetcdNotEncrypted}
+      - eval_time: 30m
+        alertname: ZetcdNotEncrypted
+        exp_alerts:
+          - exp_labels: {severity: warning, job: zetcd, instance: node1}
+            exp_annotations:
+              summary: "node1 cannot encrypt its writes: another member lacks the key."
+
   - name: a certificate expires after 15 days
     interval: 1h
     input_series:

@@ -81,6 +81,13 @@ groups:
         annotations:
           summary: "A process of {{ $labels.instance }} has {{ $value | humanizePercentage }} of its descriptors open."
 
+      - alert: ZetcdNotEncrypted
+        expr: zetcd_encryption_members_without_key{job="zetcd"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot encrypt its writes: another member lacks the key."
+
       - alert: ZetcdCertificateExpires
         expr: zetcd_certificate_expiry_time_seconds{job="zetcd"} - time() < 14 * 86400
         labels: {severity: warning}

@@ -30,6 +30,10 @@ def is_encrypted(node: Node, name: str) -> bool:
     return encryption_of(node) == (name, "100") and not list(node.data_dir.glob("db.*"))
 
 
+def is_ready(node: Node) -> bool:
+    return node.actor("apply-0").state == "ready"
+
+
 def name_of(key: bytes) -> str:
     return key_name(EncryptionKeys([key]).ids[0])
 
@@ -57,7 +61,8 @@ def test_a_running_cluster_is_encrypted_once_all_members_have_the_key(tmp_path: 
             node.start_serving()
             if node is not last:
                 assert encryption_of(node)[0] == "none"
-            is_told = "nothing is encrypted before all members have" in node.log()
+            wait_until(partial(is_ready, node), f"{node.name} is ready")
+            is_told = "new writes are unencrypted until all members have" in node.log()
             assert is_told == (node is not last)
         for node in cluster.nodes:
             wait_until(partial(is_encrypted, node, name), f"{node.name} is encrypted")

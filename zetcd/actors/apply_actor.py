@@ -29,7 +29,7 @@ from zetcd.actors.apply.alarm_log import AlarmLog
 from zetcd.actors.apply.auth_log import say_auth_changes
 from zetcd.actors.apply.figures import ApplyFigures
 from zetcd.actors.apply.pace import Pace
-from zetcd.actors.apply.store_encryption import StoreEncryption
+from zetcd.actors.apply.store_encryption import StoreEncryption, encryption_of
 from zetcd.actors.apply.store_opening import open_store
 from zetcd.actors.crowding import Crowding
 from zetcd.actors.run import ActorSetting
@@ -151,7 +151,7 @@ def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
 def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     """Open the store, made from a checkpoint if it cannot be trusted, and build the actor."""
     config = setting.config
-    keys = read_keys(config.encryption_key_file)
+    keys = read_keys(config.encryption_key_file, is_required=config.encryption_required)
     opened = open_store(config, keys)
     # The snapshot actor removes old files, unless one may have what was not encrypted: that must go at once.
     removes_old = bool(config.encryption_key_file)
@@ -274,9 +274,7 @@ class ApplyActor(Actor):
         #: When the removal of history that is under way began; infinity = none is.
         self._compaction_began = float("inf")
         self._keys = keys
-        self._encryption: StoreEncryption | None = None
-        if keys is not None:
-            self._encryption = StoreEncryption(backend, keys, self.clock.now)
+        self._encryption = encryption_of(config, backend, keys, self.clock.now)
         self._publication = Publication(own_member(config), () if keys is None else keys.ids)
         self._members_changed()
         #: When the process ends, because this member was removed.
@@ -384,7 +382,8 @@ class ApplyActor(Actor):
             self.become_ready()
             self._say_published()
             if self._encryption is not None:
-                self._encryption.say_if_clear()
+                self._members_changed()
+                self._send_member_table()
 
     def wait_seconds(self, now: float) -> float:
         """Return the seconds until the next timer, 0 while entries wait."""
@@ -453,6 +452,8 @@ class ApplyActor(Actor):
                 break
         began = self.clock.now()
         wanted = decrypted(entries, self._keys)
+        if self._encryption is not None:
+            self._encryption.prepare_for(entries)
         output = self._applier.apply_entries(wanted, now)
         seconds, expected = self.clock.now() - began, self._config.warning_apply_duration
         self._figures.applied(output.counts, seconds, is_slow=seconds > expected)
@@ -479,13 +480,21 @@ class ApplyActor(Actor):
 
     def _member_table(self) -> MemberTable:
         applier = self._applier
+        agreed = None if self._encryption is None else self._encryption.agreement
         return MemberTable(
             applier.members,
             applier.removed,
             applier.without_users,
-            applier.encryption_keys,
+            (agreed.log_key,) if agreed is not None and agreed.log_key else (),
             applier.outdated,
+            write_refusal="" if agreed is None else agreed.refusal,
         )
+
+    def _send_member_table(self) -> None:
+        table = self._member_table()
+        for each in neighbours(self._config, 0):
+            if each not in (SUPERVISOR, WATCH):
+                self.mailbox.send(each, table)
 
     def _members_changed(self) -> None:
         """Follow the member table: what is published of this one, and which key all have."""
@@ -493,7 +502,7 @@ class ApplyActor(Actor):
         own = applier.abilities_of(self._publication.wanted.id)
         self._publication.members_changed(applier.members, applier.outdated, own.encryption_keys)
         if self._encryption is not None:
-            self._encryption.agree(applier.encryption_keys)
+            self._encryption.follow(applier.keys_of_others, is_caught_up=self.is_ready)
 
     def _tell_applied(self, now: float) -> None:
         """Tell raft how far the store is; raft needs it for its limits only, so not after each batch."""
@@ -509,10 +518,7 @@ class ApplyActor(Actor):
             self._members_changed()
             for request in output.publications:
                 self._publication.published(request)
-            table = self._member_table()
-            for each in neighbours(self._config, 0):
-                if each not in (SUPERVISOR, WATCH):
-                    self.mailbox.send(each, table)
+            self._send_member_table()
         if output.auth_changes:
             say_auth_changes(output.auth_changes)
             for each in gateway_addresses(self._config):
@@ -715,7 +721,12 @@ class ApplyActor(Actor):
             config.member_id(), ActorRole.APPLY, 0, self.mailbox.incarnation, config.start_id
         )
         batch = ProposalBatch(origin, self._next_batch_id, (request,), is_internal=True)
-        self.mailbox.send(RAFT, Propose(self._next_batch_id, encode(batch)))
+        data: bytes | None = encode(batch)
+        # The other requests hold no secret, and a member without the key must read the publications.
+        if self._encryption is not None and type(request) is AuthEnableRequest:
+            data = self._encryption.for_log(encode(batch))
+        if data is not None:
+            self.mailbox.send(RAFT, Propose(self._next_batch_id, data))
 
     # --- end ----------------------------------------------------------------------------------------
 
@@ -753,7 +764,8 @@ class ApplyActor(Actor):
     def figures(self) -> tuple[Figure, ...]:
         """Return counts and sizes for /metrics."""
         open_reads = self._backend.open_reads()
-        return self._figures.figures(self._applier, self._size, open_reads=open_reads)
+        figures = self._figures.figures(self._applier, self._size, open_reads=open_reads)
+        return figures if self._encryption is None else (*figures, self._encryption.figure())
 
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return the cursors and sizes of the store."""

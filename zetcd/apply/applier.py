@@ -116,12 +116,13 @@ class Applier:
         return tuple([each for each in ids if self.abilities_of(each).log_version < LOG_VERSION])
 
     @property
-    def encryption_keys(self) -> tuple[int, ...]:
-        """Ids of the encryption keys that all members have which serve, ascending."""
-        known = [self.abilities_of(each.id).encryption_keys for each in self._serving()]
-        return tuple(
-            [key for key in known[0] if all(key in keys for keys in known)] if known else []
-        )
+    def keys_of_others(self) -> dict[str, tuple[int, ...]]:
+        """Ids of the encryption keys of the other members that serve, by name and member id."""
+        return {
+            f"{each.name} ({each.id:x})": self.abilities_of(each.id).encryption_keys
+            for each in self._serving()
+            if each.id != self._options.node_id
+        }
 
     def abilities_of(self, member_id: NodeID) -> tables.Abilities:
         """Return what a member has said that it can do."""

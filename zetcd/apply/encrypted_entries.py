@@ -1,4 +1,4 @@
-"""Responsible for entries as the applier takes them: in clear, however they lie in logs and archives."""
+"""Decrypts the entries of logs and archives for the applier."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from zetcd.messages.raft import LogEntry
 
 
 def decrypted(entries: Sequence[LogEntry], keys: EncryptionKeys | None) -> Sequence[LogEntry]:
-    """Return entries in clear; ``keys`` are None if there are none.
+    """Return the decrypted entries; ``keys`` are None if there are none.
 
     Raises:
         MissingEncryptionKey: an entry needs a key that is not there.

@@ -358,6 +358,11 @@ def _check_auth_token(config: Config) -> Iterator[Problem]:
         yield Problem("auth-token", shown(config.auth_token), str(error), f"write {example}")
 
 
+def _check_safeguards(config: Config) -> Iterator[Problem]:
+    if config.encryption_required and not config.encryption_key_file:
+        yield Problem("encryption-required", "true", "needs a key", "set encryption-key-file")
+
+
 _CHECKS: Final[tuple[Callable[[Config], Iterable[Problem]], ...]] = (
     _check_names,
     _check_timings,
@@ -369,4 +374,5 @@ _CHECKS: Final[tuple[Callable[[Config], Iterable[Problem]], ...]] = (
     _check_peer_tls,
     _check_retention,
     _check_auth_token,
+    _check_safeguards,
 )

@@ -85,6 +85,9 @@ class Config:
     #: File of keys with which the store, the log, checkpoints and backups are encrypted, the newest key first;
     #: empty = none. All members need the same keys.
     encryption_key_file: str = setting("")
+    #: Never write values unencrypted: refuse to start without keys, and refuse writes while a member lacks them.
+    #: Set it on every member.
+    encryption_required: bool = setting(False)
     #: Directory of the sockets between actors; empty = ``<data-dir>/run`` if that is short enough.
     runtime_dir: str = setting("")
     #: URLs on which this member listens for other members; ``https`` for TLS.

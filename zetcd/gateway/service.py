@@ -27,6 +27,7 @@ from msgspec.structs import replace
 
 from zetcd.auth import is_extended
 from zetcd.errors import (
+    CannotEncrypt,
     InvariantViolation,
     NoLeader,
     NotSupportedForLearner,
@@ -310,6 +311,8 @@ class Service:
             raise NotSupportedForLearner
         if self._members.outdated:
             checks.check_versions(pending.request, self._members)
+        if self._members.write_refusal:
+            raise CannotEncrypt(self._members.write_refusal)
         if self.limits.is_active and not self.limits.admit_write(pending):
             self._proposals.turned_away()
             self._rounds.turned_away()

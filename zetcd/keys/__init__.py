@@ -1,6 +1,7 @@
 """Secret keys and their files. The client imports this package, so it knows nothing of the server.
 
 Files
+    agreement   which key encrypts the store and the log
     curve       the key pairs of native clients and members
     encryption  encrypts what goes to disk
     unreadable  the advice for a file that cannot be read

@@ -1,4 +1,4 @@
-"""Responsible for encrypting what goes to disk: the file of keys, and the bytes of what is encrypted.
+"""Encrypts what goes to disk: the key file, and the format of encrypted data.
 
 A key is a line of text, 32 random bytes in base64; a line that begins with ``#`` is a remark. The first key encrypts,
 all decrypt. The line ``clear`` in the first place stops encrypting::
@@ -13,7 +13,7 @@ What is encrypted says which key it needs::
     | 0xC1 | key id   | salt          | nonce     | AES-256-GCM     | tag (16)   |
     +------+----------+---------------+-----------+-----------------+------------+
 
-Neither a record of the store nor a batch of the log begins with 0xC1, so that both may be in clear, too.
+Neither a record of the store nor a batch of the log begins with 0xC1, so that both may be unencrypted, too.
 
 A process encrypts with a key of its own: HMAC-SHA-256 of the file's key and a random salt. So random nonces are enough,
 however much a cluster writes, and a process that is copied with its memory repeats none.
@@ -41,14 +41,16 @@ from zetcd.keys.unreadable import mend_of
 
 #: First byte of what is encrypted. MessagePack never uses it, and a revision that begins with it is out of reach.
 MARK: Final = b"\xc1"
-#: Stands for no key: clear text.
+#: Stands for no key: unencrypted.
 CLEAR: Final = 0
 #: Place of a log entry's data.
 LOG: Final = b"log"
 #: Names the file for ``zetcd etcd``, and for programs that read stopped members and archives.
 KEY_FILE_VARIABLE: Final = "ZETCD_ENCRYPTION_KEY_FILE"
+#: Sets ``encryption-required`` for ``zetcd etcd``.
+REQUIRED_VARIABLE: Final = "ZETCD_ENCRYPTION_REQUIRED"
 #: What programs that were given keys say of a file that they write for etcd.
-EXPORT_NOTE: Final = "the snapshot is not encrypted: etcd's files hold all values in clear"
+EXPORT_NOTE: Final = "the snapshot is not encrypted: anyone who has the file can read all values"
 #: Bytes that encrypting adds.
 OVERHEAD_BYTES: Final = 49
 
@@ -83,7 +85,7 @@ class EncryptionKeys:
     """The keys of one process; it encrypts with the one that `use` names, and at first with none."""
 
     def __init__(self, keys: Iterable[bytes | None], source: str = "") -> None:
-        """Take keys of 32 bytes, the preferred one first; None = clear text. They come from ``source``."""
+        """Take keys of 32 bytes, the preferred one first; None = unencrypted. They come from ``source``."""
         self._source = source
         self._keys: dict[int, bytes] = {}
         preferred: list[int] = []
@@ -104,6 +106,15 @@ class EncryptionKeys:
     def ids(self) -> tuple[int, ...]:
         """Ids of all keys, ascending."""
         return tuple(sorted(self._keys))
+
+    @property
+    def allows_clear(self) -> bool:
+        """The file has the line ``clear``."""
+        return CLEAR in self._preferred
+
+    def copy(self) -> EncryptionKeys:
+        """Return the same keys, to encrypt with another one of them."""
+        return EncryptionKeys([self._keys.get(each) for each in self._preferred], self._source)
 
     def choice(self, known: Collection[int]) -> int:
         """Return the key to encrypt with while everybody who must decrypt has those in ``known``."""
@@ -139,7 +150,7 @@ class EncryptionKeys:
         return self._head + nonce + self._cipher.encrypt(nonce, content, place)
 
     def decrypt(self, content: bytes, place: bytes) -> bytes:
-        """Return content in clear, as which it may come.
+        """Return the decrypted content; ``content`` itself if it is unencrypted.
 
         Raises:
             MissingEncryptionKey: its key is not here.
@@ -169,15 +180,15 @@ class EncryptionKeys:
         return cipher
 
 
-#: Of somebody whose configuration names no file: whatever is encrypted misses its key.
+#: For a process whose configuration names no file: whatever is encrypted misses its key.
 NO_KEYS: Final = EncryptionKeys(())
 
 
-def read_keys(path: str) -> EncryptionKeys | None:
+def read_keys(path: str, *, is_required: bool = False) -> EncryptionKeys | None:
     """Return the keys in a file; None if ``path`` is empty.
 
     Raises:
-        ConfigError: it cannot be used.
+        ConfigError: it cannot be used, or has the line ``clear`` although encryption ``is_required``.
     """
     if not path:
         return None
@@ -189,6 +200,10 @@ def read_keys(path: str) -> EncryptionKeys | None:
         key = None if text == "clear" else _key(text)
         if key is not None and len(key) != _KEY_BYTES:
             raise _unusable(path, f"line {number} is no key of {_KEY_BYTES} bytes in base64", _MAKE)
+        if key is None and is_required:
+            raise _unusable(
+                path, f'line {number} is "clear"', "remove it, or unset encryption-required"
+            )
         if key in keys:
             raise _unusable(path, f"line {number} repeats an earlier one", "remove it")
         keys.append(key)
@@ -197,13 +212,16 @@ def read_keys(path: str) -> EncryptionKeys | None:
     return EncryptionKeys(keys, path)
 
 
-def keys_of_environment() -> EncryptionKeys | None:
-    """Return the keys of a program that is no member, ready to encrypt; None if `KEY_FILE_VARIABLE` names no file.
+def keys_of_environment(configured: str = "") -> EncryptionKeys | None:
+    """Return the keys of a program that is no member, ready to encrypt; None if no file is named.
+
+    Args:
+        configured: the ``encryption-key-file`` of a configuration; it takes precedence over `KEY_FILE_VARIABLE`.
 
     Raises:
         ConfigError: the file cannot be used.
     """
-    keys = read_keys(os.environ.get(KEY_FILE_VARIABLE, ""))
+    keys = read_keys(configured or os.environ.get(KEY_FILE_VARIABLE, ""))
     if keys is not None:
         keys.use(keys.choice(keys.ids))
     return keys

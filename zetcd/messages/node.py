@@ -364,10 +364,12 @@ class MemberTable(Message, frozen=True, tag=209):
     #: Members whose version would end at a change of users or roles, or at a put with a time to live: none may be
     #: proposed.
     without_users: tuple[NodeID, ...] = ()
-    #: Ids of the encryption keys that all members have, ascending.
+    #: Id of the key that encrypts proposals; none = they are unencrypted.
     encryption_keys: tuple[int, ...] = ()
     #: Members with an earlier `zetcd.version.LOG_VERSION`; includes ``without_users``.
     outdated: tuple[NodeID, ...] = ()
+    #: Why no write may be proposed: it could not be encrypted. Empty: they may.
+    write_refusal: str = ""
 
 
 class AuthChanged(Message, frozen=True, tag=219):

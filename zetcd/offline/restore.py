@@ -14,11 +14,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.apply import Identity, initialise
-from zetcd.apply.tables import mark_schema
+from zetcd.apply.tables import mark_schema, save_encryption_keys
 from zetcd.bolt import BoltReader
 from zetcd.config import Config
 from zetcd.errors import DataDirMismatch
 from zetcd.etcd_snapshot import Import, ImportOptions
+from zetcd.keys.encryption import keys_of_environment
 from zetcd.messages.cluster import Member
 from zetcd.messages.raft import FOUNDING_TERM, HardState, SnapshotMetadata
 from zetcd.messages.storage import StorageAppend
@@ -130,10 +131,14 @@ def _imported(
     config: Config, tables: Path, reader: BoltReader, options: ImportOptions
 ) -> LmdbBackend:
     """Return a store with what a snapshot file has."""
-    backend = LmdbBackend(tables, map_bytes=_map_bytes(config, reader))
+    keys = keys_of_environment(config.encryption_key_file)
+    backend = LmdbBackend(tables, map_bytes=_map_bytes(config, reader), keys=keys)
     try:
         founders = founders_of(config)
         initialise(backend, Identity(config.cluster_id(), config.member_id()), founders)
+        if keys is not None:
+            with backend.write() as transaction:
+                save_encryption_keys(transaction, (keys.current,))
         importing = Import(reader, backend, options)
         while (state := importing.step()) is None:
             pass

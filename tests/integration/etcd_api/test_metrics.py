@@ -27,6 +27,7 @@ OF_TROUBLE = {
     "zetcd_audit_lines_total",
     # `launcher/test_tls.py` looks at it: there is none without TLS.
     "zetcd_certificate_expiry_time_seconds",
+    "zetcd_encryption_members_without_key",
     "etcd_debugging_mvcc_slow_watcher_total",
     "etcd_debugging_server_alarms",
     "etcd_disk_defrag_inflight",
@@ -65,6 +66,7 @@ WITHOUT_SERIES = {
     *OF_ARCHIVES,
     "zetcd_audit_lines_total",
     "zetcd_certificate_expiry_time_seconds",
+    "zetcd_encryption_members_without_key",
 }
 
 Samples = dict[str, float]

@@ -1,23 +1,35 @@
-"""Responsible for the key that encrypts a member's store, and for bringing what is stored under it.
+"""Keeps a member's store under the key that `zetcd.keys.agreement` chooses; part of the apply actor.
 
-    another key ──► every record encrypted anew, in slices ──► a new file ──► the old key is not noted any more
+    another key ──► every record encrypted again, in slices ──► a new file ──► the old key is not noted any more
 
-Part of the apply actor. A key is used as soon as all members have it, so that each can read the checkpoints of the
-others. The new file is needed because LMDB leaves in free pages what was there before.
+The new file is needed because LMDB leaves old content in free pages.
 
-Invariant: a key is noted in the store before anything is encrypted with it, and as long as the file may need it.
+Invariants
+    - A key is noted in the store before anything is encrypted with it, and as long as the file may need it.
+    - Only the line ``clear`` in the key file turns an encrypted store into an unencrypted one.
+    - What was encrypted in the log is encrypted in the store.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final, cast
 
 import structlog
 
-from zetcd.apply.tables import keep_only_key, load_former_keys, note_encryption_key
+from zetcd.apply.tables import (
+    keep_only_key,
+    load_encryption_keys,
+    load_former_keys,
+    note_encryption_key,
+)
+from zetcd.config import Config
 from zetcd.errors import MissingEncryptionKey
-from zetcd.keys.encryption import CLEAR, EncryptionKeys, key_name
+from zetcd.keys.agreement import Agreement, agree
+from zetcd.keys.encryption import CLEAR, LOG, EncryptionKeys, key_name, key_of
+from zetcd.messages.node import Figure
+from zetcd.messages.raft import LogEntry
+from zetcd.metrics import figure
 from zetcd.mvcc.backend import Backend, Table
 from zetcd.mvcc.state import load_state
 from zetcd.runtime.lmdb.encrypted_table import ENCRYPTED_TABLES, EncryptedTable
@@ -44,31 +56,87 @@ def missing_for_rebuild(
     )
 
 
-class StoreEncryption:
-    """Chooses the key, and encrypts the store anew if that changes."""
+def encryption_of(
+    config: Config, backend: Backend, keys: EncryptionKeys | None, clock: Callable[[], float]
+) -> StoreEncryption | None:
+    """Return the encryption of a member's store; None: it has no keys."""
+    if keys is None:
+        return None
+    return StoreEncryption(backend, keys, clock, is_required=config.encryption_required)
 
-    def __init__(self, backend: Backend, keys: EncryptionKeys, clock: Callable[[], float]) -> None:
-        """Encrypt nothing before `agree`; ``clock`` returns monotonic seconds."""
+
+class StoreEncryption:
+    """Follows the agreed keys, and encrypts the store again if its key changes."""
+
+    def __init__(
+        self,
+        backend: Backend,
+        keys: EncryptionKeys,
+        clock: Callable[[], float],
+        *,
+        is_required: bool = False,
+    ) -> None:
+        """Call `follow` before anything is written; ``clock`` returns monotonic seconds."""
         self._backend = backend
         self._keys = keys
         self._clock = clock
-        self._has_agreed = False
-        #: Tables that are not done, and where to go on in the first of them.
+        self._is_required = is_required
+        self._log_keys = keys.copy()
+        with backend.read() as transaction:
+            noted = [each for each in load_encryption_keys(transaction) if each != CLEAR]
+        self.agreement = Agreement(noted[-1] if noted else CLEAR, CLEAR)
+        keys.use(self.agreement.store_key)
+        #: Members that keep this one from encrypting its proposals.
+        self.waits_for: tuple[str, ...] = ()
+        self._has_key = False
+        #: Tables that are not done, and where to continue in the first of them.
         self._tables: list[Table] = []
         self._next_key = b""
         self._done_count = self._total_count = 0
         self._next_at = float("inf")
-        #: Every record is encrypted anew, and the file still has what was there before.
+        #: Every record is encrypted again, and the file still has what was there before.
         self.wants_new_file = False
         self._is_replacing = False
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
-    def agree(self, known: Collection[int]) -> None:
-        """Encrypt with the preferred key among those that all members have."""
-        key_id = self._keys.choice(known)
-        if self._has_agreed and key_id == self._keys.current:
+    def follow(self, others: Mapping[str, Collection[int]], *, is_caught_up: bool) -> None:
+        """Take the keys of the other members, by name."""
+        agreed = self.agreement = agree(
+            self._keys,
+            others,
+            self._keys.current,
+            is_caught_up=is_caught_up,
+            is_required=self._is_required,
+        )
+        self._use(agreed.store_key)
+        self._log_keys.use(agreed.log_key)
+        lacking = agreed.lacking if is_caught_up else ()
+        if lacking and lacking != self.waits_for:
+            if agreed.refusal:
+                self._log.error("writes are refused", reason=agreed.refusal)
+            else:
+                self._log.warning(
+                    "new writes are unencrypted until all members have the keys of encryption-key-file",
+                    lacking=lacking,
+                )
+        self.waits_for = lacking
+
+    def prepare_for(self, entries: Sequence[LogEntry]) -> None:
+        """Begin to encrypt an unencrypted store if one of the next entries is encrypted."""
+        if self._keys.current == CLEAR and not self._keys.allows_clear:
+            for entry in entries:
+                if key_id := key_of(entry.data):
+                    self._use(key_id)
+                    return
+
+    def for_log(self, proposal: bytes) -> bytes | None:
+        """Return a proposal with a secret as it may enter the log; None: it may not."""
+        return None if self.agreement.refusal else self._log_keys.encrypt(proposal, LOG)
+
+    def _use(self, key_id: int) -> None:
+        if self._has_key and key_id == self._keys.current:
             return
-        self._has_agreed = True
+        self._has_key = True
         with self._backend.write() as transaction:
             noted = note_encryption_key(transaction, key_id)
             self._total_count = sum(transaction.table(each).count() for each in ENCRYPTED_TABLES)
@@ -82,15 +150,8 @@ class StoreEncryption:
         self.wants_new_file = self._is_replacing = False
         self._log.info("encryption key", key=self._name(), is_store_complete=not self._tables)
 
-    def say_if_clear(self) -> None:
-        """Warn if this member has a key and cannot use it; once it is known what the others have."""
-        if self._keys.current == CLEAR and self._keys.choice(self._keys.ids) != CLEAR:
-            self._log.warning(
-                "nothing is encrypted before all members have the keys of encryption-key-file"
-            )
-
     def advance(self) -> None:
-        """Encrypt the next slice anew."""
+        """Encrypt the next slice again."""
         began = self._clock()
         with self._backend.write() as transaction:
             table = cast(EncryptedTable, transaction.table(self._tables[0]))
@@ -116,11 +177,21 @@ class StoreEncryption:
         self._is_replacing = False
         if failure:
             # The next start tries again.
-            self._log.warning("the store's file keeps what was not encrypted so", reason=failure)
+            self._log.warning(
+                "the store's file was not replaced: its free pages keep old content until the next start",
+                reason=failure,
+            )
             return
         with self._backend.write() as transaction:
             keep_only_key(transaction, self._keys.current, load_state(transaction).consistent_index)
-        self._log.info("everything in the store is encrypted", key=self._name())
+        if self._keys.current == CLEAR:
+            self._log.warning("the store is now unencrypted, as the key file asks")
+            return
+        self._log.info(
+            "everything in the store is encrypted",
+            key=self._name(),
+            note="older checkpoints and log segments stay as they were written until they are replaced",
+        )
 
     def wake_at(self) -> float:
         """Return when `advance` has something to do, infinity = never."""
@@ -129,9 +200,15 @@ class StoreEncryption:
     def _name(self) -> str:
         return "none" if self._keys.current == CLEAR else key_name(self._keys.current)
 
+    def figure(self) -> Figure:
+        """Return how many members lack the key, for /metrics."""
+        return figure("zetcd_encryption_members_without_key", len(self.waits_for))
+
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return the key and how much of the store is under it, for `zetcd status`."""
         percent = 100
         if self._tables or self.wants_new_file or self._is_replacing:
             percent = min(99, 100 * self._done_count // max(1, self._total_count))
-        return (("encryption_key", self._name()), ("encryption_percent", str(percent)))
+        facts = (("encryption_key", self._name()), ("encryption_percent", str(percent)))
+        lacking = ", ".join(self.waits_for)
+        return (*facts, ("encryption_waits_for", lacking)) if lacking else facts

@@ -23,7 +23,7 @@ from zetcd.config.loading import holds_log
 from zetcd.config.text_file import read_text
 from zetcd.ctl.go_text import os_error_text
 from zetcd.errors import ExitCode, require_asserts
-from zetcd.keys.encryption import KEY_FILE_VARIABLE
+from zetcd.keys.encryption import KEY_FILE_VARIABLE, REQUIRED_VARIABLE
 from zetcd.telemetry import log as telemetry
 from zetcd.version import API_VERSION
 
@@ -82,6 +82,8 @@ def _configure(
             check_initial_cluster(settings)
         # etcd has no such flag.
         table["encryption-key-file"] = environment.get(KEY_FILE_VARIABLE, "")
+        is_required = environment.get(REQUIRED_VARIABLE, "").lower() not in ("", "0", "false")
+        table["encryption-required"] = is_required
         config = config_from_table(table)
     except Shadowed as error:
         log.critical(str(error), **{"environment-variable": error.variable})

@@ -415,7 +415,7 @@ class LmdbReadTransaction:
                 else MemoryTable(table, [])
             )
             if self._keys is not None and table in ENCRYPTED_TABLES:
-                opened = EncryptedReadTable(opened, self._keys, table)
+                opened = EncryptedReadTable(opened, self._keys, table, self)
             self._tables[table] = opened
         return opened
 
@@ -459,7 +459,7 @@ class LmdbWriteTransaction:
         if opened is None:
             opened = self.stored(table)
             if self.keys is not None and table in ENCRYPTED_TABLES:
-                opened = EncryptedTable(opened, self.keys, table)
+                opened = EncryptedTable(opened, self.keys, table, self)
             self._tables[table] = opened
         return opened
 

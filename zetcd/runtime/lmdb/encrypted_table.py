@@ -1,8 +1,7 @@
-"""Responsible for tables whose values are encrypted in the file and in clear for everybody who reads them.
+"""Tables whose values are encrypted in the file, and decrypted for everybody who reads them.
 
-Each value is bound to its table and key.
-So an attacker who can write the file cannot let a record stand for another revision.
-Values in clear are read, too: the store gets encrypted while it is used.
+Each value is bound to its table and key, so a record cannot be made to stand for another revision.
+Unencrypted values are read while the store is being encrypted. After that they count as damage.
 """
 
 from __future__ import annotations
@@ -12,9 +11,10 @@ from typing import Final, NoReturn
 
 import lmdb
 
+from zetcd.apply.tables import load_encryption_keys
 from zetcd.errors import DamagedCiphertext
-from zetcd.keys.encryption import EncryptionKeys
-from zetcd.mvcc.backend import ReadTable, Table, WriteTable
+from zetcd.keys.encryption import CLEAR, EncryptionKeys
+from zetcd.mvcc.backend import ReadTable, ReadTransaction, Table, WriteTable, WriteTransaction
 
 #: What clients have written, and what belongs to their passwords.
 ENCRYPTED_TABLES: Final = (Table.REV, Table.AUTH)
@@ -25,19 +25,33 @@ _CORRUPTED: Final = -30796
 class EncryptedReadTable:
     """One table in a read transaction; keys with several values are not encrypted."""
 
-    __slots__ = ("_keys", "_name", "_table")
+    __slots__ = ("_is_mixed", "_keys", "_name", "_table", "_transaction")
 
-    def __init__(self, table: ReadTable, keys: EncryptionKeys, number: Table) -> None:
-        """Decrypt what ``table`` has."""
+    def __init__(
+        self,
+        table: ReadTable,
+        keys: EncryptionKeys,
+        number: Table,
+        transaction: ReadTransaction | WriteTransaction,
+    ) -> None:
+        """Decrypt what ``table`` of ``transaction`` has."""
+        self._transaction = transaction
+        #: The store is known to allow unencrypted values.
+        self._is_mixed = False
         self._table = table
         self._keys = keys
         self._name = bytes([number])
 
     def _decrypted(self, key: bytes, value: bytes) -> bytes:
         try:
-            return self._keys.decrypt(value, self._name + key)
+            decrypted = self._keys.decrypt(value, self._name + key)
         except DamagedCiphertext as error:
             _fail(error)
+        if decrypted is value and not self._is_mixed:
+            if CLEAR not in (load_encryption_keys(self._transaction) or (CLEAR,)):
+                _fail(DamagedCiphertext("an encrypted store has an unencrypted record"))
+            self._is_mixed = True
+        return decrypted
 
     def get(self, key: bytes) -> bytes | None:
         """See `ReadTable.get`."""
@@ -88,9 +102,11 @@ class EncryptedTable(EncryptedReadTable):
 
     __slots__ = ("_written",)
 
-    def __init__(self, table: WriteTable, keys: EncryptionKeys, number: Table) -> None:
+    def __init__(
+        self, table: WriteTable, keys: EncryptionKeys, number: Table, transaction: WriteTransaction
+    ) -> None:
         """Decrypt what ``table`` has, and encrypt what it gets."""
-        super().__init__(table, keys, number)
+        super().__init__(table, keys, number, transaction)
         self._written = table
 
     def put(self, key: bytes, value: bytes) -> None:
@@ -117,7 +133,7 @@ class EncryptedTable(EncryptedReadTable):
         """Encrypt the values from ``start`` on as `put` would now, where they are not.
 
         Returns:
-            How many were looked at, and the key to go on with; None = there is none.
+            How many were looked at, and the key to continue with; None = there is none.
         """
         outdated: list[tuple[bytes, bytes]] = []
         count = size = 0

@@ -11,8 +11,9 @@ import pytest
 from zetcd.actors.apply.store_encryption import SLICE_RECORDS, StoreEncryption, missing_for_rebuild
 from zetcd.apply.tables import Identity, adopt, initialise, load_encryption_keys
 from zetcd.errors import MissingEncryptionKey
-from zetcd.keys.encryption import EncryptionKeys
+from zetcd.keys.encryption import LOG, EncryptionKeys
 from zetcd.messages.kv import PutRequest
+from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.mvcc.state import StoreState, load_state, save_state
 from zetcd.mvcc.store import StoreWriter
 from zetcd.offline.check.replay import hash_of
@@ -73,7 +74,7 @@ def test_a_store_in_use_is_encrypted_gets_another_key_and_is_in_clear_again(tmp_
         keys = EncryptionKeys(stage, "disk.keys")
         with opened(directory, keys) as store:
             encryption = StoreEncryption(store, keys, lambda: 0.0)
-            encryption.agree(keys.ids)
+            encryption.follow({}, is_caught_up=True)
             shown = encrypt(store, encryption)
             assert shown[0] == "0"
             assert shown[-1] == "100"
@@ -81,7 +82,7 @@ def test_a_store_in_use_is_encrypted_gets_another_key_and_is_in_clear_again(tmp_
             assert hash_of(store, 0) == before
             # Nothing is left to do, now and at the next start.
             again = StoreEncryption(store, keys, lambda: 0.0)
-            again.agree(keys.ids)
+            again.follow({}, is_caught_up=True)
             assert encrypt(store, again) == ["100"]
         # Not even in pages that are not used any more.
         assert (b"secret" in file.read_bytes()) == (stage[0] is None)
@@ -92,13 +93,13 @@ def test_a_store_in_use_is_encrypted_gets_another_key_and_is_in_clear_again(tmp_
         assert hash_of(store, 0) == before
 
 
-def test_nothing_is_encrypted_before_all_members_have_the_key(tmp_path: Path) -> None:
+def test_a_key_is_used_once_all_members_have_it(tmp_path: Path) -> None:
     keys = EncryptionKeys([NEW, OLD])
     old, new = (EncryptionKeys([key]).ids[0] for key in (OLD, NEW))
     with opened(tmp_path / "db", keys) as store:
         encryption = StoreEncryption(store, keys, lambda: 0.0)
-        for known, used in (((), 0), ((old,), old), ((old, new), new)):
-            encryption.agree(known)
+        for known, used in (((), 0), ((old,), old), ((old, new), new), ((), new)):
+            encryption.follow({"b": known}, is_caught_up=True)
             assert keys.current == used
             put(store, 1)
             with store.read() as transaction:
@@ -111,7 +112,7 @@ def test_a_file_that_could_not_be_replaced_still_needs_the_old_key(tmp_path: Pat
     keys = EncryptionKeys([NEW])
     with opened(tmp_path / "db", keys) as store:
         encryption = StoreEncryption(store, keys, lambda: 0.0)
-        encryption.agree(keys.ids)
+        encryption.follow({}, is_caught_up=True)
         while not encryption.wants_new_file:
             encryption.advance()
         encryption.file_begun()
@@ -124,9 +125,9 @@ def test_an_old_key_is_needed_until_there_is_a_checkpoint_without_it(tmp_path: P
     keys, new = EncryptionKeys([NEW, OLD]), EncryptionKeys([NEW])
     with opened(tmp_path / "db", keys) as store:
         encryption = StoreEncryption(store, keys, lambda: 0.0)
-        encryption.agree(EncryptionKeys([OLD]).ids)
+        encryption.follow({"b": EncryptionKeys([OLD]).ids}, is_caught_up=True)
         put(store, 1)
-        encryption.agree(keys.ids)
+        encryption.follow({}, is_caught_up=True)
         encrypt(store, encryption)
         with store.read() as transaction:
             index = load_state(transaction).consistent_index
@@ -135,3 +136,29 @@ def test_an_old_key_is_needed_until_there_is_a_checkpoint_without_it(tmp_path: P
         assert missing_for_rebuild(store, new, index + 1) is None
         adopt(store, Identity(1, 3))
         assert missing_for_rebuild(store, new, index) is None
+
+
+def test_an_encrypted_store_keeps_its_key_at_a_start_without_known_members(tmp_path: Path) -> None:
+    for others in ({}, {"keyless": ()}):
+        keys = EncryptionKeys([NEW])
+        with opened(tmp_path / "db", keys) as store:
+            encryption = StoreEncryption(store, keys, lambda: 0.0)
+            encryption.follow(others, is_caught_up=False)
+            put(store, 1)
+            assert encrypt(store, encryption) == ["100"]
+        assert b"secret" not in (tmp_path / "db" / "data.mdb").read_bytes()
+
+
+def test_what_is_encrypted_in_the_log_is_encrypted_in_a_store_rebuilt_from_before(
+    tmp_path: Path,
+) -> None:
+    keys, gateway = EncryptionKeys([NEW]), EncryptionKeys([NEW])
+    gateway.use(keys.ids[0])
+    with opened(tmp_path / "db", keys) as store:
+        encryption = StoreEncryption(store, keys, lambda: 0.0)
+        encryption.follow({"not yet restarted": ()}, is_caught_up=False)
+        assert encryption.for_log(b"token key") is None
+        entry = LogEntry(index=1, term=1, type=EntryType.NORMAL, data=gateway.encrypt(b"put", LOG))
+        encryption.prepare_for([entry])
+        put(store, 1)
+    assert b"secret" not in (tmp_path / "db" / "data.mdb").read_bytes()

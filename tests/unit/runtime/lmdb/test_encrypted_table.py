@@ -74,3 +74,15 @@ def test_a_value_that_was_moved_to_another_key_counts_as_damage(directory: Path)
         transaction.table(Table.REV).get(b"\x02")
     backend.close()
     assert is_damage(caught.value)
+
+
+def test_an_unencrypted_record_in_an_encrypted_store_counts_as_damage(directory: Path) -> None:
+    backend = LmdbBackend(directory, map_bytes=1 << 24, has_values=False)
+    with backend.write() as transaction:
+        transaction.table(Table.REV).put(b"\x02", b"forged")
+    backend.close()
+    backend = LmdbBackend(directory, map_bytes=1 << 24, keys=using())
+    with backend.read() as transaction, pytest.raises(lmdb.CorruptedError) as caught:
+        dict(transaction.table(Table.REV).scan(b"", None))
+    backend.close()
+    assert is_damage(caught.value)

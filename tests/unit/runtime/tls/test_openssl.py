@@ -38,7 +38,9 @@ def refusal(authority, client, trusted=None, **more):
 def self_signed(directory, *options):
     files = directory / "own.pem", directory / "own.key"
     command = ["openssl", "req", "-x509", "-nodes", "-subj", "/CN=own", *options]
-    subprocess.run([*command, "-out", files[0], "-keyout", files[1]], check=True, capture_output=True)
+    subprocess.run(
+        [*command, "-out", files[0], "-keyout", files[1]], check=True, capture_output=True
+    )
     return TransportSecurity(cert_file=str(files[0]), key_file=str(files[1]))
 
 
