@@ -112,6 +112,10 @@ sim: $(VENV)/.dev-stamp ## run simulated clusters (SEED=n replays one, COUNT=n r
 	@exec $(BIN)/python -m tests.simulation --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,100)) $(if $(MILD),--mild) \
 	  $(if $(UPGRADE),--upgrade)
 
+.PHONY: fuzz
+fuzz: $(VENV)/.dev-stamp ## feed the parsers mutated input until the first finding (TARGET=name SEED=n COUNT=inputs)
+	@exec $(BIN)/python -m tests.fuzz $(if $(TARGET),--target $(TARGET)) $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT))
+
 .PHONY: mutants
 mutants: $(VENV)/.dev-stamp ## plant known bugs in copies of the code: simulator and tests must catch each (MATCH=text JOBS=2)
 	@exec $(BIN)/python -m tests.mutants $(if $(MATCH),--match "$(MATCH)") $(if $(JOBS),--jobs $(JOBS))

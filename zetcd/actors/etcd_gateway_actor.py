@@ -43,6 +43,8 @@ from zetcd.version import API_VERSION
 _FAREWELL_SECONDS: Final = 0.05
 #: How often clients may ping where nobody has said anything (gRPC).
 _PING_INTERVAL_MIN: Final = 300.0
+#: Bytes of one HTTP connection that are parsed in a turn: JSON costs more than protobuf.
+_HTTP_READ_BYTES_MAX: Final = 16 * 1024
 #: A pipe of the node that was full is tried again.
 _FLUSH_INTERVAL_SECONDS: Final = 0.005
 
@@ -116,6 +118,8 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         # With a listener of its own, HTTP/1.1 is not served beside gRPC (etcd).
         take_over = None if listeners.http else http.adopt
         self._server = GrpcServer(self._core.transport, calls, loop=loop, take_over=take_over)
+        self._server.defects = http.defects = self._core.service.defects
+        http.read_bytes_max = _HTTP_READ_BYTES_MAX
         if take_over is not None:
             self._server.serve_requests(take_over)
         self._listening = EtcdListening(self._config, listeners, self._server, http)
@@ -140,9 +144,14 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._schedule()
 
     def _on_loop_failure(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        """End the process because of a defect; a socket's trouble is only its own."""
+        """End the process because of a defect, unless it concerns one connection."""
         failure = context.get("exception")
         if isinstance(failure, OSError) or self._ended.done():
+            return
+        socket = context.get("transport")
+        if socket is not None and isinstance(failure, Exception):
+            socket.abort()
+            self._core.service.defects.contain("a connection", failure)
             return
         self._ended.set_exception(failure or InvariantViolation(str(context.get("message"))))
 

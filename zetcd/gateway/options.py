@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from zetcd.auth.tokens import Tokens
 from zetcd.config.sections import GatewayConfig
+from zetcd.defects import Defects
 from zetcd.gateway.audit.audit import Audit
 from zetcd.keys.encryption import EncryptionKeys
 from zetcd.messages.node import ActorRole, Origin
@@ -55,6 +56,8 @@ class GatewayOptions:
     audit: Audit | None = None
     #: Characters of a new password; as `password-length-min`.
     password_length_min: int = 0
+    #: Takes the unexpected exceptions of single connections and calls.
+    defects: Defects = field(default_factory=Defects)
 
     @property
     def origin(self) -> Origin:

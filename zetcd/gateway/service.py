@@ -153,6 +153,7 @@ class Service:
         self._replies = replies
         self._awaits_leader = awaits_leader
         self.audit = options.audit
+        self.defects = options.defects
         self.encryption_keys = options.encryption_keys
         self._rounds = ReadRounds(options.limits.read_retry_interval)
         self.admission = Admission(options, replies, self._rounds, self.submit, self._begin)
@@ -534,6 +535,8 @@ class Service:
             self.logins.authenticate(pending)
         except ZetcdError as error:
             self._replies.fail(pending, error)
+        except Exception as error:
+            self._replies.fail(pending, self.defects.contain("a log-in", error))
 
     def _on_leader_info(self, info: LeaderInfo, now: float) -> None:
         """Note who leads; what went to an earlier leader may be lost."""
@@ -675,6 +678,7 @@ class Service:
             figure("zetcd_auth_logins_total", self.logins.success_count, "success"),
             figure("zetcd_auth_logins_total", self.logins.failure_count, "failure"),
             *lost_lines,
+            figure("zetcd_contained_errors_total", self.defects.count),
             figure("zetcd_limits_refused_total", self.limits.refused_count),
             figure("zetcd_gateway_batches_total", proposals.batches_count),
             figure("zetcd_gateway_read_rounds_total", rounds.rounds_count),

@@ -169,6 +169,7 @@ _TABLE: Final = (
     _gauge("zetcd_encryption_members_without_key", "Members whose missing key keeps the log unencrypted."),
     _counter("zetcd_auth_logins_total", "Logins by password, by result.", "result"),
     _histogram("zetcd_auth_bcrypt_seconds", "Time to check or hash one password.", exponential(0.01, 2, 12)),
+    _counter("zetcd_contained_errors_total", "Unexpected errors that ended one connection or call."),
     _counter("zetcd_limits_refused_total", "Requests and watches that a gateway refused because of a limit."),
     _counter("zetcd_audit_lines_total", "Lines of the audit log, by result: written or lost.", "result"),
     _counter("zetcd_copies_given_up_total", "Copies of the store that failed, mostly for lack of disk space.", "kind"),

@@ -13,6 +13,7 @@ from typing import Final, Generic, TypeVar
 
 import zetcd
 from zetcd.actors.actor import APPLY, AUDIT, PASSWORD, RAFT, SNAPSHOT, SUPERVISOR, WATCH, Actor
+from zetcd.actors.defect_log import logged_defects
 from zetcd.actors.gateway.audit_feed import AuditFeed, audit_of
 from zetcd.actors.gateway.tokens import tokens_of
 from zetcd.actors.run import ActorSetting
@@ -122,6 +123,7 @@ def gateway_options(config: Config, address: Address, incarnation: int) -> Gatew
         encryption_keys=read_keys(config.encryption_key_file),
         audit=audit_of(config),
         password_length_min=config.password_length_min,
+        defects=logged_defects(),
     )
 
 

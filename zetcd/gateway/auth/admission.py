@@ -119,11 +119,13 @@ class Admission:
         try:
             if isinstance(verdict, ZetcdError):
                 self._check_alone(pending.request)
-                raise verdict
+                raise verdict  # noqa: TRY301
             pending.caller = verdict
             self._go_on(pending)
         except ZetcdError as error:
             self._replies.fail(pending, begun_nothing(error))
+        except Exception as error:
+            self._replies.fail(pending, self._options.defects.contain("a request", error))
 
     def _check_alone(self, request: Message) -> None:
         """Refuse what is wrong for every caller: etcd looks at that first."""

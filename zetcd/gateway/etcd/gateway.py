@@ -5,7 +5,7 @@ in, answers go to the `Transport` (which has no sockets either), messages come o
 becomes of a request is `zetcd.gateway.service`'s matter, as in the native gateway.
 
 Invariants
-    - Nothing a client sends raises: its call ends with a status.
+    - Nothing a client sends raises: its call ends with a status, even after a defect.
     - Every open call has exactly one owner: a unary request, a watch, keep-alives, a recipe, or the
       health service.
 """
@@ -139,6 +139,8 @@ class EtcdGateway(Gateway):
         self._responses = Responses(options.cluster_id, options.node_id)
         slow_requests = SlowRequests(options.slow_request_seconds)
         self._replies = EtcdReplies(self._calls, slow_requests, options.audit)
+        self._replies.on_defect = self._fail_call
+        self._replies.call_of = self.call_of
         super().__init__(Service(options, self._replies, awaits_leader=True), slow_requests)
         self._endpoints = Endpoints(
             self.http,
@@ -209,7 +211,19 @@ class EtcdGateway(Gateway):
         self._now = now
         handlers = self._handlers
         for event in events:
-            handlers[type(event)](event)
+            try:
+                handlers[type(event)](event)
+            except Exception as error:
+                self._fail_call(event.token, error)
+
+    def _fail_call(self, token: int, error: Exception) -> None:
+        """End a call in which a defect has shown."""
+        self._end_call(token, self._options.defects.contain("a call", error))
+
+    def _end_call(self, token: int, error: ZetcdError) -> None:
+        """End a call of any kind from this side, and forget what it had begun."""
+        self._on_closed(token)
+        self._calls.finish(token, status_of(error))
 
     def _on_call(self, call: Call) -> None:
         """Begin a call whose client has said everything."""
@@ -448,13 +462,21 @@ class EtcdGateway(Gateway):
         self._now = self._replies.now = now
         if type(message) is WatchDelivery:
             self.look_at_rights(now)
-            self._watch.deliver(message)
+            self._deliver(message)
         elif type(message) is NodeFigures:
             self._endpoints.node_figures(message)
         else:
             if type(message) is LeaderInfo:
                 self._on_leader_info(message)
             self.service.step(message, now)
+
+    def _deliver(self, delivery: WatchDelivery) -> None:
+        try:
+            self._watch.deliver(delivery)
+        except Exception as error:
+            session_id = delivery.session_id
+            token = self._watch.call_of(session_id) or self._recipes.call_of_session(session_id)
+            self._fail_call(token, error)
 
     def rights_changed(self, now: float) -> None:
         """Cancel the watchers that clients may not keep, and note whether certificates say who calls."""

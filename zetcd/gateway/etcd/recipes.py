@@ -206,6 +206,11 @@ class Recipes:
         run = self._by_request.get(request_id)
         return 0 if run is None else run.token
 
+    def call_of_session(self, session_id: int) -> int:
+        """Return the token of the call that watches in this session; 0 = none does."""
+        run = self._by_session.get(session_id)
+        return 0 if run is None else run.token
+
     def part(self, pending: Pending, part: RangeResponse) -> bool:
         """Never called: recipes read single keys."""
         raise AssertionError("recipes read single keys")

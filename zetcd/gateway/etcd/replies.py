@@ -6,7 +6,7 @@ what an answer becomes; this table knows which requests are open.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Final, Protocol, cast
 
 import msgspec
@@ -41,6 +41,14 @@ class Asker(Protocol):
         ...
 
 
+def _raise(_token: int, error: Exception) -> None:
+    raise error
+
+
+def _same(request_id: int) -> int:
+    return request_id
+
+
 class EtcdReplies:
     """`Replies` of the etcd API.
 
@@ -61,6 +69,10 @@ class EtcdReplies:
         self._transport = transport
         self._open: dict[int, Pending] = {}
         self._last_inner_id = 0
+        #: Set by the gateway: returns the token of the call that a request belongs to, 0 = of none.
+        self.call_of: Callable[[int], int] = _same
+        #: Set by the gateway: ends the call whose asker has raised.
+        self.on_defect: Callable[[int, Exception], None] = _raise
         #: Figures for status.
         self.errors_count = 0
 
@@ -96,13 +108,19 @@ class EtcdReplies:
 
     def answer(self, pending: Pending, response: Message) -> None:
         """End the request with a response."""
-        if pending.is_open:
-            self._close(pending)
+        if not pending.is_open:
+            return
+        self._close(pending)
+        request_id = pending.request_id
+        token = request_id if request_id >= 0 else self.call_of(request_id)
+        try:
             if self._audit is not None:
                 self._audit.answered(pending, response)
             cast(Asker, pending.owner).answered(pending, response)
-            if self.now - pending.started > self._slow.seconds_max and pending.request_id >= 0:
+            if self.now - pending.started > self._slow.seconds_max and request_id >= 0:
                 self._slow.note(pending, self.now, response)
+        except Exception as error:
+            self.on_defect(token, error)
 
     def answer_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
         """End the request with a response that another actor encoded."""
@@ -125,14 +143,19 @@ class EtcdReplies:
 
     def fail(self, pending: Pending, error: ZetcdError) -> None:
         """End the request with an error."""
-        if pending.is_open:
-            self._close(pending)
-            self.errors_count += 1
+        if not pending.is_open:
+            return
+        self._close(pending)
+        self.errors_count += 1
+        token = self.call_of(pending.request_id)
+        try:
             if self._audit is not None:
                 self._audit.failed(pending, error)
             cast(Asker, pending.owner).failed(pending, error)
             if self.now - pending.started > self._slow.seconds_max and pending.request_id >= 0:
                 self._slow.note(pending, self.now)
+        except Exception as defect:
+            self.on_defect(token, defect)
 
     def fail_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
         """End the request with an encoded `ErrorBody`."""

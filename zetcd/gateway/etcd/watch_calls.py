@@ -387,6 +387,11 @@ class WatchCalls:
         for session_id, listener in listeners.items():
             listener.broken(session_id)
 
+    def call_of(self, session_id: int) -> int:
+        """Return the token of the call that has this session; 0 = none has."""
+        call = self._by_session.get(session_id)
+        return 0 if call is None else call.token
+
     def tokens(self) -> list[int]:
         """Return the calls that are open."""
         return list(self._calls)

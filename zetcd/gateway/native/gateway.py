@@ -149,6 +149,14 @@ class NativeGateway(Gateway):
             owner: whose key encrypts the connection, if this frame begins a session; None = it is in clear.
         """
         self.frames_count += 1
+        try:
+            self._on_frame(routing_id, frame, now, owner)
+        except Exception as error:
+            self._break(routing_id, self._options.defects.contain("a frame", error))
+
+    def _on_frame(
+        self, routing_id: bytes, frame: bytes | None, now: float, owner: KeyOwner | None
+    ) -> None:
         session = self._sessions.get(routing_id)
         if frame is None:
             self._break(routing_id, BadFrame("a message must be exactly one frame"))
@@ -285,6 +293,8 @@ class NativeGateway(Gateway):
             self.service.submit(pending)
         except ZetcdError as error:
             self._replies.fail(pending, begun_nothing(error))
+        except Exception as error:
+            self._replies.fail(pending, self._options.defects.contain("a request", error))
 
     def _on_cancel(self, session: Session, request_id: int) -> None:
         pending = session.pending.get(request_id)

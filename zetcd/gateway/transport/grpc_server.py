@@ -10,15 +10,19 @@ import asyncio
 import contextlib
 import socket
 import ssl
+from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Final, Generic, Protocol, TypeVar
 
+from zetcd.defects import Defects
 from zetcd.gateway.transport.grpc import Event, Output, Transport, connection_of
 from zetcd.gateway.transport.stream_requests import RequestStreams
 
 #: Octets in a socket's buffer beyond which no more DATA is made, and below which it goes on.
 WRITE_BUFFER_BYTES_HIGH: Final = 256 * 1024
 WRITE_BUFFER_BYTES_LOW: Final = 64 * 1024
+#: In the smallest calls of gRPC, this is about 2,000 of them.
+READ_BYTES_MAX: Final = 64 * 1024
 #: How long the last octets of a connection may take to leave.
 CLOSE_SECONDS_MAX: Final = 5.0
 #: How long a client that is not admitted has to hear of it.
@@ -105,8 +109,8 @@ class SocketTransport(Protocol[E]):
 class SocketServer(Generic[E]):
     """Listeners and connections of one transport on one event loop.
 
-    An exception out of the application or the transport is a defect: the loop hands it to its
-    exception handler. The code that runs the loop must make that handler end the process.
+    An exception while one connection is admitted or read ends that connection (`defects`). Any other one reaches
+    the loop's exception handler, which must end the process.
 
     Invariants:
         - `_connections` has an entry for every number that `transport` knows.
@@ -132,6 +136,9 @@ class SocketServer(Generic[E]):
         self.admits: Callable[[asyncio.Transport], bool] | None = None
         #: Returns the user that a connection's certificate stands for, empty = none; None = none does.
         self.user_of: Callable[[asyncio.Transport], str] | None = None
+        self.defects = Defects()
+        #: Bytes of one connection that are parsed before the others have their turn.
+        self.read_bytes_max = READ_BYTES_MAX
         self._is_turn_due = False
         self._timer: asyncio.Handle | None = None
         #: When the timer is due; uvloop's handles of timers that are due at once do not say.
@@ -288,7 +295,7 @@ class SocketServer(Generic[E]):
         if self._take_over is None:
             connection.socket.close()
         else:
-            self._take_over(connection.socket, foreign)
+            self._take_over(connection.socket, foreign + connection.take_unread())
 
     def paused(self, connection: SocketConnection[E]) -> None:
         """Note that a socket is full."""
@@ -306,6 +313,10 @@ class SocketServer(Generic[E]):
         self._forget(connection)
         self.wake()
 
+    def soon(self, callback: Callable[[], None]) -> None:
+        """Call back after the other connections have had their turn."""
+        self._loop.call_soon(callback)
+
     def abort_later(self, connection: SocketConnection[E]) -> None:
         """Cut a connection that cannot get rid of its last octets."""
         self._loop.call_later(CLOSE_SECONDS_MAX, connection.socket.abort)
@@ -319,7 +330,7 @@ class SocketServer(Generic[E]):
 class SocketConnection(asyncio.Protocol, Generic[E]):
     """Callbacks of one socket."""
 
-    __slots__ = ("_server", "number", "socket")
+    __slots__ = ("_server", "_unread", "number", "socket")
 
     def __init__(self, server: SocketServer[E]) -> None:
         """Belong to ``server``."""
@@ -327,16 +338,56 @@ class SocketConnection(asyncio.Protocol, Generic[E]):
         #: As `Transport` knows it; 0: not taken in.
         self.number = 0
         self.socket: asyncio.Transport
+        #: Received and not yet parsed; the socket is not read meanwhile.
+        self._unread: deque[bytes] = deque()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Begin with a socket."""
         # Both transports of the two loops are full ones; uvloop's class does not say so.
         self.socket = transport  # type: ignore[assignment]
-        self._server.connected(self)
+        try:
+            self._server.connected(self)
+        except Exception as error:
+            self._fail("a handshake", error)
 
     def data_received(self, data: bytes) -> None:
-        """Take in octets."""
-        self._server.received(self, data)
+        """Take in bytes: a slice now, the rest in later turns."""
+        size = self._server.read_bytes_max
+        if len(data) <= size and not self._unread:
+            self._parse(data)
+            return
+        is_first = not self._unread
+        self._unread.extend([data[at : at + size] for at in range(0, len(data), size)])
+        if is_first:
+            self.socket.pause_reading()
+            self._read_on()
+
+    def _read_on(self) -> None:
+        """Parse the next slice; the connection may have gone, or been handed to another server."""
+        if self._unread:
+            self._parse(self._unread.popleft())
+        if self._unread:
+            self._server.soon(self._read_on)
+        elif not self.socket.is_closing() and self.socket.get_protocol() is self:
+            self.socket.resume_reading()
+
+    def _parse(self, data: bytes) -> None:
+        try:
+            self._server.received(self, data)
+        except Exception as error:
+            self._fail("reading a connection", error)
+
+    def _fail(self, what: str, error: Exception) -> None:
+        self._unread.clear()
+        self.socket.abort()
+        self._server.defects.contain(what, error)
+
+    def take_unread(self) -> bytes:
+        """Return what is not yet parsed, for another protocol that takes the socket over."""
+        unread = b"".join(self._unread)
+        self._unread.clear()
+        self.socket.resume_reading()
+        return unread
 
     def pause_writing(self) -> None:
         """Write no more for now."""
@@ -348,6 +399,7 @@ class SocketConnection(asyncio.Protocol, Generic[E]):
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Forget the socket."""
+        self._unread.clear()
         self._server.disconnected(self)
 
     def close(self) -> None:
@@ -378,4 +430,4 @@ class GrpcServer(SocketServer[Event]):
     def take_events(self) -> list[Event]:
         """Return what the application hears of in this turn: calls."""
         events = self.transport.take_events()
-        return events if self._requests is None else self._requests.take(events)
+        return events if self._requests is None else self._requests.take(events, self.defects)

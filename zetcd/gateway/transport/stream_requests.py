@@ -16,6 +16,7 @@ from typing import Any, Final
 
 import h11
 
+from zetcd.defects import Defects
 from zetcd.gateway.transport.grpc import (
     Closed,
     Event,
@@ -54,18 +55,24 @@ class RequestStreams:
         self._streams: dict[int, StreamSocket] = {}
         transport.serve_requests()
 
-    def take(self, events: list[Event]) -> list[Event]:
+    def take(self, events: list[Event], defects: Defects) -> list[Event]:
         """Serve what concerns requests; returns the other events."""
         if not self._streams and not self.transport.has_new_requests():
             return events
         others: list[Event] = []
         for event in events:
-            if type(event) is Opened and event.head.method is REQUEST:
-                self._open(event)
-            elif event.token in self._streams:
-                self._step(self._streams[event.token], event)
-            else:
-                others.append(event)
+            try:
+                if type(event) is Opened and event.head.method is REQUEST:
+                    self._open(event)
+                elif event.token in self._streams:
+                    self._step(self._streams[event.token], event)
+                else:
+                    others.append(event)
+            except Exception as error:
+                defects.contain("a request over HTTP/2", error)
+                self.transport.abort(event.token)
+                if event.token in self._streams:
+                    self._streams[event.token].lose()
         return others
 
     def _open(self, event: Opened) -> None:
@@ -237,6 +244,20 @@ class StreamSocket(asyncio.Transport):
         """Talk to ``protocol`` from now on."""
         assert isinstance(protocol, asyncio.Protocol)
         self._protocol = protocol
+
+    def get_protocol(self) -> asyncio.BaseProtocol:
+        """Return who is talked to."""
+        assert self._protocol is not None
+        return self._protocol
+
+    def pause_reading(self) -> None:
+        """Let the client send no more than its window."""
+        self._streams.transport.hold(self._token)
+
+    def resume_reading(self) -> None:
+        """Undo `pause_reading`."""
+        self._streams.transport.release(self._token)
+        self._streams.wake()
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
         """Keep the limits of this side."""

@@ -1,0 +1,23 @@
+"""Header blocks of HTTP/2, with Huffman codes and the dynamic table."""
+
+from __future__ import annotations
+
+import contextlib
+
+import hpack
+
+from zetcd.http2.codes import ConnectionFault
+from zetcd.http2.hpack import HeaderDecoder
+
+
+def samples():
+    encoder = hpack.Encoder()
+    fields = [(":method", "POST"), (":path", "/etcdserverpb.KV/Put"), ("token", "a.1" * 20)]
+    first = encoder.encode(fields) + encoder.encode(fields, huffman=False)
+    encoder.header_table_size = 100
+    return [first, encoder.encode(fields)]
+
+
+def feed(data):
+    with contextlib.suppress(ConnectionFault):
+        HeaderDecoder().decode(data)

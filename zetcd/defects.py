@@ -1,0 +1,57 @@
+"""Keeps an unexpected exception within the connection or call that caused it.
+
+Code that works for one client catches `Exception`, passes it to `Defects.contain`, and ends that connection or call:
+
+    try:
+        ...
+    except Exception as error:
+        failure = defects.contain("a handshake", error)
+        ...
+
+Code that works for all clients, or for the cluster, never does: there a defect ends the actor.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from traceback import walk_tb
+
+from zetcd.errors import InternalError
+
+#: Writes what failed, and why, to the log.
+Report = Callable[[str, Exception], None]
+
+
+def _always(_error: Exception) -> bool:
+    return True
+
+
+def _report_nothing(_what: str, _error: Exception) -> None:
+    pass
+
+
+class Defects:
+    """The contained exceptions of one process. Without arguments it contains none, so that tests see them."""
+
+    def __init__(
+        self, report: Report = _report_nothing, is_fatal: Callable[[Exception], bool] = _always
+    ) -> None:
+        """Report each defect once; exceptions for which ``is_fatal`` holds still end the process."""
+        self._report = report
+        self._is_fatal = is_fatal
+        #: Type, file and line: the size of the program bounds them, not what clients send.
+        self._reported: set[tuple[type[Exception], str, int]] = set()
+        #: Repetitions included.
+        self.count = 0
+
+    def contain(self, what: str, error: Exception) -> InternalError:
+        """Note that ``what`` failed, and return the error for its client; raises ``error`` if it is fatal."""
+        if self._is_fatal(error):
+            raise error
+        self.count += 1
+        places = [(frame.f_code.co_filename, line) for frame, line in walk_tb(error.__traceback__)]
+        defect = (type(error), *(places[-1] if places else ("", 0)))
+        if defect not in self._reported:
+            self._reported.add(defect)
+            self._report(what, error)
+        return InternalError(f"{what} failed with {type(error).__name__}; see the member's log")
