@@ -81,6 +81,11 @@ class ReadTable(Protocol):
     ) -> list[tuple[bytes, bytes]]:
         """Return the first ``keys_max`` pairs that `scan` yields; this costs half of `scan`."""
 
+    def last_items(
+        self, start: bytes, stop: bytes | None, keys_max: int
+    ) -> list[tuple[bytes, bytes]]:
+        """Return the last ``keys_max`` pairs that `scan` yields, descending."""
+
     def last_key(self) -> bytes | None:
         """Return the greatest key, or None if the table is empty."""
 
@@ -89,6 +94,9 @@ class ReadTable(Protocol):
 
     def values(self, key: bytes) -> list[bytes]:
         """Return all values of ``key``, ascending (multi-value)."""
+
+    def values_from(self, key: bytes, value: bytes, values_max: int) -> list[bytes]:
+        """Return the first ``values_max`` values of ``key`` that are at least ``value`` (multi-value)."""
 
     def count(self) -> int:
         """Return the number of (key, value) pairs."""

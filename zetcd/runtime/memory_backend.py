@@ -67,6 +67,14 @@ class MemoryTable:
         """See `ReadTable.first_items`."""
         return list(islice(self.scan(start, stop), keys_max))
 
+    def last_items(
+        self, start: bytes, stop: bytes | None, keys_max: int
+    ) -> list[tuple[bytes, bytes]]:
+        """See `ReadTable.last_items`."""
+        high = len(self._keys) if stop is None else bisect_left(self._keys, stop)
+        low = max(bisect_left(self._keys, start), high - keys_max)
+        return [(key, self._values[key][0]) for key in reversed(self._keys[low:high])]
+
     def last_key(self) -> bytes | None:
         """See `ReadTable.last_key`."""
         return self._keys[-1] if self._keys else None
@@ -80,6 +88,12 @@ class MemoryTable:
     def values(self, key: bytes) -> list[bytes]:
         """See `ReadTable.values`."""
         return list(self._values.get(key, ()))
+
+    def values_from(self, key: bytes, value: bytes, values_max: int) -> list[bytes]:
+        """See `ReadTable.values_from`."""
+        values = self._values.get(key, [])
+        position = bisect_left(values, value)
+        return values[position : position + values_max]
 
     def count(self) -> int:
         """See `ReadTable.count`."""

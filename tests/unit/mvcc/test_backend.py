@@ -147,3 +147,7 @@ def test_first_values_are_those_of_a_scan(
             assert values == [value for _, value in expected[:keys_max]]
             assert following == (expected[keys_max][0] if len(expected) > keys_max else None)
             assert table.first_items(start, stop, keys_max) == expected[:keys_max]
+            assert table.last_items(start, stop, keys_max) == expected[::-1][:keys_max]
+        assert table.values_from(b"c", b"", keys_max) == table.values(b"c")[:keys_max]
+        assert table.values_from(b"c", entry(2), keys_max) == [entry(9)]
+        assert table.values_from(b"c", entry(10), keys_max) == table.values_from(b"x", b"", 1) == []

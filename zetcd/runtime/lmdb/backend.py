@@ -337,6 +337,20 @@ class LmdbReadTable:
             return items
         return items[: bisect_left(items, (stop, b""))]
 
+    def last_items(
+        self, start: bytes, stop: bytes | None, keys_max: int
+    ) -> list[tuple[bytes, bytes]]:
+        """See `ReadTable.last_items`."""
+        cursor = self._cursor
+        is_inside = stop is not None and cursor.set_range(stop)
+        if not (cursor.prev_nodup() if is_inside else cursor.last()):
+            return []
+        # Going backwards, the cursor stands on the last value of each key: the first ones are read forwards.
+        keys = list(islice(cursor.iterprev_nodup(True, False), keys_max))
+        items = self.first_items(max(keys[-1], start), stop, len(keys))
+        items.reverse()
+        return items
+
     def last_key(self) -> bytes | None:
         """See `ReadTable.last_key`."""
         return self._cursor.key() if self._cursor.last() else None
@@ -352,6 +366,12 @@ class LmdbReadTable:
         if not self._cursor.set_key(key):
             return []
         return list(self._cursor.iternext_dup())
+
+    def values_from(self, key: bytes, value: bytes, values_max: int) -> list[bytes]:
+        """See `ReadTable.values_from`."""
+        if not self._cursor.set_range_dup(key, value or b"\0"):
+            return []
+        return list(islice(self._cursor.iternext_dup(), values_max))
 
     def count(self) -> int:
         """See `ReadTable.count`."""

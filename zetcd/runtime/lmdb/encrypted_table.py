@@ -80,6 +80,12 @@ class EncryptedReadTable:
         """See `ReadTable.first_items`; only indexes are asked."""
         raise NotImplementedError
 
+    def last_items(
+        self, start: bytes, stop: bytes | None, keys_max: int
+    ) -> list[tuple[bytes, bytes]]:
+        """See `ReadTable.last_items`; only indexes are asked."""
+        raise NotImplementedError
+
     def last_key(self) -> bytes | None:
         """See `ReadTable.last_key`."""
         return self._table.last_key()
@@ -91,6 +97,10 @@ class EncryptedReadTable:
     def values(self, key: bytes) -> list[bytes]:
         """See `ReadTable.values`."""
         return [self._decrypted(key, value) for value in self._table.values(key)]
+
+    def values_from(self, key: bytes, value: bytes, values_max: int) -> list[bytes]:
+        """See `ReadTable.values_from`; no plain table has it."""
+        raise NotImplementedError
 
     def count(self) -> int:
         """See `ReadTable.count`."""
