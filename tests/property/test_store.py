@@ -325,8 +325,7 @@ class StoreMachine(RuleBasedStateMachine):
             response = execute_range(view, request)
             assert Answer(response.kvs, response.more, response.count) == expected
             assert response.header.revision == self.model.current
-            if RangeCursor.can_read(request):
-                assert self.read_chunks(view, request) == expected
+            assert self.read_chunks(view, request) == expected
 
     def read_chunks(self, view: View, request: RangeRequest) -> Answer:
         cursor = RangeCursor(request)

@@ -46,7 +46,10 @@ BANNED_WORDS = {"manager", "managers", "util", "utils", "helper", "helpers", "mi
 BANNED_NOUNS = BANNED_WORDS | {"data"}
 
 #: Core files without a test file of their own, each with the reason.
-TESTED_ELSEWHERE: dict[str, str] = {}
+TESTED_ELSEWHERE: dict[str, str] = {
+    "zetcd/mvcc/range_order.py": "test_range.py reads in every order",
+    "zetcd/mvcc/reading.py": "state without behaviour",
+}
 
 #: Without what protoc makes.
 SOURCES = sorted(path for path in PACKAGE.rglob("*.py") if not path.stem.endswith("_pb2"))

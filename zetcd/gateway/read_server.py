@@ -48,7 +48,7 @@ from zetcd.messages.node import ApplyWait
 from zetcd.mvcc.backend import Backend, BackendSize, ReadTransaction
 from zetcd.mvcc.hash import HashKV
 from zetcd.mvcc.key_blocks import KeyBlocks
-from zetcd.mvcc.range import COUNT_STEP_KEYS_MAX, ListCounts, RangeCursor, execute_range
+from zetcd.mvcc.range import ListCounts, RangeCursor, execute_range
 from zetcd.mvcc.recent import RecentKeys
 from zetcd.mvcc.state import load_state
 from zetcd.mvcc.txn import execute_read_txn
@@ -348,9 +348,7 @@ class ReadServer:
 
     def _range(self, message: Message) -> _Slices:
         request = cast(RangeRequest, message)
-        if RangeCursor.can_read(request):
-            return self._range_in_chunks(request)
-        return self._range_at_once(request)
+        return self._range_in_chunks(request)
 
     def _range_in_chunks(self, request: RangeRequest) -> _Slices:
         """Read a range in key order, a chunk at a time, at the revision of the first one."""
@@ -368,36 +366,18 @@ class ReadServer:
             chunk_bytes = sum([len(kv.key) + len(kv.value) for kv in chunk.kvs])
             kvs.extend(chunk.kvs)
             size += chunk_bytes
-            cost = len(chunk.kvs) + chunk_bytes // _BYTES_PER_COST
-            if not chunk.kvs and not chunk.is_last:
-                cost += COUNT_STEP_KEYS_MAX // _COUNTED_KEYS_PER_COST
+            cost = chunk.visited
             if chunk.is_last:
                 response = RangeResponse(header, tuple(kvs), chunk.more, chunk.count)
                 yield _Slice(cost, response, is_last=True)
                 return
-            if size >= self._fragment_bytes // 2:
+            if size >= self._fragment_bytes // 2 and request.limit != 1:
                 yield _Slice(cost, RangeResponse(header, tuple(kvs)))
                 kvs, size = [], 0
             else:
                 yield _Slice(cost)
             if chunk_bytes < self._fragment_bytes // 8:
                 keys_max = min(keys_max * 2, _CHUNK_KEYS_MAX)
-
-    def _range_at_once(self, request: RangeRequest) -> _Slices:
-        """Read a range that must be sorted or filtered whole, and send it in parts if it is big."""
-        turn = self._turn
-        whole = execute_range(turn.view, request, raft_term=turn.term)
-        cost = len(whole.kvs) or 1
-        kvs: list[KeyValue] = []
-        size = 0
-        for kv in whole.kvs:
-            if size >= self._fragment_bytes // 2:
-                yield _Slice(cost, RangeResponse(whole.header, tuple(kvs)))
-                kvs, size, cost = [], 0, 1
-            kvs.append(kv)
-            size += len(kv.key) + len(kv.value)
-        rest = RangeResponse(whole.header, tuple(kvs), whole.more, whole.count)
-        yield _Slice(cost, rest, is_last=True)
 
     def _txn(self, message: Message) -> _Slices:
         """Execute a read-only transaction; all of it must see one state, so it is one step."""

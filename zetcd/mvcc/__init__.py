@@ -29,6 +29,8 @@ Files
     recent       what lists have just read               key_count   keeping those counts
     usage        keys and bytes that count for limits    prefix_map  what is said of a key's prefixes
     span_map     which limits count a key                budget      what one request may cost
+    key_scan     walks over keys in bounded batches      reading     what the steps of a read share
+    range_order  filters and sort orders of a range      sorter      sorts in steps and bounded memory
 
 Not implemented
     Storing the hashes of past compactions. Of keys deleted and not yet compacted a range still

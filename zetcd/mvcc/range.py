@@ -1,14 +1,12 @@
-"""Responsible for answering `RangeRequest`, whole or in chunks; etcd reference KV.Range.
+"""Answers a `RangeRequest`, whole or in steps of bounded work and memory; etcd reference KV.Range.
 
-Order of work: find the live keys (index only), count them, drop what the revision filters refuse,
-sort, cut at the limit, and only then read values.
+Order of work: find the live keys (index only), drop what the revision filters refuse, sort, cut at the limit, and only
+then read values. Keys beyond the limit are counted by blocks, without visiting them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from itertools import islice
 from typing import Final
 
 from zetcd.messages.kv import (
@@ -19,10 +17,20 @@ from zetcd.messages.kv import (
     SortOrder,
     SortTarget,
 )
-from zetcd.mvcc.index_key import has_plain_bounds, scan_bounds
+from zetcd.mvcc.index_key import has_plain_bounds
 from zetcd.mvcc.key_count import BLOCK_KEYS
+from zetcd.mvcc.key_scan import KeyScan
+from zetcd.mvcc.range_order import (
+    PORTION_KEYS,
+    SortedKeys,
+    is_cut_before_sorting,
+    is_filtered,
+    passing,
+    read_changes,
+)
+from zetcd.mvcc.reading import BYTES_PER_WORK, SORT_BYTES_MAX, Reading
 from zetcd.mvcc.recent import RecentKeys
-from zetcd.mvcc.revision import decode_entry
+from zetcd.mvcc.revision import ENTRY_FLAGS, HAS_LEASE
 from zetcd.mvcc.view import Found, View
 from zetcd.scalars import Revision, Term
 
@@ -30,18 +38,20 @@ from zetcd.scalars import Revision, Term
 COUNT_STEP_KEYS_MAX: Final = 10_000
 #: The same in the step that returns the last keys: enough for the edges of the range.
 _EDGE_KEYS_MAX: Final = 4 * BLOCK_KEYS
+#: Work after which a step stops searching, and index keys of one batch of that search.
+_SEARCH_WORK_MAX: Final = 512
+_BATCH_KEYS_MAX: Final = 2_048
 
 #: Places that `ListCounts` remembers: 1 MiB with the longest keys that it takes.
 _LISTS_MAX: Final = 1_024
-
-#: Values that `RangeCursor` reads at once: with values at the request limit, 12 MiB.
-PORTION_KEYS: Final = 8
+#: Bytes of one chunk of `execute_range`.
+_WHOLE_CHUNK_BYTES: Final = 16 * 1024 * 1024
 
 
 def execute_range(
     view: View, request: RangeRequest, *, header_revision: Revision = 0, raft_term: Term = 0
 ) -> RangeResponse:
-    """Answer a request that `validation.check_range` accepts.
+    """Answer a request that `validation.check_range` accepts, in one step however large it is.
 
     Args:
         view: The key space to read.
@@ -52,101 +62,33 @@ def execute_range(
     Raises:
         Compacted, FutureRev: see `View.resolve_revision`.
     """
-    revision = view.resolve_revision(request.revision)
     header = ResponseHeader(header_revision or view.state.current_revision, raft_term)
-    if request.count_only:
-        count = view.count(request.key, request.range_end, revision)
-        return RangeResponse(header, (), False, count)
-    needs_all = needs_all_keys(request)
-    if not (request.range_end or request.keys_only or needs_all):
+    if not (request.range_end or request.keys_only or request.count_only or is_filtered(request)):
         # By far the most frequent read.
-        kv = view.get(request.key, revision)
+        kv = view.get(request.key, view.resolve_revision(request.revision))
         if kv is None:
             return RangeResponse(header, (), False, 0)
         return RangeResponse(header, (kv,), False, 1)
-    live = view.live(request.key, request.range_end, revision)
-    if needs_all:
-        found = list(live)
-        count = len(found)
-        if _is_cut_before_sorting(request):
-            found = found[: request.limit + 1]
-        kvs = _filtered_and_sorted(view, request, found)
-        more = 0 < request.limit < len(kvs)
-        return RangeResponse(header, kvs[: request.limit] if more else kvs, more, count)
-    found = list(live if request.limit <= 0 else islice(live, request.limit))
-    is_cut = len(found) == request.limit
-    count = view.count(request.key, request.range_end, revision) if is_cut else len(found)
-    kvs = view.kvs(found, keys_only=request.keys_only)
-    return RangeResponse(header, kvs, count > len(kvs), count)
+    cursor = RangeCursor(request, is_pinned=False)
+    kvs: list[KeyValue] = []
+    keys_max = PORTION_KEYS
+    while True:
+        chunk = cursor.next_chunk(view, keys_max=keys_max, bytes_max=_WHOLE_CHUNK_BYTES)
+        kvs += chunk.kvs
+        if chunk.is_last:
+            return RangeResponse(header, tuple(kvs), chunk.more, chunk.count)
+        keys_max = min(4 * keys_max, _BATCH_KEYS_MAX)
 
 
 def needs_all_keys(request: RangeRequest) -> bool:
-    """Return whether the keys must be sorted or filtered before the limit cuts."""
+    """Return whether any key of the range may be in the answer, whatever its limit."""
     is_sorted = request.sort_target is not SortTarget.KEY
-    return is_sorted or request.sort_order is SortOrder.DESCEND or _is_filtered(request)
-
-
-def _is_filtered(request: RangeRequest) -> bool:
-    return bool(
-        request.min_mod_revision
-        or request.max_mod_revision
-        or request.min_create_revision
-        or request.max_create_revision
-    )
-
-
-def _is_cut_before_sorting(request: RangeRequest) -> bool:
-    """Return whether the first keys by name are sorted rather than the first ones of all when sorted.
-
-    That is what etcd does with a target and no order: the target is sorted by all the same.
-    """
-    return request.limit > 0 and request.sort_order is SortOrder.NONE and not _is_filtered(request)
-
-
-def _filtered_and_sorted(
-    view: View, request: RangeRequest, found: list[Found]
-) -> tuple[KeyValue, ...]:
-    """Return the keys that pass the filters, in order, perhaps beyond the limit."""
-    found = [item for item in found if _passes(request, item[1])]
-    descending = request.sort_order is SortOrder.DESCEND
-    if request.sort_target is SortTarget.VALUE:
-        kvs = sorted(view.kvs(found), key=lambda kv: kv.value, reverse=descending)
-        if request.keys_only:
-            return tuple([_without_value(kv) for kv in kvs])
-        return tuple(kvs)
-    found.sort(key=_SORT_KEYS[request.sort_target], reverse=descending)
-    if request.limit > 0:
-        found = found[: request.limit + 1]
-    return view.kvs(found, keys_only=request.keys_only)
-
-
-def _passes(request: RangeRequest, entry: bytes) -> bool:
-    """Return whether a key passes the revision filters."""
-    head = decode_entry(entry)
-    return (
-        (not request.max_mod_revision or head.main <= request.max_mod_revision)
-        and (not request.min_mod_revision or head.main >= request.min_mod_revision)
-        and (not request.max_create_revision or head.create_revision <= request.max_create_revision)
-        and (not request.min_create_revision or head.create_revision >= request.min_create_revision)
-    )
-
-
-def _without_value(kv: KeyValue) -> KeyValue:
-    """Return ``kv`` with an empty value."""
-    return KeyValue(kv.key, kv.create_revision, kv.mod_revision, kv.version, b"", kv.lease)
-
-
-_SORT_KEYS: Final[dict[SortTarget, Callable[[Found], bytes | int]]] = {
-    SortTarget.KEY: lambda item: item[0],
-    SortTarget.VERSION: lambda item: decode_entry(item[1]).version,
-    SortTarget.CREATE: lambda item: decode_entry(item[1]).create_revision,
-    SortTarget.MOD: lambda item: decode_entry(item[1]).main,
-}
+    return not request.count_only and (is_sorted or is_filtered(request))
 
 
 @dataclass(frozen=True, slots=True)
 class RangeChunk:
-    """A part of a big answer, in key order."""
+    """The result of one step: a part of the answer, which may be empty."""
 
     kvs: tuple[KeyValue, ...]
     #: Nothing follows; ``count`` and ``more`` are meant.
@@ -155,6 +97,8 @@ class RangeChunk:
     count: int = 0
     #: The limit cut the result; False unless ``is_last``.
     more: bool = False
+    #: Work of the step, as `Reading` counts it. It differs between members.
+    visited: int = 0
 
 
 class ListCounts:
@@ -184,162 +128,196 @@ class ListCounts:
 
 
 class RangeCursor:
-    """Reads a big range in chunks, each in a transaction of its own, all at one revision.
-
-    Only for requests in key order without filters (`RangeCursor.can_read`): everything else must be
-    seen whole before the first key is known.
+    """Reads any range in steps, each perhaps in a transaction of its own, all at one revision.
 
     Invariants:
-        - Every chunk is read at ``revision``, pinned at the first one.
-        - Chunks together are exactly the answer of `execute_range` at that revision.
+        - A step searches for `_SEARCH_WORK_MAX` and one batch, then reads one chunk or counts.
+        - Between steps it holds one batch of keys, and what `held_bytes` says.
     """
-
-    __slots__ = (
-        "_count",
-        "_count_from",
-        "_counts",
-        "_is_counting",
-        "_left",
-        "_next_key",
-        "_recent",
-        "_request",
-        "revision",
-    )
 
     def __init__(
         self,
         request: RangeRequest,
         counts: ListCounts | None = None,
         recent: RecentKeys | None = None,
+        *,
+        is_pinned: bool = True,
+        sort_bytes_max: int = SORT_BYTES_MAX,
     ) -> None:
-        """Start at the beginning of the range; ``counts`` and ``recent`` are shared by the lists of one store."""
-        assert self.can_read(request), "a range that must be sorted cannot be read in chunks"
+        """Start at the beginning of the answer.
+
+        Args:
+            request: One that `validation.check_range` accepts.
+            counts: Shared by the lists of one store.
+            recent: The same.
+            is_pinned: False: the store does not change between steps, and the current revision includes the
+                changes of the open write transaction.
+            sort_bytes_max: A sort that needs more memory takes several passes.
+        """
         self._request = request
+        self._is_pinned = is_pinned
+        self._recent = recent
         #: Revision of all chunks; 0 until the first one.
         self.revision: Revision = 0
-        self._next_key = request.key
-        #: Keys still to return; None = all there are.
-        self._left = request.limit if request.limit > 0 else None
-        self._count = 0
+        reading = self._reading = Reading(sort_bytes_max)
+        is_descending = request.sort_order is SortOrder.DESCEND
+        self._scan = KeyScan(reading, request.key, request.range_end, is_descending=is_descending)
+        self._needs_all = needs_all_keys(request)
+        is_sorted = self._needs_all and request.sort_target is not SortTarget.KEY
+        self._sorted = SortedKeys(reading, request) if is_sorted else None
+        is_list = not (self._needs_all or is_descending or request.count_only)
+        self._counts = counts if is_list else None
+        #: Next in the answer, and not yet read.
+        self._found: list[Found] = []
+        self._returned_count = 0
+        self._last_key = b""
         self._is_counting = request.count_only
-        #: Where to count on, beyond what was returned: a key, or an index key; None = not begun.
-        self._count_from: bytes | None = None
-        self._counts = counts or ListCounts()
-        self._recent = recent or RecentKeys()
+        self._has_more = False
 
-    @staticmethod
-    def can_read(request: RangeRequest) -> bool:
-        """Return whether a request can be read in chunks."""
-        return not needs_all_keys(request)
+    @property
+    def held_bytes(self) -> int:
+        """The memory of its sort."""
+        return self._reading.held_bytes
+
+    @property
+    def live_count(self) -> int:
+        """The keys that count towards a budget so far; after the last chunk every member has the same number.
+
+        These are the returned keys, or all live keys of a range that is filtered or sorted by another field.
+        """
+        request = self._request
+        if not self._needs_all:
+            return self._returned_count
+        count = self._current_scan().live_count
+        return min(count, request.limit + 1) if is_cut_before_sorting(request) else count
 
     def next_chunk(self, view: View, *, keys_max: int, bytes_max: int) -> RangeChunk:
-        """Return the next chunk; at least one key whatever its size, unless none is left.
+        """Do one step.
 
         Args:
             view: A fresh view.
             keys_max: Keys in the chunk at most.
-            bytes_max: Bytes of keys and values after which the chunk ends.
+            bytes_max: Bytes of keys and values after which the chunk ends; its first key may have more.
 
         Raises:
             Compacted, FutureRev: the revision cannot be read (any more).
         """
         assert keys_max > 0
-        asked = self.revision or self._request.revision
-        revision = view.resolve_revision(asked)
-        self.revision = revision or view.state.current_revision
+        reading = self._reading
+        revision = view.resolve_revision(self.revision or self._request.revision)
+        if self._is_pinned:
+            self.revision = revision = revision or view.state.current_revision
+        reading.view, reading.revision, reading.work = view, revision, 0
         if self._is_counting:
-            return self._count_on(view, (), COUNT_STEP_KEYS_MAX)
-        wanted = keys_max if self._left is None else min(keys_max, self._left)
-        # One more key than wanted tells whether this chunk is the last.
-        if self._request.range_end:
-            range_end = self._request.range_end
-            found = view.first(self._next_key, range_end, self.revision, wanted + 1)
+            return self._count_on((), COUNT_STEP_KEYS_MAX)
+        limit = self._request.limit
+        wanted = min(keys_max, limit - self._returned_count) if limit > 0 else keys_max
+        self._search(wanted + 1)
+        kvs = self._take(wanted, bytes_max)
+        is_full = limit > 0 and self._returned_count == limit
+        if self._found:
+            self._is_counting = self._has_more = is_full
         else:
-            found = list(self._live(view, self._next_key))
-        kvs = self._take(view, found[:wanted], bytes_max)
-        self._advance(kvs)
-        if len(kvs) == len(found):
-            return RangeChunk(kvs, is_last=True, count=self._count)
-        if self._left == 0:
-            self._is_counting = True
-            request = self._request
-            count = self._counts.left(self.revision, request.key, request.range_end)
-            if count is not None:
-                return self._counted(count, kvs)
-            return self._count_on(view, kvs, min(_EDGE_KEYS_MAX, COUNT_STEP_KEYS_MAX))
-        return RangeChunk(kvs, is_last=False)
+            # Without a filter or a sort, the count says whether there are more.
+            self._is_counting = self._is_exhausted() or (is_full and not self._needs_all)
+        if self._is_counting:
+            return self._count_on(kvs, min(_EDGE_KEYS_MAX, COUNT_STEP_KEYS_MAX))
+        return RangeChunk(kvs, False, 0, False, reading.work)
 
-    def _live(self, view: View, key: bytes) -> Iterator[Found]:
-        """Yield what the range has from ``key`` on."""
-        if not self._request.range_end and key != self._request.key:
-            return iter(())
-        return view.live(key, self._request.range_end, self.revision)
+    def _current_scan(self) -> KeyScan:
+        return self._scan if self._sorted is None else self._sorted.scan
 
-    def _take(self, view: View, found: list[Found], bytes_max: int) -> tuple[KeyValue, ...]:
-        """Return the first keys, up to ``bytes_max`` bytes; reads few values beyond that."""
-        if self._request.keys_only:
-            return view.kvs(found, keys_only=True)
+    def _is_exhausted(self) -> bool:
+        return self._scan.is_done if self._sorted is None else self._sorted.is_done
+
+    def _search(self, wanted: int) -> None:
+        """Find ``wanted`` keys of the answer, or as many as the work of one step finds."""
+        batch_keys = wanted - len(self._found)
+        while len(self._found) < wanted and not self._is_exhausted():
+            if self._sorted is not None:
+                self._found += self._sorted.take(wanted - len(self._found))
+            elif self._needs_all:
+                self._found += passing(self._request, self._scan.take(batch_keys))
+                self._reading.work += batch_keys // 4
+            else:
+                self._found += self._scan.take(batch_keys)
+            if self._reading.work >= _SEARCH_WORK_MAX:
+                return
+            batch_keys = min(2 * batch_keys, _BATCH_KEYS_MAX)
+
+    def _take(self, wanted: int, bytes_max: int) -> tuple[KeyValue, ...]:
+        """Read the first found keys, up to ``bytes_max`` bytes; reads few values beyond that."""
+        found, reading = self._found[:wanted], self._reading
+        keys_only = self._request.keys_only
+        if keys_only and self._sorted is None and not _has_lease(found):
+            kvs = list(reading.view.kvs(found, keys_only=True))
+        else:
+            kvs = self._read(found, bytes_max)
+            if keys_only:
+                kvs = [_without_value(kv) for kv in kvs]
+        del self._found[: len(kvs)]
+        reading.work += len(kvs)
+        self._returned_count += len(kvs)
+        if kvs:
+            self._last_key = kvs[-1].key
+        return tuple(kvs)
+
+    def _read(self, found: list[Found], bytes_max: int) -> list[KeyValue]:
+        recent = self._recent if self._sorted is None else None
+        known: list[KeyValue | None] = [None] * len(found)
+        if recent is not None:
+            known = recent.known([entry for _, entry in found])
         kvs: list[KeyValue] = []
         total = 0
-        known = self._recent.known([entry for _, entry in found])
         for position, kv in enumerate(known):
             if kv is None:
-                self._read(view, found, known, position)
+                portion = found[position : position + _portion_keys(total, len(kvs), bytes_max)]
+                for offset, read in enumerate(read_changes(self._reading, portion)):
+                    known[position + offset] = read
+                    if recent is not None:
+                        recent.note(portion[offset][1], read)
                 kv = known[position]
                 assert kv is not None
             total += len(kv.key) + len(kv.value)
             if total > bytes_max and kvs:
                 break
             kvs.append(kv)
-        return tuple(kvs)
+        self._reading.work += total // BYTES_PER_WORK
+        return kvs
 
-    def _read(
-        self, view: View, found: list[Found], known: list[KeyValue | None], position: int
-    ) -> None:
-        """Fill in the next keys of ``known`` from ``position`` on, a portion of them."""
-        portion = found[position : position + PORTION_KEYS]
-        for offset, kv in enumerate(view.kvs(portion)):
-            known[position + offset] = kv
-            self._recent.note(portion[offset][1], kv)
+    def _count_on(self, kvs: tuple[KeyValue, ...], keys_max: int) -> RangeChunk:
+        """Count the keys that were not visited, and return ``kvs``; visits ``keys_max`` keys at most."""
+        request, scan, counts = self._request, self._current_scan(), self._counts
+        count = None
+        if counts is not None and not scan.is_done:
+            count = counts.left(self.revision, request.key, request.range_end)
+        if count is None:
+            if not scan.is_done:
+                scan.skip(keys_max)
+            if not scan.is_done:
+                return RangeChunk(kvs, False, 0, False, self._reading.work)
+            count = scan.live_count
+        more = self._has_more
+        if not (self._needs_all or request.count_only):
+            more = count > self._returned_count
+        if more and counts is not None:
+            counts.note(self.revision, request.key, request.range_end, count)
+            following = self._last_key + b"\0"
+            counts.note(self.revision, following, request.range_end, count - request.limit)
+        return RangeChunk(kvs, True, count, more, self._reading.work)
 
-    def _advance(self, kvs: tuple[KeyValue, ...]) -> None:
-        """Remember that ``kvs`` were returned."""
-        self._count += len(kvs)
-        if self._left is not None:
-            self._left -= len(kvs)
-        if kvs:
-            self._next_key = kvs[-1].key + b"\0"
 
-    def _count_on(self, view: View, kvs: tuple[KeyValue, ...], keys_max: int) -> RangeChunk:
-        """Count keys beyond the limit, and return ``kvs``; visits ``keys_max`` keys at most."""
-        range_end = self._request.range_end
-        start = self._next_key if self._count_from is None else self._count_from
-        if range_end and has_plain_bounds(self._next_key, range_end):
-            stop = scan_bounds(start, range_end)[1]
-            counted, following = view.count_some(start, stop, self.revision, keys_max)
-        else:
-            counted, following = self._count_one_by_one(view, start, keys_max)
-        self._count += counted
-        self._count_from = following
-        if following is None:
-            return self._counted(self._count, kvs)
-        return RangeChunk(kvs, is_last=False)
+def _portion_keys(read_bytes: int, read_count: int, bytes_max: int) -> int:
+    """Return how many values to read next: fewer if those before were large, so that few are read in vain."""
+    if not read_count:
+        return 2
+    fitting = (bytes_max - read_bytes) * read_count // max(read_bytes, 1)
+    return max(1, min(PORTION_KEYS, fitting + 1))
 
-    def _count_one_by_one(
-        self, view: View, start: bytes, keys_max: int
-    ) -> tuple[int, bytes | None]:
-        """Count as `View.count_some` where index keys are not enough to know what is in the range."""
-        last, counted = b"", 0
-        for key, _ in islice(self._live(view, start), keys_max):
-            last, counted = key, counted + 1
-        return counted, None if counted < keys_max else last + b"\0"
 
-    def _counted(self, count: int, kvs: tuple[KeyValue, ...] = ()) -> RangeChunk:
-        """Return the last chunk, all of ``count`` keys having been counted."""
-        request = self._request
-        if request.count_only:
-            return RangeChunk(kvs, is_last=True, count=count)
-        # The limit is reached, and one more key at least was found.
-        self._counts.note(self.revision, request.key, request.range_end, count)
-        self._counts.note(self.revision, self._next_key, request.range_end, count - request.limit)
-        return RangeChunk(kvs, is_last=True, count=count, more=True)
+def _has_lease(found: list[Found]) -> bool:
+    return any(entry[ENTRY_FLAGS] & HAS_LEASE for _, entry in found)
+
+
+def _without_value(kv: KeyValue) -> KeyValue:
+    return KeyValue(kv.key, kv.create_revision, kv.mod_revision, kv.version, b"", kv.lease)

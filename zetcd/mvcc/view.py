@@ -130,13 +130,13 @@ class View:
             items = self.index.first_items(start, stop, keys_max)
             if items and max([len(place) for place, _ in items]) > PLAIN_BYTES_MAX:
                 return list(islice(self.live(key, range_end, revision), keys_max))
-            found += self._live_of(items, revision)
+            found += self.live_of(items, revision)
             if len(items) < keys_max:
                 break
             start = items[-1][0] + b"\0"
         return found[:keys_max]
 
-    def _live_of(self, newest: list[Found], revision: Revision | None) -> list[Found]:
+    def live_of(self, newest: list[Found], revision: Revision | None) -> list[Found]:
         """Return those of some index keys that are live at ``revision``, with their entries of then."""
         if (
             revision is None

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from operator import attrgetter
+from random import Random
+
 import pytest
 
 from tests.unit.mvcc.small_store import SmallStore
 from zetcd.errors import Compacted
-from zetcd.messages.kv import RangeRequest, RangeResponse, SortOrder, SortTarget
+from zetcd.messages.kv import PutRequest, RangeRequest, RangeResponse, SortOrder, SortTarget
 from zetcd.mvcc import range as range_module
 from zetcd.mvcc import view as view_module
 from zetcd.mvcc.index_key import PLAIN_BYTES_MAX
@@ -158,11 +161,11 @@ def test_the_next_page_need_not_be_counted_again(
     store.delete(b"k5")
     second = RangeRequest(b"k2\0", b"l", limit=2, revision=6)
     assert page(store, second, counts) == ([b"k3", b"k4"], 3, True, 1)
-    # At another revision all is counted anew: k45 instead of k5, in a step for each key and one more.
+    # At another revision all is counted again: k45 instead of k5, which takes another step.
     newest = RangeRequest(b"k2\0", b"l", limit=1)
     names, count, more, steps = page(store, newest, counts)
     assert (names, count, more) == ([b"k3"], 3, True)
-    assert steps > 2
+    assert steps == 2
     last = RangeRequest(b"k4\0", b"l", limit=2, revision=6)
     assert page(store, last, counts) == ([b"k5"], 1, False, 1)
 
@@ -213,7 +216,69 @@ def test_counting_agrees_with_listing_whatever_was_deleted(
                 assert view.count(key, end, revision or None) == expected, (key, end)
 
 
-def test_a_cursor_refuses_what_must_be_sorted() -> None:
-    assert not RangeCursor.can_read(RangeRequest(b"k", b"l", sort_order=SortOrder.DESCEND))
-    assert not RangeCursor.can_read(RangeRequest(b"k", b"l", min_mod_revision=3))
-    assert RangeCursor.can_read(RangeRequest(b"k", b"l", sort_order=SortOrder.ASCEND))
+def drained(store, request, **options):
+    """Return the answer of a cursor, the work of its longest step, and the most that it held."""
+    cursor = RangeCursor(request, **options)
+    kvs, work, held = [], [], 0
+    while True:
+        with store.view() as view:
+            chunk = cursor.next_chunk(view, keys_max=50, bytes_max=10_000)
+        kvs += chunk.kvs
+        work.append(chunk.visited)
+        held = max(held, cursor.held_bytes)
+        if chunk.is_last:
+            return (kvs, chunk.more, chunk.count), work, held, cursor.live_count
+
+
+@pytest.fixture(scope="module")
+def large():
+    """20,000 keys whose revisions, versions and values are in no order; the middle half is deleted."""
+    store, rng = SmallStore(), Random(1)
+    for _ in range(300):
+        with store.writer() as writer:
+            for number in rng.sample(range(20_000), 200):
+                value = bytes(rng.choices(b"\0\1\xff", k=rng.randrange(4)))
+                writer.execute_put(PutRequest(b"k%05d" % number, value))
+            writer.end()
+    store.delete(b"k05", b"k15")
+    return store
+
+
+FIELDS = {
+    SortTarget.KEY: "key",
+    SortTarget.VERSION: "version",
+    SortTarget.CREATE: "create_revision",
+    SortTarget.MOD: "mod_revision",
+    SortTarget.VALUE: "value",
+}
+
+
+@pytest.mark.parametrize("target", SortTarget)
+@pytest.mark.parametrize(
+    ("order", "limit", "newest"),
+    [(SortOrder.ASCEND, 0, 0), (SortOrder.DESCEND, 3, 0), (SortOrder.DESCEND, 5_000, 280)],
+)
+def test_every_order_is_read_in_short_steps_and_little_memory(large, target, order, limit, newest):
+    with large.view() as view:
+        live = view.kvs(list(view.live(b"k", b"l")))
+    passed = [kv for kv in live if not newest or kv.mod_revision <= newest]
+    passed.sort(key=attrgetter(FIELDS[target]), reverse=order is SortOrder.DESCEND)
+    request = RangeRequest(b"k", b"l", limit, 0, order, target, max_mod_revision=newest)
+    answer, work, held, counted = drained(large, request, sort_bytes_max=60_000)
+    assert answer == (passed[: limit or None], bool(limit), len(live))
+    assert max(work) < 3_000
+    assert held < 500_000
+    assert counted == (3 if limit == 3 and target is SortTarget.KEY else len(live))
+
+
+def test_the_last_key_costs_what_the_first_one_costs(large):
+    first = drained(large, RangeRequest(b"k", b"l", 1))[1]
+    last = drained(large, RangeRequest(b"k", b"l", 1, sort_order=SortOrder.DESCEND))[1]
+    assert len(last) == len(first)
+    assert sum(last) <= sum(first) * 1.1
+
+
+def test_deleted_keys_are_passed_in_steps(large):
+    answer, work, _, _ = drained(large, RangeRequest(b"k05", b"k15"))
+    assert answer == ([], False, 0)
+    assert len(work) > 2

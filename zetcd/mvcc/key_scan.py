@@ -1,0 +1,187 @@
+"""Walks over the live keys of a range in key order, forwards or backwards, in batches of bounded cost.
+
+A batch visits a bounded number of index keys, so it is empty where all of them are deleted. Long keys that share
+their head lie in the index in the order of their hashes (`index_key`). Small groups of them are sorted within a batch,
+large ones by a `Sorter`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from typing import Final
+
+from zetcd.mvcc.index_key import (
+    LONG_BYTES,
+    PLAIN_BYTES_MAX,
+    TO_END,
+    has_plain_bounds,
+    scan_bounds,
+)
+from zetcd.mvcc.key_count import BLOCK_KEYS
+from zetcd.mvcc.reading import BYTES_PER_WORK, SCANNED_KEYS_PER_WORK, Reading
+from zetcd.mvcc.record import key_of
+from zetcd.mvcc.revision import ENTRY_BYTES, record_key_of
+from zetcd.mvcc.sorter import Sorter, inverted, terminated, unterminated
+from zetcd.mvcc.view import Found
+
+#: Long keys in one batch. Each is read from its record, which may be as large as a request.
+LONG_KEYS_MAX: Final = 16
+#: Behind the head of a group, this is greater than each of its index keys.
+_GROUP_END: Final = b"\xff" * (LONG_BYTES - PLAIN_BYTES_MAX + 1)
+#: Keys that are counted for one unit of work: by visiting them, and by adding up blocks.
+_COUNTED_KEYS_PER_WORK: Final = 16
+_ADDED_KEYS_PER_WORK: Final = 16 * BLOCK_KEYS
+
+
+class KeyScan:
+    """The live keys of ``[key, range_end)`` at the revision of a `Reading`.
+
+    Invariant: what is left is ``_group``, then the index keys of ``[_start, _stop)``.
+    """
+
+    def __init__(
+        self, reading: Reading, key: bytes, range_end: bytes, *, is_descending: bool = False
+    ) -> None:
+        """Start at one end of the range."""
+        self._reading = reading
+        self._key = key
+        self._range_end = range_end
+        self._is_descending = is_descending
+        self._is_plain = has_plain_bounds(key, range_end)
+        start, stop = scan_bounds(key, range_end)
+        self._start: bytes = start
+        self._stop: bytes | None = stop
+        self._has_long_keys = False
+        self._group: Sorter | None = None
+        self._group_head = b""
+        self._is_index_done = bool(range_end) and stop is not None and stop <= start
+        #: Keys that were returned or counted.
+        self.live_count = 0
+
+    @property
+    def is_done(self) -> bool:
+        """Whether nothing is left."""
+        return self._is_index_done and self._group is None
+
+    def take(self, keys_max: int) -> list[Found]:
+        """Return the live ones among the next ``keys_max`` keys at most."""
+        if self._group is not None:
+            found = self._take_of_group(self._group, keys_max)
+        elif self._range_end:
+            found = self._take_of_index(keys_max)
+        else:
+            self._is_index_done = True
+            entry = self._reading.view.entry(self._key, self._reading.revision)
+            found = [] if entry is None else [(self._key, entry)]
+        if self._range_end and not self._is_plain:
+            found = [item for item in found if self._is_within(item[0])]
+        self._reading.work += 1
+        self.live_count += len(found)
+        return found
+
+    def skip(self, keys_max: int) -> None:
+        """Count keys without returning them, visiting ``keys_max`` at most; `take` may not follow."""
+        reading = self._reading
+        if not self._range_end or not self._is_plain or self._group is not None:
+            self.take(keys_max // SCANNED_KEYS_PER_WORK + 1)
+            return
+        counted, following = reading.view.count_some(
+            self._start, self._stop, reading.revision, keys_max
+        )
+        self.live_count += counted
+        visited = keys_max if following is not None else min(counted, keys_max)
+        reading.work += 1 + visited // _COUNTED_KEYS_PER_WORK + counted // _ADDED_KEYS_PER_WORK
+        if following is None:
+            self._is_index_done = True
+        else:
+            self._start = following
+
+    def _is_within(self, key: bytes) -> bool:
+        return key >= self._key and (self._range_end == TO_END or key < self._range_end)
+
+    def _take_of_index(self, keys_max: int) -> list[Found]:
+        reading = self._reading
+        index = reading.view.index
+        wanted = LONG_KEYS_MAX if self._has_long_keys else keys_max
+        if self._is_descending:
+            items = index.last_items(self._start, self._stop, wanted)
+        else:
+            items = index.first_items(self._start, self._stop, wanted)
+        reading.work += len(items) // SCANNED_KEYS_PER_WORK
+        is_end = len(items) < wanted
+        self._has_long_keys = bool(items) and max([len(i[0]) for i in items]) > PLAIN_BYTES_MAX
+        if self._has_long_keys:
+            is_end = is_end and len(items) <= LONG_KEYS_MAX
+            whole = items if is_end else _whole_groups(items[:LONG_KEYS_MAX])
+            if not whole:
+                if len(items) >= LONG_KEYS_MAX:
+                    self._begin_group(items[0][0][:PLAIN_BYTES_MAX])
+                return []
+            items = whole
+        self._is_index_done = is_end
+        if items:
+            self._pass(items[-1][0])
+        found = reading.view.live_of(items, reading.revision)
+        if self._has_long_keys:
+            return sorted(_with_whole_keys(reading, found), reverse=self._is_descending)
+        return found
+
+    def _pass(self, place: bytes) -> None:
+        """Leave an index key behind."""
+        if self._is_descending:
+            self._stop = place
+        else:
+            self._start = place + b"\0"
+
+    def _begin_group(self, head: bytes) -> None:
+        reading = self._reading
+        source = partial(_records_of_group, reading, head, self._is_descending)
+        self._group = Sorter(source, reading, reading.sort_bytes_max // 4)
+        self._group_head = head
+        self._pass(head + (b"\0" if self._is_descending else _GROUP_END))
+
+    def _take_of_group(self, group: Sorter, keys_max: int) -> list[Found]:
+        found: list[Found] = []
+        for record in group.take(keys_max):
+            field = record[:-ENTRY_BYTES]
+            tail = unterminated(inverted(field) if self._is_descending else field)
+            found.append((self._group_head + tail, record[-ENTRY_BYTES:]))
+        if group.is_done:
+            self._group = None
+        return found
+
+
+def _whole_groups(items: list[Found]) -> list[Found]:
+    """Return index keys without the long ones at their end, whose group may go on."""
+    head, end = items[-1][0][:PLAIN_BYTES_MAX], len(items)
+    while end and len(items[end - 1][0]) > PLAIN_BYTES_MAX and items[end - 1][0].startswith(head):
+        end -= 1
+    return items[:end]
+
+
+def _with_whole_keys(reading: Reading, found: list[Found]) -> list[Found]:
+    whole: list[Found] = []
+    for place, entry in found:
+        if len(place) > PLAIN_BYTES_MAX:
+            record = reading.view.rev.get_many([record_key_of(entry)])[0]
+            reading.work += 2 + len(record) // BYTES_PER_WORK
+            place = key_of(record)
+        whole.append((place, entry))
+    return whole
+
+
+def _records_of_group(reading: Reading, head: bytes, is_descending: bool) -> Iterator[list[bytes]]:
+    """Yield, for each live long key with this head, its tail as a sort field and its entry."""
+    start = head + b"\0"
+    while True:
+        items = reading.view.index.first_items(start, head + _GROUP_END, LONG_KEYS_MAX)
+        if not items:
+            return
+        start = items[-1][0] + b"\0"
+        reading.work += len(items)
+        records: list[bytes] = []
+        for key, entry in _with_whole_keys(reading, reading.view.live_of(items, reading.revision)):
+            field = terminated(key[PLAIN_BYTES_MAX:])
+            records.append((inverted(field) if is_descending else field) + entry)
+        yield records
