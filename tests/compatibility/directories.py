@@ -58,7 +58,10 @@ class FixedNode(Node):
 
 
 class FixedCluster(Cluster):
-    """Members at fixed peer URLs, so that their directories can be used again."""
+    """Members at fixed peer URLs, so that their directories can be used again.
+
+    No other test listens at these addresses, and the tests of this folder run one after the other.
+    """
 
     def __init__(self, directory: Path, size: int, settings: str = SETTINGS) -> None:
         super().__init__(directory, size)

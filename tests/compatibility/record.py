@@ -1,8 +1,8 @@
 """Records what a released version stores, accepts and answers, for the tests beside this file to replay.
 
-    .venv/bin/python tests/compatibility/record.py CHECKOUT [directories] [restored] [surface]
+    .venv/bin/python tests/compatibility/record.py RELEASE CHECKOUT [NAME ...]
 
-CHECKOUT is a checkout of that version with its ``.venv``. Only `REVISION` is ever recorded: what a file below
+CHECKOUT is a checkout of that release with its ``.venv``. Each file is recorded once: what a file below
 ``tests/testdata/released`` says was true of the release, so a change of one is a broken promise.
 """
 
@@ -14,28 +14,35 @@ import sys
 from pathlib import Path
 from typing import Final
 
-REVISION: Final = "0a9f755"
+#: The commit of each release.
+RELEASES: Final = {"0.1.0": "0a9f755", "0.2.0": "0011828"}
+#: That of the first release.
+REVISION: Final = RELEASES["0.1.0"]
 FOLDER: Final = Path(__file__).parents[1] / "testdata" / "released"
-#: What is recorded, and the file it goes to. Each has a module here that prints it.
-FILES: Final = {
-    "session": FOLDER / f"session-{REVISION}.json",
-    "directories": FOLDER / f"directories-{REVISION}.tar.xz",
-    "restored": FOLDER / f"restored-{REVISION}.tar.xz",
-    "surface": FOLDER / f"surface-{REVISION}.json",
+#: What is recorded of each release. Each name has a module here that prints it.
+RECORDED: Final = {
+    "0.1.0": ("session", "directories", "restored", "surface"),
+    "0.2.0": ("session", "directories", "features", "surface"),
 }
 
 
-def record(checkout: Path, name: str) -> None:
+def recorded(release: str, name: str) -> Path:
+    """Return the file with what the module ``name`` printed under ``release``."""
+    suffix = "json" if name in ("session", "surface") else "tar.xz"
+    return FOLDER / f"{name}-{RELEASES[release]}.{suffix}"
+
+
+def record(release: str, checkout: Path, name: str) -> None:
     """Run the module ``name`` with the modules of the checkout; keep what it prints."""
     # The checkout comes first, and neither this directory nor the current one may hide it.
     path = f"{checkout}{os.pathsep}{Path(__file__).parents[2]}"
     environment = {**os.environ, "PYTHONPATH": path, "PYTHONSAFEPATH": "1"}
     command = [checkout / ".venv/bin/python", Path(__file__).with_name(f"{name}.py")]
     done = subprocess.run(command, env=environment, check=True, stdout=subprocess.PIPE)
-    FILES[name].write_bytes(done.stdout)
-    print(f"{FILES[name]}: {len(done.stdout)} bytes")
+    recorded(release, name).write_bytes(done.stdout)
+    print(f"{recorded(release, name)}: {len(done.stdout)} bytes")
 
 
 if __name__ == "__main__":
-    for each in sys.argv[2:] or FILES:
-        record(Path(sys.argv[1]).absolute(), each)
+    for each in sys.argv[3:] or RECORDED[sys.argv[1]]:
+        record(sys.argv[1], Path(sys.argv[2]).absolute(), each)

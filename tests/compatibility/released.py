@@ -14,25 +14,25 @@ from tests.compatibility.record import REVISION
 _ROOT: Final = Path(__file__).parents[2]
 
 
-def is_in_history() -> bool:
+def is_in_history(revision: str = REVISION) -> bool:
     """Say whether this is a clone that has the released commit."""
-    command = ["git", "-C", str(_ROOT), "cat-file", "-e", f"{REVISION}^{{commit}}"]
+    command = ["git", "-C", str(_ROOT), "cat-file", "-e", f"{revision}^{{commit}}"]
     try:
         return subprocess.run(command, check=False, capture_output=True).returncode == 0
     except FileNotFoundError:
         return False
 
 
-def open_archive(*paths: str) -> tarfile.TarFile:
+def open_archive(*paths: str, revision: str = REVISION) -> tarfile.TarFile:
     """Return what the released commit has below ``paths``."""
-    command = ["git", "-C", str(_ROOT), "archive", REVISION, *paths]
+    command = ["git", "-C", str(_ROOT), "archive", revision, *paths]
     packed = subprocess.run(command, check=True, capture_output=True).stdout
     return tarfile.open(fileobj=io.BytesIO(packed))
 
 
-def unpack(directory: Path) -> dict[str, str]:
+def unpack(directory: Path, revision: str = REVISION) -> dict[str, str]:
     """Write the released sources to ``directory``; return the environment in which they are run."""
-    with open_archive("zetcd", "hatch_build.py") as archive:
+    with open_archive("zetcd", "hatch_build.py", revision=revision) as archive:
         archive.extraction_filter = getattr(tarfile, "fully_trusted_filter", None)
         archive.extractall(directory)
     subprocess.run([sys.executable, directory / "hatch_build.py"], check=True)

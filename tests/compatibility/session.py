@@ -21,6 +21,7 @@ import zmq
 
 from tests.compatibility.directories import FixedCluster
 from tests.integration.cluster import Node
+from zetcd import __version__
 from zetcd import client as zetcd
 from zetcd.client import delete, get, put, value
 from zetcd.errors import ZetcdError
@@ -83,6 +84,27 @@ zetcdutl snapshot status %/../exported -w json
 zetcdutl hashkv %/../exported -w json
 zetcdutl defrag --data-dir %
 zetcdctl --command-timeout 1s get k1
+""".strip().splitlines()
+#: What 0.2.0 added, for the member after its next start; ``&`` stands for an archive.
+COMMANDS_SINCE_0_2: Final = """
+zetcdctl -w json put brief 1 --ttl 1000
+zetcdctl -w json role add app
+zetcdctl role grant-permission app readwrite app/ --prefix
+zetcdctl -w json role get app
+zetcdctl user add app:secret-of-app
+zetcdctl user grant-role app app
+zetcdctl -w json user get app
+zetcdctl auth enable
+zetcdctl -w json auth status
+zetcdctl limit set prefix app/ --keys 1
+zetcdctl put app/1 1
+zetcdctl put app/2 2
+zetcdctl -w json limit list
+zetcd backup run @ --to & --once
+zetcd backup list & --json
+zetcd backup get & app/ --prefix --json
+zetcd backup log & app/1 --json
+zetcd backup get & app/1 --to-revision 100000
 """.strip().splitlines()
 
 
@@ -171,9 +193,8 @@ def answered(endpoint: str, sent: list[bytes]) -> Iterator[object]:
 
 def run(line: str, node: Node) -> list[object]:
     """Run a command line; return its exit code, and what it printed: JSON as such, other text by lines."""
-    program, *arguments = (
-        line.replace("@", str(node.config_path)).replace("%", str(node.data_dir)).split()
-    )
+    places = {"@": node.config_path, "%": node.data_dir, "&": node.directory / "archive"}
+    program, *arguments = line.translate({ord(k): str(v) for k, v in places.items()}).split()
     command = [str(Path(sys.executable).with_name(program)), *arguments]
     environment = {**os.environ, "ETCDCTL_ENDPOINTS": node.endpoint, "COLUMNS": "200"}
     done = subprocess.run(
@@ -185,6 +206,8 @@ def run(line: str, node: Node) -> list[object]:
         text=True,
         timeout=60,
     )
+    if line in COMMANDS_SINCE_0_2 and done.stdout.startswith(("{\n", "[\n")):
+        return [done.returncode, [json.loads(done.stdout)]]
     lines: list[object] = [
         json.loads(each) if each.startswith(("{", "[")) and each.endswith(("}", "]")) else each
         for each in done.stdout.splitlines()
@@ -192,18 +215,23 @@ def run(line: str, node: Node) -> list[object]:
     return [done.returncode, lines]
 
 
-def session(directory: Path, sent: list[bytes]) -> Answers:
-    """Start a member in ``directory`` and return all answers, as JSON has them."""
+def session(directory: Path, *connections: list[bytes]) -> Answers:
+    """Start a member in ``directory`` and return all answers, as JSON has them; each connection sends its frames."""
     with FixedCluster(directory, 1) as cluster:
         (node,) = cluster.nodes
         found: Answers = {
             f"program {number}": each for number, each in enumerate(program(node.endpoint))
         }
-        told = zip(sent, answered(node.endpoint, sent), strict=True)
-        found |= {f"frame {frame.hex()}": each for frame, each in told}
+        for sent in connections:
+            told = zip(sent, answered(node.endpoint, sent), strict=True)
+            found = {f"frame {frame.hex()}": each for frame, each in told} | found
         found |= {f"{number} {line}": run(line, node) for number, line in enumerate(COMMANDS)}
         node.stop()
         found |= {f"stopped {line}": run(line, node) for line in COMMANDS_STOPPED}
+        if __version__ != "0.1.0":
+            (node.directory / "archive").mkdir()
+            node.start_serving()
+            found |= {f"later {line}": run(line, node) for line in COMMANDS_SINCE_0_2}
     return json.loads(json.dumps(msgspec.to_builtins(found)))  # type: ignore[no-any-return]
 
 

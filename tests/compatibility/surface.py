@@ -30,7 +30,7 @@ from zetcd.utl.main import root as zetcdutl_command
 try:
     from zetcd.commands.etcd.flags import ACCEPTED
     from zetcd.commands.main import main as zetcd_command
-except ImportError:  # the released version, from which the file is recorded
+except ImportError:  # 0.1.0
     from zetcd.cli import main as zetcd_command
     from zetcd.launcher.flags import ACCEPTED
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from tests.compatibility.directories import FixedCluster, contents_of, unpack
-from tests.compatibility.record import FILES
+from tests.compatibility.record import recorded
 from tests.compatibility.restored import NAME as RESTORED
 from tests.integration.cluster import PATIENCE_SECONDS, Node, client_of
 from tests.integration.test_membership import join, new_node
@@ -19,7 +19,6 @@ from zetcd.client import Client
 from zetcd.errors import ExitCode
 
 pytestmark = pytest.mark.integration
-ENDS = ("stopped", "killed")
 
 
 def run(program: str, *arguments: str | Path, code: int = ExitCode.OK) -> str:
@@ -52,12 +51,21 @@ def check_offline(node: Node, expected: dict[str, Any], scratch: Path) -> None:
         run("zetcdutl", "hashkv", exported)
 
 
-@pytest.mark.parametrize("end", ENDS)
-@pytest.mark.parametrize(("name", "size"), [("one", 1), ("three", 3)])
+@pytest.mark.parametrize(
+    ("release", "name", "size", "end"),
+    [
+        ("0.1.0", "one", 1, "stopped"),
+        ("0.1.0", "one", 1, "killed"),
+        ("0.1.0", "three", 3, "stopped"),
+        ("0.1.0", "three", 3, "killed"),
+        ("0.2.0", "one", 1, "stopped"),
+        ("0.2.0", "three", 3, "killed"),
+    ],
+)
 def test_members_of_a_released_version_open_whole(
-    name: str, size: int, end: str, tmp_path: Path
+    release: str, name: str, size: int, end: str, tmp_path: Path
 ) -> None:
-    expected = unpack(FILES["directories"], f"{name}-{end}", tmp_path)
+    expected = unpack(recorded(release, "directories"), f"{name}-{end}", tmp_path)
     cluster = FixedCluster(tmp_path / f"{name}-{end}", size)
     check_offline(cluster.nodes[0], expected, tmp_path)
     with cluster:
@@ -73,7 +81,7 @@ def test_members_of_a_released_version_open_whole(
 
 
 def test_a_member_added_to_a_restored_one_gets_what_was_restored(tmp_path: Path) -> None:
-    expected = unpack(FILES["restored"], RESTORED, tmp_path)
+    expected = unpack(recorded("0.1.0", "restored"), RESTORED, tmp_path)
     cluster = FixedCluster(tmp_path / RESTORED, 1)
     run("zetcd", "check", "--from", "oldest", cluster.nodes[0].config_path)
     with cluster:

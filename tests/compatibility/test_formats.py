@@ -12,7 +12,7 @@ import msgspec
 import pytest
 
 from tests.compatibility.directories import FixedCluster, unpack
-from tests.compatibility.record import FILES
+from tests.compatibility.record import recorded
 from tests.integration.cluster import Node
 from zetcd.apply.tables import SCHEMA_VERSION, Identity
 from zetcd.errors import ExitCode
@@ -63,7 +63,7 @@ def change_store(node: Node) -> str:
 
 @pytest.mark.parametrize("change", [change_log, change_checkpoint, change_store])
 def test_a_later_version_is_refused_by_name(change: Callable[[Node], str], tmp_path: Path) -> None:
-    unpack(FILES["directories"], "one-stopped", tmp_path)
+    unpack(recorded("0.1.0", "directories"), "one-stopped", tmp_path)
     (node,) = FixedCluster(tmp_path / "one-stopped", 1).nodes
     expected = change(node)
     code, told = node.run_refused()

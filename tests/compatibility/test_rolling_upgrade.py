@@ -8,7 +8,7 @@ from typing import Final
 import pytest
 
 from tests.compatibility import released
-from tests.compatibility.record import REVISION
+from tests.compatibility.record import RELEASES
 from tests.robustness.arena import ArenaNode, ArenaSetting
 from tests.robustness.faults.fault import Stage
 from tests.robustness.faults.snapshots import NeedsSnapshot, events
@@ -19,19 +19,24 @@ TODAY: Final = ["env", "-u", "PYTHONPATH"]
 
 
 class RollingUpgrade(NeedsSnapshot):
-    """Leaders and snapshots of both versions, then nobody of the released one is left."""
+    """Leaders and snapshots of both versions, then nobody of the released one is left; then all go back."""
 
     name = "rolling upgrade"
 
+    def __init__(self, revision: str) -> None:
+        super().__init__()
+        self._revision = revision
+
     def missing(self) -> str:
         """Say that the released version cannot be had."""
-        return "" if released.is_in_history() else f"{REVISION} is not in this clone's history"
+        is_here = released.is_in_history(self._revision)
+        return "" if is_here else f"{self._revision} is not in this clone's history"
 
     def setting(self, directory: Path) -> ArenaSetting:
         """Return a cluster of the released version."""
         (directory / "released").mkdir()
         setting = super().setting(directory)
-        setting.environment = released.unpack(directory / "released")
+        setting.environment = released.unpack(directory / "released", self._revision)
         setting.snapshot, setting.has_snapshot_proxies = "", False
         return setting
 
@@ -42,9 +47,11 @@ class RollingUpgrade(NeedsSnapshot):
         self._catch_up(stage, first, TODAY)
         stage.arena.move_leader(first)
         self._catch_up(stage, second, [])
-        for node in (second, third):
+        steps = [(second, TODAY), (third, TODAY), (first, []), (second, []), (third, [])]
+        # The checks at the end read the members' files with today's code, whoever wrote them.
+        for node, prefix in steps:
             stage.expect(node.stop() == 0, f"{node.name} did not stop cleanly")
-            node.prefix = TODAY
+            node.prefix = prefix
             node.start()
             stage.arena.wait_serving()
             stage.strikes += 1
@@ -64,8 +71,9 @@ class RollingUpgrade(NeedsSnapshot):
 @pytest.mark.robustness
 @pytest.mark.integration
 @pytest.mark.timeout(300)
-def test_a_rolling_upgrade_loses_nothing(tmp_path: Path) -> None:
-    report = run_round(RollingUpgrade(), seed=1, directory=tmp_path / "round")
+@pytest.mark.parametrize("release", RELEASES)
+def test_a_rolling_upgrade_and_its_roll_back_lose_nothing(release: str, tmp_path: Path) -> None:
+    report = run_round(RollingUpgrade(RELEASES[release]), seed=1, directory=tmp_path / "round")
     if report.verdict is Verdict.NOT_AVAILABLE:
         pytest.skip(report.reason)
     print(report.strikes, "strikes;", "; ".join(report.notes))

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any, Final
 
 import pytest
 
-from tests.compatibility.record import FILES
+from tests.compatibility.record import RELEASES, recorded
 from tests.compatibility.session import session
 from zetcd import __version__
 
@@ -57,14 +56,31 @@ def differences(old: Any, new: Any, place: str) -> Iterator[str]:
         yield f"{place}: was {old!r}, is {new!r}"
 
 
+def answers_of(release: str) -> dict[str, Any]:
+    # A member names its own version.
+    text = recorded(release, "session").read_text().replace(f'"{release}"', f'"{__version__}"')
+    return {each["name"]: each["answer"] for each in map(json.loads, text.splitlines())}
+
+
+@pytest.fixture(scope="module")
+def today(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
+    """One session for all releases. A second connection sends the frames that 0.2.0 encodes differently."""
+    first, second = (
+        [bytes.fromhex(name.split()[1]) for name in answers_of(each) if name.startswith("frame ")]
+        for each in RELEASES
+    )
+    hello, *requests = second
+    later = [hello, *(each for each in requests if each not in first)]
+    return session(tmp_path_factory.mktemp("session"), first, later)
+
+
 @pytest.mark.integration
 @pytest.mark.timeout(400)
-def test_a_session_is_answered_as_the_released_version_answered_it(tmp_path: Path) -> None:
-    # A member names its own version.
-    recorded = FILES["session"].read_text().replace('"0.1.0"', f'"{__version__}"')
-    released = {each["name"]: each["answer"] for each in map(json.loads, recorded.splitlines())}
-    sent = [bytes.fromhex(name.split()[1]) for name in released if name.startswith("frame ")]
-    today = session(tmp_path, sent)
+@pytest.mark.parametrize("release", RELEASES)
+def test_a_session_is_answered_as_the_released_version_answered_it(
+    release: str, today: dict[str, Any]
+) -> None:
+    released = answers_of(release)
     found = {name: list(differences(old, today[name], "")) for name, old in released.items()}
     wrong = {name: each for name, each in found.items() if each and name not in EXEMPT}
     assert not wrong, json.dumps(wrong, indent=1)

@@ -8,10 +8,14 @@ from typing import Any, Final
 
 import pytest
 
-from tests.compatibility.record import FILES
+from tests.compatibility.record import RELEASES, recorded
 from tests.compatibility.surface import surface
 
-RELEASED: Final = [json.loads(line) for line in FILES["surface"].read_text().splitlines()]
+RELEASED: Final = [
+    json.loads(line)
+    for release in RELEASES
+    for line in recorded(release, "surface").read_text().splitlines()
+]
 SECTIONS: Final = list(dict.fromkeys(each["section"] for each in RELEASED))
 LIMITS: Final = ("low", "high")
 #: What differs on purpose, word by word, and why it breaks nobody.

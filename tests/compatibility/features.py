@@ -1,0 +1,144 @@
+"""Members that use what 0.2.0 added: users, limits, keys with a time to live, encrypted disks, archives.
+
+As a program it runs them and prints their data directories and archives. `record.py` runs it with the modules of
+a released version, so it may use only names that this version has.
+"""
+
+from __future__ import annotations
+
+import base64
+import io
+import json
+import subprocess
+import sys
+import tarfile
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from tests.compatibility.directories import (
+    LEASE_SECONDS,
+    SETTINGS,
+    FixedCluster,
+    contents_of,
+    stop_all,
+    write_changes,
+)
+from tests.integration.cluster import Cluster, Node, wait_until
+from zetcd.client import Client
+from zetcd.messages.limits import LimitListRequest, LimitListResponse
+
+#: Beside the data directory: the keys of an encrypted disk, the archive, and the key of an encrypted one.
+DISK_KEYS, ARCHIVE, ARCHIVE_KEY = "disk.keys", "archive", "archive.key"
+PASSWORDS: Final = {"root": "password of root", "app": "password of app"}
+_SET_UP: Final = """
+role add app
+role grant-permission app readwrite app/ --prefix
+user grant-role app app
+user grant-role root root
+limit set user app --leases 5 --keys 50 --requests 1000 --write-rate 1000000
+limit set prefix app/ --bytes 100000
+auth enable
+""".strip().splitlines()
+
+
+def run(program: str, *arguments: str | Path) -> str:
+    """Run one of zetcd's programs; return what it prints."""
+    command = [Path(sys.executable).with_name(program), *arguments]
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def cluster_in(directory: Path) -> Cluster:
+    """Return the lone member in ``directory``; it has the disk keys that lie there."""
+    keys = directory / DISK_KEYS
+    encryption = f'encryption-key-file = "{keys}"\n' if keys.exists() else ""
+    return FixedCluster(directory, 1, f"bcrypt-cost = 4\n{encryption}{SETTINGS}")
+
+
+def logged_in(node: Node, user: str = "root") -> Client:
+    """Return a client of ``node`` that logs in as ``user``."""
+    return Client(node.endpoint, timeout=30.0, user=user, password=PASSWORDS[user])
+
+
+def everything_of(node: Node) -> dict[str, Any]:
+    """Return the keys and leases of a member, and its users, roles and limits."""
+    with logged_in(node) as client:
+        found = contents_of(client) | {
+            "users": {name: client.user_get(name).roles for name in client.user_list().users},
+            "permissions": client.role_get("app").permissions,
+            "limits": client.call(LimitListRequest(), LimitListResponse).limits,
+        }
+    with logged_in(node, "app") as client:
+        found["keys of app"] = client.get_prefix(b"app/").count
+    return json.loads(json.dumps(msgspec.to_builtins(found)))  # type: ignore[no-any-return]
+
+
+def _write(node: Node) -> None:
+    with Client(node.endpoint, timeout=30.0) as client:
+        for user, password in PASSWORDS.items():
+            client.user_add(user, password)
+    for line in _SET_UP:
+        run("zetcdctl", "--endpoints", node.endpoint, *line.split())
+    with logged_in(node, "app") as client:
+        client.put(b"app/plain", b"1")
+        client.put(b"app/brief", b"2", ttl=LEASE_SECONDS)
+    with logged_in(node) as client:
+        write_changes(client, 7_000)
+
+        def has_checkpoint() -> bool:
+            client.put(b"filler", b"filler " * 100)
+            return any(node.data_dir.glob("member/snap/*.checkpoint"))
+
+        wait_until(has_checkpoint, "a checkpoint")
+        write_changes(client, 8_000)
+
+
+def make(directory: Path, end: Callable[[Cluster], None], *, is_encrypted: bool) -> None:
+    """Run a member in ``directory``, write, archive, note what is there, and ``end`` it."""
+    (directory / ARCHIVE).mkdir(parents=True)
+    recipients = []
+    if is_encrypted:
+        (directory / DISK_KEYS).write_bytes(base64.b64encode(bytes(range(32))) + b"\n")
+        (directory / DISK_KEYS).chmod(0o600)
+        recipients = ["--recipient", run("zetcd", "backup", "key", directory / ARCHIVE_KEY).strip()]
+    with cluster_in(directory) as cluster:
+        (node,) = cluster.nodes
+        _write(node)
+        found = everything_of(node)
+        archive = ["backup", "run", node.config_path, "--to", directory / ARCHIVE, "--once"]
+        run("zetcd", *archive, *recipients)
+        end(cluster)
+    (directory / "contents.json").write_text(json.dumps(found))
+
+
+def _kept(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
+    """Leave out what belongs to this machine, and stores that were in use: no other boot believes them."""
+    path = Path(entry.name)
+    if path.name in ("log", "config.toml") and path.parent.name.startswith("node"):
+        return None
+    if path.match("*-killed/*/data/db/*.mdb"):
+        return None
+    entry.uid = entry.gid = entry.mtime = 0
+    entry.uname = entry.gname = ""
+    return entry
+
+
+def packed() -> bytes:
+    """Run the members; return their directories."""
+    content = io.BytesIO()
+    with (
+        tempfile.TemporaryDirectory() as scratch,
+        tarfile.open(fileobj=content, mode="w:xz") as archive,
+    ):
+        for kind in ("users", "encrypted"):
+            for name, end in ((f"{kind}-stopped", stop_all), (f"{kind}-killed", Cluster.kill_all)):
+                make(Path(scratch) / name, end, is_encrypted=kind == "encrypted")
+                archive.add(Path(scratch) / name, name, filter=_kept)
+    return content.getvalue()
+
+
+if __name__ == "__main__":
+    sys.stdout.buffer.write(packed())

@@ -1,0 +1,99 @@
+"""Users, limits, encrypted disks and archives that 0.2.0 stored are whole for today's programs."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import pytest
+
+from tests.compatibility.directories import unpack
+from tests.compatibility.features import (
+    ARCHIVE,
+    ARCHIVE_KEY,
+    DISK_KEYS,
+    cluster_in,
+    everything_of,
+    logged_in,
+    run,
+)
+from tests.compatibility.record import recorded
+from tests.integration.cluster import Cluster, Node, wait_until
+from zetcd.errors import LimitReached, PermissionDenied
+
+pytestmark = pytest.mark.integration
+FEATURES = recorded("0.2.0", "features")
+
+
+@contextmanager
+def started(cluster: Cluster) -> Iterator[Node]:
+    """Run a lone member that answers no read without a log-in."""
+    (node,) = cluster.nodes
+
+    def is_ready() -> bool:
+        node.assert_running()
+        status = node.status()
+        return status is not None and status.state == "ready"
+
+    with ExitStack() as stack:
+        stack.push(cluster)
+        node.start()
+        wait_until(is_ready, "the member is ready")
+        yield node
+
+
+def archive_options(directory: Path, monkeypatch: pytest.MonkeyPatch) -> list[str | Path]:
+    """Return what it takes to read the archive in ``directory``."""
+    if not (directory / ARCHIVE_KEY).exists():
+        return []
+    monkeypatch.setenv("ZETCD_ENCRYPTION_KEY_FILE", str(directory / DISK_KEYS))
+    return ["--identity", directory / ARCHIVE_KEY]
+
+
+@pytest.mark.parametrize("end", ["stopped", "killed"])
+@pytest.mark.parametrize("kind", ["users", "encrypted"])
+def test_a_member_opens_whole_and_its_rules_hold(kind: str, end: str, tmp_path: Path) -> None:
+    expected = unpack(FEATURES, f"{kind}-{end}", tmp_path)
+    with started(cluster_in(tmp_path / f"{kind}-{end}")) as node:
+        assert everything_of(node) == expected
+        with logged_in(node, "app") as client:
+            with pytest.raises(PermissionDenied):
+                client.get(b"last")
+            with pytest.raises(LimitReached):
+                client.put(b"app/large", bytes(100_000))
+        assert node.stop() == 0
+    run("zetcd", "check", "--from", "oldest", node.config_path)
+
+
+@pytest.mark.parametrize("kind", ["users", "encrypted"])
+def test_an_archive_is_restored_whole(
+    kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    expected = unpack(FEATURES, f"{kind}-killed", tmp_path)
+    directory = tmp_path / f"{kind}-killed"
+    options = archive_options(directory, monkeypatch)
+    run("zetcd", "backup", "verify", directory / ARCHIVE, *options)
+    cluster = Cluster(tmp_path / "restored", 1)
+    (node,) = cluster.nodes
+    options += ["--data-dir", node.data_dir, "--name", node.name]
+    options += ["--initial-cluster", f"{node.name}={node.peer_url}"]
+    options += ["--initial-advertise-peer-urls", node.peer_url]
+    run("zetcd", "backup", "restore", "--from", directory / ARCHIVE, *options)
+    with started(cluster):
+        assert everything_of(node) | {"members": []} == expected | {"members": []}
+
+
+def test_an_archive_is_continued_after_the_upgrade(tmp_path: Path) -> None:
+    expected = unpack(FEATURES, "users-stopped", tmp_path)
+    archive = tmp_path / "users-stopped" / ARCHIVE
+    with started(cluster_in(tmp_path / "users-stopped")) as node:
+        with logged_in(node) as client:
+            client.put(b"last", b"2")
+        assert node.stop() == 0
+    run("zetcd", "backup", "run", node.config_path, "--to", archive, "--once")
+    shown = run("zetcd", "backup", "log", archive, "last", "--json")
+    revisions = [json.loads(each)["mod_revision"] for each in shown.splitlines()]
+    assert revisions[-1] == expected["revision"] + 1
+    assert len(revisions) == 2
