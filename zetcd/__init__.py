@@ -27,4 +27,4 @@ What all of them use
 `docs/architecture.md` says how they work together.
 """
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"

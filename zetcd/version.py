@@ -1,7 +1,8 @@
-"""Responsible for what zetcd says of versions of etcd: of its API, of a cluster, of its files."""
+"""The versions of etcd that zetcd reports, and the versions of its own log."""
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 #: The release of etcd whose API is served: clients decide by it what they may use, members who may join.
@@ -13,9 +14,28 @@ CLUSTER_VERSION: Final = f"{API_MINOR}.0"
 #: The buckets of etcd's store as snapshots have them; a newer API may come without newer buckets.
 STORAGE_VERSION: Final = "3.6.0"
 
-#: Raised when entries of the log hold what earlier versions cannot execute: 1 = users and roles,
-#: puts with a time to live, and limits; 2 = write rates, and limits on the keys and bytes of a user.
-LOG_VERSION: Final = 2
+#: The log version is raised when entries may hold what earlier releases cannot execute; 0.1.0 has version 0.
+#: A feature is used only while every member has its version. 1: users, roles, limits, puts with a time to live.
+LOG_VERSION_USERS: Final = 1
+#: 2: write rates, and limits on the keys and bytes of a user.
+LOG_VERSION_LIMITS: Final = 2
+#: 3: budgets for the work of a request.
+LOG_VERSION_BUDGETS: Final = 3
+#: What this release can execute.
+LOG_VERSION: Final = 3
+#: By log version.
+_FIRST_RELEASES: Final = ("0.1.0", "0.2.0", "0.2.0", "0.3.0")
+_RELEASE: Final = re.compile(r"\d[\w.+-]{0,31}", re.ASCII)
+
+
+def first_release_with(log_version: int) -> str:
+    """Return the first release that has ``log_version``; empty if that is later than this one."""
+    return _FIRST_RELEASES[log_version] if 0 <= log_version < len(_FIRST_RELEASES) else ""
+
+
+def is_release(text: str) -> bool:
+    """Return whether ``text`` could be the number of a release."""
+    return _RELEASE.fullmatch(text) is not None
 
 
 def minor_of(version: str) -> tuple[int, int] | None:

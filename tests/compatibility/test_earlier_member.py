@@ -7,16 +7,30 @@ from pathlib import Path
 import pytest
 
 from tests.compatibility import released
-from tests.compatibility.record import REVISION
+from tests.compatibility.record import RELEASES, REVISION
 from tests.integration.cluster import Cluster, Node, assert_same_history, wait_until
 from zetcd.client import Client
 from zetcd.errors import NotCapable
+from zetcd.messages.limits import Limit, LimitSetRequest, LimitSetResponse
 
 
 def upgrade(node: Node) -> None:
+    restart(node, {})
+
+
+def restart(node: Node, environment: dict[str, str]) -> None:
     assert node.stop() == 0
-    node.environment = {}
+    node.environment = environment
     node.start_serving()
+
+
+def refusal_of(client: Client) -> str:
+    """Return why a put with a time to live is refused; empty if it is taken."""
+    try:
+        client.put(b"brief", b"1", ttl=60)
+    except NotCapable as error:
+        return str(error)
+    return ""
 
 
 @pytest.mark.integration
@@ -60,4 +74,44 @@ def test_a_time_to_live_is_refused_until_the_last_member_is_upgraded(tmp_path: P
 
             wait_until(is_taken, "the upgraded member is known as such")
             assert client.get(b"brief").kvs[0].lease in client.leases().leases
+        assert_same_history(cluster)
+
+
+@pytest.mark.integration
+@pytest.mark.timeout(300)
+def test_a_time_to_live_is_refused_again_after_a_roll_back(tmp_path: Path) -> None:
+    if not released.is_in_history():
+        pytest.skip(f"{REVISION} is not in this clone's history")
+    (tmp_path / "released").mkdir()
+    cluster = Cluster(tmp_path, 2)
+    environment = released.unpack(tmp_path / "released")
+    back, today = cluster.nodes
+    back.environment = today.environment = environment
+    with cluster:
+        upgrade(today)
+        upgrade(back)
+        restart(back, environment)
+        # This write needs the other member, which has therefore been heard.
+        with Client(today.endpoint, timeout=30.0) as client:
+            client.put(b"ordinary", b"1")
+            assert f"first upgrade {back.name}," in refusal_of(client)
+        assert_same_history(cluster)
+
+
+@pytest.mark.integration
+@pytest.mark.timeout(300)
+def test_what_0_2_can_do_works_beside_it(tmp_path: Path) -> None:
+    if not released.is_in_history(RELEASES["0.2.0"]):
+        pytest.skip("0.2.0 is not in this clone's history")
+    (tmp_path / "released").mkdir()
+    cluster = Cluster(tmp_path, 2)
+    earlier, today = cluster.nodes
+    earlier.environment = released.unpack(tmp_path / "released", RELEASES["0.2.0"])
+    with cluster:
+        for node in (today, earlier):
+            with Client(node.endpoint, timeout=30.0) as client:
+                wait_until(lambda: not refusal_of(client), "both members have published")
+                client.user_add(node.name, "password")
+                limit = Limit(node.name, keys=1, write_rate=1_000)
+                client.call(LimitSetRequest(limit), LimitSetResponse)
         assert_same_history(cluster)

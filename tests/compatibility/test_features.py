@@ -75,7 +75,8 @@ def test_an_archive_is_restored_whole(
     directory = tmp_path / f"{kind}-killed"
     options = archive_options(directory, monkeypatch)
     run("zetcd", "backup", "verify", directory / ARCHIVE, *options)
-    cluster = Cluster(tmp_path / "restored", 1)
+    keys = f'encryption-key-file = "{directory / DISK_KEYS}"' if options else ""
+    cluster = Cluster(tmp_path / "restored", 1, keys)
     (node,) = cluster.nodes
     options += ["--data-dir", node.data_dir, "--name", node.name]
     options += ["--initial-cluster", f"{node.name}={node.peer_url}"]
@@ -91,6 +92,8 @@ def test_an_archive_is_continued_after_the_upgrade(tmp_path: Path) -> None:
     with started(cluster_in(tmp_path / "users-stopped")) as node:
         with logged_in(node) as client:
             client.put(b"last", b"2")
+            # The log notes a commit with its next entry.
+            client.put(b"next", b"")
         assert node.stop() == 0
     run("zetcd", "backup", "run", node.config_path, "--to", archive, "--once")
     shown = run("zetcd", "backup", "log", archive, "last", "--json")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from functools import cache
 from typing import Any, Final
 
 import pytest
@@ -11,11 +12,13 @@ import pytest
 from tests.compatibility.record import RELEASES, recorded
 from tests.compatibility.surface import surface
 
-RELEASED: Final = [
-    json.loads(line)
-    for release in RELEASES
-    for line in recorded(release, "surface").read_text().splitlines()
-]
+
+@cache
+def surface_of(release: str) -> list[dict[str, Any]]:
+    return [json.loads(line) for line in recorded(release, "surface").read_text().splitlines()]
+
+
+RELEASED: Final = [each for release in RELEASES for each in surface_of(release)]
 SECTIONS: Final = list(dict.fromkeys(each["section"] for each in RELEASED))
 LIMITS: Final = ("low", "high")
 #: What differs on purpose, word by word, and why it breaks nobody.

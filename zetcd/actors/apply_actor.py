@@ -53,6 +53,7 @@ from zetcd.errors import ExitCode, MemberRemoved, RequestTooManyRequests
 from zetcd.keys.encryption import EncryptionKeys, read_keys
 from zetcd.lease import Lessor, LessorOptions
 from zetcd.membership import Publication
+from zetcd.membership.versions import corrections, older_than, versions_of
 from zetcd.messages.auth import AuthEnableRequest
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmType, Member
@@ -74,6 +75,7 @@ from zetcd.messages.node import (
     LeaderQuery,
     MemberChanged,
     MemberTable,
+    MemberVersion,
     Origin,
     Proposal,
     ProposalBatch,
@@ -81,6 +83,7 @@ from zetcd.messages.node import (
     ProposeRefused,
     RevisionEvents,
     Role,
+    RunningVersions,
     Shutdown,
     StoreReplaced,
     WatchInterest,
@@ -102,6 +105,7 @@ from zetcd.runtime.mailbox import Address
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.scalars import Index
 from zetcd.telemetry import log as telemetry
+from zetcd.version import LOG_VERSION_LIMITS, LOG_VERSION_USERS
 
 #: As long as what it signs with.
 _TOKEN_KEY_BYTES: Final = 32
@@ -119,6 +123,7 @@ _Inbox = (
     | Defragment
     | ProposeRefused
     | WatchInterest
+    | RunningVersions
 )
 #: Decodes what this actor may receive.
 INBOX: Final = UnionDecoder(_Inbox)
@@ -275,6 +280,7 @@ class ApplyActor(Actor):
         self._compaction_began = float("inf")
         self._keys = keys
         self._encryption = encryption_of(config, backend, keys, self.clock.now)
+        self._running: tuple[MemberVersion, ...] = ()
         self._publication = Publication(own_member(config), () if keys is None else keys.ids)
         self._members_changed()
         #: When the process ends, because this member was removed.
@@ -347,6 +353,8 @@ class ApplyActor(Actor):
             self._defragment(sender, message)
         elif type(message) is LivenessQuery:
             self.mailbox.send(RAFT, LivenessAnswer(os.getpid()))
+        elif type(message) is RunningVersions:
+            self._on_running_versions(message)
         elif type(message) is ActorGone:
             self._note_dead_reader()
 
@@ -480,21 +488,30 @@ class ApplyActor(Actor):
 
     def _member_table(self) -> MemberTable:
         applier = self._applier
+        versions = versions_of(applier.members, applier.published_version, self._running)
         agreed = None if self._encryption is None else self._encryption.agreement
         return MemberTable(
             applier.members,
             applier.removed,
-            applier.without_users,
+            older_than(LOG_VERSION_USERS, versions),
             (agreed.log_key,) if agreed is not None and agreed.log_key else (),
-            applier.outdated,
+            older_than(LOG_VERSION_LIMITS, versions),
             write_refusal="" if agreed is None else agreed.refusal,
+            log_version=min((each.log_version for each in versions), default=0),
+            versions=versions,
         )
 
     def _send_member_table(self) -> None:
-        table = self._member_table()
         for each in neighbours(self._config, 0):
             if each not in (SUPERVISOR, WATCH):
-                self.mailbox.send(each, table)
+                self.mailbox.send(each, self._member_table())
+
+    def _on_running_versions(self, running: RunningVersions) -> None:
+        applier, before, self._running = self._applier, self._member_table(), running.versions
+        if self._member_table() != before:
+            self._send_member_table()
+        for request in corrections(applier.members, applier.published_version, running.oldest):
+            self._propose(request)
 
     def _members_changed(self) -> None:
         """Follow the member table: what is published of this one, and which key all have."""

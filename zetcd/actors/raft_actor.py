@@ -29,6 +29,7 @@ from zetcd.actors.raft.peers import Peers
 from zetcd.actors.raft.proposals import Proposals
 from zetcd.actors.raft.reads import Reads
 from zetcd.actors.raft.setting import error_number, raft_options
+from zetcd.actors.raft.versions import PeerVersions
 from zetcd.actors.run import ActorSetting
 from zetcd.config import Config
 from zetcd.errors import (
@@ -170,6 +171,7 @@ class RaftActor(Actor):
         self._peers = Peers(config, links, self.clock.now(), self._tell_supervisor)
         self._new_log = NewLogNotice(self._peers, self.mailbox, config, self.clock.now())
         self._node_id: NodeID = config.member_id()
+        self._versions = PeerVersions(lambda news: self.mailbox.send(APPLY, news), self._node_id)
         self._core: RawNode | None = None
         self._wal_state: WalState | None = None
         #: Where the members are, for wal.
@@ -299,6 +301,7 @@ class RaftActor(Actor):
             except DECODE_ERRORS as error:
                 peers.malformed(frame.sender, error)
                 continue
+            self._versions.heard(frame, message, now)
             if is_control:
                 self._on_peer_control(message)
             elif core is not None and type(message) is InstallSnapshot:
@@ -357,6 +360,7 @@ class RaftActor(Actor):
             self._feed.forget()
             self._proposals.forget(APPLY)
             self._reads.lessor_restarted()
+            self._versions.send()
         elif neighbour == SUPERVISOR:
             self._peers.supervisor_started()
         elif neighbour == WATCH:

@@ -38,6 +38,7 @@ Files
     output           what an actor gets back            alarms          what an alarm forbids
     auth_tables      users, roles and limits            encrypted_entries  entries in clear
     limits           keys and leases that may be there
+    later_entries    entries that need a later version
 
 Not implemented
     The quota while applying: gateways check it, refuse requests, and raise NOSPACE. The apply actor installs

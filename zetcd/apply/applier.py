@@ -21,6 +21,7 @@ from zetcd.apply import tables
 from zetcd.apply.alarms import Alarms, load_alarms
 from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
 from zetcd.apply.batch_execution import BatchExecution
+from zetcd.apply.later_entries import check_requirement, check_undecodable
 from zetcd.apply.limits import Limits
 from zetcd.apply.membership import changed_member
 from zetcd.apply.output import ApplyOutput, ChangeDue, ResultsDue
@@ -127,6 +128,10 @@ class Applier:
     def abilities_of(self, member_id: NodeID) -> tables.Abilities:
         """Return what a member has said that it can do."""
         return self._abilities.get(member_id, _NO_ABILITIES)
+
+    def published_version(self, member_id: NodeID) -> int:
+        """Return the log version that a member has published."""
+        return self.abilities_of(member_id).log_version
 
     def _serving(self) -> list[Member]:
         return [each for each in self.members if each.client_urls or each.native_urls]
@@ -282,8 +287,11 @@ class Applier:
                 self._change_membership(transaction, change, output)
             elif entry.data:
                 batch = _BATCH_DECODER.decode(entry.data)
+                if batch.needs is not None:
+                    check_requirement(entry, batch.needs)
                 self._execute_batch(execution, batch, entry, output)
         except DECODE_ERRORS as error:
+            check_undecodable(entry)
             raise InvariantViolation(f"entry {entry.index} cannot be decoded") from error
 
     def _execute_batch(

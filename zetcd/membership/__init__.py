@@ -17,6 +17,7 @@ How it works
     `address_book` says at which addresses, if their URLs have names.
     `joining` finds a new node in a running cluster's member list, `same_places` compares URLs for it, and
     `publication` says when a member tells the others its name and client URLs: until they know, it serves nobody.
+    `versions` decides which version each member counts as, so that no entry is proposed that one cannot execute.
 
 Worked example
     >>> from zetcd.messages.cluster import Member

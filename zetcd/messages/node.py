@@ -191,6 +191,14 @@ class Origin(Message, frozen=True):
     start_id: int = 0
 
 
+class Requirement(Message, frozen=True):
+    """The oldest version that can execute an entry."""
+
+    log_version: int
+    #: The first release that has it, such as "0.4.0".
+    release: str
+
+
 class ProposalBatch(Message, frozen=True):
     """Data of a NORMAL log entry: the mutations that one gateway collected in one turn.
 
@@ -209,6 +217,8 @@ class ProposalBatch(Message, frozen=True):
     #: The budget of each request of the caller at the same position; a single one is that of all requests.
     #: Empty = no budget. Filled in only if all members have version 3 of the log: earlier ones ignore it.
     budgets: tuple[Budget, ...] = ()
+    #: Set by releases after 0.3.0 if earlier ones cannot execute the batch. Those then stop and name it.
+    needs: Requirement | None = None
 
 
 class RawProposalBatch(Message, frozen=True):
@@ -355,6 +365,24 @@ class HashAnswer(Message, frozen=True, tag=212):
     users_revision: int = 0
 
 
+class MemberVersion(Message, frozen=True):
+    """The version of one member."""
+
+    id: NodeID
+    #: As `zetcd.version.LOG_VERSION`.
+    log_version: int
+    #: Such as "0.3.0". If the member has not named it: the first release with that log version, or empty.
+    release: str
+
+
+class RunningVersions(Message, frozen=True, tag=249):
+    """raft → apply: the version that each member ran when it was last heard; on `Hello` and after every change."""
+
+    versions: tuple[MemberVersion, ...]
+    #: Members that have just been heard running 0.1.0, which never publishes its version.
+    oldest: tuple[NodeID, ...] = ()
+
+
 class MemberTable(Message, frozen=True, tag=209):
     """apply → raft and gateways: the membership, on `Hello` and after every change; sorted by id."""
 
@@ -366,10 +394,14 @@ class MemberTable(Message, frozen=True, tag=209):
     without_users: tuple[NodeID, ...] = ()
     #: Id of the key that encrypts proposals; none = they are unencrypted.
     encryption_keys: tuple[int, ...] = ()
-    #: Members with an earlier `zetcd.version.LOG_VERSION`; includes ``without_users``.
+    #: Members before `zetcd.version.LOG_VERSION_LIMITS`; includes ``without_users``.
     outdated: tuple[NodeID, ...] = ()
     #: Why no write may be proposed: it could not be encrypted. Empty: they may.
     write_refusal: str = ""
+    #: The log version that every member can execute.
+    log_version: int = 0
+    #: What each member counts as (`zetcd.membership.versions`), sorted by id; none for one that has never run.
+    versions: tuple[MemberVersion, ...] = ()
 
 
 class AuthChanged(Message, frozen=True, tag=219):
@@ -426,6 +458,8 @@ class PeerIntroduction(Message, frozen=True, tag=218):
     logged_urls: tuple[str, ...] = ()
     #: Sent twice a second to every member, with no URLs: see `zetcd.actors.raft.health`.
     report: MemberReport | None = None
+    #: The sender's version of zetcd; empty before 0.3.0.
+    release: str = ""
 
 
 class MembersQuery(Message, frozen=True, tag=205):

@@ -72,7 +72,7 @@ export function settingsOf(options: ClientOptions): Settings {
     password: options.password ?? "",
     token: options.token ?? "",
     curve: options.curve === undefined ? undefined : keysOf(options.curve),
-    name: options.name ?? "zetcd-node/0.2.0",
+    name: options.name ?? "zetcd-node/0.3.0",
   };
 }
 

@@ -8,6 +8,7 @@ How it works
     answer_route    the way of an answer back to the gateway that asked, at any member
     member_changes  brings a change of the members to the leader, which checks and proposes it
     peers           who the other members are, and where
+    versions        which version each of them runs
     liveness        asks whether wal and apply answer, and tells the core
     log_release     how much of the log may be deleted
     new_log         logs which members a member without a leader waits for

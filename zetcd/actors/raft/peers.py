@@ -18,6 +18,7 @@ from typing import Final
 import structlog
 from msgspec.structs import replace
 
+from zetcd import __version__
 from zetcd.config import Config
 from zetcd.config.urls import PEER_SCHEMES, is_secure, parse_url
 from zetcd.errors import MemberRemoved
@@ -236,7 +237,7 @@ class Peers:
         if now < self._next_introduction:
             return
         self._next_introduction = now + _INTRODUCTION_INTERVAL_SECONDS
-        frame = encode(self._own_introduction())
+        frame = encode(replace(self._own_introduction(), release=__version__))
         if frame != self._greeting:
             self._greeting = frame
             self._greeted.clear()

@@ -4,7 +4,7 @@ Each node binds one PULL socket per peer listen URL and connects two PUSH socket
 of every peer: one lane for small urgent messages (heartbeats, votes, answers), one for entries, so that
 a heartbeat never queues behind megabytes. A frame is a 28-byte header and a MessagePack body:
 
-    magic(1) major(1) kind(1) reserved(1) cluster id(8) sender(8) receiver(8) | body
+    magic(1) major(1) kind(1) log version(1) cluster id(8) sender(8) receiver(8) | body
 
 A link may lose frames (a full or missing connection refuses them); raft is made for that.
 """
@@ -23,6 +23,7 @@ from zetcd.runtime.peers.routes import DIRECT, Channel, PeerRoutes
 from zetcd.runtime.sockets.calls import send
 from zetcd.runtime.sockets.inlet import Inlet
 from zetcd.scalars import NodeID
+from zetcd.version import LOG_VERSION
 
 _HEADER: Final = struct.Struct(">BBBBQQQ")
 _HEADER_BYTES: Final[int] = _HEADER.size
@@ -53,19 +54,23 @@ _REJECTIONS_MAX: Final = 16
 
 def pack_frame(kind: int, cluster_id: int, sender: NodeID, to: NodeID, body: bytes) -> bytes:
     """Return a frame for a member."""
-    return _HEADER.pack(_MAGIC, PEER_MAJOR, kind, 0, cluster_id, sender, to) + body
+    return _HEADER.pack(_MAGIC, PEER_MAJOR, kind, LOG_VERSION, cluster_id, sender, to) + body
 
 
 class PeerFrame:
     """One frame that passed the header checks."""
 
-    __slots__ = ("body", "kind", "sender")
+    __slots__ = ("body", "kind", "log_version", "sender")
 
-    def __init__(self, sender: NodeID, kind: int, body: memoryview) -> None:
+    def __init__(
+        self, sender: NodeID, kind: int, body: memoryview, log_version: int = LOG_VERSION
+    ) -> None:
         """Hold what the header says, and the rest of the frame."""
         self.sender = sender
         self.kind = kind
         self.body = body
+        #: Of the sender; 0.1.0 and 0.2.0 both send 0.
+        self.log_version = log_version
 
 
 def unpack_frame(parts: list[bytes]) -> PeerFrame | None:
@@ -331,7 +336,7 @@ class ZmqPeerLinks(ZmqPeerSender):
         if len(parts) != 1 or len(frame) < _HEADER_BYTES:
             self._reject("a peer frame is malformed")
             return None
-        magic, major, kind, _, cluster_id, sender, to = _HEADER.unpack_from(frame)
+        magic, major, kind, log_version, cluster_id, sender, to = _HEADER.unpack_from(frame)
         if magic != _MAGIC or major != PEER_MAJOR:
             self._reject(f"a peer speaks protocol version {major}, this node {PEER_MAJOR}")
         elif kind == KIND_JOIN:
@@ -346,7 +351,7 @@ class ZmqPeerLinks(ZmqPeerSender):
                 f"member {sender:016x} takes this node for {to:016x}; it is {self._node_id:016x}"
             )
         else:
-            return PeerFrame(sender, kind, memoryview(frame)[_HEADER_BYTES:])
+            return PeerFrame(sender, kind, memoryview(frame)[_HEADER_BYTES:], log_version)
         return None
 
     def _reject(self, reason: str) -> None:

@@ -1,0 +1,77 @@
+"""Notes the version that each member's frames show, and sends it to apply."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+import structlog
+
+import zetcd
+from zetcd.membership.versions import unnamed_version
+from zetcd.messages.base import Message
+from zetcd.messages.node import MemberVersion, PeerIntroduction, RunningVersions
+from zetcd.runtime.peers.links import PeerFrame
+from zetcd.scalars import NodeID
+from zetcd.version import LOG_VERSION, first_release_with, is_release
+
+#: Anybody can send frames: senders beyond this number displace the earliest.
+_SENDERS_MAX: Final = 64
+#: While a member runs 0.1.0, apply is reminded this often: its correction of the log may be lost.
+_REMINDER_SECONDS: Final = 1.0
+
+
+class PeerVersions:
+    """The version of the process that each member ran when it was last heard."""
+
+    def __init__(self, tell_apply: Callable[[RunningVersions], object], node_id: NodeID) -> None:
+        """Know this member's own version."""
+        self._tell_apply = tell_apply
+        self._own = MemberVersion(node_id, LOG_VERSION, zetcd.__version__)
+        self._peers: dict[NodeID, MemberVersion] = {}
+        self._next_reminder: dict[NodeID, float] = {}
+
+    def heard(self, frame: PeerFrame, message: Message, now: float) -> None:
+        """Take one frame, and the message that it holds."""
+        known = self._peers.get(frame.sender)
+        if (
+            known is None
+            or known.log_version != frame.log_version
+            or not known.log_version
+            or type(message) is PeerIntroduction
+        ):
+            self._update(known, frame, message, now)
+
+    def _update(
+        self, known: MemberVersion | None, frame: PeerFrame, message: Message, now: float
+    ) -> None:
+        sender, before = frame.sender, None if known is None else known.log_version
+        log_version = frame.log_version or unnamed_version(message, frame.body[0], before)
+        if log_version is None:
+            return
+        if isinstance(message, PeerIntroduction) and is_release(message.release):
+            found = MemberVersion(sender, log_version, message.release)
+        elif known is not None and log_version == before:
+            found = known
+        else:
+            found = MemberVersion(sender, log_version, first_release_with(log_version))
+        if found != known:
+            self._remember(found, is_news=known is not None or log_version != LOG_VERSION)
+            self.send()
+        if not log_version and now >= self._next_reminder.get(sender, 0.0):
+            self._next_reminder[sender] = now + _REMINDER_SECONDS
+            self.send((sender,))
+
+    def _remember(self, found: MemberVersion, *, is_news: bool) -> None:
+        self._peers[found.id] = found
+        if len(self._peers) > _SENDERS_MAX:
+            earliest = next(iter(self._peers))
+            del self._peers[earliest]
+            self._next_reminder.pop(earliest, None)
+        elif is_news:
+            log = structlog.get_logger()
+            log.info("version of a member", member=f"{found.id:016x}", version=found.release)
+
+    def send(self, oldest: tuple[NodeID, ...] = ()) -> None:
+        """Send apply all versions; ``oldest`` have just been heard running 0.1.0."""
+        self._tell_apply(RunningVersions((*self._peers.values(), self._own), oldest))
