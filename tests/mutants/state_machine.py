@@ -55,8 +55,8 @@ STATE_MACHINE: Final = (
         (
             Edit(
                 "zetcd/apply/batch_execution.py",
-                "        path = choose_path(view, request)\n",
-                "        path = choose_path(view, request)._replace(succeeded=True)\n",
+                "Compares(self._writer.slicer, meter))\n",
+                "Compares(self._writer.slicer, meter))._replace(succeeded=True)\n",
             ),
         ),
     ),

@@ -1,4 +1,4 @@
-"""Responsible for the loop every actor runs: poll, drain at most N, decide once, do the effects, repeat.
+"""The loop that every actor runs: poll, drain at most N, decide once, do the effects, repeat.
 
 Batching under load and one fsync per batch fall out of this loop. It is the only place that catches
 `Exception`: to log it with the actor's last steps and end the process; the supervisor decides what then.
@@ -81,14 +81,18 @@ class Actor:
     def receive(self, now: float) -> None:
         """Step the core with what the neighbours have sent."""
         for sender, _, message in self.mailbox.receive(self.messages_per_turn_max):
-            if type(message) is Hello:
-                if sender == SUPERVISOR:
-                    self._next_report = self._quiet_until = 0.0
-                self.neighbour_started(sender)
-            elif type(message) is Shutdown:
-                self.shut_down(message, now)
-            else:
-                self.handle(sender, message, now)
+            self.dispatch(sender, message, now)
+
+    def dispatch(self, sender: Address, message: Message, now: float) -> None:
+        """Take one message in."""
+        if type(message) is Hello:
+            if sender == SUPERVISOR:
+                self._next_report = self._quiet_until = 0.0
+            self.neighbour_started(sender)
+        elif type(message) is Shutdown:
+            self.shut_down(message, now)
+        else:
+            self.handle(sender, message, now)
 
     def act(self, now: float) -> None:
         """Decide, do the effects, report: a turn after whatever came in."""

@@ -1,17 +1,20 @@
-"""Responsible for connecting the state machine to the log that raft commits and to those who wait for it.
+"""Connects the state machine to the log that raft commits and to those who wait for it.
 
 The only writer of LMDB. What has been committed and has arrived becomes one LMDB transaction; after its
 commit, in this order: events to watch, answers to the gateways, the applied index to raft, and then
 answers to the actors that waited for an index. Must never wait for a disk: LMDB does not sync.
+
+A long entry is executed in slices within its transaction. Between two of them the actor pauses (`_pause`): it reports,
+answers raft and renews leases. Every other message waits until the transaction has ended.
 """
 
 from __future__ import annotations
 
 import os
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Final, Protocol
+from typing import Final
 
 import lmdb
 import structlog
@@ -27,11 +30,12 @@ from zetcd.actors.actor import (
 )
 from zetcd.actors.apply.alarm_log import AlarmLog
 from zetcd.actors.apply.auth_log import say_auth_changes
+from zetcd.actors.apply.entry_mark import EntryMark
 from zetcd.actors.apply.figures import ApplyFigures
-from zetcd.actors.apply.pace import Pace
+from zetcd.actors.apply.long_entry import Interrupted, LongEntry
+from zetcd.actors.apply.maintenance import Maintenance, Store
 from zetcd.actors.apply.store_encryption import StoreEncryption, encryption_of
 from zetcd.actors.apply.store_opening import open_store
-from zetcd.actors.crowding import Crowding
 from zetcd.actors.run import ActorSetting
 from zetcd.actors.slow_request_log import say_slow_apply
 from zetcd.apply import (
@@ -45,10 +49,10 @@ from zetcd.apply import (
     initialise,
     lease_proposals,
 )
+from zetcd.apply.backlog import Backlog
 from zetcd.apply.encrypted_entries import decrypted
 from zetcd.config import Config
 from zetcd.config.native_urls import all_urls
-from zetcd.config.rules import duration_text
 from zetcd.errors import ExitCode, MemberRemoved, RequestTooManyRequests
 from zetcd.keys.encryption import EncryptionKeys, read_keys
 from zetcd.lease import Lessor, LessorOptions
@@ -56,7 +60,7 @@ from zetcd.membership import Publication
 from zetcd.membership.versions import corrections, older_than, versions_of
 from zetcd.messages.auth import AuthEnableRequest
 from zetcd.messages.base import Message
-from zetcd.messages.cluster import AlarmType, Member
+from zetcd.messages.cluster import Member
 from zetcd.messages.codec import UnionDecoder, encode
 from zetcd.messages.lease import LeaseCheckpointRequest
 from zetcd.messages.node import (
@@ -100,7 +104,7 @@ from zetcd.messages.storage import (
 from zetcd.mvcc.backend import Backend
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
-from zetcd.runtime.lmdb.defragmentation import SLICE_PAIRS_MAX, DefragmentableStore
+from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.scalars import Index
@@ -135,17 +139,14 @@ _REMOVED_ELECTIONS: Final = 3
 #: message costs it a turn, and its limits count thousands of entries.
 _APPLIED_ENTRIES_MAX: Final = 64
 _APPLIED_INTERVAL_SECONDS: Final = 0.02
-#: A slice of a compaction removes at most twice what the last one did, plus this number. Slices grow large
-#: over records that replace nothing, and would take 20 ms where the history begins.
-_REMOVED_MIN: Final = 32
+#: Messages that may wait for the end of a long entry; further ones stay in the inbox.
+_DEFERRED_MAX: Final = 16_384
+#: Messages of raft that are handled in a pause: they do not touch the store.
+_TAKEN_IN_PAUSE: Final = (StorageApply, LivenessQuery, LeaderQuery, LeaderInfo)
 #: The size of the store is looked up again after this many times what the last look took: it walks the list of free
 #: pages, for some milliseconds if a long copy has held them, and a batch may wait.
 _SIZE_PAUSE: Final = 500
 _OS_FILES: Final = OSFileSystem()
-#: Pause between two slices of the count of keys: a million take some seconds.
-_KEY_COUNT_INTERVAL_SECONDS: Final = 0.01
-#: While many are counted, it is said this often how far that is.
-_KEY_COUNT_SAID_SECONDS: Final = 5.0
 
 
 def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
@@ -175,37 +176,6 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     return ApplyActor(setting, backend, applier, keys=keys), ()
 
 
-class Store(Backend, Protocol):
-    """A backend that a process opens and closes, and whose file can be replaced under it."""
-
-    @property
-    def is_defragmenting(self) -> bool:
-        """`defragment_step` has something to do."""
-        ...
-
-    def begin_defragmentation(self) -> None:
-        """Begin to make a file without free pages."""
-
-    def defragment_step(self, pairs_max: int) -> str | None:
-        """Copy so many pairs. None: it goes on; empty: the file is replaced; else why it was given up."""
-
-    def reader_check(self) -> int:
-        """Free what dead readers hold; return their number."""
-
-    def open_reads(self) -> int:
-        """Return how many read transactions are open, in all processes."""
-        ...
-
-    def sync(self) -> None:
-        """Make everything durable."""
-
-    def observe_commits(self, observe: Callable[[float], None]) -> None:
-        """Have ``observe`` told how many seconds each commit takes."""
-
-    def close(self) -> None:
-        """Close the store; no transaction may be open."""
-
-
 def open_applier(config: Config, backend: Backend) -> Applier:
     """Return the applier of an opened store, which is filled with the member's identity if empty."""
     initialise(backend, Identity(config.cluster_id(), config.member_id()), ())
@@ -217,7 +187,10 @@ def open_applier(config: Config, backend: Backend) -> Applier:
             expirations_per_second_max=config.apply.lease_revokes_per_second_max,
         )
     )
-    return Applier(backend, lessor, ApplierOptions(config.member_id()))
+    options = ApplierOptions(
+        config.member_id(), config.start_id, config.gateway.write_response_bytes_max
+    )
+    return Applier(backend, lessor, options)
 
 
 def own_member(config: Config) -> Member:
@@ -263,21 +236,6 @@ class ApplyActor(Actor):
         self._defragment_waits: list[tuple[Address, int]] = []
         self._next_batch_id = 0
         self._next_lease_look = 0.0
-        self._compaction_pace = Pace(
-            config.compaction_batch_limit, config.compaction_sleep_interval
-        )
-        #: Changes that the last slice of a compaction has removed.
-        self._removed_last = 0
-        self._copy_pace = Pace(SLICE_PAIRS_MAX)
-        #: A defragmentation copies when the compaction has passed this revision.
-        self._copy_after = 0
-        self._crowding = Crowding(self.clock)
-        #: When more keys are counted, if there are any to count.
-        self._next_key_count = 0.0
-        #: When it is said how many have been counted; infinity = all have.
-        self._next_key_count_said = 0.0
-        #: When the removal of history that is under way began; infinity = none is.
-        self._compaction_began = float("inf")
         self._keys = keys
         self._encryption = encryption_of(config, backend, keys, self.clock.now)
         self._running: tuple[MemberVersion, ...] = ()
@@ -298,6 +256,18 @@ class ApplyActor(Actor):
         #: Somebody watches, so watch wants to hear of every change.
         self._is_watched = False
         self._figures = ApplyFigures()
+        self._maintenance = Maintenance(
+            config,
+            self.clock,
+            backend,
+            applier,
+            self._figures,
+            on_compacted=self._send_held,
+            on_defragmented=self._answer_defragment,
+        )
+        self._long = LongEntry(applier, EntryMark(config.runtime_dir), keys)
+        #: Messages that came during a pause and must wait for the end of its transaction.
+        self._deferred: list[tuple[Address, Message]] = []
         self._alarm_log = AlarmLog(config, backend, applier.alarms.listed())
         backend.observe_commits(self._figures.commit_seconds.observe)
         self._size = backend.size()
@@ -363,22 +333,20 @@ class ApplyActor(Actor):
         if not self.is_running:
             # The store is marked as clean: not a page may change any more.
             return
-        if self._entries:
-            self._apply(now)
+        if self._entries and not self._maintenance.holds_writers_back:
+            now = self._apply(now)
+            if self.is_draining:
+                # Told to stop during the transaction.
+                return
         if self._waits:
             self._answer_waits()
         if len(self._queries):
             self._answer_queries(now)
-        if self._applier.is_compacting and now >= self._compaction_pace.due:
-            self._compact(self._compaction_pace, now)
-        if self._backend.is_defragmenting and now >= self._copy_pace.due:
-            self._defragment_step(now)
+        self._maintenance.advance(now)
         if self._encryption is not None:
             self._encrypt(self._encryption, now)
         if now >= self._next_lease_look:
             self._propose_as_leader(now)
-        if self._applier.key_counts.has_step and now >= self._next_key_count:
-            self._count_keys(now)
         if now >= self._publication.next_timer():
             self._publication.proposed(now)
             self._propose(self._publication.request())
@@ -395,17 +363,11 @@ class ApplyActor(Actor):
 
     def wait_seconds(self, now: float) -> float:
         """Return the seconds until the next timer, 0 while entries wait."""
-        if self._entries:
+        if self._entries or self._queries.has_more:
             return 0.0
-        due = [self._next_lease_look, self._publication.next_timer()]
-        if self._applier.key_counts.has_step:
-            due.append(self._next_key_count)
+        due = [self._next_lease_look, self._publication.next_timer(), self._maintenance.wake_at()]
         if self._told_index != self._applier.state.consistent_index:
             due.append(self._next_tell)
-        if self._applier.is_compacting:
-            due.append(self._compaction_pace.due)
-        if self._backend.is_defragmenting:
-            due.append(self._copy_pace.due)
         due.append(self._removed_end)
         if self._encryption is not None:
             due.append(self._encryption.wake_at())
@@ -429,7 +391,9 @@ class ApplyActor(Actor):
         applied = self._applier.state.consistent_index
         if not self.is_running or snapshot.index <= applied:
             return
-        structlog.get_logger().info("begins anew", applied=applied, snapshot=snapshot.index)
+        structlog.get_logger().info(
+            "restarts from a snapshot", applied=applied, snapshot=snapshot.index
+        )
         directory = Path(self._config.store_dir())
         lmdb_trust.demand_checkpoint(directory, snapshot.index, self._files)
         self._begin_anew()
@@ -449,7 +413,55 @@ class ApplyActor(Actor):
 
     # --- entries ------------------------------------------------------------------------------------
 
-    def _apply(self, now: float) -> None:
+    def _apply(self, now: float) -> float:
+        """Execute one transaction, and what was deferred during it; return the time."""
+        try:
+            self._execute(now)
+        except Interrupted:
+            self._entries.clear()
+        except Exception as error:
+            self._long.failed(error)
+            raise
+        if self._long.is_large and not self.is_draining:
+            self._backend.release_memory()
+        if self._long.pauses:
+            now = self.clock.now()
+        self._long.ended()
+        if self._deferred:
+            deferred, self._deferred = self._deferred, []
+            for sender, message in deferred:
+                self.dispatch(sender, message, now)
+        return now
+
+    def _pause(self) -> float:
+        """Do what cannot wait for the end of a long entry; return the time.
+
+        Raises:
+            Interrupted: the member stops.
+        """
+        now = self.clock.now()
+        self._long.paused(now)
+        if len(self._deferred) < _DEFERRED_MAX:
+            for sender, _, message in self.mailbox.receive(self.messages_per_turn_max):
+                self._take_in_pause(sender, message, now)
+        if self.is_draining and self._long.is_long:
+            raise Interrupted
+        if len(self._queries):
+            self._answer_queries(now, self._long.backlog(self._entries))
+        self.mailbox.flush()
+        if now >= self._next_report:
+            self.report(now)
+        return now
+
+    def _take_in_pause(self, sender: Address, message: Message, now: float) -> None:
+        # What a new raft sends must not overtake its `Hello`.
+        if type(message) in _TAKEN_IN_PAUSE and not any(it[0] == RAFT for it in self._deferred):
+            self.handle(sender, message, now)
+        else:
+            self._deferred.append((sender, message))
+            self.is_draining = self.is_draining or type(message) is Shutdown
+
+    def _execute(self, now: float) -> None:
         """Execute a bounded number of entries as one transaction, then tell everybody."""
         entries: list[LogEntry] = []
         size, size_max = 0, self._config.raft.apply_bytes_max
@@ -462,22 +474,23 @@ class ApplyActor(Actor):
         wanted = decrypted(entries, self._keys)
         if self._encryption is not None:
             self._encryption.prepare_for(entries)
-        output = self._applier.apply_entries(wanted, now)
+        self._long.entries = wanted
+        output = self._applier.apply_entries(wanted, now, self._pause)
+        done = output.counts.entries_skipped + output.counts.entries
+        if done < len(entries):
+            self._entries.extendleft(entries[done:][::-1])
+            wanted = wanted[:done]
         seconds, expected = self.clock.now() - began, self._config.warning_apply_duration
         self._figures.applied(output.counts, seconds, is_slow=seconds > expected)
         if seconds > expected:
             say_slow_apply(wanted, output, seconds, expected)
-        if self._applier.is_compacting:
-            self._compaction_pace.did_batch(output.counts.events)
-        if self._backend.is_defragmenting:
-            # Each change has a record and an entry in the index.
-            self._copy_pace.did_batch(2 * output.counts.events)
-        if self._is_watched and (output.revisions or output.compactions):
+        self._maintenance.did_batch(output.counts)
+        if self._is_watched and (output.counts.events or output.compactions):
             self._send_events(output.revisions)
         for due in output.results:
             if due.compact_revision > self._applier.state.compact_finished_revision:
                 self._held.append(due)
-                self._compaction_pace.hurry_from(now)
+                self._maintenance.compaction_pace.hurry_from(now)
             else:
                 self._send_results(due)
         self._note(output)
@@ -574,70 +587,20 @@ class ApplyActor(Actor):
                 still.append(wait)
         self._waits = still
 
-    def _compact(self, pace: Pace, now: float) -> None:
-        """Remove a slice of old history, and release the answers that waited for the last one."""
-        self._compaction_began = min(self._compaction_began, now)
-        if self._applier.alarms.listed(AlarmType.NOSPACE):
-            # Every writer waits for the room.
-            pace.hurry_from(now)
-        began = self.clock.worked()
-        records_max = min(pace.size, self._config.compaction_batch_limit)
-        step = self._applier.compact_step(records_max, 2 * self._removed_last + _REMOVED_MIN)
-        self._removed_last, pace.size = step.removed, max(1, step.records)
-        self._did_slice("compaction", pace, began)
-        self._figures.removed_records += step.removed
-        if step.is_finished:
-            self._compaction_pace.finished()
-            self._say_compacted()
-            held, self._held = self._held, []
-            for due in held:
-                self._send_results(due)
-
-    def _did_slice(self, task: str, pace: Pace, began: float) -> None:
-        """Plan the next slice after one that began when this thread had worked so long."""
-        seconds = self.clock.worked() - began
-        pace.did_slice(self.clock.now(), seconds, self._crowding.rest())
-        self._figures.did_slice(task, seconds)
-
-    def _count_keys(self, now: float) -> None:
-        """Count a slice of the keys of a store that has no counts, or cut a block that has grown."""
-        self._applier.count_step()
-        self._next_key_count = now + _KEY_COUNT_INTERVAL_SECONDS
-        counts = self._applier.key_counts
-        is_done = counts.total is not None
-        if now >= self._next_key_count_said or (
-            is_done and self._next_key_count_said < float("inf")
-        ):
-            structlog.get_logger().info("counts keys", counted=counts.counted_keys, is_done=is_done)
-            self._next_key_count_said = float("inf") if is_done else now + _KEY_COUNT_SAID_SECONDS
-
-    def _say_compacted(self) -> None:
-        size = self._backend.size()
-        structlog.get_logger().info(
-            "finished scheduled compaction",
-            compact_revision=self._applier.state.compact_revision,
-            took=duration_text(max(0.0, self.clock.now() - self._compaction_began)),
-            current_db_size_bytes=size.file_bytes,
-            current_db_size_in_use_bytes=size.used_bytes,
-        )
-        self._compaction_began = float("inf")
+    def _send_held(self) -> None:
+        """Release the answers that waited for the end of a compaction."""
+        held, self._held = self._held, []
+        for due in held:
+            self._send_results(due)
 
     # --- the file -----------------------------------------------------------------------------------
 
     def _defragment(self, sender: Address, message: Defragment) -> None:
         """Begin, or join those who wait already."""
         self._defragment_waits.append((sender, message.request_id))
-        self._copy_pace.hurry_from(self.clock.now() + message.rest_seconds)
+        self._maintenance.copy_pace.hurry_from(self.clock.now() + message.rest_seconds)
         if not self._backend.is_defragmenting:
-            self._begin_defragmentation()
-
-    def _begin_defragmentation(self) -> None:
-        self._copy_after = self._applier.state.compact_revision
-        self._figures.defragmentation_began(self.clock.now())
-        try:
-            self._backend.begin_defragmentation()
-        except OSError as error:
-            self._answer_defragment(str(error))
+            self._maintenance.begin_defragmentation()
 
     def _encrypt(self, encryption: StoreEncryption, now: float) -> None:
         """Go on with encrypting the store anew, if that is due."""
@@ -645,27 +608,7 @@ class ApplyActor(Actor):
             encryption.advance()
         if encryption.wants_new_file and not self._backend.is_defragmenting:
             encryption.file_begun()
-            self._begin_defragmentation()
-
-    def _defragment_step(self, now: float) -> None:
-        """Copy a slice; tell everybody who reads the store when it is in its new file."""
-        if (
-            self._applier.is_compacting
-            and self._applier.state.compact_next_main <= self._copy_after
-        ):
-            # History that is copied would keep its room in the new file. Later compactions must not hold the copy up.
-            self._compact(self._copy_pace, now)
-            return
-        began = self.clock.worked()
-        failure = self._backend.defragment_step(self._copy_pace.size)
-        self._did_slice("defragmentation", self._copy_pace, began)
-        if failure is None:
-            return
-        if not failure:
-            for each in neighbours(self._config, 0):
-                if each not in (SUPERVISOR, RAFT) and self.mailbox.incarnation_of(each):
-                    self._tell_replaced(each)
-        self._answer_defragment(failure)
+            self._maintenance.begin_defragmentation()
 
     def _tell_replaced(self, reader: Address) -> None:
         """Tell a reader; one that cannot be told would read an old store for ever."""
@@ -673,11 +616,11 @@ class ApplyActor(Actor):
             raise RequestTooManyRequests(f"{reader} does not accept messages")
 
     def _answer_defragment(self, failure: str) -> None:
-        self._copy_pace.finished()
-        self._figures.defragmentations_given_up += bool(failure)
-        self._figures.defragmentation_ended(self.clock.now(), is_success=not failure)
-        size = self._backend.size()
-        structlog.get_logger().info("defragmented", bytes=size.file_bytes, failure=failure)
+        """Tell the readers that the store is in its new file, if it is; then those who asked."""
+        if not failure:
+            for each in neighbours(self._config, 0):
+                if each not in (SUPERVISOR, RAFT) and self.mailbox.incarnation_of(each):
+                    self._tell_replaced(each)
         if self._encryption is not None:
             self._encryption.file_ended(failure)
         waits, self._defragment_waits = self._defragment_waits, []
@@ -698,8 +641,8 @@ class ApplyActor(Actor):
             # For the time in which nobody led, nobody could renew.
             lessor.promote(now, self._config.election_timeout / 1000)
 
-    def _answer_queries(self, now: float) -> None:
-        ready = self._queries.ready(self._info, now)
+    def _answer_queries(self, now: float, backlog: Backlog | None = None) -> None:
+        ready = self._queries.ready(self._info, now, backlog)
         for answer in ready.answers:
             self.mailbox.send(RAFT, answer)
         if ready.checkpoints:
@@ -771,7 +714,7 @@ class ApplyActor(Actor):
 
     def report(self, now: float) -> None:
         """See `Actor.report`."""
-        if now >= self._next_size:
+        if now >= self._next_size and not self._long.pauses:
             began = self.clock.now()
             self._size = self._backend.size()
             ended = self.clock.now()

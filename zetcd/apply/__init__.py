@@ -37,14 +37,13 @@ Files
     lease_queries    keep-alive and time-to-live        lease_proposals  expiry and checkpoints
     output           what an actor gets back            alarms          what an alarm forbids
     auth_tables      users, roles and limits            encrypted_entries  entries in clear
-    limits           keys and leases that may be there
     later_entries    entries that need a later version
+    limits           keys and leases that may be there  backlog          leases that wait for an entry
 
 Not implemented
     The quota while applying: gateways check it, refuse requests, and raise NOSPACE. The apply actor installs
     snapshots.
-    Revoking a lease deletes all its keys in one revision, as etcd does: a lease with very many keys holds
-    up the batches behind it.
+    A deletion of very many keys is one revision, as in etcd: the batches behind it wait.
 """
 
 from zetcd.apply.applier import Applier, ApplierOptions

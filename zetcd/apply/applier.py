@@ -1,8 +1,10 @@
-"""Responsible for executing the log: entries in, changed tables, answers and events out.
+"""Executes the log: entries in, changed tables, answers and events out.
 
 One call of `Applier.apply_entries` is one write transaction, which holds the changes of all
 entries together with the consistent index. So the tables always show a prefix of the log, and a
 restart knows which entries they already hold.
+
+However long that takes, the caller is called back between slices of the work (`zetcd.mvcc.slices`).
 
 Any exception means that the transaction was discarded while the lessor may be ahead of it: the
 applier must not be used again, the process ends and starts from its tables.
@@ -11,7 +13,7 @@ applier must not be used again, the process ends and starts from its tables.
 from __future__ import annotations
 
 import sys
-from collections.abc import Container, Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -35,10 +37,11 @@ from zetcd.messages.raft import ConfChange, ConfState, EntryType, LogEntry
 from zetcd.mvcc.backend import Backend, WriteTransaction
 from zetcd.mvcc.compaction import CompactionStep, compact_step, is_compacting
 from zetcd.mvcc.key_count import KeyCounts
+from zetcd.mvcc.slices import SLICE_KEYS, Slicer
 from zetcd.mvcc.state import StoreState, load_state, save_state
 from zetcd.mvcc.store import StoreWriter
 from zetcd.raft.membership import next_conf_state
-from zetcd.scalars import NodeID
+from zetcd.scalars import Index, NodeID, Revision
 from zetcd.version import LOG_VERSION
 
 _BATCH_DECODER: Final = decoder_of(ProposalBatch)
@@ -46,6 +49,8 @@ _CONF_CHANGE_DECODER: Final = decoder_of(ConfChange)
 _ORIGIN_DECODER: Final = decoder_of(Origin)
 #: Of a member that has said nothing.
 _NO_ABILITIES: Final = tables.Abilities()
+#: Room for the responses to an entry that nobody waits for, or whose responses may have ended an earlier process.
+_SPARE_RESPONSE_BYTES: Final = 16 * 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +59,12 @@ class ApplierOptions:
 
     #: Of this member: answers are built for batches that came from it.
     node_id: NodeID
+    #: `Config.start_id`: nobody waits for a batch of another start. None = not known.
+    start_id: int | None = None
+    #: Bytes of keys and values in the responses to one entry. Beyond it a request is executed without a response.
+    response_bytes_max: int = 1 << 30
+    #: Work between two pauses.
+    slice_keys: int = SLICE_KEYS
 
 
 class Applier:
@@ -70,6 +81,15 @@ class Applier:
         self._backend = backend
         self._options = options
         self.lessor = lessor
+        #: The entry that is being executed, and the revision before it; 0 = none is.
+        self.executing: Index = 0
+        self.revision_before: Revision = 0
+        #: An entry that an earlier process has died of.
+        self.failed_before: Index = 0
+        #: The open transaction, for those who read during a pause.
+        self.transaction: WriteTransaction | None = None
+        self._execution: BatchExecution | None = None
+        self._pause: Callable[[], float] | None = None
         with backend.read() as transaction:
             #: How far the store is; read-only for others.
             self.state: StoreState = load_state(transaction)
@@ -154,12 +174,16 @@ class Applier:
         """History is still to be removed: call `compact_step` between batches."""
         return is_compacting(self.state)
 
-    def apply_entries(self, entries: Sequence[LogEntry], now: float) -> ApplyOutput:
+    def apply_entries(
+        self, entries: Sequence[LogEntry], now: float, pause: Callable[[], float] | None = None
+    ) -> ApplyOutput:
         """Execute committed entries in one transaction, which is committed on return.
 
         Args:
             entries: Consecutive; those that the tables already hold are skipped.
             now: Monotonic time in seconds, for leases that start to run.
+            pause: Called between slices of long work; returns the time. With it, the transaction ends after the
+                first entry that had a pause, and the caller hands in the rest again.
 
         Raises:
             InvariantViolation: there is a gap, or an entry differs from the one already applied.
@@ -168,10 +192,11 @@ class Applier:
         fresh = self._fresh(entries, output)
         if not fresh:
             return output
+        slicer = Slicer(self._between_slices, self._options.slice_keys)
         with self._backend.write() as transaction:
             if self.rights.is_enabled:
                 self.rights.refresh(AuthTables(transaction))
-            writer = StoreWriter(transaction, self.state, self.key_counts)
+            writer = StoreWriter(transaction, self.state, self.key_counts, slicer)
             execution = BatchExecution(
                 transaction, writer, self.lessor, self.rights, output, limits=self._limits
             )
@@ -179,9 +204,16 @@ class Applier:
             execution.alarms = self.alarms
             execution.members = self._members
             execution.abilities = self._abilities
-            for entry in fresh:
+            self.transaction, self._execution, self._pause = transaction, execution, pause
+            for position, entry in enumerate(fresh):
+                self.executing, self.revision_before = entry.index, self.state.current_revision
                 self._apply_entry(transaction, execution, entry, output)
                 execution.end_entry()
+                if slicer.pauses and pause is not None:
+                    fresh = fresh[: position + 1]
+                    break
+            self.transaction, self._execution, self._pause = None, None, None
+            output.counts.deletes = writer.deletes
             if self._limits.usage is not None:
                 self._limits.save(WritableAuthTables(transaction))
             self.state.consistent_index = fresh[-1].index
@@ -189,7 +221,13 @@ class Applier:
             save_state(transaction, self.state)
             self.key_counts.save(transaction, self.state)
         output.counts.entries = len(fresh)
+        self.executing = 0
         return output
+
+    def _between_slices(self) -> None:
+        if self._pause is not None and self._execution is not None:
+            # A lease that is granted after a long deletion must not count from before it.
+            self._execution.now = self._pause()
 
     def compact_step(self, records_max: int, removed_max: int = sys.maxsize) -> CompactionStep:
         """Remove a slice of compacted history in a transaction of its own."""
@@ -309,6 +347,8 @@ class Applier:
         execution.callers = batch.callers
         execution.caller_of = batch.caller_of
         execution.is_internal = batch.is_internal
+        execution.budgets = batch.budgets
+        execution.begin_batch(len(batch.requests), self._room_for(batch, entry))
         bodies: list[bytes] = []
         errors: list[int] = []
         kinds, failed = output.counts.kinds, output.counts.failed_kinds
@@ -325,6 +365,14 @@ class Applier:
         if wants_responses:
             results = ApplyResults(batch.batch_id, tuple(map(msgspec.Raw, bodies)), tuple(errors))
             output.results.append(ResultsDue(batch.origin, results, execution.compact_revision))
+
+    def _room_for(self, batch: ProposalBatch, entry: LogEntry) -> int:
+        """Return how many bytes of keys and values the responses to a batch may have."""
+        options = self._options
+        is_awaited = options.start_id is None or options.start_id == batch.origin.start_id
+        if is_awaited and entry.index != self.failed_before:
+            return options.response_bytes_max
+        return min(options.response_bytes_max, _SPARE_RESPONSE_BYTES)
 
     def _change_membership(
         self, transaction: WriteTransaction, change: ConfChange, output: ApplyOutput

@@ -1,4 +1,4 @@
-"""Responsible for executing requests one after the other in one write transaction.
+"""Executes requests one after the other in one write transaction.
 
 A request is validated against the state before its first change, so that an error leaves nothing
 behind and concerns nobody else in the batch. Only errors that every member comes to may be
@@ -7,7 +7,7 @@ answered; any other exception leaves this module and ends the process.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final, cast
 
 from msgspec.structs import replace
@@ -18,7 +18,14 @@ from zetcd.apply.auth_tables import WritableAuthTables
 from zetcd.apply.limits import Limits
 from zetcd.apply.output import ApplyOutput, AuthChanging
 from zetcd.auth import Rights, change, limit_of, set_limit
-from zetcd.errors import InvariantViolation, LeaseNotFound, MemberNotFound, ZetcdError
+from zetcd.errors import (
+    InvariantViolation,
+    LeaseNotFound,
+    LimitReached,
+    MemberNotFound,
+    UnknownError,
+    ZetcdError,
+)
 from zetcd.lease import Lease, Lessor
 from zetcd.messages.auth import (
     AuthChange,
@@ -62,12 +69,12 @@ from zetcd.messages.kv import (
     CompactionResponse,
     DeleteRangeRequest,
     DeleteRangeResponse,
-    EventType,
     PutRequest,
     PutResponse,
     PutTTLRequest,
     PutTTLResponse,
     RangeRequest,
+    RequestOp,
     ResponseHeader,
     TxnRequest,
     TxnResponse,
@@ -80,14 +87,25 @@ from zetcd.messages.lease import (
     LeaseRevokeRequest,
     LeaseRevokeResponse,
 )
-from zetcd.messages.limits import ExtendedLimitSetRequest, LimitSetRequest, LimitSetResponse
+from zetcd.messages.limits import Budget, ExtendedLimitSetRequest, LimitSetRequest, LimitSetResponse
 from zetcd.messages.node import Proposal
 from zetcd.mvcc.backend import Table, WriteTransaction
+from zetcd.mvcc.budget import Meter
 from zetcd.mvcc.compaction import schedule_compaction
+from zetcd.mvcc.compares import Compares
+from zetcd.mvcc.cost import check_cost
 from zetcd.mvcc.lease_key import pack_lease
-from zetcd.mvcc.range import execute_range
+from zetcd.mvcc.lease_keys import deciding_keys
+from zetcd.mvcc.responses import range_response
 from zetcd.mvcc.store import StoreWriter
-from zetcd.mvcc.txn import check_path, check_put_state, choose_path, execute_path, writes_of
+from zetcd.mvcc.txn import (
+    check_path,
+    check_put_state,
+    choose_path,
+    execute_path,
+    operations_of,
+    writes_of,
+)
 from zetcd.mvcc.validation import check_delete_range, check_put, check_range, check_txn
 from zetcd.scalars import LeaseID, NodeID, Revision, Term
 
@@ -96,6 +114,17 @@ NIL: Final = encode(None)
 
 
 _NOBODY: Final = Caller()
+#: Bytes of the responses to one entry that has budgets, unless a single request may have more. Part of the log's rules.
+_ENTRY_RESPONSE_BYTES_MAX: Final = 1 << 30
+
+
+_TOO_LARGE: Final = (
+    "the request was executed, but its response exceeds [gateway] write-response-bytes-max"
+)
+
+
+class _ResponseGivenUp(Exception):
+    """A request was executed, and there was no room for its response."""
 
 
 def caller_at(callers: tuple[Caller, ...], caller_of: bytes, position: int) -> Caller:
@@ -116,7 +145,7 @@ class BatchExecution:
 
     Invariants:
         - Between requests the group of ``writer`` is empty.
-        - ``output.revisions`` is ascending and holds every change made.
+        - ``output.revisions`` is ascending and holds every revision whose changes the writer has listed.
     """
 
     def __init__(
@@ -146,6 +175,10 @@ class BatchExecution:
         self.callers: tuple[Caller, ...] = ()
         self.caller_of = b""
         self.is_internal = False
+        self.budgets: tuple[Budget, ...] = ()
+        #: What its requests so far count towards `_ENTRY_RESPONSE_BYTES_MAX`.
+        self._response_bytes = 0
+        self._position = 0
         #: Of the last request that was judged.
         self._caller = _NOBODY
         #: Of the entry that is being executed.
@@ -156,12 +189,21 @@ class BatchExecution:
         #: Physical compaction that the answers wait for; 0 = none.
         self.compact_revision: Revision = 0
 
+    def begin_batch(self, requests: int, room_bytes: int) -> None:
+        """Prepare for a batch of so many requests, whose responses may have so many bytes of keys and values."""
+        self._response_bytes = 0
+        # Members that build no responses keep no keys for them.
+        self._writer.room.left = room_bytes if self.wants_responses else 0
+        self._writer.room.is_exceeded = False
+        self._writer.slicer.worked(requests)
+
     def execute(self, request: Proposal, position: int = 0) -> tuple[bytes, bool]:
         """Execute one request, the one at ``position`` of its batch.
 
         Returns:
             The encoded response (possibly empty, if nobody wants it) and whether it is an error.
         """
+        self._position = position
         try:
             if self.alarms.active:
                 self.alarms.check(request)
@@ -169,17 +211,55 @@ class BatchExecution:
                 self._caller = caller_at(self.callers, self.caller_of, position)
                 self._rights.judge(self._caller, request, self._keys_of_lease)
             return _HANDLERS[type(request)](self, request), False
+        except _ResponseGivenUp:
+            self._writer.room.is_exceeded = False
+            if not self.wants_responses:
+                return b"", False
+            return error_body(UnknownError(_TOO_LARGE)), True
         except ZetcdError as error:
             if not error.is_deterministic:
                 raise
-            if self._writer.events:
+            if self._writer.events or self._writer.unlisted:
                 raise InvariantViolation("a failed request has left changes") from error
             return error_body(error) if self.wants_responses else b"", True
 
     def _keys_of_lease(self, lease_id: LeaseID) -> list[bytes]:
-        """Return the keys that a lease has at this place of the log; none if there is no such lease."""
-        is_known = lease_id in self._lessor.leases
-        return self._writer.keys_of_lease(lease_id) if is_known else []
+        """Return the keys of a lease that decide whether the caller may write all of them."""
+        if lease_id not in self._lessor.leases:
+            return []
+        ranges = self._rights.grants_of(self._caller).writable()
+        self._writer.slicer.worked(len(ranges))
+        return deciding_keys(self._writer.view, self._transaction, lease_id, ranges)
+
+    def _meter(self) -> Meter | None:
+        """Return a meter with the budget of the current request; None = it has none."""
+        if not self.budgets:
+            return None
+        number = self.caller_of[self._position] if self._position < len(self.caller_of) else 0
+        return Meter(self.budgets[number if number < len(self.budgets) else 0])
+
+    def _check_cost(self, operations: Sequence[RequestOp], meter: Meter | None) -> None:
+        """Refuse operations that exceed the budget, or whose responses the entry has no room for."""
+        if meter is None:
+            return
+        check_cost(self._writer.view, operations, meter, self._writer.slicer)
+        total = self._response_bytes + meter.response_bytes
+        if self._response_bytes and meter.response_bytes and total > _ENTRY_RESPONSE_BYTES_MAX:
+            raise LimitReached(
+                f"the responses to this request and those proposed with it have {total} bytes, and the limit is "
+                f"{_ENTRY_RESPONSE_BYTES_MAX}; send large requests one after the other"
+            )
+        self._response_bytes = total
+
+    def _encoded(self, response: Message) -> bytes:
+        """Return a response that may hold keys, encoded.
+
+        Raises:
+            _ResponseGivenUp: it lacks some of them.
+        """
+        if self._writer.room.is_exceeded:
+            raise _ResponseGivenUp
+        return encode(response)
 
     def _user(self) -> str:
         """Return the user who makes the current request; "" = nobody is known."""
@@ -193,13 +273,10 @@ class BatchExecution:
         """Close the group of the request and hand its changes to watch."""
         if self._writer.detached:
             self._end_leases_without_keys()
+        self._output.counts.events += len(self._writer.events) + self._writer.unlisted
         changes = self._writer.end()
-        if changes is not None:
+        if changes is not None and changes.events:
             self._output.revisions.append(changes)
-            counts = self._output.counts
-            counts.events += len(changes.events)
-            for event in changes.events:
-                counts.deletes += event.type is EventType.DELETE
 
     def _put(self, proposal: Proposal) -> bytes:
         request = cast(PutRequest, proposal)
@@ -208,11 +285,14 @@ class BatchExecution:
             check_put_state(self._writer.view, request, self._lessor.leases)
         if self._writer.usage is not None:
             self._writer.usage.check(self._writer.view, (request,), user=self._user())
+        if request.prev_kv or request.ignore_value:
+            self._check_cost((request,), self._meter())
         before = self._writer.execute_put(request)
         self._end()
         if not self.wants_responses:
             return b""
-        return encode(PutResponse(ResponseHeader(self._state.current_revision, self.term), before))
+        header = ResponseHeader(self._state.current_revision, self.term)
+        return self._encoded(PutResponse(header, before))
 
     def _put_ttl(self, proposal: Proposal) -> bytes:
         request = cast(PutTTLRequest, proposal)
@@ -222,40 +302,54 @@ class BatchExecution:
         check_put_state(self._writer.view, put, self._lessor.leases)
         if self._writer.usage is not None:
             self._writer.usage.check(self._writer.view, (put,), user=self._user())
+        self._check_cost((put,), self._meter())
         lease = self._grant(request.id, request.ttl, key=key)
         before = self._writer.execute_put(replace(put, lease=lease.id))
         self._end()
-        return encode(PutTTLResponse(self._header(), lease.id, lease.granted_ttl, before))
+        return self._encoded(PutTTLResponse(self._header(), lease.id, lease.granted_ttl, before))
 
     def _range(self, proposal: Proposal) -> bytes:
         request = cast(RangeRequest, proposal)
         if not self.wants_responses:
             return b""
         check_range(request)
-        return encode(execute_range(self._writer.view, request, raft_term=self.term))
+        writer = self._writer
+        writer.view.resolve_revision(request.revision)
+        # It changes nothing, so the other members need not come to the same refusal.
+        if (meter := self._meter()) is not None:
+            check_cost(writer.view, (request,), meter, writer.slicer)
+        response = range_response(writer.view, request, self._header(), writer.slicer, writer.room)
+        return self._encoded(response)
 
     def _delete_range(self, proposal: Proposal) -> bytes:
         request = cast(DeleteRangeRequest, proposal)
         check_delete_range(request)
+        self._check_cost((request,), self._meter())
+        if not self.wants_responses:
+            request = DeleteRangeRequest(request.key, request.range_end)
         deleted, prev_kvs = self._writer.execute_delete_range(request)
         self._end()
-        return encode(DeleteRangeResponse(self._header(), deleted, prev_kvs))
+        response = DeleteRangeResponse(self._header(), deleted)
+        return self._encoded(replace(response, prev_kvs=prev_kvs))
 
     def _txn(self, proposal: Proposal) -> bytes:
         request = cast(TxnRequest, proposal)
         check_txn(request)
         view = self._writer.view
         self._output.counts.txns += 1
-        path = choose_path(view, request)
+        meter = self._meter()
+        path = choose_path(view, request, Compares(self._writer.slicer, meter))
         check_path(view, request, path, self._lessor.leases)
+        if meter is not None:
+            self._check_cost(operations_of(request, path), meter)
         if self._writer.usage is not None:
             puts, deletes = writes_of(request, path)
-            self._writer.usage.check(view, puts, deletes, self._user())
+            self._writer.usage.check(view, puts, deletes, self._user(), self._writer.slicer)
         responses = execute_path(self._writer, request, path, wants_responses=self.wants_responses)
         self._end()
         if not self.wants_responses:
             return b""
-        return encode(TxnResponse(self._header(), path.succeeded, responses))
+        return self._encoded(TxnResponse(self._header(), path.succeeded, responses))
 
     def _compaction(self, proposal: Proposal) -> bytes:
         request = cast(CompactionRequest, proposal)
@@ -287,7 +381,7 @@ class BatchExecution:
         lease = None if before is None else self._lessor.leases.get(before.lease)
         if lease is None or lease.owner != owner or not lease.ends_with_keys:
             return False
-        return len(self._writer.keys_of_lease(lease.id)) == 1
+        return self._writer.has_keys(lease.id) and not self._writer.has_keys(lease.id, 2)
 
     def _lease_revoke(self, proposal: Proposal) -> bytes:
         request = cast(LeaseRevokeRequest, proposal)
@@ -377,23 +471,25 @@ class BatchExecution:
     def end_entry(self) -> None:
         """Do what each entry does beside its requests: count keys that were there before their limit."""
         if self._writer.usage is not None and self._writer.usage.is_counting:
-            self._writer.usage.count_slice(self._writer.view)
+            self._writer.usage.count_slice(self._writer.view, slicer=self._writer.slicer)
 
     def _revoke(self, lease_id: LeaseID) -> None:
         """End a lease and delete its keys in one revision."""
-        self._writer.delete_keys_of_lease(lease_id)
+        # First, so that a keep-alive that is answered between two slices finds it gone.
         self._forget(lease_id)
+        self._writer.delete_keys_of_lease(lease_id)
         self._end()
 
     def _end_leases_without_keys(self) -> None:
         """End the leases that were made for a key, and have none any more."""
         for lease_id in self._writer.detached:
+            self._writer.slicer.worked(1)
             lease = self._lessor.leases.get(lease_id)
             if lease is not None and lease.ends_with_keys and not self._writer.has_keys(lease_id):
                 self._forget(lease_id)
 
     def _forget(self, lease_id: LeaseID) -> None:
-        """End a lease that has no keys."""
+        """End a lease; its keys are not touched."""
         self._lessor.revoke(lease_id)
         self._output.counts.leases_revoked += 1
         self._transaction.table(Table.LEASE).delete(pack_lease(lease_id))

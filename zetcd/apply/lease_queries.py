@@ -1,4 +1,4 @@
-"""Responsible for the questions about leases that only the leader's lessor may answer.
+"""Answers the questions about leases that only the leader's lessor may answer.
 
 A `LeaderQuery` holds keep-alives and time-to-live questions of one gateway of any member. It waits
 here
@@ -10,14 +10,18 @@ applied.
    Otherwise the next leader would count from the old checkpoint and end the lease earlier than
    the answer promised.
 
-While authentication is on, each question is judged with the keys that its lease has in the leader's store at that
-moment.
+During a long entry, step 1 is left out if the entries that wait cannot change the answer (`Backlog`). If they can, the
+lease is renewed all the same, so that it does not expire for the wait.
+
+While authentication is on, each question is authorized with the keys that its lease has in the leader's store at that
+moment. A keep-alive costs the same however many they are.
 
 Time does not pass in here: everything is looked at again in each `ready`.
 """
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import Final, NamedTuple
@@ -26,14 +30,17 @@ import msgspec
 
 from zetcd.apply.applier import Applier
 from zetcd.apply.auth_tables import AuthTables
+from zetcd.apply.backlog import Backlog
 from zetcd.apply.batch_execution import caller_at, error_body
 from zetcd.errors import (
     BadFrame,
     LeaderChanged,
+    LimitReached,
     NotLeader,
     RequestTooManyRequests,
     ZetcdError,
 )
+from zetcd.messages.auth import Caller
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
 from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.lease import (
@@ -44,16 +51,21 @@ from zetcd.messages.lease import (
     LeaseTimeToLiveResponse,
 )
 from zetcd.messages.node import LeaderAnswer, LeaderInfo, LeaderQuery, Role
-from zetcd.mvcc.backend import Backend, ReadTransaction
-from zetcd.mvcc.lease_key import places_of_lease
-from zetcd.mvcc.store import keys_of_lease
+from zetcd.mvcc.backend import Backend, ReadTransaction, Table, WriteTransaction
+from zetcd.mvcc.lease_keys import deciding_keys, lease_slices
+from zetcd.mvcc.slices import Slicer
 from zetcd.mvcc.view import View
-from zetcd.scalars import LeaseID, Term
+from zetcd.scalars import LeaseID, Revision, Term
 
 #: Queries that may wait at once.
 QUERIES_MAX: Final = 4096
+#: Bytes of the keys that one answer lists: it must fit into a frame between members.
+KEYS_BYTES_MAX: Final = 12 * 1024 * 1024
+#: What a listed key counts beside its own bytes.
+_KEY_OVERHEAD_BYTES: Final = 2
 
-_QUESTIONS: Final = decoder_of(tuple[LeaseKeepAliveRequest | LeaseTimeToLiveRequest, ...])
+_Question = LeaseKeepAliveRequest | LeaseTimeToLiveRequest
+_QUESTIONS: Final = decoder_of(tuple[_Question, ...])
 
 
 class LeaseQueriesReady(NamedTuple):
@@ -81,16 +93,24 @@ class LeaseQueries:
         - No answer leaves unless this member led the query's term when it was made.
     """
 
-    def __init__(self, applier: Applier, backend: Backend) -> None:
+    def __init__(
+        self, applier: Applier, backend: Backend, keys_bytes_max: int = KEYS_BYTES_MAX
+    ) -> None:
         """Answer from the lessor and the tables of ``applier``."""
         self._applier = applier
         self._backend = backend
         self._waiting: list[LeaderQuery] = []
+        #: Those that must wait for the end of a long entry.
+        self._held: list[LeaderQuery] = []
         self._unsettled: list[_Unsettled] = []
+        self._keys_bytes_max = keys_bytes_max
+        #: Bytes of keys that the current answer may still list, and that the current turn has listed.
+        self._keys_room = 0
+        self._keys_listed = 0
         self._answers: list[LeaderAnswer] = []
 
     def __len__(self) -> int:
-        return len(self._waiting) + len(self._unsettled)
+        return len(self._waiting) + len(self._held) + len(self._unsettled)
 
     def step(self, query: LeaderQuery) -> None:
         """Take a query in."""
@@ -99,17 +119,28 @@ class LeaseQueries:
         else:
             self._waiting.append(query)
 
-    def ready(self, leader: LeaderInfo, now: float) -> LeaseQueriesReady:
+    @property
+    def has_more(self) -> bool:
+        """The last `ready` has left queries for the next turn."""
+        return self._keys_listed >= self._keys_bytes_max and bool(self._waiting)
+
+    def ready(
+        self, leader: LeaderInfo, now: float, backlog: Backlog | None = None
+    ) -> LeaseQueriesReady:
         """Answer what can be answered.
 
         Args:
             leader: What raft said last; the lessor has been promoted or demoted accordingly.
             now: Monotonic time in seconds.
+            backlog: What is not applied yet, if the applier pauses within a transaction.
         """
         checkpoints: dict[LeaseID, LeaseCheckpoint] = {}
         waiting, self._waiting = self._waiting, []
+        if backlog is None and self._held:
+            waiting, self._held = self._held + waiting, []
+        self._keys_listed = 0
         for query in waiting:
-            self._consider(query, leader, now, checkpoints)
+            self._consider(query, leader, now, checkpoints, backlog)
         unsettled, self._unsettled = self._unsettled, []
         for item in unsettled:
             self._settle(item, leader)
@@ -122,6 +153,7 @@ class LeaseQueries:
         leader: LeaderInfo,
         now: float,
         checkpoints: dict[LeaseID, LeaseCheckpoint],
+        backlog: Backlog | None,
     ) -> None:
         """Answer, refuse or keep one query."""
         refusal = _refusal(query.term, leader)
@@ -129,7 +161,8 @@ class LeaseQueries:
             self._refuse(query, refusal)
             return
         is_ahead = query.term > leader.term
-        if is_ahead or query.read_index > self._applier.state.consistent_index:
+        known = self._applier.state.consistent_index if backlog is None else backlog.last_index
+        if is_ahead or query.read_index > known or self._keys_listed >= self._keys_bytes_max:
             self._waiting.append(query)
             return
         try:
@@ -137,8 +170,13 @@ class LeaseQueries:
         except DECODE_ERRORS:
             self._refuse(query, BadFrame("question about leases"))
             return
-        refusals = self._judge(query, questions) if self._applier.rights.is_enabled else {}
-        body, unsettled = self._answer_all(questions, refusals, leader.term, now)
+        if backlog is not None and not all(self._is_final(each, backlog) for each in questions):
+            self._held.append(query)
+            self._renew_only(query, questions, now)
+            return
+        self._keys_room = self._keys_bytes_max
+        bodies = self._prepare(query, questions, ResponseHeader(self._revision, leader.term), now)
+        body, unsettled = self._answer_all(questions, bodies, leader.term, now)
         for lease_id in unsettled:
             checkpoints[lease_id] = LeaseCheckpoint(lease_id, 0)
         self._unsettled.append(_Unsettled(query, body, unsettled))
@@ -154,40 +192,88 @@ class LeaseQueries:
         else:
             self._unsettled.append(item)
 
-    def _judge(
+    @property
+    def _revision(self) -> Revision:
+        return self._applier.state.current_revision
+
+    def _is_final(self, question: _Question, backlog: Backlog) -> bool:
+        """Return whether a question can be answered before ``backlog`` is applied."""
+        lease = self._applier.lessor.leases.get(question.id)
+        return not _lists_keys(question) and backlog.leaves_alone(question.id, lease)
+
+    def _renew_only(self, query: LeaderQuery, questions: tuple[_Question, ...], now: float) -> None:
+        """Renew the leases of a query whose answer must wait."""
+        transaction = self._applier.transaction
+        assert transaction is not None, "only a pause holds queries"
+        for position, question in enumerate(questions):
+            if isinstance(question, LeaseKeepAliveRequest):
+                caller = caller_at(query.callers, query.caller_of, position)
+                with suppress(ZetcdError):
+                    self._authorize(transaction, caller, question)
+                    self._applier.lessor.renew(question.id, now)
+
+    def _prepare(
         self,
         query: LeaderQuery,
-        questions: tuple[LeaseKeepAliveRequest | LeaseTimeToLiveRequest, ...],
+        questions: tuple[_Question, ...],
+        header: ResponseHeader,
+        now: float,
     ) -> dict[int, bytes]:
-        """Return the encoded refusals of what callers may not ask for, by position."""
-        refusals: dict[int, bytes] = {}
+        """Return the encoded answers that need the store, by position: refusals, and lists of keys."""
         rights = self._applier.rights
+        if not rights.is_enabled and not any(_lists_keys(each) for each in questions):
+            return {}
+        if self._applier.transaction is not None:
+            return self._from_store(self._applier.transaction, query, questions, header, now)
         with self._backend.read() as transaction:
             rights.refresh(AuthTables(transaction))
-            keys = partial(self._attached_keys, transaction)
-            for position, question in enumerate(questions):
-                caller = caller_at(query.callers, query.caller_of, position)
-                try:
-                    rights.judge(caller, question, keys)
-                except ZetcdError as error:
-                    refusals[position] = error_body(error)
-        return refusals
+            return self._from_store(transaction, query, questions, header, now)
+
+    def _from_store(
+        self,
+        transaction: ReadTransaction | WriteTransaction,
+        query: LeaderQuery,
+        questions: tuple[_Question, ...],
+        header: ResponseHeader,
+        now: float,
+    ) -> dict[int, bytes]:
+        bodies: dict[int, bytes] = {}
+        for position, question in enumerate(questions):
+            caller = caller_at(query.callers, query.caller_of, position)
+            try:
+                keys = self._authorize(transaction, caller, question)
+            except ZetcdError as error:
+                bodies[position] = error_body(error)
+                continue
+            if keys:
+                bodies[position] = encode(self._time_to_live(question.id, header, now, keys))
+        return bodies
+
+    def _authorize(
+        self, transaction: ReadTransaction | WriteTransaction, caller: Caller, question: _Question
+    ) -> list[bytes]:
+        """Refuse what the caller may not ask; return the keys that the answer lists."""
+        rights = self._applier.rights
+        if not _lists_keys(question):
+            rights.judge(caller, question, partial(self._deciding_keys, transaction, caller))
+            return []
+        # First without keys: a stranger must not cost their listing.
+        rights.judge(caller, question, lambda _: ())
+        keys = self._attached_keys(transaction, question.id)
+        rights.judge(caller, question, lambda _: keys)
+        return keys
 
     def _answer_all(
-        self,
-        questions: tuple[LeaseKeepAliveRequest | LeaseTimeToLiveRequest, ...],
-        refusals: dict[int, bytes],
-        term: Term,
-        now: float,
+        self, questions: tuple[_Question, ...], prepared: dict[int, bytes], term: Term, now: float
     ) -> tuple[bytes, tuple[LeaseID, ...]]:
         """Return the encoded answers, and the leases whose checkpoints must go first."""
         lessor = self._applier.lessor
-        header = ResponseHeader(self._applier.state.current_revision, term)
+        header = ResponseHeader(self._revision, term)
         bodies: list[msgspec.Raw] = []
         unsettled: list[LeaseID] = []
         for position, question in enumerate(questions):
-            if position in refusals:
-                bodies.append(msgspec.Raw(refusals[position]))
+            if position in prepared:
+                bodies.append(msgspec.Raw(prepared[position]))
             elif isinstance(question, LeaseKeepAliveRequest):
                 renewal = lessor.renew(question.id, now)
                 if renewal.needs_checkpoint:
@@ -195,29 +281,57 @@ class LeaseQueries:
                 response = LeaseKeepAliveResponse(header, question.id, renewal.ttl)
                 bodies.append(msgspec.Raw(encode(response)))
             else:
-                bodies.append(msgspec.Raw(encode(self._time_to_live(question, header, now))))
+                bodies.append(msgspec.Raw(encode(self._time_to_live(question.id, header, now, []))))
         return encode(bodies), tuple(unsettled)
 
     def _time_to_live(
-        self, question: LeaseTimeToLiveRequest, header: ResponseHeader, now: float
+        self, lease: LeaseID, header: ResponseHeader, now: float, keys: list[bytes]
     ) -> LeaseTimeToLiveResponse:
         """Answer one question about what is left of a lease."""
-        left = self._applier.lessor.time_to_live(question.id, now)
-        if left.ttl < 0 or not question.keys:
-            return LeaseTimeToLiveResponse(header, question.id, left.ttl, left.granted_ttl)
-        with self._backend.read() as transaction:
-            keys = self._attached_keys(transaction, question.id)
-        return LeaseTimeToLiveResponse(header, question.id, left.ttl, left.granted_ttl, tuple(keys))
+        left = self._applier.lessor.time_to_live(lease, now)
+        listed = () if left.ttl < 0 else tuple(keys)
+        return LeaseTimeToLiveResponse(header, lease, left.ttl, left.granted_ttl, listed)
 
-    def _attached_keys(self, transaction: ReadTransaction, lease: LeaseID) -> list[bytes]:
-        """Return the keys of a lease, sorted; none if there is no such lease."""
+    def _deciding_keys(
+        self, transaction: ReadTransaction | WriteTransaction, caller: Caller, lease: LeaseID
+    ) -> list[bytes]:
+        """Return the keys of a lease that decide whether the caller may write all of them."""
         if lease not in self._applier.lessor.leases:
             return []
-        return keys_of_lease(View(transaction), places_of_lease(transaction, lease))
+        ranges = self._applier.rights.grants_of(caller).writable()
+        return deciding_keys(View(transaction, self._applier.state), transaction, lease, ranges)
+
+    def _attached_keys(
+        self, transaction: ReadTransaction | WriteTransaction, lease: LeaseID
+    ) -> list[bytes]:
+        """Return the keys of a lease, sorted; none if there is no such lease.
+
+        Raises:
+            LimitReached: they do not fit into the answer.
+        """
+        keys: list[bytes] = []
+        if lease not in self._applier.lessor.leases:
+            return keys
+        attached = transaction.table(Table.LEASE_KEYS)
+        for some in lease_slices(View(transaction), attached, lease, Slicer()):
+            size = sum([len(key) + _KEY_OVERHEAD_BYTES for key in some])
+            self._keys_listed += size
+            self._keys_room -= size
+            if self._keys_room < 0:
+                raise LimitReached(
+                    f"the keys of the leases asked for have at least {self._keys_bytes_max - self._keys_room} "
+                    f"bytes, and the limit is {self._keys_bytes_max}; ask without the keys"
+                )
+            keys += some
+        return keys
 
     def _refuse(self, query: LeaderQuery, error: ZetcdError) -> None:
         """Answer a whole query with an error."""
         self._answers.append(LeaderAnswer(query.origin, query.request_id, b"", error.number))
+
+
+def _lists_keys(question: _Question) -> bool:
+    return isinstance(question, LeaseTimeToLiveRequest) and question.keys
 
 
 def _refusal(term: Term, leader: LeaderInfo) -> ZetcdError | None:

@@ -71,7 +71,7 @@ class ApplyOutput:
 
     #: In log order; only batches whose origin is on this node.
     results: list[ResultsDue] = field(default_factory=list)
-    #: For watch, in revision order.
+    #: For watch, in revision order. Those with very many changes are missing: watch reads them from the store.
     revisions: list[RevisionEvents] = field(default_factory=list)
     #: Membership changes applied, in log order.
     conf_changes: list[ConfChange] = field(default_factory=list)

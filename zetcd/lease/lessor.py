@@ -198,6 +198,8 @@ class Lessor:
 
     def demote(self) -> None:
         """Stop the leases: this member does not lead any more."""
+        if not self.is_primary:
+            return
         self.is_primary = False
         self._expiry_queue.clear()
         self._checkpoint_queue.clear()

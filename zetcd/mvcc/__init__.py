@@ -31,6 +31,9 @@ Files
     span_map     which limits count a key                budget      what one request may cost
     key_scan     walks over keys in bounded batches      reading     what the steps of a read share
     range_order  filters and sort orders of a range      sorter      sorts in steps and bounded memory
+    slices       long loops within one transaction       cost        what operations will cost
+    compares     conditions of transactions              responses   keys of responses, bounded
+    lease_keys   the keys of a lease
 
 Not implemented
     Storing the hashes of past compactions. Of keys deleted and not yet compacted a range still

@@ -36,6 +36,10 @@ class IntervalSet:
         for start, end in zip(other._starts, other._ends, strict=True):
             self._insert(start, end)
 
+    def ranges(self) -> list[tuple[bytes, bytes]]:
+        """Return the ranges, ascending, as key and ``range_end`` of a request."""
+        return [(start, end or TO_END) for start, end in zip(self._starts, self._ends, strict=True)]
+
     def covers(self, key: bytes) -> bool:
         """Return whether ``key`` lies in one of the ranges."""
         position = bisect_right(self._starts, key) - 1

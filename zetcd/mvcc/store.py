@@ -1,4 +1,4 @@
-"""Responsible for changing keys: puts and deletes of one main revision at a time.
+"""Changes keys: puts and deletes of one main revision at a time.
 
 `StoreWriter` lives as long as one write transaction of the backend and executes many requests in
 it. Each request is a group: `begin`, changes, `end`. All changes of a group share one main
@@ -8,13 +8,18 @@ request before the first change, so that a failed request leaves nothing behind.
 
 from __future__ import annotations
 
+from typing import Final
+
 from zetcd.messages.kv import DeleteRangeRequest, Event, EventType, KeyValue, PutRequest
 from zetcd.messages.node import RevisionEvents
 from zetcd.mvcc.backend import Table, WriteTransaction
+from zetcd.mvcc.budget import response_bytes
 from zetcd.mvcc.index_key import index_key
 from zetcd.mvcc.key_count import KeyCounts
 from zetcd.mvcc.lease_key import pack_lease
+from zetcd.mvcc.lease_keys import lease_slices
 from zetcd.mvcc.record import lease_of, pack_header
+from zetcd.mvcc.responses import KeyList, ResponseRoom
 from zetcd.mvcc.revision import (
     ENTRY_FLAGS,
     HAS_LEASE,
@@ -26,10 +31,16 @@ from zetcd.mvcc.revision import (
     record_key_of,
     unpack_entry,
 )
+from zetcd.mvcc.slices import BYTES_PER_KEY, Slicer, live_slices, value_portions
 from zetcd.mvcc.state import StoreState
 from zetcd.mvcc.usage import Usage
 from zetcd.mvcc.view import Found, View
 from zetcd.scalars import LeaseID, Revision
+
+#: Deletions of one transaction that are listed as events. Watch reads further ones from the store.
+LISTED_EVENTS_MAX: Final = 10_000
+#: Long keys, and values that a put keeps, use up one more of them for this many bytes.
+_LISTED_BYTES_PER_EVENT: Final = 1_024
 
 
 class StoreWriter:
@@ -37,7 +48,8 @@ class StoreWriter:
 
     Invariants:
         - ``state.current_revision`` is the main revision of the last group that changed something.
-        - The sub-revision of a change is its position in ``events``.
+        - The sub-revision of a change is the number of changes before it in its group: ``events`` and
+          ``unlisted`` together.
     """
 
     __slots__ = (
@@ -45,16 +57,25 @@ class StoreWriter:
         "_counts",
         "_index",
         "_lease_keys",
+        "_listable",
         "_rev",
+        "deletes",
         "detached",
         "events",
+        "room",
+        "slicer",
         "state",
+        "unlisted",
         "usage",
         "view",
     )
 
     def __init__(
-        self, transaction: WriteTransaction, state: StoreState, counts: KeyCounts | None = None
+        self,
+        transaction: WriteTransaction,
+        state: StoreState,
+        counts: KeyCounts | None = None,
+        slicer: Slicer | None = None,
     ) -> None:
         """Write to the tables of ``transaction``; ``state`` and ``counts`` are changed in place.
 
@@ -71,18 +92,33 @@ class StoreWriter:
         #: Changes of the open group, in sub-revision order.
         self.events: list[Event] = []
         #: Leases that have lost a key in the open group; some may have got another.
-        self.detached: list[LeaseID] = []
+        self.detached: dict[LeaseID, None] = {}
+        #: Changes of the open group that ``events`` lacks, because they would take too much memory.
+        self.unlisted = 0
+        self._listable = LISTED_EVENTS_MAX
+        #: Keys that this writer has deleted.
+        self.deletes = 0
+        #: Told of all work whose amount depends on the store.
+        self.slicer = slicer or Slicer()
+        #: For the keys in responses.
+        self.room = ResponseRoom()
         #: Counts what lies below some prefixes; None = no prefix has a limit.
         self.usage: Usage | None = None
 
     @property
     def revision(self) -> Revision:
         """The revision that the open group stands at: the new one once it has changed something."""
-        return self.state.current_revision + (1 if self.events else 0)
+        return self.state.current_revision + (1 if self.events or self.unlisted else 0)
 
     def end(self) -> RevisionEvents | None:
-        """Close the group and begin the next; return its changes, or None if there are none."""
-        if not self.events:
+        """Close the group and begin the next; return its changes, or None if there are none.
+
+        If some of them are unlisted, the result has no events at all.
+        """
+        if self.unlisted:
+            self.unlisted = 0
+            self.events.clear()
+        elif not self.events:
             return None
         self.state.current_revision += 1
         changes = RevisionEvents(self.state.current_revision, tuple(self.events))
@@ -100,7 +136,7 @@ class StoreWriter:
             entry: The newest index entry of the key, tombstones included; None = there is none.
         """
         main = self.state.current_revision + 1
-        sub = len(self.events)
+        sub = len(self.events) + self.unlisted
         flags = HAS_LEASE if lease else 0
         create_revision, version = main, 1
         place = index_key(key)
@@ -141,24 +177,38 @@ class StoreWriter:
             assert before is not None, "ignore_lease on a missing key was not rejected"
             lease = before.lease
         self.put(key, value, lease, entry=entry)
-        return before if request.prev_kv else None
+        if before is None:
+            return None
+        self.slicer.worked(len(before.value) // BYTES_PER_KEY)
+        if request.ignore_value:
+            self._listable -= len(value) // _LISTED_BYTES_PER_EVENT
+            if self._listable < 0:
+                self.events.pop()
+                self.unlisted += 1
+        is_wanted = request.prev_kv and self.room.take(response_bytes((before,)))
+        return before if is_wanted else None
 
-    def execute_delete_range(self, request: DeleteRangeRequest) -> tuple[int, tuple[KeyValue, ...]]:
+    def execute_delete_range(self, request: DeleteRangeRequest) -> tuple[int, object]:
         """Execute a valid delete in the open group.
 
         Returns:
-            The number of keys deleted, and what they held if ``prev_kv`` asks for it.
+            The number of keys deleted, and what they held if ``prev_kv`` asks for it (`KeyList.finished`).
         """
-        found = list(self.view.live(request.key, request.range_end))
-        before = self.view.kvs(found) if request.prev_kv else ()
-        self.delete(found)
-        return len(found), before
+        before = KeyList(self.room) if request.prev_kv else None
+        count = 0
+        for found in live_slices(self.view, request.key, request.range_end, self.slicer):
+            if before is not None and not self.room.is_exceeded:
+                for kvs in value_portions(self.view, found, self.slicer):
+                    before.add(kvs)
+            self.delete(found)
+            count += len(found)
+        return count, () if before is None else before.finished()
 
     def delete(self, found: list[Found]) -> None:
         """Delete live keys, in the order given."""
         main = self.state.current_revision + 1
+        sub = len(self.events) + self.unlisted
         for key, entry in found:
-            sub = len(self.events)
             place = index_key(key)
             if entry[ENTRY_FLAGS] & HAS_LEASE:
                 self._detach(place, entry)
@@ -169,25 +219,35 @@ class StoreWriter:
             )
             self._index.add(place, pack_entry(MAIN_MAX - main, SUB_MAX - sub, 0, 0, TOMBSTONE))
             self._counts.deleted(place, main)
-            self.events.append(Event(EventType.DELETE, KeyValue(key, 0, main)))
+            sub += 1
+        self.deletes += len(found)
+        size = sum([len(key) for key, _ in found])
+        self._listable -= len(found) + size // _LISTED_BYTES_PER_EVENT
+        if self._listable < 0:
+            self.unlisted += len(found)
+        else:
+            self.events += [Event(EventType.DELETE, KeyValue(key, 0, main)) for key, _ in found]
 
     def keys_of_lease(self, lease: LeaseID) -> list[bytes]:
         """Return the keys attached to a lease, sorted."""
         return keys_of_lease(self.view, self._lease_keys.values(pack_lease(lease)))
 
-    def has_keys(self, lease: LeaseID) -> bool:
-        """Return whether any key is attached to a lease."""
-        return self._lease_keys.seek_value(pack_lease(lease), b"") is not None
+    def has_keys(self, lease: LeaseID, count: int = 1) -> bool:
+        """Return whether at least ``count`` keys are attached to a lease."""
+        return len(self._lease_keys.values_from(pack_lease(lease), b"\0", count)) == count
 
     def delete_keys_of_lease(self, lease: LeaseID) -> int:
         """Delete every key attached to a lease in the open group; return their number."""
-        found: list[Found] = []
-        for key in self.keys_of_lease(lease):
-            entry = self.view.entry(key)
-            assert entry is not None, "a lease holds a key that is not live"
-            found.append((key, entry))
-        self.delete(found)
-        return len(found)
+        count = 0
+        for keys in lease_slices(self.view, self._lease_keys, lease, self.slicer):
+            found: list[Found] = []
+            for key in keys:
+                entry = self.view.entry(key)
+                assert entry is not None, "a lease holds a key that is not live"
+                found.append((key, entry))
+            self.delete(found)
+            count += len(found)
+        return count
 
     def _detach(self, place: bytes, entry: bytes) -> None:
         """Take a key from the lease that its record names."""
@@ -196,7 +256,7 @@ class StoreWriter:
         lease = lease_of(record)
         was_attached = self._lease_keys.discard(pack_lease(lease), place)
         assert was_attached, "a key names a lease that does not know it"
-        self.detached.append(lease)
+        self.detached[lease] = None
 
 
 def keys_of_lease(view: View, places: list[bytes]) -> list[bytes]:

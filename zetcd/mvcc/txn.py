@@ -1,4 +1,4 @@
-"""Responsible for transactions: compare, choose branches, check, execute; etcd reference KV.Txn.
+"""Executes transactions: compare, choose branches, check, execute; etcd reference KV.Txn.
 
 Four steps, so that a transaction that fails changes nothing:
 
@@ -14,14 +14,13 @@ Four steps, so that a transaction that fails changes nothing:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator
-from typing import Final, NamedTuple
+from collections.abc import Container, Iterator
+from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from zetcd.errors import Compacted, KeyNotFound, LeaseNotFound
 from zetcd.messages.kv import (
-    Compare,
-    CompareResult,
-    CompareTarget,
     DeleteRangeRequest,
     DeleteRangeResponse,
     PutRequest,
@@ -33,10 +32,12 @@ from zetcd.messages.kv import (
     TxnRequest,
     TxnResponse,
 )
+from zetcd.mvcc.compares import Compares
 from zetcd.mvcc.range import execute_range
-from zetcd.mvcc.revision import decode_entry
+from zetcd.mvcc.responses import range_response
+from zetcd.mvcc.slices import Slicer
 from zetcd.mvcc.store import StoreWriter
-from zetcd.mvcc.view import Found, View
+from zetcd.mvcc.view import View
 from zetcd.scalars import LeaseID, Term
 
 
@@ -53,14 +54,21 @@ def chosen(request: TxnRequest, path: TxnPath) -> tuple[RequestOp, ...]:
     return request.success if path.succeeded else request.failure
 
 
-def choose_path(view: View, request: TxnRequest) -> TxnPath:
-    """Evaluate all compares against the state that ``view`` shows."""
-    succeeded = all(_holds(view, compare) for compare in request.compare)
+def choose_path(view: View, request: TxnRequest, compares: Compares | None = None) -> TxnPath:
+    """Evaluate all compares against the state that ``view`` shows.
+
+    Raises:
+        LimitReached: they exceed the budget that ``compares`` was given.
+    """
+    compares = compares or Compares(Slicer())
+    succeeded = True
+    for compare in request.compare:
+        if not compares.holds(view, compare):
+            succeeded = False
+            break
     branch = request.success if succeeded else request.failure
-    nested = tuple(
-        choose_path(view, operation) for operation in branch if isinstance(operation, TxnRequest)
-    )
-    return TxnPath(succeeded, nested)
+    nested = [choose_path(view, each, compares) for each in branch if isinstance(each, TxnRequest)]
+    return TxnPath(succeeded, tuple(nested))
 
 
 def check_path(view: View, request: TxnRequest, path: TxnPath, leases: Container[LeaseID]) -> None:
@@ -106,23 +114,25 @@ def _check_lease(request: PutRequest, leases: Container[LeaseID]) -> None:
         raise LeaseNotFound
 
 
+def operations_of(request: TxnRequest, path: TxnPath) -> list[RequestOp]:
+    """Return the chosen operations in order, with those of nested transactions in their place."""
+    operations: list[RequestOp] = []
+    nested = iter(path.nested)
+    for operation in chosen(request, path):
+        if isinstance(operation, TxnRequest):
+            operations += operations_of(operation, next(nested))
+        else:
+            operations.append(operation)
+    return operations
+
+
 def writes_of(
     request: TxnRequest, path: TxnPath
 ) -> tuple[list[PutRequest], list[DeleteRangeRequest]]:
     """Return the chosen puts and deletes, nested ones included."""
-    puts: list[PutRequest] = []
-    deletes: list[DeleteRangeRequest] = []
-    nested = iter(path.nested)
-    for operation in chosen(request, path):
-        if isinstance(operation, PutRequest):
-            puts.append(operation)
-        elif isinstance(operation, DeleteRangeRequest):
-            deletes.append(operation)
-        elif isinstance(operation, TxnRequest):
-            inner = writes_of(operation, next(nested))
-            puts += inner[0]
-            deletes += inner[1]
-    return puts, deletes
+    operations = operations_of(request, path)
+    puts = [each for each in operations if isinstance(each, PutRequest)]
+    return puts, [each for each in operations if isinstance(each, DeleteRangeRequest)]
 
 
 def execute_path(
@@ -143,6 +153,7 @@ def execute_path(
     responses: list[ResponseOp] = []
     nested = iter(path.nested)
     for operation in chosen(request, path):
+        writer.slicer.worked(1)
         if not wants_responses:
             _execute_silently(writer, operation, nested)
         else:
@@ -172,10 +183,12 @@ def _execute(writer: StoreWriter, operation: RequestOp, nested: Iterator[TxnPath
         before = writer.execute_put(operation)
         return PutResponse(ResponseHeader(writer.revision, 0), before)
     if isinstance(operation, RangeRequest):
-        return execute_range(writer.view, operation, header_revision=writer.revision)
+        header = ResponseHeader(writer.revision, 0)
+        return range_response(writer.view, operation, header, writer.slicer, writer.room)
     if isinstance(operation, DeleteRangeRequest):
         deleted, prev_kvs = writer.execute_delete_range(operation)
-        return DeleteRangeResponse(ResponseHeader(writer.revision, 0), deleted, prev_kvs)
+        response = DeleteRangeResponse(ResponseHeader(writer.revision, 0), deleted)
+        return replace(response, prev_kvs=prev_kvs)
     path = next(nested)
     responses = execute_path(writer, operation, path, wants_responses=True)
     return TxnResponse(ResponseHeader(writer.revision, 0), path.succeeded, responses)
@@ -186,52 +199,6 @@ def _execute_silently(writer: StoreWriter, operation: RequestOp, nested: Iterato
     if isinstance(operation, PutRequest):
         writer.execute_put(operation)
     elif isinstance(operation, DeleteRangeRequest):
-        writer.delete(list(writer.view.live(operation.key, operation.range_end)))
+        writer.execute_delete_range(DeleteRangeRequest(operation.key, operation.range_end))
     elif isinstance(operation, TxnRequest):
         execute_path(writer, operation, next(nested), wants_responses=False)
-
-
-def _holds(view: View, compare: Compare) -> bool:
-    """Return whether a condition holds for its key, or for every key of its range."""
-    relation = _RELATIONS[compare.result]
-    operand = compare.operand
-    is_empty = True
-    for found in view.live(compare.key, compare.range_end):
-        is_empty = False
-        if not relation(_field(view, compare.target, found), operand):
-            return False
-    if not is_empty:
-        return True
-    # A missing key has no value to compare; every other field of it is 0.
-    return compare.target is not CompareTarget.VALUE and relation(0, operand)
-
-
-def _field(view: View, target: CompareTarget, found: Found) -> int | bytes:
-    """Return the compared field of a live key; the record is read only if the index lacks it."""
-    if target is CompareTarget.VALUE:
-        return view.kvs([found])[0].value
-    if target is CompareTarget.LEASE:
-        return view.kvs([found], keys_only=True)[0].lease
-    entry = decode_entry(found[1])
-    if target is CompareTarget.VERSION:
-        return entry.version
-    if target is CompareTarget.CREATE:
-        return entry.create_revision
-    return entry.main
-
-
-def _less(actual: int | bytes, operand: int | bytes) -> bool:
-    """Return actual < operand; validation has made sure that both are of one kind."""
-    if isinstance(actual, bytes):
-        assert isinstance(operand, bytes), "operand does not fit its target"
-        return actual < operand
-    assert isinstance(operand, int), "operand does not fit its target"
-    return actual < operand
-
-
-_RELATIONS: Final[dict[CompareResult, Callable[[int | bytes, int | bytes], bool]]] = {
-    CompareResult.EQUAL: lambda actual, operand: actual == operand,
-    CompareResult.NOT_EQUAL: lambda actual, operand: actual != operand,
-    CompareResult.LESS: _less,
-    CompareResult.GREATER: lambda actual, operand: _less(operand, actual),
-}

@@ -25,9 +25,11 @@ from zetcd.errors import LimitReached
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest
 from zetcd.messages.limits import Holder
 from zetcd.mvcc.index_key import index_key
+from zetcd.mvcc.interval import IntervalSet
 from zetcd.mvcc.revision import ENTRY_FLAGS, TOMBSTONE, entry_bound
+from zetcd.mvcc.slices import Slicer, live_slices
 from zetcd.mvcc.span_map import Span, SpanMap
-from zetcd.mvcc.view import View
+from zetcd.mvcc.view import Found, View
 
 #: Most that one slice counts. The same on every member, in every version.
 #: This does not bound its time: it may also skip any number of compacted tombstones that are not removed yet.
@@ -134,6 +136,7 @@ class Usage:
         puts: Sequence[PutRequest],
         deletes: Sequence[DeleteRangeRequest] = (),
         user: str = "",
+        slicer: Slicer | None = None,
     ) -> None:
         """Refuse writes of ``user`` that together would exceed a limit.
 
@@ -149,28 +152,46 @@ class Usage:
                 _grow(growth, uses, int(not before), after - before)
         if not growth:
             return
-        # Ranges may overlap, and each key is deleted once.
-        deleted = {
-            key: entry for each in deletes for key, entry in view.live(each.key, each.range_end)
-        }
-        for key, entry in deleted.items():
-            if uses := self._limiting(key, user):
-                _grow(growth, uses, -1, -view.stored_bytes(entry))
+        if deletes:
+            self._shrink(view, growth, deletes, user, slicer or Slicer())
         for holder, (keys, size) in growth.items():
             self._uses[holder].check(keys, size)
+
+    def _shrink(
+        self,
+        view: View,
+        growth: dict[Holder, tuple[int, int]],
+        deletes: Sequence[DeleteRangeRequest],
+        user: str,
+        slicer: Slicer,
+    ) -> None:
+        """Take from ``growth`` what is deleted. Ranges may overlap, and each key is deleted once."""
+        deleted = IntervalSet()
+        for each in deletes:
+            deleted.add(each.key, each.range_end)
+        for start, end in deleted.ranges():
+            for found in live_slices(view, start, end, slicer):
+                for key, entry in found:
+                    if uses := self._limiting(key, user):
+                        _grow(growth, uses, -1, -view.stored_bytes(entry))
 
     def _limiting(self, key: bytes, user: str) -> list[Use]:
         """Return the limits that may refuse a write of ``user`` to ``key``."""
         return [use for use in self._by_span.over(index_key(key)) if use.holder[0] in ("", user)]
 
     def count_slice(
-        self, view: View, keys_max: int = SLICE_KEYS, bytes_max: int = SLICE_BYTES
+        self,
+        view: View,
+        keys_max: int = SLICE_KEYS,
+        bytes_max: int = SLICE_BYTES,
+        slicer: Slicer | None = None,
     ) -> None:
         """Count some of what was there before its limit: so much on every member, or they would differ."""
         keys_left, bytes_left = keys_max, bytes_max
         for place, uses in self._scans():
             if keys_left > 0 and bytes_left > 0:
-                looked_at, size = _count(view, uses, place, keys_left, bytes_left)
+                entries = _entries(view, uses[0], place, slicer or Slicer())
+                looked_at, size = _count(view, uses, entries, keys_left, bytes_left)
                 keys_left -= looked_at
                 bytes_left -= size
                 self.changed_uses.update({use.holder: use for use in uses})
@@ -192,12 +213,12 @@ def _grow(growth: dict[Holder, tuple[int, int]], uses: list[Use], keys: int, siz
 
 
 def _count(
-    view: View, uses: list[Use], start: bytes, keys_max: int, bytes_max: int
+    view: View, uses: list[Use], entries: Iterator[Found], keys_max: int, bytes_max: int
 ) -> tuple[int, int]:
-    """Go on counting at ``start``; return how many index keys were looked at, and the bytes of those that live."""
+    """Count more ``entries``; return how many index keys were looked at, and the bytes of those that live."""
     looked_at = keys = size = 0
     following: bytes | None = None
-    for place, entry in _entries(view, uses[0], start):
+    for place, entry in entries:
         looked_at += 1
         if not entry[ENTRY_FLAGS] & TOMBSTONE:
             keys += 1
@@ -212,12 +233,13 @@ def _count(
     return looked_at, size
 
 
-def _entries(view: View, use: Use, first: bytes) -> Iterator[tuple[bytes, bytes]]:
+def _entries(view: View, use: Use, first: bytes, slicer: Slicer) -> Iterator[Found]:
     """Yield the index keys that take room in a slice, from ``first`` on, with their newest entries."""
     compacted = entry_bound(max(view.state.compact_revision - 1, 0))
     for start, stop in use.spans:
         if stop is None or first < stop:
             for place, entry in view.index.scan(max(start, first), stop):
+                slicer.worked(1)
                 if (
                     not use.skips_compacted
                     or entry < compacted

@@ -181,6 +181,9 @@ class MemoryBackend:
         used = sum(self._tables[table].used_bytes() for table in Table)
         return BackendSize(used, used)
 
+    def release_memory(self) -> None:
+        """Do nothing: a transaction leaves no memory behind."""
+
     def reader_check(self) -> int:
         """Return 0: readers in memory do not die on their own."""
         return 0

@@ -26,6 +26,7 @@ DOCUMENT: Final = FILE.read_text()
 #: Messages that live beside those of clients and never leave the node.
 INTERNAL: Final = {
     "AuthState",
+    "Budget",
     "Caller",
     "ExtendedLimitSetRequest",
     "Role",

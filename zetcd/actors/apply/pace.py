@@ -1,4 +1,4 @@
-"""Responsible for how much of a long task apply does at a time, and when.
+"""Decides how much of a long task apply does at a time, and when.
 
 A put that arrives during a slice waits for its end. What a slice costs depends on the data: of a compaction, a
 thousand changes of neighbouring keys take 3 ms, and of keys far apart 20 ms. So its size follows the processor time of
@@ -14,6 +14,8 @@ SLICE_SECONDS: Final = 0.001
 #: Slices that could not be done in time are made up for, one after the other with a look for batches in between. So
 #: many seconds are: then nobody waits for a task that a busy machine has held up.
 _MADE_UP_SECONDS: Final = 0.02
+#: Things by which a task may be behind the writers before they wait for it: some tens of milliseconds of work.
+OWED_MAX: Final = 4_096
 
 
 class Pace:
@@ -39,6 +41,15 @@ class Pace:
         """Note that writers have added so many things while the task runs. It handles twice as many, and so ends."""
         self._owed += 2 * things
 
+    @property
+    def is_behind(self) -> bool:
+        """The writers are too far ahead, and must wait."""
+        return self._owed > OWED_MAX
+
+    def wake_at(self) -> float:
+        """Return when the next slice is done: at once while writers wait for it."""
+        return 0.0 if self._owed > OWED_MAX else self.due
+
     def hurry_from(self, time: float) -> None:
         """Note that a client waits: from ``time`` on the task does not rest."""
         self._rest_until = min(self._rest_until, time)
@@ -53,10 +64,11 @@ class Pace:
 
         It follows after ``rest`` times as long. A task that is behind the writers does not rest.
         """
+        was_behind = self.is_behind
         self._owed = max(0, self._owed - self.size)
         pause = seconds if self._owed or now >= self._rest_until else seconds * (1 + rest)
         pause = max(pause, self._pause_seconds * self.size / self._size_max)
-        self.due = max(self.due, now - _MADE_UP_SECONDS) + pause
+        self.due = (now if was_behind else max(self.due, now - _MADE_UP_SECONDS)) + pause
         # One slice may have been slow because of something else: it changes the size by no more than half.
         wanted = self.size * SLICE_SECONDS / max(seconds, SLICE_SECONDS / 2)
         self.size = min(self._size_max, max(1, self.size // 2, int(wanted)))

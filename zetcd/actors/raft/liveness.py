@@ -6,6 +6,8 @@ sent and the kernel is asked. Must never wait: it runs with every tick, on the p
 
 from __future__ import annotations
 
+import os
+
 import structlog
 
 from zetcd.actors.actor import APPLY, WAL
@@ -66,5 +68,6 @@ class LivenessCheck:
         return self.wal_pid != 0 and is_stopped(self.wal_pid)
 
     def _is_apply_busy(self) -> bool:
-        seen = activity_of(self._apply_pid) if self._apply_pid else None
+        # Where both run in one process, as in the simulator, the kernel would speak of raft.
+        seen = None if self._apply_pid in (0, os.getpid()) else activity_of(self._apply_pid)
         return seen is not None and (seen.is_runnable or seen.waits_for_disk)

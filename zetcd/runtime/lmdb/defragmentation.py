@@ -38,6 +38,7 @@ from zetcd.runtime.lmdb.backend import (
     LmdbWriteTransaction,
     Pair,
 )
+from zetcd.runtime.processes.process import trim_heap
 
 #: Pairs and bytes of one slice, at most: a few milliseconds.
 #: A caller that serves others meanwhile asks for fewer pairs.
@@ -268,6 +269,13 @@ class DefragmentableStore:
         """See `Backend.size`."""
         return self._backend.size(exact_from)
 
+    def release_memory(self) -> None:
+        """Free the pages of a large transaction: LMDB keeps them for later ones, up to 512 MiB, until it is closed."""
+        if self._defragmentation is None:
+            self._backend.close()
+            self._open()
+            trim_heap()
+
     def reader_check(self) -> int:
         """Free what dead readers hold; return their number."""
         return self._backend.reader_check()
@@ -341,18 +349,21 @@ class DefragmentableStore:
             old.rename(self._directory)
             raise
         self._defragmentation = None
-        keys = self._backend.keys
         self._backend.close()
         # Opened anew, because two maps at once may have had less address space than one.
         done.copy.close()
-        self._backend = LmdbBackend(
-            self._directory, map_bytes=self._map_bytes, keys=keys, has_values=False
-        )
-        if self._observe_commit is not None:
-            self._backend.observe_commits(self._observe_commit)
+        self._open()
         if self._removes_old:
             # Readers keep what they have open until they are told.
             shutil.rmtree(old, ignore_errors=True)
+
+    def _open(self) -> None:
+        """Open the store in place of the backend that was closed."""
+        self._backend = LmdbBackend(
+            self._directory, map_bytes=self._map_bytes, keys=self._backend.keys, has_values=False
+        )
+        if self._observe_commit is not None:
+            self._backend.observe_commits(self._observe_commit)
 
     def _give_up(self, running: Defragmentation) -> None:
         self._defragmentation = None

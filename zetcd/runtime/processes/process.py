@@ -73,6 +73,12 @@ def let_others_go_first() -> None:
             os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
 
+def trim_heap() -> None:
+    """Give freed memory back to the system, where the C library can."""
+    with contextlib.suppress(AttributeError):
+        _LIBC.malloc_trim(0)
+
+
 def raise_descriptor_limit() -> int:
     """Let this process and its children open as many files and connections as the hard limit says.
 

@@ -1,0 +1,103 @@
+"""Keeps track of a transaction that takes more than one slice, and of the entry that apply may die of."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+import structlog
+
+from zetcd.actors.apply.entry_mark import EntryMark
+from zetcd.apply import Applier
+from zetcd.apply.backlog import Backlog
+from zetcd.apply.encrypted_entries import decrypted
+from zetcd.keys.encryption import EncryptionKeys
+from zetcd.messages.raft import LogEntry
+from zetcd.scalars import Index
+
+#: Pauses after which an entry counts as long. An ordinary batch has one at most.
+_LONG_PAUSES: Final = 4
+#: Pauses after which LMDB may hold so many pages that they are worth giving back.
+_LARGE_PAUSES: Final = 32
+_LOG_SECONDS: Final = 5.0
+
+
+class Interrupted(Exception):
+    """The member stops during a long entry. Its transaction is discarded; the next start executes it again."""
+
+
+class LongEntry:
+    """What is known of the open transaction at its pauses."""
+
+    def __init__(self, applier: Applier, mark: EntryMark, keys: EncryptionKeys | None) -> None:
+        """Take over the mark of an earlier process."""
+        self._applier = applier
+        self._mark = mark
+        self._keys = keys
+        self._marked: Index = mark.read()
+        applier.failed_before = self._marked
+        #: Of the open transaction, decrypted.
+        self.entries: Sequence[LogEntry] = ()
+        self.pauses = 0
+        self._began = 0.0
+        self._next_log = 0.0
+        self._backlog: Backlog | None = None
+        self.ended()
+
+    @property
+    def is_long(self) -> bool:
+        """The entry has taken several slices."""
+        return self.pauses >= _LONG_PAUSES
+
+    @property
+    def is_large(self) -> bool:
+        """The entry may have changed very many pages."""
+        return self.pauses >= _LARGE_PAUSES
+
+    def paused(self, now: float) -> None:
+        """Note a pause; log now and then that the entry is still being executed."""
+        self.pauses += 1
+        if self.pauses == 1:
+            self._began, self._next_log = now, now + _LOG_SECONDS
+        if self.pauses == _LONG_PAUSES:
+            self._mark_entry()
+        if now >= self._next_log:
+            self._next_log = now + _LOG_SECONDS
+            structlog.get_logger().info(
+                "still executing a long entry: writes and linearizable reads wait for it",
+                index=self._applier.executing,
+                revision_before=self._applier.revision_before,
+                seconds=round(now - self._began, 1),
+            )
+
+    def backlog(self, queued: Sequence[LogEntry]) -> Backlog:
+        """Return what the open transaction and the ``queued`` entries may do to leases."""
+        if self._backlog is None:
+            self._backlog = Backlog(self._applier.state.consistent_index)
+            self._backlog.add(self.entries)
+        last = self._backlog.last_index
+        if queued and queued[-1].index > last:
+            self._backlog.add(decrypted([it for it in queued if it.index > last], self._keys))
+        return self._backlog
+
+    def failed(self, error: Exception) -> None:
+        """Name the entry that this process ends with, if it was executing one."""
+        if self._applier.executing:
+            self._mark_entry()
+            structlog.get_logger().error(
+                "an entry of the log could not be executed",
+                index=self._applier.executing,
+                revision_before=self._applier.revision_before,
+                error=type(error).__name__,
+            )
+
+    def ended(self) -> None:
+        """Note that a transaction is committed and answered."""
+        self.entries, self.pauses, self._backlog = (), 0, None
+        if 0 < self._marked <= self._applier.state.consistent_index:
+            self._marked = 0
+            self._mark.clear()
+
+    def _mark_entry(self) -> None:
+        self._marked = self._applier.executing
+        self._mark.write(self._marked)

@@ -1,0 +1,210 @@
+"""Runs apply's background work in slices between batches: compaction, defragmentation and the count of keys.
+
+Background work yields to writers until it falls behind them. Then the writers wait for it (`holds_writers_back`):
+otherwise history would grow faster than it is removed, until the quota stops all writes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final, Protocol
+
+import structlog
+
+from zetcd.actors.apply.figures import ApplyFigures
+from zetcd.actors.apply.pace import Pace
+from zetcd.actors.crowding import Crowding
+from zetcd.apply import Applier, ApplyCounts
+from zetcd.config import Config
+from zetcd.config.rules import duration_text
+from zetcd.messages.cluster import AlarmType
+from zetcd.mvcc.backend import Backend
+from zetcd.runtime.clock import Clock
+from zetcd.runtime.lmdb.defragmentation import SLICE_PAIRS_MAX
+
+#: A slice of a compaction removes at most twice what the last one did, plus this number. Slices grow large
+#: over records that replace nothing, and would take 20 ms where the history begins.
+_REMOVED_MIN: Final = 32
+#: Deletions of one batch that writers must make up for. Each deleted key was put before, and counted then.
+_DELETES_OWED_MAX: Final = 4_096
+#: Pause between two slices of the count of keys: a million take some seconds.
+_KEY_COUNT_INTERVAL_SECONDS: Final = 0.01
+#: While many are counted, the progress is logged this often.
+_KEY_COUNT_LOG_SECONDS: Final = 5.0
+_NEVER: Final = float("inf")
+
+
+class Store(Backend, Protocol):
+    """A backend that a process opens and closes, and whose file can be replaced under it."""
+
+    @property
+    def is_defragmenting(self) -> bool:
+        """`defragment_step` has something to do."""
+        ...
+
+    def begin_defragmentation(self) -> None:
+        """Begin to make a file without free pages."""
+
+    def defragment_step(self, pairs_max: int) -> str | None:
+        """Copy this many pairs. None: it continues; empty: the file is replaced; else why it was given up."""
+
+    def release_memory(self) -> None:
+        """Free the memory that a large transaction has left; no transaction may be open."""
+
+    def reader_check(self) -> int:
+        """Free what dead readers hold; return their number."""
+
+    def open_reads(self) -> int:
+        """Return how many read transactions are open, in all processes."""
+        ...
+
+    def sync(self) -> None:
+        """Make everything durable."""
+
+    def observe_commits(self, observe: Callable[[float], None]) -> None:
+        """Have ``observe`` told how many seconds each commit takes."""
+
+    def close(self) -> None:
+        """Close the store; no transaction may be open."""
+
+
+class Maintenance:
+    """The background work of one apply actor."""
+
+    def __init__(  # noqa: PLR0913 - what it works on, and whom it informs
+        self,
+        config: Config,
+        clock: Clock,
+        backend: Store,
+        applier: Applier,
+        figures: ApplyFigures,
+        *,
+        on_compacted: Callable[[], None],
+        on_defragmented: Callable[[str], None],
+    ) -> None:
+        """Start idle; ``on_defragmented`` is told why the copy was given up, empty = the file is replaced."""
+        self._clock = clock
+        self._backend = backend
+        self._applier = applier
+        self._figures = figures
+        self._on_compacted = on_compacted
+        self._on_defragmented = on_defragmented
+        self._records_max = config.compaction_batch_limit
+        self.compaction_pace = Pace(config.compaction_batch_limit, config.compaction_sleep_interval)
+        self.copy_pace = Pace(SLICE_PAIRS_MAX)
+        self._crowding = Crowding(clock)
+        #: Changes that the last slice of a compaction has removed.
+        self._removed_last = 0
+        #: When the removal of history that is under way began.
+        self._compaction_began = _NEVER
+        #: A defragmentation copies when the compaction has passed this revision.
+        self._copy_after = 0
+        #: When more keys are counted, if there are any to count, and when the progress is logged.
+        self._next_key_count = 0.0
+        self._next_key_count_log = 0.0
+
+    @property
+    def holds_writers_back(self) -> bool:
+        """A task is too far behind: `advance` must come before the next batch."""
+        return self.compaction_pace.is_behind or self.copy_pace.is_behind
+
+    def did_batch(self, counts: ApplyCounts) -> None:
+        """Note the changes that writers have made."""
+        changes = counts.events - max(0, counts.deletes - _DELETES_OWED_MAX)
+        if self._applier.is_compacting:
+            self.compaction_pace.did_batch(changes)
+        if self._backend.is_defragmenting:
+            # Each change has a record and an entry in the index.
+            self.copy_pace.did_batch(2 * changes)
+
+    def advance(self, now: float) -> None:
+        """Do one slice of each task that is due."""
+        if self._applier.is_compacting and now >= self.compaction_pace.wake_at():
+            self._compact(self.compaction_pace, now)
+        if self._backend.is_defragmenting and now >= self.copy_pace.wake_at():
+            self._defragment_step(now)
+        if self._applier.key_counts.has_step and now >= self._next_key_count:
+            self._count_keys(now)
+
+    def wake_at(self) -> float:
+        """Return when `advance` has something to do."""
+        due = self._next_key_count if self._applier.key_counts.has_step else _NEVER
+        if self._applier.is_compacting:
+            due = min(due, self.compaction_pace.wake_at())
+        if self._backend.is_defragmenting:
+            due = min(due, self.copy_pace.wake_at())
+        return due
+
+    def begin_defragmentation(self) -> None:
+        """Begin a defragmentation; none is running."""
+        self._copy_after = self._applier.state.compact_revision
+        self._figures.defragmentation_began(self._clock.now())
+        try:
+            self._backend.begin_defragmentation()
+        except OSError as error:
+            self._end_defragmentation(str(error))
+
+    def _compact(self, pace: Pace, now: float) -> None:
+        """Remove a slice of old history."""
+        self._compaction_began = min(self._compaction_began, now)
+        if self._applier.alarms.listed(AlarmType.NOSPACE):
+            # Every writer waits for the room.
+            pace.hurry_from(now)
+        began = self._clock.worked()
+        records_max = min(pace.size, self._records_max)
+        step = self._applier.compact_step(records_max, 2 * self._removed_last + _REMOVED_MIN)
+        self._removed_last, pace.size = step.removed, max(1, step.records)
+        self._did_slice("compaction", pace, began)
+        self._figures.removed_records += step.removed
+        if step.is_finished:
+            self.compaction_pace.finished()
+            self._log_compacted()
+            self._on_compacted()
+
+    def _defragment_step(self, now: float) -> None:
+        """Copy a slice."""
+        applier = self._applier
+        if applier.is_compacting and applier.state.compact_next_main <= self._copy_after:
+            # History that is copied would keep its room in the new file. Later compactions must not hold the copy up.
+            self._compact(self.copy_pace, now)
+            return
+        began = self._clock.worked()
+        failure = self._backend.defragment_step(self.copy_pace.size)
+        self._did_slice("defragmentation", self.copy_pace, began)
+        if failure is not None:
+            self._end_defragmentation(failure)
+
+    def _end_defragmentation(self, failure: str) -> None:
+        self.copy_pace.finished()
+        self._figures.defragmentations_given_up += bool(failure)
+        self._figures.defragmentation_ended(self._clock.now(), is_success=not failure)
+        size = self._backend.size()
+        structlog.get_logger().info("defragmented", bytes=size.file_bytes, failure=failure)
+        self._on_defragmented(failure)
+
+    def _did_slice(self, task: str, pace: Pace, began: float) -> None:
+        """Plan the next slice after one that began when this thread had worked for ``began`` seconds."""
+        seconds = self._clock.worked() - began
+        pace.did_slice(self._clock.now(), seconds, self._crowding.rest())
+        self._figures.did_slice(task, seconds)
+
+    def _count_keys(self, now: float) -> None:
+        """Count a slice of the keys of a store that has no counts, or cut a block that has grown."""
+        self._applier.count_step()
+        self._next_key_count = now + _KEY_COUNT_INTERVAL_SECONDS
+        counts = self._applier.key_counts
+        is_done = counts.total is not None
+        if now >= self._next_key_count_log or (is_done and self._next_key_count_log < _NEVER):
+            structlog.get_logger().info("counts keys", counted=counts.counted_keys, is_done=is_done)
+            self._next_key_count_log = _NEVER if is_done else now + _KEY_COUNT_LOG_SECONDS
+
+    def _log_compacted(self) -> None:
+        size = self._backend.size()
+        structlog.get_logger().info(
+            "finished scheduled compaction",
+            compact_revision=self._applier.state.compact_revision,
+            took=duration_text(max(0.0, self._clock.now() - self._compaction_began)),
+            current_db_size_bytes=size.file_bytes,
+            current_db_size_in_use_bytes=size.used_bytes,
+        )
+        self._compaction_began = _NEVER
