@@ -52,7 +52,7 @@ def next_steps(endpoints: Sequence[str]) -> list[str]:
         f"  {control} put key value",
         f"  {control} get key",
         f"  {control} watch key",
-        f"  {control} endpoint status -w table",
+        f"  {control} status",
     ]
 
 

@@ -250,7 +250,7 @@ class SupervisorConfig:
     )
     #: An actor that has neither reported nor done any work for this long is killed and restarted.
     silent_seconds_max: float = setting(5.0, "s; a stuck actor is replaced", low=1, high=3600)
-    #: Processor time that an actor may use without a report. Long work reports between its slices.
+    #: Processor time that an actor may use without a report. Long tasks report between their slices.
     busy_seconds_max: float = setting(120.0, "s; an endless loop is replaced", low=1, high=86_400)
     #: As ``silent-seconds-max``, for wal, which cannot report while a slow disk syncs, and for any actor that the
     #: kernel shows as waiting for a disk. A process that was stopped by SIGSTOP does not get this extra time.
