@@ -93,6 +93,7 @@ class PlainView:
     def __init__(self) -> None:
         """Start with nothing shown."""
         self._shown: dict[str, str] = {}
+        self._has_been_ready: set[str] = set()
 
     def __enter__(self) -> Self:
         """Return itself: there is nothing to take."""
@@ -114,9 +115,11 @@ class PlainView:
         """Write a line for each node that has changed."""
         for reply in replies:
             line = _summary(reply)
-            # Before its first answer a node is not down, it is not there yet.
-            is_first_silence = reply.status is None and reply.name not in self._shown
-            if not is_first_silence and self._shown.get(reply.name) != line:
+            if reply.status is not None and reply.status.state == "ready":
+                self._has_been_ready.add(reply.name)
+            # A starting node that does not answer is busy, not down. If it exits, the cluster reports that.
+            is_starting = reply.status is None and reply.name not in self._has_been_ready
+            if not is_starting and self._shown.get(reply.name) != line:
                 self._shown[reply.name] = line
                 self.say(line)
 

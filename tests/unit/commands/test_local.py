@@ -296,7 +296,7 @@ def test_the_table_shows_whole_figures_in_80_columns() -> None:
 def test_the_plain_view_shows_changes_only(capsys: pytest.CaptureFixture[str]) -> None:
     view = PlainView()
     silent = NodeReply("a", None, "not there yet")
-    for reply in (silent, NodeReply("a", status_of("a", state="starting"))):
+    for reply in (silent, NodeReply("a", status_of("a", state="starting")), silent):
         view.show([reply], 0.0)
     view.show([NodeReply("a", status_of("a"))], 1.0)
     view.show([NodeReply("a", status_of("a"))], 2.0)
