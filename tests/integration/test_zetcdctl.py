@@ -19,6 +19,8 @@ import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, client_of, wait_until
 from zetcd.client.requests import delete, put
+from zetcd.ctl.main import run
+from zetcd.ctl.quick_get import quick_get
 
 pytestmark = pytest.mark.integration
 
@@ -410,3 +412,45 @@ def test_the_installed_command_answers() -> None:
         [program, "version"], capture_output=True, check=True, text=True, timeout=PATIENCE_SECONDS
     )
     assert done.stdout.startswith("zetcdctl version: ")
+
+
+@pytest.mark.parametrize("value", [b"", b"a\n\xff", b"v" * 300, b"w" * 70_000])
+@pytest.mark.parametrize("flags", [[], ["--print-value-only"]])
+def test_the_quick_get_prints_what_the_usual_one_prints(
+    cluster, monkeypatch, capfdbinary, value, flags
+):
+    monkeypatch.setattr("zetcd.ctl.quick_get.PATIENCE_SECONDS", PATIENCE_SECONDS)
+    with client_of(cluster) as client:
+        client.put("quick/\u00e4".encode(), value, lease=client.lease_grant(600).id)
+    for key in ("quick/\u00e4", "quick/absent"):
+        arguments = ["--endpoints", ",".join(cluster.endpoints), "get", key, *flags]
+        assert quick_get(arguments, {}) == 0
+        quick = capfdbinary.readouterr()
+        assert run(arguments) == 0
+        assert quick == capfdbinary.readouterr()
+        assert bool(quick.out) == (key != "quick/absent")
+
+
+def test_the_quick_get_leaves_everything_else_to_the_usual_client(cluster, capfdbinary):
+    node = cluster.nodes[0]
+    there = {"ETCDCTL_ENDPOINTS": node.endpoint}
+    for arguments, environment in (
+        (["get", "a", "b"], there),
+        (["get", "--prefix"], there),
+        (["get", "a", "--hex"], there),
+        (["del", "a"], there),
+        (["get", "a"], there | {"ETCDCTL_WRITE_OUT": "json"}),
+        (["get", "a"], there | {"ETCDCTL_USER": "ann:secret"}),
+        (["get", "a", f"--endpoints={node.endpoint},http://127.0.0.1:1"], {}),
+        (["get", "a", f"--endpoints=127.0.0.1:{node.client_port}"], {}),
+        (["get", "a", f"--endpoints=127.0.0.1:{node.peer_port}"], {}),
+        # The member refuses it.
+        (["get", "k" * 2_000_000], there),
+    ):
+        assert quick_get(arguments, environment) is None
+    assert capfdbinary.readouterr() == (b"", b"")
+
+
+def test_the_entry_point_loads_no_library():
+    program = "import sys, zetcd.ctl.main; print({'click', 'zmq', 'msgspec'} & set(sys.modules))"
+    assert subprocess.check_output([sys.executable, "-c", program]) == b"set()\n"

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 ENCRYPTED: Final = "it is encrypted: name a file with the members' public keys (cacert)"
 CLEAR: Final = (
-    "it speaks clear text, and keys were given (cacert): leave them out if you trust the network"
+    "it is unencrypted, and keys were given (cacert): leave them out if you trust the network"
 )
 
 #: How long a connection may take to be made.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Callable, Generator
 from typing import Final
 
@@ -20,6 +19,8 @@ def saving(
     Raises:
         CorruptSnapshot: what arrived is not what was sent.
     """
+    import hashlib  # noqa: PLC0415 - loads OpenSSL, which few commands need
+
     digest = hashlib.sha256()
     offset, snapshot_id, tail = 0, 0, b""
     while True:

@@ -1,8 +1,8 @@
 """zetcdctl: etcdctl's commands, flags, variables and output formats, for members of zetcd and of etcd.
 
 How it works
-    `main` parses the global flags (from the command line or ``ETCDCTL_*``) and imports the module of one
-    command only, so that a command answers a quarter of a second after its process starts. Each module
+    `main` starts the process. `command_line` parses the global flags (from the arguments or ``ETCDCTL_*``)
+    and imports the module of one command only; `quick_get` reads one key without even that. Each module
     holds a family of commands; `cli.Cli` gives them a client and a printer. A printer (`simple`,
     `fields`, `json_output`, `table`) turns one response into bytes: `keys` and `values` go out as they
     are in simple, Go-quoted in fields, in base64 in json.

@@ -1,4 +1,4 @@
-"""Responsible for starting zetcdctl: which module holds which command, and how errors end the process."""
+"""The command line of zetcdctl: which module holds which command, and how errors end the process."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ import click
 from zetcd.ctl.cli import Cli, global_options
 from zetcd.ctl.exits import CtlError, Exit
 from zetcd.ctl.groups import CtlGroup
-from zetcd.ctl.secrecy import keep_secrets
 from zetcd.errors import AuthFailed, NotConnected, ZetcdError
 
 #: Command → module and attribute, imported when it is used.
@@ -129,13 +128,3 @@ def _end(message: str, code: int) -> int:
     sys.stdout.flush()
     sys.stderr.write(f"Error: {message}\n")
     return code
-
-
-def main() -> None:
-    """Run the process's command line."""
-    keep_secrets(sys.argv[1:])
-    sys.exit(run(sys.argv[1:]))
-
-
-if __name__ == "__main__":
-    main()
