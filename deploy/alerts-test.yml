@@ -34,6 +34,33 @@ tests:
       - {eval_time: 30m, alertname: ZetcdArchiveHasGap}
       - {eval_time: 30m, alertname: ZetcdBackupNotProved}
 
+  - name: the verdict is healthy, has a warning, is at risk, and then writes stop
+    interval: 1m
+    input_series:
+      - {series: 'zetcd_cluster_writable{job="zetcd", instance="node1"}', values: "1x59 0x19"}
+      - {series: 'zetcd_cluster_writable{job="zetcd", instance="node2"}', values: "1x39 0x39"}
+      - {series: 'zetcd_cluster_status{job="zetcd", instance="node1", status="warning"}', values: "0x19 1x19 0x39"}
+      - {series: 'zetcd_cluster_status{job="zetcd", instance="node1", status="at-risk"}', values: "0x39 1x19 0x19"}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: ZetcdWarning}
+      - {eval_time: 39m, alertname: ZetcdAtRisk}
+      - {eval_time: 59m, alertname: ZetcdWritesDoNotWork}
+      - eval_time: 39m
+        alertname: ZetcdWarning
+        exp_alerts:
+          - exp_labels: {severity: warning, job: zetcd}
+            exp_annotations: {summary: "Writes work, with a problem. Type: zetcdctl status"}
+      - eval_time: 59m
+        alertname: ZetcdAtRisk
+        exp_alerts:
+          - exp_labels: {severity: critical, job: zetcd}
+            exp_annotations: {summary: "One more failure can stop writes. Type: zetcdctl status"}
+      - eval_time: 70m
+        alertname: ZetcdWritesDoNotWork
+        exp_alerts:
+          - exp_labels: {severity: critical, job: zetcd}
+            exp_annotations: {summary: "No member reports that writes work. Type: zetcdctl status"}
+
   - name: one of three members is down
     interval: 1m
     input_series:

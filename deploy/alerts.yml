@@ -11,6 +11,27 @@ groups:
         annotations:
           summary: "Too few members are up to write: {{ $value }}."
 
+      - alert: ZetcdWritesDoNotWork
+        expr: max by (job) (zetcd_cluster_writable{job="zetcd"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No member reports that writes work. Type: zetcdctl status"
+
+      - alert: ZetcdAtRisk
+        expr: max by (job) (zetcd_cluster_status{job="zetcd", status="at-risk"}) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "One more failure can stop writes. Type: zetcdctl status"
+
+      - alert: ZetcdWarning
+        expr: max by (job) (zetcd_cluster_status{job="zetcd", status="warning"}) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes work, with a problem. Type: zetcdctl status"
+
       - alert: ZetcdMemberDown
         expr: up{job="zetcd"} == 0
         for: 3m

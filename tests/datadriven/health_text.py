@@ -103,4 +103,5 @@ def view_of(lines, at=0):
         tuple(each.member() for each in lines),
         tuple(each.report(lines) for each in reached if not each.has("old")),
         tuple(each.id for each in reached),
+        tuple((each.id, "0.2.0") for each in lines if each.has("old")),
     )

@@ -12,7 +12,7 @@ import urllib.request
 import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, client_of, wait_until
-from tests.integration.test_zetcdctl import Control
+from tests.integration.test_zetcdctl import Control, sigint_is_heard  # noqa: F401 - a fixture
 from zetcd import __version__
 from zetcd.client import Client
 from zetcd.commands.status import usual_replies

@@ -48,6 +48,11 @@ def type_in_checkout(cluster: dict[str, Machine], script: str) -> None:
         deliver(cluster, folder)
 
 
+def lose_the_fourth_member(cluster: dict[str, Machine]) -> None:
+    """Stop the member that was added."""
+    cluster["node4"].run("systemctl stop zetcd")
+
+
 def lose_two_machines(cluster: dict[str, Machine]) -> None:
     """Leave one member of three."""
     for name in MEMBERS[1:]:
@@ -69,7 +74,11 @@ exit 1
 
 
 #: What has gone wrong before a chapter speaks of it.
-MISHAPS = {"Lost quorum": lose_two_machines, "A full store": fill_the_store}
+MISHAPS = {
+    "Replace a member": lose_the_fourth_member,
+    "Lost quorum": lose_two_machines,
+    "A full store": fill_the_store,
+}
 
 
 @pytest.mark.integration

@@ -49,10 +49,23 @@ def test_make_run_takes_other_ports() -> None:
 
 def test_the_manual_has_commands_for_each_part_of_an_operators_life() -> None:
     parts = [
-        "Install", "TLS", "Start", "Snapshots", "Change the members",
+        "Install", "TLS", "Start", "Snapshots", "Add a member", "Replace a member",
         "Upgrade", "Roll back", "Lost quorum", "A full store",
     ]  # fmt: skip
     assert [each for each in operators_chapters() if each in parts] == parts
+
+
+def test_no_procedure_picks_output_apart() -> None:
+    scripts = [block.script for blocks in operators_chapters().values() for block in blocks]
+    assert [each for each in scripts if re.search(r"\|\s*(grep|cut|sed|awk)\b", each)] == []
+
+
+def test_the_manual_names_every_finding_of_the_verdict() -> None:
+    page = (DOCS / "monitoring.md").read_text()
+    sources = [*(ROOT / "zetcd/health").glob("*.py"), ROOT / "zetcd/ctl/status.py"]
+    codes = {code for each in sources for code in re.findall(r'Finding\("(.+?)"', each.read_text())}
+    assert len(codes) > 10
+    assert sorted(each for each in codes if f"`{each}`" not in page) == []
 
 
 def test_the_manual_names_every_port_of_its_configuration() -> None:

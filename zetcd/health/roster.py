@@ -66,10 +66,8 @@ def roster_of(view: ClusterView) -> Roster:
         lead = None
     # A member that is behind may not know the newest change of the members; the leader does.
     seen = _by_reports(view, reports) if lead is None else _by_leader(lead)
-    names = {each.id: each.name for each in view.members}
     members = [
-        _member(each, names.get(each.id), reports.get(each.id), leader, has_lag=lead is not None)
-        for each in seen
+        _member(each, view, reports.get(each.id), leader, has_lag=lead is not None) for each in seen
     ]
     members.sort(key=lambda each: (not each.name, each.name, each.id))
     return Roster(
@@ -98,8 +96,9 @@ def _by_reports(view: ClusterView, reports: dict[int, MemberReport]) -> list[Fol
 
 
 def _member(
-    seen: Follower, name: str | None, report: MemberReport | None, leader: int, *, has_lag: bool
+    seen: Follower, view: ClusterView, report: MemberReport | None, leader: int, *, has_lag: bool
 ) -> MemberHealth:
+    name = next((each.name for each in view.members if each.id == seen.id), None)
     condition = None if report is None else report.condition
     state = _state(seen, report, has_started=name != "" or report is not None)
     return MemberHealth(
@@ -108,7 +107,7 @@ def _member(
         state=state,
         is_leader=seen.id == leader,
         is_learner=seen.is_learner,
-        version=report.version if report else "",
+        version=report.version if report else dict(view.versions).get(seen.id, ""),
         lag=seen.lag if has_lag and seen.is_heard else None,
         store_bytes=condition.store_bytes if condition else None,
         quota_bytes=condition.quota_bytes if condition else None,

@@ -76,3 +76,5 @@ class ClusterView(Message, frozen=True, tag=254):
     reports: tuple[MemberReport, ...] = ()
     #: The other members that this one reaches, including those of versions that send no report.
     reached: tuple[NodeID, ...] = ()
+    #: The version that each member was last known to run.
+    versions: tuple[tuple[NodeID, str], ...] = ()

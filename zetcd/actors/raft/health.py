@@ -23,8 +23,7 @@ from zetcd.scalars import Index, NodeID, Term
 _INTERVAL_SECONDS: Final = 0.5
 #: A report is used for this time, or for two election timeouts if that is longer.
 _FRESH_SECONDS: Final = 2.0
-#: After this time without a report, a member that is still connected is taken for an earlier version.
-_FORGET_SECONDS: Final = 10.0
+_WITHOUT_REPORTS: Final = ("0.1.0", "0.2.0")
 #: A follower is behind if it lacks what was committed this long ago.
 _BEHIND_SECONDS: Final = 5.0
 _ELECTIONS_SECONDS: Final = 900.0
@@ -83,19 +82,22 @@ class HealthExchange:
         if core is None:
             own = MemberReport(self._node_id, self._name, __version__)
             return ClusterView(self._cluster_id, own)
-        kept = now - max(_FORGET_SECONDS, self._fresh_seconds)
-        self._reports = {each: held for each, held in self._reports.items() if held[1] > kept}
-        fresh = [each for each, at in self._reports.values() if now - at <= self._fresh_seconds]
-        heard, members = self._peers.connected(now), self._peers.table.table.members
+        since = now - self._fresh_seconds
+        self._reports = {each: held for each, held in self._reports.items() if held[1] >= since}
+        heard, table = self._peers.connected(now), self._peers.table.table
         # Followers of earlier versions do not talk to each other: only the connection shows them.
         connected = [
             each.id
-            for each in members
-            if each.id not in self._reports and self._links.is_connected(each.id)
+            for each in table.versions
+            if each.release in _WITHOUT_REPORTS and self._links.is_connected(each.id)
         ]
-        own = self._report(core, heard, now)
         return ClusterView(
-            self._cluster_id, own, members, tuple(fresh), tuple(sorted({*heard, *connected}))
+            self._cluster_id,
+            self._report(core, heard, now),
+            table.members,
+            tuple(report for report, _ in self._reports.values()),
+            tuple(sorted({*heard, *connected})),
+            tuple((each.id, each.release) for each in table.versions),
         )
 
     def _report(self, core: RawNode, heard: frozenset[NodeID], now: float) -> MemberReport:
