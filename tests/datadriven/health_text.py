@@ -9,7 +9,7 @@ A line is a name and any of these words:
     unheard     it runs, and the leader does not hear it
     unreached   it runs, and the judging member does not reach it
     lag=N  stalled=SECONDS  elections=N  restarts=N  fsync=MS  store=PERCENT  expires=DAYS
-    alarm=NAME,NAME  version=V  url=URL
+    alarm=NAME,NAME  version=V  url=URL  keyless=N  required
 """
 
 from __future__ import annotations
@@ -70,6 +70,8 @@ class Described:
             self.number("fsync"),
             (("peer cert-file", expires),) if self.has("expires") else (),
             (("apply-0", self.number("restarts")),),
+            self.number("keyless"),
+            self.has("required"),
         )
         followers = [each.follower() for each in lines if each is not self]
         return MemberReport(

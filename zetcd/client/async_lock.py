@@ -37,7 +37,7 @@ class AsyncLeaseSession:
         self._client = client
         self.lease_id = lease_id
         self.ttl = ttl
-        #: Set once the lease has ended: nothing that hangs on it is owned any more.
+        #: Set once the lease has expired: nothing that hangs on it is owned any more.
         self.lost = asyncio.Event()
         self._on_lost = on_lost
         self._expiry = expiry
@@ -76,7 +76,7 @@ class AsyncLeaseSession:
 
     @property
     def is_lost(self) -> bool:
-        """Whether the lease has ended, or may have."""
+        """Whether the lease has expired, or may have."""
         return self.lost.is_set() or time.monotonic() >= self._expiry
 
     async def close(self) -> None:
@@ -143,10 +143,10 @@ class AsyncLock:
         """Wait until the lock is held.
 
         Raises:
-            SessionExpired: the lease ended while waiting.
+            SessionExpired: the lease expired while waiting.
         """
         if self._session.is_lost:
-            raise SessionExpired("the lease has ended")
+            raise SessionExpired("the lease has expired")
         client = self._session._client
         try:
             self._own = await client.run(recipe.acquire(self._contender))
@@ -203,7 +203,7 @@ class AsyncElection:
         """Wait until this candidate leads; ``value`` is what it says to others.
 
         Raises:
-            SessionExpired: the lease ended while waiting.
+            SessionExpired: the lease expired while waiting.
         """
         contender = Contender(self._name, self._session.lease_id)
         client = self._session._client

@@ -104,14 +104,14 @@ def acquire(contender: Contender, value: bytes = b"") -> Generator[Step, StepRes
     """Queue up and wait until the name is owned.
 
     Raises:
-        SessionExpired: the lease ended while waiting.
+        SessionExpired: the lease expired while waiting.
     """
     own, is_owner = yield from _enqueue(contender, value)
     if not is_owner:
         yield from _wait_for_predecessors(contender, own.fencing_token)
         present = yield from _read(get(contender.key))
         if not present.kvs or present.kvs[0].create_revision != own.fencing_token:
-            raise SessionExpired("the lease ended while waiting")
+            raise SessionExpired("the lease expired while waiting")
     return own
 
 

@@ -34,6 +34,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *_alarms(roster),
         *(each for member in roster.members for each in _of_member(member, roster)),
         *_space(roster),
+        *_encryption(roster),
         *_disks(roster),
         *_restarts(roster),
         *_certificates(roster, now),
@@ -194,6 +195,21 @@ def _space(roster: Roster) -> Iterator[Finding]:
         text = f"The store of {label(fullest)} uses {percent} % of its quota."
         step = Step("Delete keys, shorten auto-compaction-retention, or raise quota-backend-bytes.")
         yield Finding("space-low", Severity.WARNING, text, (step,), _ids(full))
+
+
+def _encryption(roster: Roster) -> Iterator[Finding]:
+    count = max(each.condition.members_without_key for each in roster.reports.values())
+    if count:
+        lacking = counted(count, "member is", "members are")
+        text = f"The log cannot be encrypted: {lacking} not known to have the key."
+        steps = (
+            Step(
+                "Find them as encryption_waits_for, at a member that has the key:", "zetcd status"
+            ),
+            Step("Give each the encryption-key-file, and restart one after the other."),
+        )
+        severity = Severity.CRITICAL if roster.waits_for_keys else Severity.NOTE
+        yield Finding("encryption-waits", severity, text, steps)
 
 
 def _disks(roster: Roster) -> Iterator[Finding]:

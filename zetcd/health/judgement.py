@@ -84,7 +84,7 @@ def _writes(roster: Roster) -> Writes:
         return Writes.UNKNOWN if lead is None else Writes.STOPPED
     if lead is not None and lead.stalled_seconds >= STALLED_SECONDS:
         return Writes.STOPPED
-    return Writes.REFUSED if roster.alarms else Writes.WORK
+    return Writes.REFUSED if roster.alarms or roster.waits_for_keys else Writes.WORK
 
 
 def _working(roster: Roster, status: Status, tolerated: int) -> str:
@@ -114,6 +114,8 @@ def _working(roster: Roster, status: Status, tolerated: int) -> str:
 
 def _failing(roster: Roster, writes: Writes) -> str:
     name, voters = printable(roster.own.name), len(roster.voters)
+    if writes is Writes.REFUSED and not roster.alarms:
+        return f"Writes through {name} are refused: they could not be encrypted."
     if writes is Writes.REFUSED:
         alarms = " and ".join(sorted({each.alarm.name for each in roster.alarms}))
         return f"Writes are refused because of an alarm: {alarms}."

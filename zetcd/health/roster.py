@@ -51,9 +51,11 @@ class Roster(NamedTuple):
             report = self.own
         return report.condition.alarms
 
-    def having(self, state: MemberState) -> list[MemberHealth]:
-        """Return the members in one state."""
-        return [each for each in self.members if each.state is state]
+    @property
+    def waits_for_keys(self) -> bool:
+        """Whether the judging member refuses writes until the others have the encryption key."""
+        condition = self.own.condition
+        return condition.requires_encryption and condition.members_without_key > 0
 
 
 def roster_of(view: ClusterView) -> Roster:

@@ -22,6 +22,10 @@ class NodeCondition(Message, frozen=True, tag=253):
     certificates: tuple[tuple[str, int], ...] = ()
     #: Each actor that restarted in the last 15 minutes, and how often.
     restarts: tuple[tuple[str, int], ...] = ()
+    #: Members whose missing key keeps the log unencrypted.
+    members_without_key: int = 0
+    #: It refuses writes while there are such members.
+    requires_encryption: bool = False
 
 
 class Follower(Message, frozen=True):

@@ -20,6 +20,7 @@ _ALARMS: Final = "etcd_debugging_server_alarms"
 _STORE: Final = "etcd_mvcc_db_total_size_in_use_in_bytes"
 _FSYNC: Final = "etcd_disk_wal_fsync_duration_seconds"
 _CERTIFICATES: Final = "zetcd_certificate_expiry_time_seconds"
+_WITHOUT_KEY: Final = "zetcd_encryption_members_without_key"
 _FSYNC_SECONDS: Final = 60.0
 #: One slow fdatasync of an idle member makes no slow disk.
 _FSYNCS_MIN: Final = 10
@@ -35,6 +36,7 @@ class NodeHealth:
         """Start without a view."""
         self._name = printable(config.name)
         self._quota_bytes = config.quota_bytes() or 0
+        self._requires_encryption = config.encryption_required
         self._view_seconds_max = _VIEW_SECONDS_MAX + config.raft_tick_seconds()
         self._view: tuple[ClusterView, float] | None = None
         self._fsync_seconds = Recent(_FSYNC_SECONDS)
@@ -72,12 +74,14 @@ class NodeHealth:
     ) -> NodeCondition:
         alarms: list[AlarmMember] = []
         certificates: dict[str, int] = {}
-        store_bytes = 0
+        store_bytes = without_key = 0
         for each in figures:
             if each.name == _ALARMS:
                 alarms.append(AlarmMember(int(each.labels[0], 16), AlarmType[each.labels[1]]))
             elif each.name == _STORE:
                 store_bytes = int(each.value)
+            elif each.name == _WITHOUT_KEY:
+                without_key = int(each.value)
             elif each.name == _FSYNC:
                 self._fsync_seconds.note(each.value, now)
                 self._fsync_count.note(sum(each.counts), now)
@@ -94,6 +98,8 @@ class NodeHealth:
             int(1000 * self._fsync_seconds.growth / fsyncs) if fsyncs >= _FSYNCS_MIN else 0,
             tuple(sorted(certificates.items())),
             tuple((name, int(each.growth)) for name, each in self._restarts.items() if each.growth),
+            without_key,
+            self._requires_encryption,
         )
 
 
