@@ -124,7 +124,7 @@ def _id_of(cli: Cli, text: str, complaint: str) -> int:
             raise
         # The exit code is the one that this argument had before names were taken.
         raise bad_arguments(
-            f"cannot look up {quote(text)} as a name: {error}; as an ID it is a {complaint}"
+            f"cannot look up the name {quote(text)}: {error}; if it is no name: {complaint}"
         ) from error
     named = [each.id for each in members if text and each.name == text]
     if number is not None and (not named or any(each.id == number for each in members)):

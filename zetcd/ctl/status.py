@@ -14,7 +14,7 @@ import msgspec
 from zetcd.ctl.cli import Cli, command, duration, emit
 from zetcd.ctl.exits import Exit
 from zetcd.ctl.printer import unsupported
-from zetcd.errors import Code, UnknownMessage, ZetcdError
+from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
 from zetcd.health import Finding, Severity, Status, Step, Verdict, most_informed, unknown
 from zetcd.health.text import verdict_text
 from zetcd.health.verdict import EXIT_CODES
@@ -22,7 +22,7 @@ from zetcd.health.words import printable
 
 #: Members report twice a second.
 POLL_SECONDS: Final = 0.5
-_TOO_OLD: Final = "it gives no verdict: that needs zetcd 0.3.0 or later"
+_TOO_OLD: Final = "it is not zetcd 0.3.0 or later."
 
 
 class Answer(NamedTuple):
@@ -49,7 +49,7 @@ def _ask(cli: Cli, endpoint: str) -> Answer:
         with cli.connected(options) as client:
             return Answer(endpoint, client.health())
     except ZetcdError as error:
-        is_old = isinstance(error, UnknownMessage) or error.code is Code.UNIMPLEMENTED
+        is_old = isinstance(error, (NotCapable, UnknownMessage)) or error.code is Code.UNIMPLEMENTED
         return Answer(endpoint, None, _TOO_OLD if is_old else str(error))
 
 
@@ -103,14 +103,15 @@ def status(cli: Cli, *, check: bool, wait: float | None) -> int:
 
 def _wait_until_healthy(cli: Cli, seconds: float) -> list[Answer]:
     """Return the last answers; says on stderr what it waits for."""
-    deadline, said = time.monotonic() + seconds, ""
+    deadline = time.monotonic() + seconds
+    said: set[str] = set()
     while True:
         answers = survey(cli)
         verdict = concluded(answers)
         if verdict.status is Status.HEALTHY or time.monotonic() >= deadline:
             return answers
         reason = verdict.findings[0].text if verdict.findings else verdict.summary
-        if reason != said:
+        if reason not in said:
             sys.stderr.write(f"Waiting: {printable(reason)}\n")
-            said = reason
+            said.add(reason)
         time.sleep(POLL_SECONDS)

@@ -23,7 +23,7 @@ from zetcd.scalars import Index, NodeID, Term
 _INTERVAL_SECONDS: Final = 0.5
 #: A report is used for this time, or for two election timeouts if that is longer.
 _FRESH_SECONDS: Final = 2.0
-_WITHOUT_REPORTS: Final = ("0.1.0", "0.2.0")
+_WITHOUT_REPORTS: Final = ("", "0.1.0", "0.2.0")
 #: A follower is behind if it lacks what was committed this long ago.
 _BEHIND_SECONDS: Final = 5.0
 _ELECTIONS_SECONDS: Final = 900.0
@@ -86,10 +86,11 @@ class HealthExchange:
         self._reports = {each: held for each, held in self._reports.items() if held[1] >= since}
         heard, table = self._peers.connected(now), self._peers.table.table
         # Followers of earlier versions do not talk to each other: only the connection shows them.
+        reporting = {each.id for each in table.versions if each.release not in _WITHOUT_REPORTS}
         connected = [
             each.id
-            for each in table.versions
-            if each.release in _WITHOUT_REPORTS and self._links.is_connected(each.id)
+            for each in table.members
+            if each.name and each.id not in reporting and self._links.is_connected(each.id)
         ]
         return ClusterView(
             self._cluster_id,
