@@ -16,7 +16,8 @@ from zetcd.ctl.printer import LeaderMoved, MemberAdded, MemberChange
 from zetcd.ctl.replace import replace_member
 from zetcd.errors import ZetcdError
 
-_ID_DIGITS: Final = 16
+#: From this length on, a hexadecimal number is taken for an id without a look at the members.
+_ID_DIGITS_MIN: Final = 13
 
 
 @click.group("member", cls=CtlGroup, short_help="Membership related commands")
@@ -115,7 +116,7 @@ def _id_of(cli: Cli, text: str, complaint: str) -> int:
         number = parse_uint(text, 16)
     except ValueError as error:
         reason = str(error)
-    if number is not None and len(text) == _ID_DIGITS:
+    if number is not None and len(text) >= _ID_DIGITS_MIN:
         return number
     try:
         members = cli.client.member_list().members

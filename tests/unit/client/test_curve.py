@@ -77,7 +77,7 @@ def test_an_asyncio_client_is_told_too(files: Path) -> None:
 
 def test_keys_at_a_port_that_speaks_clear_text(files: Path) -> None:
     with ScriptedServer() as member, Client(member.endpoint, options=options(files)) as client:
-        with pytest.raises(NotConnected, match=r"clear text, and keys were given \(cacert\)"):
+        with pytest.raises(NotConnected, match=r"unencrypted, and keys were given \(cacert\)"):
             client.put(b"k", b"v")
         assert "clear text" in misdirected([member.endpoint], has_keys=True)
 
