@@ -103,8 +103,8 @@ CONSENSUS: Final = (
         (
             Edit(
                 _PERSISTENCE,
-                "return handed.term != r.term or handed.vote != r.vote",
-                "return handed.term != r.term",
+                "            or handed.vote != r.vote\n",
+                "",
             ),
         ),
     ),

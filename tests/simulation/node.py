@@ -329,7 +329,7 @@ class SimulatedNode:
         self._links = SimulatedLinks(
             self._network, self.node_id, self.known_peers, lambda: self.wake(RAFT)
         )
-        return raft_actor.RaftActor(setting, self._links, self._rng)
+        return raft_actor.RaftActor(setting, self._links, self._rng, 1 + int(self.world.now * 1000))
 
     def encoded(self, batch: ProposalBatch) -> bytes:
         """Return a batch as the gateways of this machine write it."""

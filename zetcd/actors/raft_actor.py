@@ -9,6 +9,7 @@ disk; then the wal, which releases the attached answers; then apply; then answer
 from __future__ import annotations
 
 import random
+import time
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
@@ -20,6 +21,7 @@ from zetcd.actors.raft.answer_route import AnswerRoute
 from zetcd.actors.raft.apply_feed import ApplyFeed
 from zetcd.actors.raft.figures import RaftFigures, status_answer
 from zetcd.actors.raft.health import HealthExchange
+from zetcd.actors.raft.history_log import HistoryLog
 from zetcd.actors.raft.liveness import LivenessCheck
 from zetcd.actors.raft.log_release import RaftLogRelease
 from zetcd.actors.raft.lost_log import how_to_rejoin
@@ -92,7 +94,9 @@ from zetcd.runtime.mailbox import Address
 from zetcd.runtime.peers.links import (
     KIND_CONTROL,
     KIND_JOIN,
+    KIND_OTHER_CLUSTER,
     KIND_SNAPSHOT,
+    PeerFrame,
     PeerLinks,
     ZmqPeerLinks,
 )
@@ -153,14 +157,16 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
         routes=PeerRoutes.of(config),
     )
     rng = random.Random()  # noqa: S311 - spreads election timeouts, protects no secret
-    return RaftActor(setting, links, rng), (links.inlet,)
+    return RaftActor(setting, links, rng, time.time_ns() // 1_000_000), (links.inlet,)
 
 
 class RaftActor(Actor):
     """Drives one `RawNode`. Until wal and apply have both said where they stand there is no core."""
 
-    def __init__(self, setting: ActorSetting, links: PeerLinks, rng: random.Random) -> None:
-        """Start without a core; it is built once `WalState` and `ApplyState` are here."""
+    def __init__(
+        self, setting: ActorSetting, links: PeerLinks, rng: random.Random, started_ms: int = 0
+    ) -> None:
+        """Start without a core, at ``started_ms`` since 1970; `WalState` and `ApplyState` build it."""
         super().__init__(setting.mailbox, setting.clock)
         self._config = config = setting.config
         #: Of the inbox, and as many frames of peers: bounds the time between two ticks.
@@ -169,6 +175,9 @@ class RaftActor(Actor):
         self._log = structlog.get_logger()
         self._links = links
         self._peers = Peers(config, links, self.clock.now(), self._tell_supervisor)
+        self._peers.await_core()
+        self._started_ms = started_ms
+        self._history_log = HistoryLog(config)
         self._new_log = NewLogNotice(self._peers, self.mailbox, config, self.clock.now())
         self._node_id: NodeID = config.member_id()
         self._versions = PeerVersions(lambda news: self.mailbox.send(APPLY, news), self._node_id)
@@ -202,7 +211,10 @@ class RaftActor(Actor):
             RaftStatusRequest: self._on_status,
             LivenessAnswer: self._liveness.answered,
         }
-        self._handlers: dict[type[Message], Callable[[Any], None]] = {
+        self._handlers = self._message_handlers()
+
+    def _message_handlers(self) -> dict[type[Message], Callable[[Any], None]]:
+        return {
             Appended: self._on_appended,
             Applied: self._on_applied,
             WalState: self._on_wal_state,
@@ -267,6 +279,7 @@ class RaftActor(Actor):
         core.tick()
         self._release.tell(core)
         self._report_health(core, now)
+        self._history_log.check(core, now)
         self._new_log.tell(core, self._info, now)
 
     def _report_health(self, core: RawNode, now: float) -> None:
@@ -287,30 +300,38 @@ class RaftActor(Actor):
             if frame.kind == KIND_JOIN:
                 applied = 0 if core is None else core.status().applied
                 peers.answer_join(frame.body, applied, now)
-                continue
-            if not peers.heard(frame.sender, now):
-                continue
-            self._figures.received(frame.sender, len(frame.body), now)
-            if frame.kind == KIND_SNAPSHOT:
-                self.mailbox.send(SNAPSHOT, SnapshotFrame(frame.sender, bytes(frame.body)))
-                continue
-            is_control = frame.kind == KIND_CONTROL
-            # Only the decoding is forgiven: the same exceptions from the core would be a defect.
-            try:
-                message = (_PEER_CONTROL if is_control else _PEER_RAFT).decode(frame.body)
-            except DECODE_ERRORS as error:
-                peers.malformed(frame.sender, error)
-                continue
-            self._versions.heard(frame, message, now)
-            if is_control:
-                self._on_peer_control(message)
-            elif core is not None and type(message) is InstallSnapshot:
-                self._on_offer(core, message)
-            elif core is not None:
-                self._figures.answered(message, frame.sender, now)
-                core.step(message)
-        if core is not None and (core.lost_index or core.stranger):
+            elif frame.kind == KIND_OTHER_CLUSTER:
+                peers.meet_other_cluster(frame)
+            elif peers.heard(frame.sender, now):
+                self._figures.received(frame.sender, len(frame.body), now)
+                self._on_frame(core, frame, now)
+        if core is not None and core.lost_index:
             raise LogLost(how_to_rejoin(core))
+
+    def _on_frame(self, core: RawNode | None, frame: PeerFrame, now: float) -> None:
+        if frame.kind == KIND_SNAPSHOT:
+            if core is None or not core.is_foreign(frame.sender):
+                self.mailbox.send(SNAPSHOT, SnapshotFrame(frame.sender, bytes(frame.body)))
+            return
+        is_control = frame.kind == KIND_CONTROL
+        # Only the decoding is forgiven: the same exceptions from the core would be a defect.
+        try:
+            message = (_PEER_CONTROL if is_control else _PEER_RAFT).decode(frame.body)
+        except DECODE_ERRORS as error:
+            self._peers.malformed(frame.sender, error)
+            return
+        if core is None:
+            return
+        if is_control:
+            if self._peers.is_of_history(core, frame.sender, message, now):
+                self._on_peer_control(message)
+        elif type(message) is InstallSnapshot:
+            self._on_offer(core, message)
+        else:
+            self._figures.answered(message, frame.sender, now)
+            core.step(message)
+        if not core.is_foreign(frame.sender):
+            self._versions.heard(frame, message, now)
 
     def _perform(self, ready: Ready) -> None:
         """Do the effects of one `Ready` in the documented order."""
@@ -392,9 +413,11 @@ class RaftActor(Actor):
         if wal is None or apply is None:
             return
         start = RaftStart.of(wal, apply)
-        options = raft_options(self._config, self._rng)
+        options = raft_options(self._config, self._rng, self._started_ms)
         self._core = RawNode(options, start, self._rng)
         self._core.set_awaited(is_awaited=self._feed.is_watched)
+        self._history_log.check(self._core, self.clock.now())
+        self._peers.core_started(self._core)
         self._reads.core_started(self._core)
         self._release.core_started(self._core)
         # Free the tail: the core holds it now.
@@ -459,6 +482,8 @@ class RaftActor(Actor):
 
     def _on_offer(self, core: RawNode, offer: InstallSnapshot) -> None:
         """Let the bytes be fetched first, if they are needed; the core hears of it when they are here."""
+        if not core.admits(offer):
+            return
         if core.needs_snapshot(offer.snapshot):
             self.mailbox.send(SNAPSHOT, SnapshotFetch(self._peers.with_addresses(offer)))
         else:

@@ -112,7 +112,7 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
             unsafe_no_fsync=config.unsafe_no_fsync,
         ),
     )
-    if storage.is_pristine and config.initial_cluster_state == "new":
+    if storage.is_pristine and config.initial_cluster_state == "new" and config.identity is None:
         storage.append([founding_append(config)])
     log.info(
         "log recovered",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from datetime import datetime
 from itertools import combinations
 from typing import Final
 
@@ -70,6 +71,21 @@ def validate(config: Config, *, is_member: bool = False) -> tuple[Problem, ...]:
 def validate_founder(config: Config) -> tuple[Problem, ...]:
     """Return what is wrong with who a member is, and with the cluster that it founds."""
     return (*_check_names(config), *_check_membership(config))
+
+
+def _check_founding_until(config: Config) -> Iterator[Problem]:
+    text = config.raft.founding_until
+    try:
+        is_valid = not text or datetime.fromisoformat(text).tzinfo is not None
+    except ValueError:
+        is_valid = False
+    if not is_valid:
+        yield Problem(
+            "raft.founding-until",
+            shown(text),
+            "is not a time with a time zone",
+            'write it like "2027-01-31T00:00:00Z"',
+        )
 
 
 def _check_timings(config: Config) -> Iterator[Problem]:
@@ -366,6 +382,7 @@ def _check_safeguards(config: Config) -> Iterator[Problem]:
 _CHECKS: Final[tuple[Callable[[Config], Iterable[Problem]], ...]] = (
     _check_names,
     _check_timings,
+    _check_founding_until,
     _check_clear_text,
     _check_urls,
     _check_ports,

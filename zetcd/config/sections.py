@@ -52,6 +52,12 @@ class RaftConfig:
     messages_per_turn_max: int = setting(256, "messages", low=1, high=65_536)
     #: Bytes of one frame between peers. It must hold an append with one entry beyond ``append-bytes-max``.
     peer_frame_bytes_max: int = setting(16 * MIB, "bytes", low=64 * KIB, high=256 * MIB)
+    #: How long a founder without a log listens for a running cluster that lists it, before it founds a new one.
+    #: A member that has lost its disk then joins that cluster instead. Longer is safer, and delays a first start.
+    founding_wait: float = setting(0.5, "s", low=0, high=3600)
+    #: After this time (such as ``2027-01-31T00:00:00Z``), a member without a log never founds a cluster: it joins
+    #: one, as with ``initial-cluster-state = "existing"``. Empty = it may always found one.
+    founding_until: str = setting("")
     #: Niceness of the raft process. A negative value, where the system allows it, puts raft first.
     nice: int = setting(-5, "niceness", low=-20, high=19)
 

@@ -1,8 +1,7 @@
 """Responsible for finding out who a node is that a running cluster was told of, from what its members say.
 
-As in etcd: the cluster must have been told of the node first (`member add`), and what the node's
-``initial-cluster`` says of the members must be what they say themselves. With ``join`` it says nothing of them.
-Then the node is the member that has its peer URLs, written as a name or as an address.
+As in etcd, the cluster must have been told of the node first (`member add`). The node is the member that has its
+peer URLs, written as a name or as an address. Its ``initial-cluster`` only says whom to ask, so it may be outdated.
 It may be of the cluster's version, which is the lowest one of its members, or one minor newer.
 Errors begin with etcd's words and end with what to do.
 
@@ -14,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from zetcd.config.membership_id import member_id_of
 from zetcd.errors import CannotJoin
 from zetcd.membership.same_places import NOTHING_KNOWN, Addresses, are_same_places
 from zetcd.messages.cluster import Member
@@ -78,16 +78,26 @@ def identify(
     reason = _difference(answer.members, joining, addresses)
     own_urls = joining.peer_urls
     own = [each for each in answer.members if are_same_places(each.peer_urls, own_urls, addresses)]
-    if own:
-        hint = "initial-cluster must name exactly these members"
-    else:
+    if not own:
         reason = reason or f"no member has the peer URLs of this node ({' '.join(own_urls)})"
         hint = _how_to_add(answer, joining)
-    if reason or not own:
         raise CannotJoin(f"error validating peerURLs {_shown(answer)}: {reason}. {hint}")
     _check_version(answers, version)
     peers = tuple((each.id, each.peer_urls) for each in answer.members)
     return Found(answer.cluster_id, own[0].id, peers)
+
+
+def is_own_cluster(answer: MembersAnswer, cluster_id: int, token: str) -> bool:
+    """Return whether a founder without a log has met its own cluster, which has served before.
+
+    Args:
+        answer: Of a running member.
+        cluster_id: That the founder's configuration would give a new cluster.
+        token: Its ``initial-cluster-token``. Another token asks for another cluster.
+    """
+    has_served = any(each.client_urls or each.native_urls for each in answer.members)
+    has_token = any(each.id == member_id_of(each.peer_urls, token) for each in answer.members)
+    return has_served and (answer.cluster_id == cluster_id or has_token)
 
 
 def _how_to_add(answer: MembersAnswer, joining: Joining) -> str:

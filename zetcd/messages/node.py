@@ -32,7 +32,7 @@ from zetcd.messages.lease import (
     LeaseRevokeRequest,
 )
 from zetcd.messages.limits import Budget, ExtendedLimitSetRequest, LimitSetRequest
-from zetcd.messages.raft import ConfChange, EntryType
+from zetcd.messages.raft import ConfChange, EntryType, Greeting
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit
 from zetcd.scalars import Index, NodeID, RequestID, Revision, Term, WatchID
 
@@ -460,6 +460,8 @@ class PeerIntroduction(Message, frozen=True, tag=218):
     report: MemberReport | None = None
     #: The sender's version of zetcd; empty before 0.3.0.
     release: str = ""
+    #: Which history the sender belongs to; None from versions 0.1.0 and 0.2.0.
+    greeting: Greeting | None = None
 
 
 class MembersQuery(Message, frozen=True, tag=205):
@@ -713,6 +715,8 @@ class PeerRejected(Message, frozen=True, tag=204):
     reason: str
     #: `zetcd.errors` number; 0 = none.
     error: int = 0
+    #: Which history the sender belongs to; None from versions 0.1.0 and 0.2.0.
+    greeting: Greeting | None = None
 
 
 #: Peer link, beside the raft messages proper.

@@ -3,6 +3,9 @@
 Every peer message names its ``sender``, its receiver ``to`` and the sender's ``term``. All of them
 may be lost, duplicated or re-ordered; raft tolerates each of these, but for a `ForwardProposal` that
 is duplicated: its proposals would be appended twice. Links over TCP lose frames and never repeat one.
+
+``stamp`` is the id of the sender's history, or its log id while the history has none; 0 from versions 0.1.0 and
+0.2.0. See `zetcd.raft.history`.
 """
 
 from __future__ import annotations
@@ -59,6 +62,70 @@ class Life(Message, frozen=True):
     restored_revision: int = 0
 
 
+class HistoryOrigin(IntEnum):
+    """How a history began."""
+
+    #: Version 0.1.0 or 0.2.0 began it, and did not record how.
+    UPGRADED = 0
+    #: With an empty store.
+    FOUNDED = 1
+    RESTORED = 2
+    IMPORTED = 3
+    #: By ``force-new-cluster``.
+    FORCED = 4
+
+
+class History(Message, frozen=True):
+    """Everything that follows from one founding, restore, import or forced new cluster (`zetcd.raft.history`)."""
+
+    #: Random, 64 bits; 0 = no leader has chosen it yet.
+    id: int = 0
+    origin: HistoryOrigin = HistoryOrigin.UPGRADED
+    #: Milliseconds since 1970; 0 = not known.
+    began_ms: int = 0
+    #: Id of the history that it was made from; 0 = none, or not known.
+    parent: int = 0
+    #: Of a forced one: the last index that it shares with its parent.
+    fork_index: Index = 0
+    #: Of a restored or imported one: SHA-256 of the content with which it began.
+    digest: bytes = b""
+    #: In which the id was chosen.
+    term: Term = 0
+    #: Pairs of member and log id: of all members when the id was chosen, and of the founders until then.
+    logs: tuple[tuple[NodeID, int], ...] = ()
+
+
+class Greeting(Message, frozen=True, tag=149):
+    """Tells which history the sender belongs to, so that the receiver knows whether to listen to it."""
+
+    sender: NodeID
+    to: NodeID
+    #: Always 0: terms of different histories do not compare.
+    term: Term
+    history: History
+    #: `Life.id`; the member id, if version 0.1.0 began the log.
+    log_id: int
+    #: The sender's commit index.
+    commit: Index = 0
+    #: The sender's log is new and holds at most the founders: it may join any history.
+    is_empty: bool = False
+    #: The sender's log has an entry of a leader.
+    has_begun: bool = False
+    #: The receiver is in the sender's member list.
+    lists_receiver: bool = False
+    wants_answer: bool = False
+
+
+class HistoryState(Message, frozen=True):
+    """What a member stores about histories, beside its log."""
+
+    history: History = History()
+    #: Of an older history that lists this member. An empty log then founds none, and one that has founded stops.
+    older: Greeting | None = None
+    #: Ids of the histories that an operator has dismissed: they are never taken for ``older``.
+    dismissed: tuple[int, ...] = ()
+
+
 class ConfState(Message, frozen=True):
     """The membership that the log has produced up to some index; both tuples are sorted."""
 
@@ -107,6 +174,7 @@ class PreVote(Message, frozen=True, tag=131):
     term: Term
     last_index: Index
     last_term: Term
+    stamp: int = 0
 
 
 class PreVoteResp(Message, frozen=True, tag=132):
@@ -121,6 +189,7 @@ class PreVoteResp(Message, frozen=True, tag=132):
     commit_term: Term = 0
     #: Of a refusal: the sender is mute, see `Life`.
     is_mute: bool = False
+    stamp: int = 0
 
 
 class Vote(Message, frozen=True, tag=133):
@@ -133,6 +202,7 @@ class Vote(Message, frozen=True, tag=133):
     last_term: Term
     #: Set in a leadership transfer: the receiver ignores its leader lease (thesis §3.10).
     is_transfer: bool = False
+    stamp: int = 0
 
 
 class VoteResp(Message, frozen=True, tag=134):
@@ -147,6 +217,7 @@ class VoteResp(Message, frozen=True, tag=134):
     commit_term: Term = 0
     #: Of a refusal: the sender is mute, see `Life`.
     is_mute: bool = False
+    stamp: int = 0
 
 
 class Append(Message, frozen=True, tag=135):
@@ -162,6 +233,7 @@ class Append(Message, frozen=True, tag=135):
     #: Nothing but the news of a commit, to a peer whose answers are not missing: wants no answer, unless
     #: the logs do not agree. Saves the follower's wal and the leader a turn for each commit.
     is_news: bool = False
+    stamp: int = 0
 
 
 class AppendResp(Message, frozen=True, tag=136):
@@ -176,6 +248,7 @@ class AppendResp(Message, frozen=True, tag=136):
     #: Rejected: where the follower's log may match, so that whole terms are skipped (Raft §5.3).
     hint_index: Index = 0
     hint_term: Term = 0
+    stamp: int = 0
 
 
 class Heartbeat(Message, frozen=True, tag=137):
@@ -193,6 +266,7 @@ class Heartbeat(Message, frozen=True, tag=137):
     admitted_index: Index = 0
     #: The sender admits new logs; a leader of version 0.1.0 does not know that there are any.
     admits_logs: bool = False
+    stamp: int = 0
 
 
 class HeartbeatResp(Message, frozen=True, tag=138):
@@ -211,6 +285,7 @@ class HeartbeatResp(Message, frozen=True, tag=138):
     agreed_index: Index = 0
     #: The `Life.id` of a mute sender; 0 = it counts.
     life: int = 0
+    stamp: int = 0
 
 
 class InstallSnapshot(Message, frozen=True, tag=139):
@@ -225,6 +300,7 @@ class InstallSnapshot(Message, frozen=True, tag=139):
     snapshot: SnapshotMetadata
     #: Where the bytes can be fetched; the actor that sends this fills it in, the core does not know.
     source_urls: tuple[str, ...] = ()
+    stamp: int = 0
 
 
 class TimeoutNow(Message, frozen=True, tag=140):
@@ -233,6 +309,7 @@ class TimeoutNow(Message, frozen=True, tag=140):
     sender: NodeID
     to: NodeID
     term: Term
+    stamp: int = 0
 
 
 class ForwardProposal(Message, frozen=True, tag=141):
@@ -243,6 +320,7 @@ class ForwardProposal(Message, frozen=True, tag=141):
     term: Term
     #: Pairs of entry type and data, in order.
     proposals: tuple[tuple[EntryType, bytes], ...]
+    stamp: int = 0
 
 
 class ForwardReadIndex(Message, frozen=True, tag=142):
@@ -255,6 +333,7 @@ class ForwardReadIndex(Message, frozen=True, tag=142):
     context: int
     #: Like an answer to a heartbeat: the sender follows this leader after its reads were asked for.
     acknowledges: bool = False
+    stamp: int = 0
 
 
 class ReadIndexResp(Message, frozen=True, tag=143):
@@ -266,6 +345,7 @@ class ReadIndexResp(Message, frozen=True, tag=143):
     context: int
     index: Index
     rejected: bool = False
+    stamp: int = 0
 
 
 class ForwardTransfer(Message, frozen=True, tag=144):
@@ -275,6 +355,7 @@ class ForwardTransfer(Message, frozen=True, tag=144):
     to: NodeID
     term: Term
     transferee: NodeID
+    stamp: int = 0
 
 
 class SnapshotFailed(Message, frozen=True, tag=146):
@@ -284,6 +365,7 @@ class SnapshotFailed(Message, frozen=True, tag=146):
     to: NodeID
     term: Term
     index: Index
+    stamp: int = 0
 
 
 class FounderQuery(Message, frozen=True, tag=147):
@@ -300,6 +382,8 @@ class FounderQuery(Message, frozen=True, tag=147):
     life: int
     #: Its `Life.restored_revision`: all founders must begin with the same store.
     restored_revision: int = 0
+    #: Its `History.digest`; empty if it was not restored, or by an old version.
+    digest: bytes = b""
 
 
 class FounderAnswer(Message, frozen=True, tag=148):
@@ -333,8 +417,8 @@ class StorageAppendResp(Message, frozen=True, tag=145):
     snapshot_index: Index = 0
 
 
-#: What one raft core may say to another (or, `StorageAppendResp`, to itself through its wal).
-PeerMessage = (
+#: What passes only within one history.
+StampedMessage = (
     PreVote
     | PreVoteResp
     | Vote
@@ -350,7 +434,6 @@ PeerMessage = (
     | ReadIndexResp
     | ForwardTransfer
     | SnapshotFailed
-    | FounderQuery
-    | FounderAnswer
-    | StorageAppendResp
 )
+#: What one raft core may say to another (or, `StorageAppendResp`, to itself through its wal).
+PeerMessage = StampedMessage | FounderQuery | FounderAnswer | Greeting | StorageAppendResp

@@ -8,7 +8,15 @@ messages to different targets may overtake each other.
 from __future__ import annotations
 
 from zetcd.messages.base import Message
-from zetcd.messages.raft import ConfState, HardState, Life, LogEntry, PeerMessage, SnapshotMetadata
+from zetcd.messages.raft import (
+    ConfState,
+    HardState,
+    HistoryState,
+    Life,
+    LogEntry,
+    PeerMessage,
+    SnapshotMetadata,
+)
 from zetcd.scalars import Index, NodeID, Term
 
 
@@ -25,6 +33,8 @@ class StorageAppend(Message, frozen=True, tag=150):
     responses: tuple[PeerMessage, ...] = ()
     #: None = unchanged.
     life: Life | None = None
+    #: None = unchanged. Durable before the rest.
+    history: HistoryState | None = None
 
 
 class Appended(Message, frozen=True, tag=151):
@@ -108,6 +118,7 @@ class WalState(Message, frozen=True, tag=156):
     #: Term of the entry before ``first_index``.
     previous_term: Term = 0
     life: Life = Life()
+    history: HistoryState = HistoryState()
 
 
 class ApplyState(Message, frozen=True, tag=157):

@@ -2,7 +2,8 @@
 
 One batch at the end of the log removes the others, as if this member had been elected and had committed it. So the
 member keeps its id, its cluster, its keys, revisions and leases, and no file is replaced. A loss of power leaves
-the batch whole or torn, and a torn one is cut at the next start: the member is alone, or everything is as before.
+the batch whole or torn, and a torn one is cut at the next start: the member is alone, or its log is as before.
+Its new history id is stored first, so in the second case the others ignore it until this is run again.
 
 If the store is ahead of the log, as after the death of all processes beside a slow disk, a checkpoint is made of the
 store first, and the log goes on from there.
@@ -16,6 +17,8 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from zetcd.apply.tables import load_conf_state, load_members
 from zetcd.config.loading import holds_log
 from zetcd.config.urls import PEER_SCHEMES, parse_url
@@ -26,6 +29,7 @@ from zetcd.mvcc.state import load_state
 from zetcd.offline.check.log_check import LogContent
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.check.store import open_store
+from zetcd.offline.history import forced_history
 from zetcd.offline.owner import as_owner_of
 from zetcd.offline.rebuild import Place, base_of, no_log, place_of, whole_log, why_doubtful
 from zetcd.raft import quorum
@@ -169,7 +173,7 @@ def _segment(paths: MemberPaths) -> Path:
 
 
 def _write(wal_dir: Path, log: LogContent, end: _End) -> None:
-    """Add what removes the others, in one batch."""
+    """Begin a new history, and add what removes the others in one batch."""
     options = LogOptions(cluster_id=log.cluster_id, member_id=log.member_id)
     with closing(open_log(OSFileSystem(), str(wal_dir), options)) as storage:
         newest = max(storage.hard_state.term, 0 if end.snapshot is None else end.snapshot.term)
@@ -180,4 +184,5 @@ def _write(wal_dir: Path, log: LogContent, end: _End) -> None:
             last_index=end.last_index,
             snapshot=end.snapshot,
         )
-        storage.append([append])
+        history = forced_history(storage, log.member_id, end.last_index, newest + 1)
+        storage.append([replace(append, history=history)])

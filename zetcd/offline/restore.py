@@ -21,9 +21,16 @@ from zetcd.errors import DataDirMismatch
 from zetcd.etcd_snapshot import Import, ImportOptions
 from zetcd.keys.encryption import keys_of_environment
 from zetcd.messages.cluster import Member
-from zetcd.messages.raft import FOUNDING_TERM, HardState, SnapshotMetadata
+from zetcd.messages.raft import (
+    FOUNDING_TERM,
+    HardState,
+    HistoryOrigin,
+    HistoryState,
+    SnapshotMetadata,
+)
 from zetcd.messages.storage import StorageAppend
 from zetcd.mvcc.state import StoreState, load_state, save_state
+from zetcd.offline.history import content_digest, restored_history
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.given_directories import take_directory
@@ -36,7 +43,12 @@ from zetcd.runtime.lmdb.checkpoint import LmdbSource
 _OF_THE_DISK: Final = ("lost+found",)
 
 
-def restore(config: Config, reader: BoltReader, options: ImportOptions) -> StoreState:
+def restore(
+    config: Config,
+    reader: BoltReader,
+    options: ImportOptions,
+    origin: HistoryOrigin = HistoryOrigin.RESTORED,
+) -> StoreState:
     """Make the data of a member from a snapshot file; returns where its store stands.
 
     Raises:
@@ -48,15 +60,22 @@ def restore(config: Config, reader: BoltReader, options: ImportOptions) -> Store
     def fill(tables: Path) -> LmdbBackend:
         return _imported(config, tables, reader, options)
 
-    return make_member(config, fill)
+    return make_member(config, fill, origin)
 
 
-def make_member(config: Config, fill: Callable[[Path], LmdbBackend]) -> StoreState:
+def make_member(
+    config: Config,
+    fill: Callable[[Path], LmdbBackend],
+    origin: HistoryOrigin = HistoryOrigin.RESTORED,
+    parent: int = 0,
+) -> StoreState:
     """Make the data of a member of a new cluster; returns where its store stands.
 
     Args:
         config: of the member.
         fill: makes its store in an empty directory: at `restored_index`, with the founders as members.
+        origin: how its history begins.
+        parent: id of the history that the store is from; 0 = not known.
 
     Raises:
         DataDirMismatch: one of its directories cannot be used, or is not empty.
@@ -72,7 +91,7 @@ def make_member(config: Config, fill: Callable[[Path], LmdbBackend]) -> StoreSta
     try:
         unfinished.touch()
         files.sync_directory(str(data_dir))
-        state = _make(config, data_dir, fill)
+        state = _make(config, data_dir, fill, origin, parent)
         unfinished.unlink()
         files.sync_directory(str(data_dir))
     except BaseException:
@@ -99,17 +118,24 @@ def _clear(directory: Path, *, is_made: bool) -> None:
                 each.unlink()
 
 
-def _make(config: Config, work: Path, fill: Callable[[Path], LmdbBackend]) -> StoreState:
+def _make(
+    config: Config,
+    work: Path,
+    fill: Callable[[Path], LmdbBackend],
+    origin: HistoryOrigin,
+    parent: int,
+) -> StoreState:
     tables = work / "tables"
     tables.mkdir(mode=0o700)
     backend = fill(tables)
     try:
         with backend.read() as transaction:
             state = load_state(transaction)
+            history = restored_history(origin, content_digest(transaction), parent)
         snapshot = _checkpoint(config, work, backend)
     finally:
         backend.close()
-    _log(config, snapshot, state.current_revision)
+    _log(config, snapshot, state.current_revision, history)
     shutil.rmtree(tables)
     return state
 
@@ -165,7 +191,7 @@ def _checkpoint(config: Config, work: Path, backend: LmdbBackend) -> SnapshotMet
     return files.make(LmdbSource(backend, map_bytes=config.map_bytes())).snapshot
 
 
-def _log(config: Config, snapshot: SnapshotMetadata, revision: int) -> None:
+def _log(config: Config, snapshot: SnapshotMetadata, revision: int, history: HistoryState) -> None:
     """Make a log that begins behind the checkpoint, as if a leader had sent it.
 
     It must not hold the founders' entries: a member that is added later would be sent them instead of the
@@ -183,6 +209,8 @@ def _log(config: Config, snapshot: SnapshotMetadata, revision: int) -> None:
     try:
         state = HardState(term=FOUNDING_TERM, vote=0, commit=snapshot.index)
         life = replace(storage.life, restored_revision=revision)
-        storage.append([StorageAppend(hard_state=state, snapshot=snapshot, life=life)])
+        storage.append(
+            [StorageAppend(hard_state=state, snapshot=snapshot, life=life, history=history)]
+        )
     finally:
         storage.close()

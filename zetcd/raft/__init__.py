@@ -50,6 +50,7 @@ Where to find what
     `persistence`  what must be durable before what    `log`              the log; `log_tail`, `term_runs`
     `progress`     what the leader knows of a peer     `quorum`, `inflights`
     `life`         new logs that must not count yet    `log_hold`         the log kept for snapshots on their way
+    `history`      which history a message belongs to; what happens when two meet
     `lone_member`  what leaves one member alone when the others are lost
     `fitness`      could this member lead, with its disk and its apply; `liveness`  do wal and apply answer
 

@@ -86,10 +86,21 @@ def campaign_by_timeout(r: Raft) -> None:
     """Start an election because no leader was heard (Raft §5.2)."""
     if not may_campaign(r):
         return
+    if r.is_alone and _commit_own_change(r):
+        return
     if r.options.pre_vote:
         _ask_for_pre_votes(r)
     else:
         _ask_for_votes(r, is_transfer=False)
+
+
+def _commit_own_change(r: Raft) -> bool:
+    """Commit a change that the only voter has on its disk; return whether there was one.
+
+    It may have told the new voter so before a crash, and must not win a term without that voter (`_result`).
+    """
+    changes = membership.uncommitted_changes(r)
+    return bool(changes) and changes[0].index <= r.log.durable and r.log.commit_to(changes[0].index)
 
 
 def _ask_for_pre_votes(r: Raft) -> None:
@@ -246,12 +257,20 @@ def _result(r: Raft) -> VoteResult:
     if r.answers.mute_voter and life.may_lead_alone(r):
         # The other one's answer may be here before the own vote is durable.
         return VoteResult.WON if r.votes.get(r.node_id) else VoteResult.PENDING
-    return quorum.vote_result(r.conf.voters, r.votes)
+    result = quorum.vote_result(r.conf.voters, r.votes)
+    if result is VoteResult.WON:
+        # Either of the two that a removal leaves may know that it is committed, and lead alone some day.
+        # So no term is won without both: it could win the same term again.
+        pair = membership.future_pair(r)
+        if any(not r.votes.get(each) and each != r.answers.mute_voter for each in pair):
+            return VoteResult.PENDING
+    return result
 
 
 def _lead(r: Raft) -> None:
     """Take office: an empty entry of the new term commits all before it (Raft §5.4.2, §8)."""
     r.become_leader()
+    r.open_changes = [entry.index for entry in membership.uncommitted_changes(r)]
     # By then every peer has said whether it is fit.
     r.fitness.next_try = r.fitness.now + r.options.election_ticks
     proposal.append_entries(r, ((EntryType.NORMAL, b""),))
@@ -279,13 +298,17 @@ def tick_leader_period(r: Raft) -> None:
 
 
 def _hears_quorum(r: Raft) -> bool:
-    """Return whether a majority was heard since the last call."""
-    active = {r.node_id}
+    """Return whether enough voters were heard since the last call to commit, or to admit a new log that can help."""
+    counting = {r.node_id}
+    recovering = 0
     for peer, progress in r.progress.items():
-        if progress.recent_active:
-            active.add(peer)
+        if progress.recent_active and not progress.life:
+            counting.add(peer)
+        elif progress.recent_active and not progress.is_learner:
+            recovering = peer
         progress.recent_active = False
-    return quorum.has_majority(r.conf.voters, active)
+    # A majority of the other voters admits it (`life.admission`).
+    return quorum.has_majority([each for each in r.conf.voters if each != recovering], counting)
 
 
 def request_transfer(r: Raft, target: NodeID) -> None:

@@ -14,7 +14,7 @@ Founding
         FounderQuery life=a  ────────────────────►
                              ◄──────────────────── FounderAnswer life=b accepted=a
 
-    A restored log has this way only, with founders that were restored to the same revision. Index and term do
+    A restored log has this way only, with founders that were restored to the same content. Index and term do
     not tell one backup from another, so a leader would add its entries to another store.
 
 Admission by a leader
@@ -38,7 +38,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from msgspec.structs import replace
 
 from zetcd.messages.raft import FOUNDING_TERM, AppendResp, EntryType, FounderAnswer, FounderQuery
-from zetcd.raft import membership, persistence, proposal, quorum
+from zetcd.raft import history, membership, persistence, proposal, quorum
 from zetcd.raft.progress import ProgressState
 
 if TYPE_CHECKING:
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
 class Answers:
     """What others have said of new logs: of this one, and of their own."""
 
-    __slots__ = ("admitted_index", "founders", "has_asked", "mute_voter", "stranger")
+    __slots__ = ("admitted_index", "founders", "has_asked", "mute_voter")
 
     def __init__(self) -> None:
         """Start with nobody asked."""
@@ -62,9 +62,6 @@ class Answers:
         self.mute_voter: NodeID = 0
         #: The leader of this term has admitted this log, which agrees with its own up to here; 0 = it has not.
         self.admitted_index: Index = 0
-        #: Member of a cluster that this log has founded a second time; 0 = none.
-        #: If set, the caller must end this member.
-        self.stranger: NodeID = 0
 
 
 class NewLog(NamedTuple):
@@ -95,13 +92,15 @@ def new_log(r: Raft) -> NewLog | None:
 
 
 def is_founding(r: Raft) -> bool:
-    """Return whether this log is mute, and holds and knows nothing but the founders."""
+    """Return whether this log is mute, holds nothing but the founders, and knows of no history that lists it."""
     log = r.log
     return (
         r.life.is_mute
         and log.last_term == FOUNDING_TERM
         and log.applying == log.committed == log.last_index
         and r.is_voter
+        and not r.histories.id
+        and r.histories.state.older is None
     )
 
 
@@ -122,7 +121,15 @@ def ask_founders(r: Raft) -> None:
 
 
 def _query(r: Raft, founder: NodeID) -> FounderQuery:
-    return FounderQuery(r.node_id, founder, 0, r.life.id, r.life.restored_revision)
+    digest = r.histories.state.history.digest if r.life.restored_revision else b""
+    return FounderQuery(r.node_id, founder, 0, r.life.id, r.life.restored_revision, digest)
+
+
+def _begins_alike(r: Raft, m: FounderQuery) -> bool:
+    """Return whether the asking log begins with the same store. Version 0.2.0 tells only the revision."""
+    digest = r.histories.state.history.digest
+    is_same = not digest or not m.digest or m.digest == digest
+    return is_same and m.restored_revision == r.life.restored_revision
 
 
 def ask_founders_first(r: Raft) -> None:
@@ -136,7 +143,7 @@ def handle_founder_query(r: Raft, m: FounderQuery) -> None:
     is_open = is_founding(r)
     if r.life.is_mute and not is_open:
         return
-    is_open = is_open and m.restored_revision == r.life.restored_revision
+    is_open = is_open and _begins_alike(r, m)
     is_accepted = is_open or dict(r.life.founders).get(m.sender) == m.life
     r.messages.append(
         FounderAnswer(r.node_id, m.sender, 0, r.life.id, m.life if is_accepted else 0)
@@ -157,30 +164,11 @@ def handle_founder_answer(r: Raft, m: FounderAnswer) -> None:
 def _found_if_accepted(r: Raft) -> None:
     if missing_founders(r):
         return
-    # A member that founds a cluster alone notes itself: nobody else can know this member yet.
-    founders = tuple(sorted(r.answers.founders.items())) or ((r.node_id, r.life.id),)
+    founders = tuple(sorted(r.answers.founders.items()))
     r.life = replace(r.life, is_mute=False, founders=founders)
+    history.found(r)
     r.say("founds the cluster")
     _take_turn(r)
-
-
-def note_change(r: Raft) -> None:
-    """Forget that this member has always been alone, durably with the entry that lets others in."""
-    if _has_always_been_alone(r):
-        r.life = replace(r.life, founders=())
-
-
-def _has_always_been_alone(r: Raft) -> bool:
-    return r.life.founders == ((r.node_id, r.life.id),)
-
-
-def is_stranger(r: Raft, sender: NodeID) -> bool:
-    """Return whether ``sender`` takes this member for one of its cluster, though this log never let anybody in.
-
-    Then an earlier log did. This one has founded the cluster a second time, with nobody to ask.
-    """
-    is_member = sender == r.node_id or sender in r.conf.learners
-    return _has_always_been_alone(r) and not is_member
 
 
 def _take_turn(r: Raft) -> None:

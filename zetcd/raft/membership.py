@@ -7,6 +7,7 @@ rather than when it is appended as in the thesis. What keeps this safe:
 * A leader proposes a change only after the one before it was committed and handed out, and after an
   entry of its own term was committed. So members differ by at most one change *from what is being
   committed*.
+* The old members commit nothing behind a change (`replication.maybe_commit`).
 * A member that has the entry of a newer change in its log knows, even after a restart, that the older
   one is committed: the message that brought the entry said so, and `persistence` writes the commit
   index together with it. And nobody campaigns before it has applied what it knows to be committed.
@@ -130,6 +131,23 @@ def has_unapplied_change(r: Raft) -> bool:
     return _has_change(r, r.log.committed, lambda _: True)
 
 
+def uncommitted_changes(r: Raft) -> list[LogEntry]:
+    """Return the changes in the log that are not known to be committed."""
+    log = r.log
+    low = max(log.committed + 1, r.conf_index + 1, log.tail.first_index)
+    entries = log.tail.slice(low, log.last_index + 1) if low <= log.last_index else []
+    return [entry for entry in entries if entry.type == EntryType.CONF_CHANGE]
+
+
+def future_pair(r: Raft) -> tuple[NodeID, ...]:
+    """Return the two voters that an uncommitted removal leaves; empty = the log has no such change."""
+    for entry in uncommitted_changes(r):
+        voters = next_conf_state(r.conf, decode_conf_change(entry.data)).voters
+        if len(voters) == 2 < len(r.conf.voters):
+            return voters
+    return ()
+
+
 def has_open_voters(r: Raft, mute_voter: NodeID) -> bool:
     """Return whether a change that was not handed out yet may let others than this member and ``mute_voter`` vote."""
     return _has_change(
@@ -167,6 +185,9 @@ def apply_change(r: Raft, entry: LogEntry) -> None:
     r.conf_index = entry.index
     change = decode_conf_change(entry.data)
     switch_to(r, next_conf_state(r.conf, change))
+    if r.open_changes:
+        r.open_changes = [index for index in r.open_changes if index > entry.index]
+        replication.maybe_commit(r)
 
 
 def switch_to(r: Raft, conf: ConfState) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Protocol, TypeAlias
 
-from zetcd.messages.raft import ConfState, HardState, Life, LogEntry, SnapshotMetadata
+from zetcd.messages.raft import ConfState, HardState, HistoryState, Life, LogEntry, SnapshotMetadata
 from zetcd.messages.storage import ApplyState, TermRun, WalState
 from zetcd.scalars import Index, NodeID, Term, Ticks
 
@@ -83,6 +83,11 @@ class RaftOptions:
     #: News of a commit wait for the next entries, or the next tick, unless somebody at the peer waits
     #: for them: spares every idle follower a turn for each commit.
     defers_news: bool = False
+    #: Random: the id that this core gives its history if it leads one that has none. 0 = it neither names
+    #: a history nor stamps its messages, like versions 0.1.0 and 0.2.0.
+    history_id: int = 0
+    #: When this core was started, in milliseconds since 1970: the beginning of a history that it founds.
+    started_ms: int = 0
 
     def __post_init__(self) -> None:
         """Refuse what cannot work."""
@@ -140,6 +145,8 @@ class RaftStart:
     conf_state: ConfState = field(default_factory=ConfState)
     #: Which log this is, and whether it may count.
     life: Life = field(default_factory=Life)
+    #: Which history it belongs to.
+    history: HistoryState = field(default_factory=HistoryState)
 
     @staticmethod
     def of(wal: WalState, apply: ApplyState) -> RaftStart:
@@ -156,4 +163,5 @@ class RaftStart:
             applied_term=apply.applied_term,
             conf_state=apply.conf_state,
             life=wal.life,
+            history=wal.history,
         )

@@ -25,10 +25,10 @@ from typing import TYPE_CHECKING
 
 from zetcd.messages.raft import HardState, StorageAppendResp
 from zetcd.messages.storage import StorageAppend
-from zetcd.raft import replication
+from zetcd.raft import history, replication
 
 if TYPE_CHECKING:
-    from zetcd.messages.raft import AppendResp, Life, PeerMessage, SnapshotMetadata
+    from zetcd.messages.raft import AppendResp, HistoryState, Life, PeerMessage, SnapshotMetadata
     from zetcd.raft.raft import Raft
     from zetcd.scalars import Index, NodeID, Term
 
@@ -43,6 +43,7 @@ class Persistence:
         "commit_wanted",
         "confirmed_count",
         "handed_count",
+        "handed_history",
         "handed_life",
         "handed_state",
         "is_turn_due",
@@ -52,11 +53,12 @@ class Persistence:
         "state_at_count",
     )
 
-    def __init__(self, durable_state: HardState, life: Life) -> None:
+    def __init__(self, durable_state: HardState, life: Life, history_state: HistoryState) -> None:
         """Start with nothing under way."""
-        #: Hard state and life as last handed to the wal.
+        #: Hard state, life and history as last handed to the wal.
         self.handed_state = durable_state
         self.handed_life = life
+        self.handed_history = history_state
         #: `StorageAppend` messages handed to the wal that carry a `StorageAppendResp`, ...
         self.handed_count = 0
         #: ... how many of those came back, ...
@@ -81,7 +83,12 @@ class Persistence:
 
     def _has_new_term(self, r: Raft) -> bool:
         handed = self.handed_state
-        return handed.term != r.term or handed.vote != r.vote or self.handed_life is not r.life
+        return (
+            handed.term != r.term
+            or handed.vote != r.vote
+            or self.handed_life is not r.life
+            or self.handed_history is not r.histories.state
+        )
 
     def is_state_durable(self, r: Raft) -> bool:
         """Whether the current term and vote are on the disk, and that this member may have a say."""
@@ -150,6 +157,7 @@ def take_storage_append(r: Raft) -> StorageAppend | None:
     hard_state = _take_hard_state(r, has_company=bool(entries) or snapshot is not None)
     # A new life is a new state, so there is a hard state beside it.
     life = r.life if r.life is not disk.handed_life else None
+    history_state = r.histories.state if r.histories.state is not disk.handed_history else None
     is_change = bool(entries) or hard_state is not None or snapshot is not None
     if not is_change and not disk.responses:
         return None
@@ -158,14 +166,15 @@ def take_storage_append(r: Raft) -> StorageAppend | None:
         disk.responses.insert(0, _confirmation(r, snapshot))
         disk.handed_count += 1
         is_new_pair = hard_state is not None and _pair(hard_state) != _pair(disk.handed_state)
-        if is_new_pair or life is not None:
+        if is_new_pair or life is not None or history_state is not None:
             disk.state_at_count = disk.handed_count
     if hard_state is not None:
         disk.handed_state = hard_state
     disk.handed_life = r.life
-    responses = tuple(disk.responses)
+    disk.handed_history = r.histories.state
+    responses = history.stamped(r, disk.responses)
     disk.responses = []
-    return StorageAppend(entries, hard_state, snapshot, responses, life)
+    return StorageAppend(entries, hard_state, snapshot, responses, life, history_state)
 
 
 def _pair(state: HardState) -> tuple[Term, NodeID]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from zetcd.messages.raft import EntryType, ForwardProposal, LogEntry
-from zetcd.raft import life, membership
+from zetcd.raft import membership
 from zetcd.raft.log_tail import ENTRY_OVERHEAD_BYTES
 from zetcd.raft.ready import Refusal
 
@@ -79,4 +79,4 @@ def append_entries(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> Non
     for entry in entries:
         if entry.type == EntryType.CONF_CHANGE:
             r.pending_conf_index = entry.index
-            life.note_change(r)
+            r.open_changes.append(entry.index)

@@ -17,6 +17,7 @@ from zetcd.messages.raft import (
     ForwardTransfer,
     FounderAnswer,
     FounderQuery,
+    Greeting,
     Heartbeat,
     HeartbeatResp,
     InstallSnapshot,
@@ -35,6 +36,7 @@ from zetcd.raft import (
     fitness,
     follower,
     heartbeat,
+    history,
     life,
     persistence,
     proposal,
@@ -43,6 +45,7 @@ from zetcd.raft import (
 )
 from zetcd.raft.applying import Applying
 from zetcd.raft.fitness import Fitness
+from zetcd.raft.history import Histories
 from zetcd.raft.inflights import Inflights
 from zetcd.raft.life import Answers
 from zetcd.raft.log import RaftLog
@@ -53,7 +56,7 @@ from zetcd.raft.read_only import ReadOnly
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from zetcd.messages.raft import ConfState, SnapshotMetadata
+    from zetcd.messages.raft import ConfState, SnapshotMetadata, StampedMessage
     from zetcd.messages.storage import LogRead
     from zetcd.raft.options import RaftOptions, RaftStart, RandomSource, Trace
     from zetcd.raft.ready import ReadState, Refusal, RefusedRead
@@ -89,6 +92,7 @@ class Raft:
         "election_timeout",
         "fitness",
         "heartbeat_elapsed",
+        "histories",
         "is_awaited",
         "leader",
         "life",
@@ -97,6 +101,7 @@ class Raft:
         "lost_index",
         "messages",
         "node_id",
+        "open_changes",
         "options",
         "pending_conf_index",
         "persistence",
@@ -132,7 +137,8 @@ class Raft:
         #: Leader of ``term``; 0 = not known.
         self.leader: NodeID = 0
         self.log = RaftLog(start, tail_bytes_max=options.log_tail_bytes_max)
-        self.persistence = Persistence(start.hard_state, start.life)
+        self.histories = Histories(options, start)
+        self.persistence = Persistence(start.hard_state, start.life, self.histories.state)
         #: Which log this is, and whether it may count; as durable as ``vote``.
         self.life = start.life
         self.answers = Answers()
@@ -144,10 +150,11 @@ class Raft:
         self.conf_index: Index = start.applied_index
         #: Leader only: no configuration change is accepted until this index is handed to apply.
         self.pending_conf_index: Index = 0
+        #: Leader only: indexes of the changes in the log that are not part of ``conf`` yet, ascending.
+        self.open_changes: list[Index] = []
 
         # --- clock ---
-        #: Follower, candidate: ticks since the leader was heard, or a vote given. Leader: since the
-        #: quorum was last checked, or a transfer began.
+        #: Ticks since the leader was heard or a vote given; of a leader, since a quorum check or a transfer.
         self.election_elapsed: Ticks = options.initial_election_elapsed
         self.heartbeat_elapsed: Ticks = 0
         #: Drawn anew at every change of role or term, so that split votes do not repeat (§5.2).
@@ -166,11 +173,9 @@ class Raft:
         #: Newest snapshot that can be sent; None = none yet.
         self.snapshot: SnapshotMetadata | None = start.snapshot if start.snapshot.index else None
 
-        #: What apply was given, and what it is to be given first.
         self.applying = Applying()
         self._load_what_apply_lacks(start)
-        #: The leader counts on entries up to here that this disk acknowledged and does not have; 0 =
-        #: none. Nothing repairs that: if it is set, the caller must end this member.
+        #: This disk acknowledged entries up to here and lacks them; 0 = none. If set, the caller must stop.
         self.lost_index: Index = 0
         self.read_only = ReadOnly(options.read_round_seed)
         self.fitness = Fitness()
@@ -232,6 +237,8 @@ class Raft:
         self.progress = {}
         self.transferee = 0
         self.pending_conf_index = 0
+        self.open_changes = []
+        self.histories.answers = {}
 
     def set_leader(self, leader: NodeID) -> None:
         """Note who leads; reads that wait for another leader's word are refused."""
@@ -342,6 +349,7 @@ def tick(r: Raft) -> None:
     """Advance the logical clock by one tick."""
     read_only.tick(r)
     fitness.tick(r)
+    history.tick(r)
     r.election_elapsed += 1
     if r.life.is_mute:
         life.ask_founders(r)
@@ -378,6 +386,12 @@ def _row(kind: type[M], handler: Callable[[Raft, M], None]) -> tuple[type, Handl
     return kind, cast("Handler", handler)
 
 
+def _handle_greeting(r: Raft, m: Greeting) -> None:
+    held = history.handle_greeting(r, m)
+    if held is not None:
+        step(r, held)
+
+
 #: The handler of each message, once the term has been dealt with. Every `PeerMessage` has a row.
 HANDLERS: Final[dict[type, Handler]] = dict(
     (
@@ -398,32 +412,30 @@ HANDLERS: Final[dict[type, Handler]] = dict(
         _row(ReadIndexResp, read_only.handle_read_index_resp),
         _row(FounderQuery, life.handle_founder_query),
         _row(FounderAnswer, life.handle_founder_answer),
+        _row(Greeting, _handle_greeting),
         _row(StorageAppendResp, persistence.handle_storage_append_resp),
     )
 )
 
 #: Messages that only the leader of their term sends.
 _FROM_LEADER: Final = frozenset({Append, Heartbeat, InstallSnapshot})
-#: Messages that are handled in any term.
-_IN_ANY_TERM: Final = frozenset({FounderQuery, FounderAnswer, StorageAppendResp})
 
 
 def step(r: Raft, message: PeerMessage) -> None:
-    """Consume one message: first its term (Raft §5.1), then what it says."""
+    """Consume one message: first its history, then its term (Raft §5.1), then what it says."""
     if message.to != r.node_id:
         return
-    if r.is_alone and life.is_stranger(r, message.sender):
-        r.answers.stranger = message.sender
-        return
     kind = type(message)
-    if r.life.is_mute and r.life.restored_revision and kind not in _IN_ANY_TERM:
-        # A member that leads or campaigns may have begun with another store.
-        return
-    if message.term != r.term and kind not in _IN_ANY_TERM:
+    if kind not in history.UNSTAMPED:
+        if not history.admits(r, cast("StampedMessage", message)):
+            return
+        if r.life.is_mute and r.life.restored_revision:
+            # Until all founders have accepted it, it is not known that they began with the same store.
+            return
         if message.term > r.term:
             if not _admit_newer_term(r, message):
                 return
-        elif not _admit_older_term(r, message):
+        elif message.term < r.term and not _admit_older_term(r, message):
             return
     HANDLERS[kind](r, message)
 

@@ -13,6 +13,7 @@ from zetcd.raft import (
     election,
     fitness,
     follower,
+    history,
     life,
     log_hold,
     persistence,
@@ -28,7 +29,14 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from zetcd.messages.node import Role
-    from zetcd.messages.raft import EntryType, InstallSnapshot, PeerMessage, SnapshotMetadata
+    from zetcd.messages.raft import (
+        EntryType,
+        Greeting,
+        HistoryState,
+        InstallSnapshot,
+        PeerMessage,
+        SnapshotMetadata,
+    )
     from zetcd.messages.storage import ApplyState, LogReadResp
     from zetcd.raft.options import RaftOptions, RaftStart, RandomSource, Trace
     from zetcd.raft.progress import Progress
@@ -124,6 +132,23 @@ class RawNode:
         """Note that messages to ``peer`` were probably lost: probe it before streaming on."""
         replication.report_unreachable(self._raft, peer)
 
+    def meet(self, sender: NodeID, greeting: Greeting | None, *, is_of_cluster: bool) -> None:
+        """Consume the greeting of a member's introduction; None = it runs version 0.1.0 or 0.2.0."""
+        r = self._raft
+        if not is_of_cluster:
+            history.meet_foreign(r, greeting or history.greeting_of_old_version(r, sender))
+        elif greeting is None:
+            history.meet_old_version(r, sender)
+        else:
+            step(r, greeting)
+
+    def admits(self, offer: InstallSnapshot) -> bool:
+        """Whether ``offer`` is of this history; if that is not known yet, the leader will offer again."""
+        is_admitted = history.admits(self._raft, offer)
+        # It must not be stepped later, without its bytes.
+        self._raft.histories.held.pop(offer.sender, None)
+        return is_admitted
+
     def needs_snapshot(self, snapshot: SnapshotMetadata) -> bool:
         """Whether the bytes of ``snapshot`` must be at hand before its `InstallSnapshot` is stepped."""
         return follower.needs_snapshot(self._raft, snapshot)
@@ -181,6 +206,8 @@ class RawNode:
         # probing a new peer or end this leader: it comes before the messages of the turn are made.
         apply, snapshot = applying.take_storage_apply(r)
         life.ask_founders_first(r)
+        if not r.histories.id and r.is_leader:
+            history.name_if_all_have_answered(r)
         read_only.start_round(r)
         replication.send_appends(r)
         # Last: it takes the entries, the hard state and the responses that all of the above made.
@@ -190,7 +217,7 @@ class RawNode:
             self._soft_state = soft_state
         return Ready(
             soft_state,
-            _drain(r.messages) if r.messages else (),
+            _drain_messages(r) if r.messages else (),
             append,
             snapshot,
             apply,
@@ -263,9 +290,31 @@ class RawNode:
         return self._raft.lost_index
 
     @property
-    def stranger(self) -> NodeID:
-        """A member of the cluster that this log has founded a second time; 0 = there is none."""
-        return self._raft.answers.stranger
+    def history(self) -> HistoryState:
+        """The own history, and an older one that lists this member."""
+        return self._raft.histories.state
+
+    @property
+    def must_stop(self) -> bool:
+        """Whether the own history was founded empty beside an older one, and that is durable."""
+        r = self._raft
+        return history.must_stop(r) and r.persistence.is_state_durable(r)
+
+    def foreign(self) -> tuple[Greeting, ...]:
+        """Return the greetings of the members of other histories that were heard lately."""
+        return tuple([each.greeting for each in self._raft.histories.foreign.values()])
+
+    def is_foreign(self, sender: NodeID) -> bool:
+        """Whether ``sender`` belongs to another history, by what it sent last."""
+        return sender in self._raft.histories.foreign
+
+    def greeting_for(self, peer: NodeID) -> Greeting:
+        """Return what this member tells ``peer`` about its history."""
+        return history.greeting_for(self._raft, peer)
+
+    def may_remove(self, greeting: Greeting | None) -> bool:
+        """Whether to believe the sender of ``greeting`` that this member was removed."""
+        return history.may_remove(self._raft, greeting)
 
     @property
     def is_conf_settled(self) -> bool:
@@ -320,6 +369,13 @@ def _drain(outbox: list[T]) -> tuple[T, ...]:
     """Return what is in ``outbox`` and empty it."""
     taken = tuple(outbox)
     outbox.clear()
+    return taken
+
+
+def _drain_messages(r: Raft) -> tuple[PeerMessage, ...]:
+    """Return the messages for peers, stamped, and empty their outbox."""
+    taken = history.stamped(r, r.messages)
+    r.messages.clear()
     return taken
 
 

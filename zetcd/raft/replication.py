@@ -267,11 +267,14 @@ def maybe_commit(r: Raft) -> bool:
     """Commit what a majority has on disk, this member included once its own disk has it.
 
     Only an entry of the own term commits by counting; older ones commit with it (Raft §5.4.2).
+    What follows a change of the members is committed by the new members, once the change has taken effect.
     """
     log = r.log
     index = quorum.committed_index([life.counted_index(r, voter) for voter in r.conf.voters])
     if index <= log.committed or log.term_at(index) != r.term:
         return False
+    if r.open_changes:
+        index = min(index, r.open_changes[0])
     return log.commit_to(index)
 
 

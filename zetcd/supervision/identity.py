@@ -3,7 +3,8 @@
     initial-cluster-state   the log on disk     who this node is
     any                     there is one        what the log says: configuration may have changed since
     (any, with ``join``)    there is none       what the members of the running cluster say
-    "new"                   there is none       what follows from the configuration
+    "new"                   there is none       the same, if a running cluster lists it within ``founding-wait``;
+                                                else what follows from the configuration
     "existing"              there is none       what the members of the running cluster say
 
 As in etcd, the ``initial-…`` settings count at the first start only. With ``"new"``, settings that
@@ -22,19 +23,22 @@ import traceback
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, NoReturn
 
 import structlog
 
 from zetcd.config import Config
+from zetcd.config.loading import holds_log
 from zetcd.config.tree import MemberIdentity
 from zetcd.config.urls import parse_initial_cluster
 from zetcd.errors import CannotJoin, ConfigError, Problem, WalCorruption, ZetcdError, error_of
 from zetcd.membership import Found, Joining, are_same_places, names_in
+from zetcd.membership.joining import is_own_cluster
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.name_lookup import NameLookups
-from zetcd.runtime.peers.member_query import ask_who_i_am
+from zetcd.runtime.peers.member_query import ask_who_i_am, look_for_cluster
 from zetcd.runtime.peers.routes import PeerRoutes
 from zetcd.runtime.peers.tunnel import carry_in_thread
 from zetcd.runtime.processes.process import die_with_parent
@@ -62,20 +66,47 @@ def identified(config: Config, stop: int, ask: Ask | None = None) -> Config | No
         CannotJoin: no running cluster takes this node in.
         WalCorruption: the log does not say whose it is.
     """
+    if _is_too_late_to_found(config):
+        config = replace(config, initial_cluster_state="existing")
     if config.initial_cluster_state != "existing":
         return _founder(config, stop)
     identity = log_identity(Path(config.wal_dir))
     if identity is None:
         found = _ask_in_child(lambda: (ask or _ask)(config), stop)
-        if found is None:
-            return None
-        identity = MemberIdentity(*found)
-        structlog.get_logger().info(
-            "joins a running cluster",
-            cluster_id=f"{identity.cluster_id:016x}",
-            member_id=f"{identity.member_id:016x}",
-        )
+        return None if found is None else _joined(config, found)
     return replace(config, identity=identity)
+
+
+def _joined(config: Config, found: Found) -> Config:
+    identity = MemberIdentity(*found)
+    structlog.get_logger().info(
+        "joins a running cluster",
+        cluster_id=f"{identity.cluster_id:016x}",
+        member_id=f"{identity.member_id:016x}",
+    )
+    return replace(config, identity=identity, initial_cluster_state="existing")
+
+
+def _is_too_late_to_found(config: Config) -> bool:
+    until = config.raft.founding_until
+    is_over = bool(until) and datetime.fromisoformat(until) <= datetime.now(UTC)
+    if not is_over or config.initial_cluster_state == "existing" or holds_log(config.wal_dir):
+        return False
+    structlog.get_logger().warning(
+        "this member has no log, and raft.founding-until has passed: it joins a cluster and founds none",
+        founding_until=until,
+    )
+    return True
+
+
+def _first_start(config: Config, stop: int) -> Config | None:
+    """Return ``config`` of a founder without a log, which may have lost it; None = it is to stop."""
+    if not config.raft.founding_wait:
+        return config
+    found = _ask_in_child(lambda: _look(config) or Found(0, 0), stop)
+    if found is None:
+        return None
+    return _joined(config, found) if found.member_id else config
 
 
 def _founder(config: Config, stop: int) -> Config | None:
@@ -87,7 +118,7 @@ def _founder(config: Config, stop: int) -> Config | None:
         return config
     configured = MemberIdentity(config.cluster_id(), config.member_id())
     if identity is None:
-        return config if _has_own_urls(config, stop) else None
+        return _first_start(config, stop) if _has_own_urls(config, stop) else None
     if identity == configured:
         return config
     structlog.get_logger().warning(
@@ -167,6 +198,18 @@ def _ask(config: Config) -> Found:
     if config.peer_tunnel is not None:
         carry_in_thread(config)
     return ask_who_i_am(_joining(config), config.listen_peer_urls, routes=PeerRoutes.of(config))
+
+
+def _look(config: Config) -> Found | None:
+    if config.peer_tunnel is not None:
+        carry_in_thread(config)
+    return look_for_cluster(
+        _joining(config),
+        config.listen_peer_urls,
+        lambda answer: is_own_cluster(answer, config.cluster_id(), config.initial_cluster_token),
+        seconds=config.raft.founding_wait,
+        routes=PeerRoutes.of(config),
+    )
 
 
 def _joining(config: Config) -> Joining:

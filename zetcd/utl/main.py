@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import sys
 import time
 from collections.abc import Iterable, Sequence
@@ -18,6 +19,7 @@ from zetcd.errors import ExitCode, ZetcdError
 from zetcd.etcd_snapshot import ImportOptions, hash_kv, status_of
 from zetcd.keys.encryption import EXPORT_NOTE, keys_of_environment
 from zetcd.offline.check.member_lock import MemberPaths
+from zetcd.offline.history import dismiss
 from zetcd.offline.lone_member import make_lone
 from zetcd.offline.restore import restore
 from zetcd.offline.stopped import defragment, export
@@ -219,6 +221,21 @@ def force_new_cluster(data_dir: Path, wal_dir: Path | None) -> None:
         f"{', '.join(made.removed_names())}\n"
         "Start it as before, then add new members: zetcdctl member add\n"
     )
+
+
+@root.command("dismiss-history")
+@click.argument("history_id", metavar="ID")
+@click.option("--data-dir", type=_DIRECTORY, required=True)
+@click.option("--wal-dir", type=_DIRECTORY, help="Of the log, if that is elsewhere.")
+def dismiss_history(history_id: str, data_dir: Path, wal_dir: Path | None) -> None:
+    """Make a stopped member ignore an older history that lists it, for good.
+
+    The member's log names the ID. Use this only if you founded the cluster again on purpose.
+    """
+    if not re.fullmatch("[0-9a-fA-F]{1,16}", history_id):
+        raise click.BadParameter(f"{history_id!r} is not 1 to 16 hex digits", param_hint="ID")
+    dismiss(MemberPaths.of_data_dir(data_dir, wal_dir), int(history_id, 16))
+    sys.stdout.write(f"Dismissed the history {history_id}. Start the member as before\n")
 
 
 @root.command("version")

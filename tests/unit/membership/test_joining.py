@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from zetcd.config.membership_id import member_id_of
 from zetcd.errors import CannotJoin
 from zetcd.membership import Joining, identify
+from zetcd.membership.joining import is_own_cluster
 from zetcd.messages.cluster import Member
 from zetcd.messages.node import MembersAnswer
 
@@ -41,25 +43,30 @@ def test_a_node_that_the_cluster_was_not_told_of_is_told_what_to_do() -> None:
     assert "zetcdctl member add b --peer-urls=tcp://h:2,tcp://h:3" in e.value.detail
 
 
-ELSEWHERE = r"PeerURLs: no match found for existing member \(1, \[tcp://h:9\]\)"
-SAME_NUMBER = r"PeerURLs: no match found for existing member \(8, \[tcp://h:8\]\)"
-
-
 @pytest.mark.parametrize(
-    ("members", "text"),
-    [
-        ((OLD, NEW, Member(8, "d", ("tcp://h:8",))), "member count is unequal"),
-        ((Member(1, "a", ("tcp://h:9",)), NEW), ELSEWHERE),
-        ((OLD, Member(8, "d", ("tcp://h:8",))), SAME_NUMBER),
-        ((NEW,), "member count is unequal"),
-    ],
-    ids=["one more", "one elsewhere", "another one", "one less"],
+    "members",
+    [(OLD, NEW, Member(8, "d", ("tcp://h:8",))), (Member(1, "a", ("tcp://h:9",)), NEW), (NEW,)],
+    ids=["one more", "one elsewhere", "one less"],
 )
-def test_what_is_configured_must_be_what_the_members_say(
-    members: tuple[Member, ...], text: str
-) -> None:
+def test_an_outdated_initial_cluster_keeps_no_member_out(members: tuple[Member, ...]) -> None:
+    found = identify([answer(*members)], CLUSTER)
+    assert (found.member_id, len(found.peers)) == (NEW.id, len(members))
+
+
+def test_a_node_that_is_no_member_is_told_how_the_member_lists_differ() -> None:
+    text = r"PeerURLs: no match found for existing member \(8, \[tcp://h:8\]\)"
     with pytest.raises(CannotJoin, match=rf"error validating peerURLs .*: {text}\. "):
-        identify([answer(*members)], CLUSTER)
+        identify([answer(OLD, Member(8, "d", ("tcp://h:8",)))], CLUSTER)
+
+
+def test_a_founder_joins_only_a_cluster_that_has_served_and_has_its_token() -> None:
+    urls = ("tcp://h:1",)
+    waiting = Member(member_id_of(urls, "token"), "a", urls)
+    serving = Member(waiting.id, "a", urls, client_urls=("http://h:2379",))
+    assert is_own_cluster(answer(serving), 0xD, "token")
+    assert is_own_cluster(answer(serving), 0xC, "another")
+    assert not is_own_cluster(answer(serving), 0xD, "another")
+    assert not is_own_cluster(answer(waiting), 0xC, "token")
 
 
 def test_members_of_two_clusters_are_none() -> None:

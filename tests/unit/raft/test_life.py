@@ -118,30 +118,6 @@ def test_a_lone_founder_counts_at_once() -> None:
     assert node.is_leader
 
 
-def test_a_lone_founder_finds_out_that_an_earlier_log_had_let_others_in() -> None:
-    node = founder(1)
-    persist(node)
-    node.step(HeartbeatResp(2, 1, 2))
-    assert node.stranger == 2
-
-
-def test_a_lone_founder_takes_nobody_for_a_stranger_once_a_change_is_in_its_log() -> None:
-    node = founder(1)
-    persist(node)
-    node.tick()
-    persist(node)
-    assert (
-        node.propose([(EntryType.CONF_CHANGE, encode(ConfChange(ConfChangeType.ADD_NODE, 2)))])
-        is None
-    )
-    ready = node.ready()
-    assert ready.append is not None
-    # In one write, so that no crash can separate them.
-    assert (ready.append.entries[-1].type, ready.append.life) == (EntryType.CONF_CHANGE, Life(MINE))
-    node.step(HeartbeatResp(2, 1, 2))
-    assert node.stranger == 0
-
-
 def test_a_founder_that_refuses_or_is_silent_keeps_the_log_mute() -> None:
     node = founder()
     persist(node)

@@ -12,6 +12,7 @@ How it works
     liveness        asks whether wal and apply answer, and tells the core
     log_release     how much of the log may be deleted
     new_log         logs which members a member without a leader waits for
+    history_log     logs the histories that have met, in the words of history_text; stops a member that must yield
     lost_log        logs that this member's log was lost, and how to join again
     health          exchanges health reports with the other members
     figures         what raft measures

@@ -1,4 +1,4 @@
-"""Responsible for telling people for whom a member waits that serves nobody, and what to type.
+"""Explains what a member waits for that serves nobody, and what to type. Never advises to delete data.
 
 The log says it of a member with a new log, and the gateways, for ``/readyz``, of every one without a leader.
 When a new log counts is decided in `zetcd.raft.life`; here are only the words.
@@ -12,6 +12,7 @@ import structlog
 from msgspec.structs import replace
 
 from zetcd.actors.actor import gateway_addresses
+from zetcd.actors.raft.history_text import describe, dismiss_command
 from zetcd.actors.raft.peers import Peers
 from zetcd.config import Config
 from zetcd.messages.node import LeaderInfo, Role
@@ -29,8 +30,13 @@ _FOUNDERS_MISSING: Final = (
     "waits for founding members: the first election begins when each of them has been heard"
 )
 _FOUNDERS_MEND: Final = (
-    "start them. If one cannot be started: stop all members, remove their data directories, start them with "
-    "an initial-cluster without it, and add it later (member add)"
+    "start them, and check that their peer URLs resolve and can be reached. If the cluster has served before, "
+    "keep every data directory: one of them may hold the only copy. Only if it has never served, and a member "
+    "cannot be started: found it in new data directories, with an initial-cluster without that member"
+)
+_OLDER_HISTORY: Final = (
+    "this member's log is new, but a history that lists it exists already: it founds no second one. "
+    "It has no vote until a leader of that history has sent it everything, and there is no leader"
 )
 _NO_LEADER: Final = (
     "this member has lost its data directory: its log is new, but the cluster knows an older one. "
@@ -44,8 +50,9 @@ _RESTORED_ALONE: Final = (
     "this member was restored from a backup, and other members have other data: it serves nobody"
 )
 _RESTORED_ALONE_MEND: Final = (
-    "to go back to the backup, stop the other members and restore the same file there, with the same options. "
-    "To join the running cluster instead, remove this member's data directory and start it again"
+    "to go back to the backup, stop the other members and restore the same file there, with the same options, "
+    "into new data directories. To join the running cluster instead, move this member's data directory aside "
+    "and start it again"
 )
 _NOT_ADMITTED: Final = (
     "this member's log is new, and the leader has not admitted it yet: it has no vote"
@@ -62,6 +69,7 @@ class NewLogNotice:
     def __init__(self, peers: Peers, mailbox: Mailbox, config: Config, now: float) -> None:
         """Wait a while before the first word; ``peers`` know the names, ``mailbox`` leads to the gateways."""
         self._peers = peers
+        self._config = config
         self._log = structlog.get_logger()
         self._next_word = now + _PATIENCE_SECONDS
         self._mailbox = mailbox
@@ -82,6 +90,16 @@ class NewLogNotice:
         self._next_word = now + _INTERVAL_SECONDS
         if core.leader:
             self._log.warning(_NOT_ADMITTED, leader=f"{core.leader:016x}", mend=_NOT_ADMITTED_MEND)
+        elif (older := core.history.older) is not None:
+            dismiss = dismiss_command(self._config, older.history)
+            self._log.warning(
+                _OLDER_HISTORY,
+                member=f"{older.sender:016x}",
+                its_history=describe(older.history),
+                its_commit_index=older.commit,
+                mend=f"{_NO_LEADER_MEND}. To found an empty cluster all the same, stop that member "
+                f"and this one, and run {dismiss}",
+            )
         elif waiting.restored_revision and waiting.refusing:
             others = self._names(waiting.refusing)
             self._log.warning(_RESTORED_ALONE, others=others, mend=_RESTORED_ALONE_MEND)
@@ -107,9 +125,14 @@ class NewLogNotice:
     def facts(self, core: RawNode) -> tuple[tuple[str, str], ...]:
         """Return whether the log counts and, if not, for whom it waits; for `zetcd status`."""
         waiting = core.new_log()
+        history = ("history", f"{core.history.history.id:016x}")
         if waiting is None:
-            return (("log", "counts"),)
-        return (("log", "new"), ("waits_for", " ".join(self._names(waiting.missing)) or "a leader"))
+            return (history, ("log", "counts"))
+        return (
+            history,
+            ("log", "new"),
+            ("waits_for", " ".join(self._names(waiting.missing)) or "a leader"),
+        )
 
     def _names(self, members: tuple[NodeID, ...]) -> tuple[str, ...]:
         known = {each.id: each.name for each in self._peers.table.table.members}

@@ -23,6 +23,7 @@ from zetcd.config import Config
 from zetcd.config.urls import PEER_SCHEMES, is_secure, parse_url
 from zetcd.errors import MemberRemoved
 from zetcd.membership import AddressBook, PeerTable
+from zetcd.messages.base import Message
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
 from zetcd.messages.node import (
@@ -31,21 +32,26 @@ from zetcd.messages.node import (
     MemberTable,
     NameFound,
     NamesWanted,
+    PeerControl,
     PeerIntroduction,
     PeerJoin,
     PeerRejected,
 )
-from zetcd.messages.raft import InstallSnapshot
-from zetcd.runtime.peers.links import KIND_CONTROL, KIND_JOIN, PeerLinks
+from zetcd.messages.raft import Greeting, InstallSnapshot
+from zetcd.raft.raw_node import RawNode
+from zetcd.runtime.peers.links import KIND_CONTROL, KIND_JOIN, KIND_RAFT, PeerFrame, PeerLinks
 from zetcd.scalars import Index, NodeID
 from zetcd.version import API_VERSION
 
 _JOIN_DECODER: Final = UnionDecoder(PeerJoin)
+_CONTROL_DECODER: Final = UnionDecoder(PeerControl)
 
 #: What peers do wrong is logged at most this often: they go on doing it with every heartbeat.
 _COMPLAINT_INTERVAL_SECONDS: Final = 5.0
 #: Send this member's address again and again to a member that has been silent for this time.
 _INTRODUCTION_INTERVAL_SECONDS: Final = 1.0
+#: A member that has just become reachable is sent it within this time.
+_NEW_LINK_SECONDS: Final = 0.05
 #: The shortest time between two messages that tell a member that it was removed.
 _REJECTION_INTERVAL_SECONDS: Final = 0.5
 #: How long and how often the last commit is resent to a removed member, so that it learns of its removal.
@@ -101,16 +107,57 @@ class Peers:
         self._leaving: dict[NodeID, tuple[Member, float]] = {}
         self._next_farewell = now
         self._next_introduction = now + _INTRODUCTION_INTERVAL_SECONDS
+        self._next_link_check = self._next_introduction
+        #: Knows which history this member belongs to; see `await_core`.
+        self._core: RawNode | None = None
+        self._awaits_core = False
         #: The members that were sent this member's address since they became reachable.
         self._greeted: set[NodeID] = set()
-        #: What they were told, encoded.
-        self._greeting = b""
+        #: What they were told.
+        self._introduction: PeerIntroduction | None = None
         self._next_rejection = now
         self._next_answer = now
         #: Frames that could not be decoded since they were last complained of, and the last one.
         self._malformed_count = 0
         self._malformed_last = ""
         self._next_complaint = 0.0
+
+    def await_core(self) -> None:
+        """Tell other members nothing until `core_started`: without a greeting they would assume an old version."""
+        self._awaits_core = True
+
+    def core_started(self, core: RawNode) -> None:
+        """Greet other members in the name of ``core``."""
+        self._core, self._awaits_core = core, False
+        self._next_link_check = 0.0
+
+    def _greeting_for(self, peer: NodeID) -> Greeting | None:
+        return None if self._core is None else self._core.greeting_for(peer)
+
+    def is_of_history(self, core: RawNode, sender: NodeID, message: Message, now: float) -> bool:
+        """Return whether to handle a control message. A member of another history is told which one this is."""
+        if isinstance(message, PeerRejected):
+            return core.may_remove(message.greeting)
+        if isinstance(message, PeerIntroduction) and message.peer_urls:
+            core.meet(sender, message.greeting, is_of_cluster=True)
+            if core.is_foreign(sender) and message.greeting is not None:
+                self._greet_foreign(core.greeting_for(sender), message.peer_urls, now)
+        return not core.is_foreign(sender)
+
+    def meet_other_cluster(self, frame: PeerFrame) -> None:
+        """Take a control frame of another cluster that has a member with this one's id."""
+        try:
+            message = _CONTROL_DECODER.decode(frame.body)
+        except DECODE_ERRORS:
+            return
+        if self._core is not None and isinstance(message, PeerIntroduction) and message.peer_urls:
+            self._core.meet(frame.sender, message.greeting, is_of_cluster=False)
+
+    def _greet_foreign(self, greeting: Greeting, urls: tuple[str, ...], now: float) -> None:
+        if now >= self._next_rejection:
+            self._next_rejection = now + _REJECTION_INTERVAL_SECONDS
+            addresses = self._addresses_of_stranger(urls, now)
+            self._links.send_once(addresses, greeting.to, encode(greeting), kind=KIND_RAFT)
 
     # --- who and where ----------------------------------------------------------------------------
 
@@ -131,7 +178,9 @@ class Peers:
     def introduced(self, introduction: PeerIntroduction) -> MemberTable | None:
         """Take a member's own word; return whom to send to, None = as before."""
         is_connected = self._links.is_connected(introduction.sender)
-        if not self.table.introduce(introduction, is_connected=is_connected):
+        if not self.table.introduce(
+            replace(introduction, greeting=None), is_connected=is_connected
+        ):
             return None
         self._log.info(
             "a member has sent its address",
@@ -217,7 +266,10 @@ class Peers:
     def connected(self, now: float) -> frozenset[NodeID]:
         """Return the members that were heard within an election timeout."""
         since = now - self._config.election_timeout / 1000
-        return frozenset(each for each, at in self.heard_at.items() if at >= since)
+        heard = frozenset(each for each, at in self.heard_at.items() if at >= since)
+        return (
+            heard if self._core is None else heard - {each.sender for each in self._core.foreign()}
+        )
 
     def heard(self, sender: NodeID, now: float) -> bool:
         """Note that a frame of ``sender`` is here; return whether to look at it."""
@@ -234,16 +286,22 @@ class Peers:
         A member that is heard may still send to the address of an earlier process of this member.
         This member may listen there, too.
         """
-        if now < self._next_introduction:
+        if now < self._next_link_check or self._awaits_core:
             return
-        self._next_introduction = now + _INTRODUCTION_INTERVAL_SECONDS
-        frame = encode(replace(self._own_introduction(), release=__version__))
-        if frame != self._greeting:
-            self._greeting = frame
+        self._next_link_check = now + _NEW_LINK_SECONDS
+        is_due = now >= self._next_introduction
+        if is_due:
+            self._next_introduction = now + _INTRODUCTION_INTERVAL_SECONDS
+        own = replace(self._own_introduction(), release=__version__)
+        if own != self._introduction:
+            self._introduction = own
             self._greeted.clear()
         for member in self.table.members():
-            if member.id != self._node_id and self._needs_introduction(member.id, now):
-                self._links.send(member.id, frame, kind=KIND_CONTROL)
+            if member.id != self._node_id and self._needs_introduction(
+                member.id, now, is_due=is_due
+            ):
+                introduction = replace(own, greeting=self._greeting_for(member.id))
+                self._links.send(member.id, encode(introduction), kind=KIND_CONTROL)
 
     def _own_introduction(self) -> PeerIntroduction:
         """Return where this member is by its configuration, and by its log if that says something else."""
@@ -255,9 +313,11 @@ class Peers:
             return PeerIntroduction(self._node_id, logged)
         return PeerIntroduction(self._node_id, configured, logged)
 
-    def _needs_introduction(self, node_id: NodeID, now: float) -> bool:
-        """Say whether a member may not know where this one is."""
-        is_silent = now - self.heard_at.get(node_id, 0.0) >= _INTRODUCTION_INTERVAL_SECONDS
+    def _needs_introduction(self, node_id: NodeID, now: float, *, is_due: bool) -> bool:
+        """Return whether a member may not know where this one is; a silent one only if ``is_due``."""
+        is_silent = (
+            is_due and now - self.heard_at.get(node_id, 0.0) >= _INTRODUCTION_INTERVAL_SECONDS
+        )
         if not self._links.is_connected(node_id):
             self._greeted.discard(node_id)
             return is_silent
@@ -267,11 +327,11 @@ class Peers:
 
     def _reject(self, sender: NodeID, now: float) -> None:
         member = self.table.removed(sender)
-        if member is None or now < self._next_rejection:
+        if member is None or now < self._next_rejection or self._awaits_core:
             return
         self._next_rejection = now + _REJECTION_INTERVAL_SECONDS
         reason = f"member {sender:016x} was removed from cluster {self._config.cluster_id():016x}"
-        rejected = PeerRejected(reason, MemberRemoved.number)
+        rejected = PeerRejected(reason, MemberRemoved.number, greeting=self._greeting_for(sender))
         urls = self._addresses_of_stranger(member.peer_urls, now)
         self._links.send_once(urls, sender, encode(rejected), kind=KIND_CONTROL)
 

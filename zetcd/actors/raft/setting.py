@@ -14,7 +14,7 @@ from zetcd.raft.ready import Refusal
 _ROUND_SEED_BITS: Final = 62
 
 
-def raft_options(config: Config, rng: random.Random) -> RaftOptions:
+def raft_options(config: Config, rng: random.Random, started_ms: int = 0) -> RaftOptions:
     """Return the core's options.
 
     The ids of read rounds begin anywhere: one that was used before the data directory was lost, and whose
@@ -41,6 +41,8 @@ def raft_options(config: Config, rng: random.Random) -> RaftOptions:
         reads_waiting_max=raft.reads_waiting_max,
         apply_lag_entries_max=config.apply.lag_entries_max,
         defers_news=True,
+        history_id=config.start_id,
+        started_ms=started_ms,
     )
 
 

@@ -18,10 +18,11 @@ from itertools import pairwise, takewhile
 from typing import Final, NoReturn
 
 from zetcd.errors import DataDirMismatch, DiskFailed, InvariantViolation, WalCorruption
-from zetcd.messages.raft import HardState, Life, LogEntry, SnapshotMetadata
+from zetcd.messages.raft import HardState, HistoryState, Life, LogEntry, SnapshotMetadata
 from zetcd.messages.storage import StorageAppend, WalState
 from zetcd.runtime.files.disk_errors import described
 from zetcd.runtime.files.durable import File, FileSystem
+from zetcd.runtime.files.history_file import read_history_state, remove_history, write_history_state
 from zetcd.runtime.files.log_reader import LogReader, Segment
 from zetcd.runtime.files.log_scan import (
     PREPARED_NAME,
@@ -101,6 +102,8 @@ class LogStorage:
         self.written_bytes = 0
         #: Bytes of the torn batch that recovery cut, 0 = the log ended cleanly.
         self.cut_bytes = 0
+        #: Which history this log belongs to.
+        self.history = HistoryState()
 
     # --- state ---------------------------------------------------------------------------------
 
@@ -168,6 +171,7 @@ class LogStorage:
             first_index=first_index,
             previous_term=previous_term,
             life=index.life,
+            history=self.history,
         )
 
     def _tail(self) -> tuple[LogEntry, ...]:
@@ -214,6 +218,8 @@ class LogStorage:
         assert not self._is_sync_due, "the batch before this one is not synced"
         newest, is_needed = self._index.hard_state, False
         for append in appends:
+            if append.history is not None:
+                self._write_history(append.history)
             is_needed = is_needed or bool(append.entries) or append.snapshot is not None
             is_needed = is_needed or append.life is not None
             if append.hard_state is not None:
@@ -234,6 +240,16 @@ class LogStorage:
         assert self._is_sync_due, "nothing was written"
         self._sync(self._current_file())
         self._is_sync_due = False
+
+    def _write_history(self, state: HistoryState) -> None:
+        is_synced = not self._options.unsafe_no_fsync
+        try:
+            write_history_state(
+                self._filesystem, self._directory, self.life.id, state, is_synced=is_synced
+            )
+        except OSError as error:
+            self._fail(error)
+        self.history = state
 
     def _write(self, records: Sequence[Record]) -> None:
         draft = draft_batch(records)
@@ -434,8 +450,10 @@ class LogStorage:
         if end is None:
             # What an earlier log of this member has promised is not known: it must not count yet.
             self._index.life = Life(self._options.salt() or 1, is_mute=True)
+            remove_history(self._filesystem, self._directory)
             self._begin(0, Cursor(0, 1, 0))
             return
+        self.history = read_history_state(self._filesystem, self._directory, self.life.id)
         self._continue(end)
 
     def _settle_prepared(self, end: SegmentEnd | None) -> None:

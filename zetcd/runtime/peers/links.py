@@ -40,6 +40,8 @@ KIND_CONTROL: Final = 2
 KIND_JOIN: Final = 3
 #: Body is for the snapshot actor: see `zetcd.runtime.peers.snapshot_lanes`.
 KIND_SNAPSHOT: Final = 4
+#: Never sent: what the receiver makes of a `KIND_CONTROL` frame for its member id from another cluster.
+KIND_OTHER_CLUSTER: Final = 256
 
 #: Frames that wait in an urgent lane: some seconds of heartbeats and answers.
 _URGENT_FRAMES_MAX: Final = 4_096
@@ -184,7 +186,8 @@ def peer_lane(
     # Without IMMEDIATE, frames for a dead peer would pile up and reach it long after they made sense.
     socket.setsockopt(zmq.IMMEDIATE, int(is_immediate))
     socket.setsockopt(zmq.RECONNECT_IVL, 50)
-    socket.setsockopt(zmq.RECONNECT_IVL_MAX, 1_000)
+    # Short: a member that comes back empty must be reached within `RaftConfig.founding_wait`.
+    socket.setsockopt(zmq.RECONNECT_IVL_MAX, 150)
     # A link that went dead without a word (pulled cable) is torn down and made anew.
     socket.setsockopt(zmq.HEARTBEAT_IVL, 1_000)
     socket.setsockopt(zmq.HEARTBEAT_TIMEOUT, 3_000)
@@ -346,6 +349,8 @@ class ZmqPeerLinks(ZmqPeerSender):
                 f"cluster ID mismatch: member {sender:016x} belongs to cluster {cluster_id:016x}, "
                 f"this node to {self._cluster_id:016x}"
             )
+            if kind == KIND_CONTROL and to == self._node_id:
+                return PeerFrame(sender, KIND_OTHER_CLUSTER, memoryview(frame)[_HEADER_BYTES:])
         elif to != self._node_id:
             self._reject(
                 f"member {sender:016x} takes this node for {to:016x}; it is {self._node_id:016x}"

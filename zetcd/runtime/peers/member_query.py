@@ -3,22 +3,26 @@
 Over the peer links, as everything between members: a question to each peer URL of ``initial-cluster``, the
 answers to the own ones. Every running member answers. This node's identity is derived from the answers in
 `zetcd.membership.joining`. Names are looked up again and again meanwhile: a name server may start later.
+A member that introduces itself is asked, too: ``initial-cluster`` may be older than every running member.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from typing import Final
 
 import zmq
 
 from zetcd.errors import CannotJoin
 from zetcd.membership import AddressBook, Found, Joining, identify, names_in
+from zetcd.messages.base import Message
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
-from zetcd.messages.node import MembersAnswer, MembersQuery, PeerJoin
+from zetcd.messages.node import MembersAnswer, MembersQuery, PeerControl, PeerIntroduction, PeerJoin
 from zetcd.name_lookup import NameLookups
 from zetcd.runtime.peers.links import (
+    KIND_CONTROL,
     KIND_JOIN,
     ZmqPeerSender,
     peer_inbox,
@@ -28,6 +32,11 @@ from zetcd.runtime.peers.routes import DIRECT, Channel, PeerRoutes
 from zetcd.scalars import NodeID
 
 _DECODER: Final = UnionDecoder(PeerJoin)
+_CONTROL_DECODER: Final = UnionDecoder(PeerControl)
+#: Members that are asked because they have introduced themselves; more than any cluster has.
+_INTRODUCED_MAX: Final = 16
+#: How often a founder asks: it has little time.
+_FOUNDER_INTERVAL_SECONDS: Final = 0.05
 #: How long to wait for members that do not answer.
 PATIENCE_SECONDS: Final = 10.0
 #: A member may be behind. Its answer counts as final after this time.
@@ -64,14 +73,41 @@ def ask_who_i_am(
         CannotJoin: nobody answers, or what they say does not fit the configuration.
         PortInUse: another process listens there.
     """
-    if not joining.asked_urls:
-        setting = "join" if joining.initial_cluster is None else "initial-cluster"
-        raise CannotJoin(f"{_UNREACHABLE}: {setting} names no other member")
+    with _listening(joining, listen_urls, routes) as questions:
+        return questions.ask(patience_seconds)
+
+
+def look_for_cluster(
+    joining: Joining,
+    listen_urls: Sequence[str],
+    is_own: Callable[[MembersAnswer], bool],
+    *,
+    seconds: float,
+    routes: PeerRoutes = DIRECT,
+) -> Found | None:
+    """Return who a founder without a log is in a cluster that runs already; None = none was heard.
+
+    Args:
+        joining: What it knows of the cluster.
+        listen_urls: Where it listens for peers; free again on return.
+        is_own: Whether an answer is of its own cluster.
+        seconds: How long to listen.
+        routes: How other members are reached.
+
+    Raises:
+        PortInUse: another process listens there.
+    """
+    with _listening(joining, listen_urls, routes) as questions:
+        return questions.look(is_own, seconds)
+
+
+@contextmanager
+def _listening(joining: Joining, urls: Sequence[str], routes: PeerRoutes) -> Iterator[_Questions]:
     context = zmq.Context(io_threads=1)
     questions = _Questions(context, joining, routes)
     try:
-        questions.listen(listen_urls)
-        return questions.ask(patience_seconds)
+        questions.listen(urls)
+        yield questions
     finally:
         questions.close()
         context.term()
@@ -95,6 +131,8 @@ class _Questions:
         self._addresses = AddressBook()
         self._addresses.keep(joining.asked_urls)
         self._answers: dict[NodeID, MembersAnswer] = {}
+        #: Members of a history that has begun, which take this node for one of them.
+        self._introduced: set[NodeID] = set()
 
     def listen(self, urls: Sequence[str]) -> None:
         """Listen for the answers."""
@@ -108,23 +146,44 @@ class _Questions:
 
     def ask(self, patience_seconds: float) -> Found:
         """Ask again and again until the answers say who this node is."""
-        query = encode(MembersQuery(self._joining.peer_urls))
         started = time.monotonic()
         while True:
-            self._follow_names(time.monotonic())
-            for number in self._asked:
-                self._links.send(number, query, kind=KIND_JOIN)
-            self._take_answers(_ASK_INTERVAL_SECONDS)
+            self._ask_all(_ASK_INTERVAL_SECONDS)
             elapsed = time.monotonic() - started
             found = self._decide(elapsed)
             if found is not None:
                 return found
             if not self._answers and elapsed >= patience_seconds:
-                asked = ", ".join(self._joining.asked_urls)
+                if not self._asked:
+                    setting = "join" if self._joining.initial_cluster is None else "initial-cluster"
+                    raise CannotJoin(f"{_UNREACHABLE}: {setting} names no other member")
+                asked = ", ".join(urls[0] for urls in self._asked.values())
                 raise CannotJoin(
                     f"{_UNREACHABLE}: none of {asked} has answered within {patience_seconds:g} s"
                     + "".join(f"; {name}: {error}" for name, error in self._name_errors.items())
                 )
+
+    def look(self, is_own: Callable[[MembersAnswer], bool], seconds: float) -> Found | None:
+        """Listen for ``seconds``; longer if a member has introduced itself, and its answer is awaited."""
+        until = time.monotonic() + seconds
+        while True:
+            self._ask_all(_FOUNDER_INTERVAL_SECONDS)
+            answers = [each for each in self._answers.values() if is_own(each)]
+            if answers:
+                try:
+                    return identify(answers, self._joining, self._names.known)
+                except CannotJoin:
+                    self._look_up_names()
+            is_awaited = bool(answers or self._introduced - self._answers.keys())
+            if time.monotonic() >= until + (_DISAGREEMENT_SECONDS if is_awaited else 0):
+                return None
+
+    def _ask_all(self, seconds: float) -> None:
+        self._follow_names(time.monotonic())
+        query = encode(MembersQuery(self._joining.peer_urls))
+        for number in self._asked:
+            self._links.send(number, query, kind=KIND_JOIN)
+        self._take_answers(seconds)
 
     def _follow_names(self, now: float) -> None:
         """Connect to where the names lead now."""
@@ -146,15 +205,28 @@ class _Questions:
         until = time.monotonic() + seconds
         while (left := until - time.monotonic()) > 0 and self._inbox.poll(int(left * 1000) + 1):
             frame = unpack_frame(self._inbox.recv_multipart())
-            if frame is None or frame.kind != KIND_JOIN:
-                # A leader that knows of this node already; it will say it again.
-                continue
-            try:
-                answer = _DECODER.decode(frame.body)
-            except DECODE_ERRORS:
-                continue
-            if isinstance(answer, MembersAnswer):
-                self._answers[answer.sender] = answer
+            # Other frames are of a leader that knows of this node already; it will send them again.
+            with suppress(*DECODE_ERRORS):
+                if frame is not None and frame.kind == KIND_JOIN:
+                    self._take(_DECODER.decode(frame.body))
+                elif frame is not None and frame.kind == KIND_CONTROL:
+                    self._take(_CONTROL_DECODER.decode(frame.body))
+
+    def _take(self, message: Message) -> None:
+        if isinstance(message, MembersAnswer):
+            self._answers[message.sender] = message
+        elif isinstance(message, PeerIntroduction) and message.peer_urls:
+            has_begun = message.greeting is None or message.greeting.has_begun
+            if has_begun and len(self._introduced) < _INTRODUCED_MAX:
+                self._introduced.add(message.sender)
+                self._ask_too((*message.peer_urls[:1], *message.logged_urls[:1]))
+
+    def _ask_too(self, urls: Sequence[str]) -> None:
+        for url in urls:
+            is_new = (url,) not in self._asked.values()
+            if is_new and len(self._asked) < len(self._joining.asked_urls) + _INTRODUCED_MAX:
+                self._asked[len(self._asked) + 1] = (url,)
+        self._addresses.keep(each[0] for each in self._asked.values())
 
     def _decide(self, elapsed: float) -> Found | None:
         """Return who this node is; None: more may be heard.
@@ -163,7 +235,9 @@ class _Questions:
             CannotJoin: the answers do not fit, and have not for a while.
         """
         cluster = self._joining.initial_cluster
-        others_count = len(self._asked) if cluster is None else len(cluster) - 1
+        others_count = (
+            len(self._asked) if cluster is None else max(len(cluster) - 1, len(self._introduced))
+        )
         is_complete = len(self._answers) >= others_count
         if not self._answers or not (is_complete or elapsed >= _GATHERING_SECONDS):
             return None
@@ -171,12 +245,17 @@ class _Questions:
             return identify(tuple(self._answers.values()), self._joining, self._names.known)
         except CannotJoin:
             # Perhaps the same URLs are written differently.
-            unknown = [each for each in self._names_to_compare() if each not in self._names.known]
-            for name in unknown:
-                self._names.start(name)
+            unknown = self._look_up_names()
             if elapsed >= (_LOOKUP_SECONDS if unknown else _DISAGREEMENT_SECONDS):
                 raise
             return None
+
+    def _look_up_names(self) -> list[str]:
+        """Start to look up the names in all URLs; return those whose address is not known yet."""
+        unknown = [each for each in self._names_to_compare() if each not in self._names.known]
+        for name in unknown:
+            self._names.start(name)
+        return unknown
 
     def _names_to_compare(self) -> tuple[str, ...]:
         answered = [each for answer in self._answers.values() for each in answer.members]

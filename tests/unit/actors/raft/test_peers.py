@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from zetcd import __version__
 from zetcd.actors.raft.peers import Peers
 from zetcd.config import parse_config
 from zetcd.config.tree import MemberIdentity
@@ -31,6 +32,10 @@ from zetcd.version import API_VERSION
 
 OTHER, GONE = Member(2, "b", ("tcp://10.0.0.2:2380",)), Member(3, "c", ("tcp://10.0.0.3:2380",))
 _DECODERS = {KIND_CONTROL: UnionDecoder(PeerControl), KIND_JOIN: UnionDecoder(PeerJoin)}
+
+
+def own_introduction(*fields) -> PeerIntroduction:
+    return PeerIntroduction(*fields, release=__version__)
 
 
 class Scene:
@@ -80,7 +85,7 @@ def test_who_is_silent_is_told_where_this_member_is(scene: Scene) -> None:
     scene.peers.introduce(0.5)
     assert scene.sent() == []
     scene.peers.introduce(1.0)
-    introduction = PeerIntroduction(scene.me.id, scene.config.initial_advertise_peer_urls)
+    introduction = own_introduction(scene.me.id, scene.config.initial_advertise_peer_urls)
     assert scene.sent() == [(2, introduction)]
     scene.peers.heard(2, 1.9)
     scene.peers.introduce(2.0)
@@ -98,11 +103,11 @@ def test_a_member_that_moved_says_so_also_to_who_sends_to_its_old_address(scene:
         restarted.heard(OTHER.id, now)
         restarted.introduce(now)
     urls = at_new_url.initial_advertise_peer_urls
-    assert scene.sent() == [(OTHER.id, PeerIntroduction(scene.me.id, urls, scene.me.peer_urls))]
+    assert scene.sent() == [(OTHER.id, own_introduction(scene.me.id, urls, scene.me.peer_urls))]
     restarted.update(MemberTable((Member(scene.me.id, "a", urls), OTHER)), 2.5)
     restarted.heard(OTHER.id, 3.0)
     restarted.introduce(3.0)
-    assert scene.sent() == [(OTHER.id, PeerIntroduction(scene.me.id, urls))], "its log agrees now"
+    assert scene.sent() == [(OTHER.id, own_introduction(scene.me.id, urls))], "its log agrees now"
 
 
 @pytest.mark.parametrize("default", ["http://localhost:2380", "http://0.0.0.0:2380"])
@@ -118,7 +123,7 @@ def test_a_member_without_its_first_settings_says_what_its_log_says(
     restarted = Peers(config, scene.links, 0.0, scene.wanted.append)
     restarted.update(MemberTable((logged, OTHER)), 0.0)
     restarted.introduce(1.0)
-    assert scene.sent() == [(OTHER.id, PeerIntroduction(logged.id, logged.peer_urls))]
+    assert scene.sent() == [(OTHER.id, own_introduction(logged.id, logged.peer_urls))]
 
 
 def test_a_snapshot_is_fetched_through_tls_where_its_sender_is_reached(scene: Scene) -> None:

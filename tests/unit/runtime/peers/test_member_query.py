@@ -126,7 +126,7 @@ def test_a_name_that_does_not_exist_is_named() -> None:
 
 def test_nobody_to_ask() -> None:
     with pytest.raises(CannotJoin, match="names no other member"):
-        ask_who_i_am(Joining.of("b", {"b": ("tcp://127.0.0.1:1",)}), ())
+        ask_who_i_am(Joining.of("b", {"b": ("tcp://127.0.0.1:1",)}), (), patience_seconds=0.1)
 
 
 def test_a_port_in_use() -> None:

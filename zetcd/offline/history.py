@@ -1,0 +1,109 @@
+"""Begins the history of a restored, imported or forced member, and dismisses a foreign history."""
+
+from __future__ import annotations
+
+import hashlib
+import secrets
+import time
+from contextlib import closing
+
+from msgspec.structs import replace
+
+from zetcd.apply.auth_tables import AuthTables
+from zetcd.apply.tables import load_leases
+from zetcd.auth.digest import digest as users_digest
+from zetcd.config.loading import holds_log
+from zetcd.errors import InvalidArgument
+from zetcd.messages.codec import encode
+from zetcd.messages.raft import History, HistoryOrigin, HistoryState
+from zetcd.mvcc.backend import ReadTransaction, Table
+from zetcd.mvcc.index_key import index_key
+from zetcd.mvcc.record import key_of, unpack_header
+from zetcd.mvcc.revision import TOMBSTONE, entry_bound, pack_key, record_key_of
+from zetcd.mvcc.state import load_state
+from zetcd.offline.check.member_lock import MemberPaths
+from zetcd.offline.owner import as_owner_of
+from zetcd.offline.rebuild import no_log
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.history_file import (
+    HISTORY_NAME,
+    read_history_file,
+    write_history_state,
+)
+from zetcd.runtime.files.log_storage import LogStorage
+from zetcd.runtime.files.runtime_directory import DataDirectory
+from zetcd.scalars import Index, NodeID, Term
+
+
+def content_digest(transaction: ReadTransaction) -> bytes:
+    """Return SHA-256 of the revision, the live keys, the leases and the users of a store.
+
+    It leaves out what differs between the members of one etcd: compaction progress and remaining TTLs.
+    """
+    revision = load_state(transaction).current_revision
+    auth = AuthTables(transaction)
+    leases = sorted(lease.id for lease in load_leases(transaction))
+    digest = hashlib.sha256(encode((revision, leases, auth.state().is_enabled, users_digest(auth))))
+    index, bound = transaction.table(Table.INDEX), entry_bound(revision)
+    changes = transaction.table(Table.REV).scan(pack_key(0, 0), pack_key(revision + 1, 0))
+    for record_key, record in changes:
+        if not unpack_header(record)[3] & TOMBSTONE:
+            newest = index.seek_value(index_key(key_of(record)), bound)
+            if newest is not None and record_key_of(newest) == record_key:
+                digest.update(encode((record_key, record)))
+    return digest.digest()
+
+
+def restored_history(origin: HistoryOrigin, digest: bytes, parent: int) -> HistoryState:
+    """Return the history of a restored member. The first leader chooses its id."""
+    return HistoryState(History(0, origin, _now_ms(), parent, digest=digest))
+
+
+def forced_history(
+    storage: LogStorage, member_id: NodeID, fork_index: Index, term: Term
+) -> HistoryState:
+    """Return the history of a member that continues alone after ``fork_index``."""
+    history = History(
+        secrets.randbits(64) or 1,
+        HistoryOrigin.FORCED,
+        _now_ms(),
+        storage.history.history.id,
+        fork_index,
+        term=term,
+        logs=((member_id, storage.life.id or member_id),),
+    )
+    return HistoryState(history, dismissed=storage.history.dismissed)
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000
+
+
+def dismiss(paths: MemberPaths, history_id: int) -> None:
+    """Make a stopped member ignore the older history that it has met, for good.
+
+    Raises:
+        DataDirMismatch: the member runs, or has no log.
+        InvalidArgument: it has not met that history.
+        WalCorruption: its file ``history`` is damaged.
+    """
+    if not holds_log(str(paths.wal_dir)):
+        raise no_log(paths)
+    files, directory, file = OSFileSystem(), str(paths.wal_dir), paths.wal_dir / HISTORY_NAME
+    if not file.exists():
+        raise _not_met(history_id, HistoryState())
+    with as_owner_of(file), closing(DataDirectory.open(paths.data_dir)):
+        log_id, state = read_history_file(files, directory)
+        if history_id in state.dismissed:
+            return
+        if state.older is None or state.older.history.id != history_id:
+            raise _not_met(history_id, state)
+        dismissed = replace(state, older=None, dismissed=(*state.dismissed, history_id))
+        write_history_state(files, directory, log_id, dismissed)
+
+
+def _not_met(history_id: int, state: HistoryState) -> InvalidArgument:
+    met = "no history" if state.older is None else f"the history {state.older.history.id:016x}"
+    return InvalidArgument(
+        f"cannot dismiss the history {history_id:016x}: this member yields to {met}. Nothing was changed"
+    )
