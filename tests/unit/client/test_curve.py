@@ -79,7 +79,7 @@ def test_keys_at_a_port_that_speaks_clear_text(files: Path) -> None:
     with ScriptedServer() as member, Client(member.endpoint, options=options(files)) as client:
         with pytest.raises(NotConnected, match=r"unencrypted, and keys were given \(cacert\)"):
             client.put(b"k", b"v")
-        assert "clear text" in misdirected([member.endpoint], has_keys=True)
+        assert "is unencrypted" in misdirected([member.endpoint], has_keys=True)
 
 
 def test_no_keys_at_an_encrypted_port_are_noticed_before_connecting(files: Path) -> None:
