@@ -38,6 +38,7 @@ CHANGES = st.lists(
 SESSIONS = st.sampled_from([1, 1, 1, 2])
 STREAMS = st.sampled_from([1, 1, 2])
 Key = tuple[int, int, int]
+ANY_RESPONSE_BYTES = 1 << 20
 
 
 @dataclass(eq=False)
@@ -79,6 +80,8 @@ class HubMachine(RuleBasedStateMachine):
         victim_bytes_max=st.sampled_from([0, 200, 10_000]),
         queue_bytes_max=st.sampled_from([100, 10_000]),
         delivery_bytes_max=st.sampled_from([1, 10_000]),
+        part_events=st.sampled_from([1, 2, 100]),
+        response_bytes_max=st.sampled_from([1, 100, ANY_RESPONSE_BYTES]),
     )
     def begin(self, **options: int) -> None:
         self.stage = Stage(
@@ -90,7 +93,10 @@ class HubMachine(RuleBasedStateMachine):
             delivery_bytes_max=options["delivery_bytes_max"],
             fragment_bytes=150,
             progress_interval=1.0,
+            events_max=options["part_events"],
+            response_bytes_max=options["response_bytes_max"],
         )
+        self.stage.store.part_events = options["part_events"]
         # Begin in the middle of things: some history, and watchers of all of it.
         for number in range(4):
             self.stage.put(b"a", b"%d" % number)
@@ -225,6 +231,10 @@ class HubMachine(RuleBasedStateMachine):
         """What the gateway does: registers what it knows, then says again what was never answered."""
         self.stage.new_hub()
         self.held.clear()
+        for key, client in list(self.clients.items()):
+            if any(owed.is_partial for owed in client.watchers.values()):
+                # The gateway ends a stream that is in the middle of fragments.
+                self._forget(key)
         for (gateway, session_id, stream_id), client in self.clients.items():
             resumes = [
                 WatchResume(owed.request, watch_id, max(owed.start, owed.seen + 1))
@@ -264,7 +274,9 @@ class HubMachine(RuleBasedStateMachine):
         else:
             owed = client.watchers[response.watch_id]
             assert bool(response.events) or owed.request.progress_notify
-            assert owed.request.fragment or not response.fragment
+            is_limited = self.stage.options.response_bytes_max < ANY_RESPONSE_BYTES
+            assert owed.request.fragment or is_limited or not response.fragment
+            assert not any(it.is_partial for it in client.watchers.values() if it is not owed)
             owed.events += response.events
             owed.is_partial = response.fragment
             if not response.fragment:

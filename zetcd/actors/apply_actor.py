@@ -66,6 +66,7 @@ from zetcd.messages.lease import LeaseCheckpointRequest
 from zetcd.messages.node import (
     ActorGone,
     ActorRole,
+    ApplyBusy,
     ApplyReached,
     ApplyResults,
     ApplyWait,
@@ -424,6 +425,8 @@ class ApplyActor(Actor):
             raise
         if self._long.is_large and not self.is_draining:
             self._backend.release_memory()
+        if self._long.is_long:
+            self._tell_gateways(ApplyBusy(is_busy=False))
         if self._long.pauses:
             now = self.clock.now()
         self._long.ended()
@@ -440,7 +443,8 @@ class ApplyActor(Actor):
             Interrupted: the member stops.
         """
         now = self.clock.now()
-        self._long.paused(now)
+        if self._long.paused(now):
+            self._tell_gateways(ApplyBusy(is_busy=True))
         if len(self._deferred) < _DEFERRED_MAX:
             for sender, _, message in self.mailbox.receive(self.messages_per_turn_max):
                 self._take_in_pause(sender, message, now)
@@ -551,8 +555,11 @@ class ApplyActor(Actor):
             self._send_member_table()
         if output.auth_changes:
             say_auth_changes(output.auth_changes)
-            for each in gateway_addresses(self._config):
-                self.mailbox.send(each, AuthChanged(self._applier.rights.revision))
+            self._tell_gateways(AuthChanged(self._applier.rights.revision))
+
+    def _tell_gateways(self, message: Message) -> None:
+        for each in gateway_addresses(self._config):
+            self.mailbox.send(each, message)
 
     def _send_events(self, revisions: Sequence[RevisionEvents]) -> None:
         state = self._applier.state

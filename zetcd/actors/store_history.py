@@ -1,20 +1,23 @@
-"""Responsible for reading the store's past on behalf of the watch hub, one snapshot per turn."""
+"""Reads the store's past on behalf of the watch hub, one snapshot per turn."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Final
 
-from zetcd.messages.kv import KeyValue
+from zetcd.messages.kv import Event, KeyValue
 from zetcd.messages.node import RevisionEvents
 from zetcd.mvcc.backend import Backend, ReadTransaction
-from zetcd.mvcc.history import read_history
+from zetcd.mvcc.history import read_history, read_part
 from zetcd.mvcc.view import View
 from zetcd.scalars import Revision
 
 #: Events and bytes of one read of the store; the hub stops as soon as it has enough of it.
 _SLICE_EVENTS_MAX: Final = 1_000
 _SLICE_BYTES_MAX: Final = 1024 * 1024
+#: A revision with more events or bytes is read in parts.
+_LARGE_EVENTS: Final = 4_096
+_LARGE_BYTES: Final = 4 * 1024 * 1024
 
 
 class StoreHistory:
@@ -48,11 +51,21 @@ class StoreHistory:
                 position,
                 events_max=_SLICE_EVENTS_MAX,
                 bytes_max=_SLICE_BYTES_MAX,
+                large_events=_LARGE_EVENTS,
+                large_bytes=_LARGE_BYTES,
             )
             for item in revisions:
                 if item.revision > last:
                     return
                 yield item
+                if not item.events:
+                    return
+
+    def part(self, revision: Revision, first: int) -> tuple[list[Event], int | None]:
+        """Return some events of a large revision, and where the next ones begin."""
+        return read_part(
+            self._view(), revision, first, events_max=_LARGE_EVENTS, bytes_max=_SLICE_BYTES_MAX
+        )
 
     def get_at(self, key: bytes, revision: Revision) -> KeyValue | None:
         """Return ``key`` as it was at ``revision``."""

@@ -1,4 +1,4 @@
-"""Responsible for connecting the watch hub to apply, the gateways and the store.
+"""Connects the watch hub to apply, the gateways and the store.
 
 Must never decide who is told what (the hub does), and never hold a read transaction across a wait: a
 reader that is stopped while it holds one would keep the store's pages from being used again.
@@ -25,6 +25,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import (
     ActorGone,
+    ActorRole,
     EventBatch,
     Figure,
     Hello,
@@ -78,6 +79,7 @@ def watch_options(config: Config) -> WatchOptions:
         progress_interval=config.watch_progress_notify_interval,
         # etcd: the request limit and 512 KiB for what gRPC adds.
         fragment_bytes=config.max_request_bytes + 512 * 1024,
+        response_bytes_max=watch.response_bytes_max,
         sync_watchers_max=watch.sync_watchers_max,
         sync_revisions_max=watch.sync_revisions_max,
         catch_up_retry_interval=watch.sync_interval,
@@ -166,7 +168,7 @@ class WatchActor(Actor):
 
     def _tell_interest(self) -> None:
         """Spare apply, raft and this actor every event as long as nobody watches."""
-        is_wanted = any(self._hub.watchers_count.values())
+        is_wanted = self._hub.has_watchers
         for each in (APPLY, RAFT):
             if is_wanted != self._told_interest.get(each, False) and self.mailbox.send(
                 each, WatchInterest(is_wanted)
@@ -250,6 +252,7 @@ class WatchActor(Actor):
             waiting_bytes = self.mailbox.backlog(address) * options.delivery_bytes_max
             room_bytes = 0 if number in self._refused else options.queue_bytes_max - waiting_bytes
             self._hub.set_room(number, room_bytes)
+            self._hub.gateway(number).paces_fragments = address.role is ActorRole.ETCD_GATEWAY
 
     def _deliver(self, delivery: Delivery) -> None:
         refused = self._refused.get(delivery.gateway)

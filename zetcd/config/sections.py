@@ -124,6 +124,9 @@ class WatchConfig:
     sync_interval: float = setting(0.1, "pause", low=0.001, high=10, is_duration=True)
     #: Pause before a delivery that did not fit is tried again (etcd: 10 ms).
     victim_retry_interval: float = setting(0.01, "pause", low=0.001, high=10, is_duration=True)
+    #: Bytes of the events of one revision that a watcher gets in one response. It gets more in marked fragments, also
+    #: if it has not asked for them; etcd's Go client and the native clients join these.
+    response_bytes_max: int = setting(32 * MIB, "bytes", low=64 * KIB, high=2 * GIB)
     #: Bytes of events that may wait for one gateway.
     queue_bytes_max: int = setting(64 * MIB, "bytes", low=1 * MIB, high=4 * GIB)
 

@@ -94,6 +94,7 @@ from zetcd.messages.lease import (
 from zetcd.messages.limits import ExtendedLimitSetRequest, LimitSetRequest
 from zetcd.messages.node import (
     ActorRole,
+    ApplyBusy,
     ApplyReached,
     ApplyResults,
     ApplyWait,
@@ -176,6 +177,8 @@ class Service:
         #: When a known leader was last lost.
         self._leader_lost_at = float("-inf")
         self._members = MemberTable(())
+        #: apply works on a long entry.
+        self.is_apply_busy = False
         self._next_expiry = float("inf")
         #: Nothing new is taken: the member stops.
         self.is_draining = False
@@ -451,6 +454,8 @@ class Service:
         elif type(message) is AuditWritten:
             if self.audit is not None:
                 self.audit.written()
+        elif type(message) is ApplyBusy:
+            self.is_apply_busy = message.is_busy
         elif type(message) is AuthChanged:
             self.guard.look_again()
             self.limits.look_again()
@@ -486,6 +491,7 @@ class Service:
             self._maintenance.raft_restarted(now)
         elif neighbour is ActorRole.APPLY:
             self._give_up_proposals("apply")
+            self.is_apply_busy = False
             self._reads.apply_restarted()
             self._maintenance.apply_restarted()
         elif neighbour is ActorRole.SNAPSHOT:

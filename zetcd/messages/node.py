@@ -160,6 +160,12 @@ class ApplyReached(Message, frozen=True, tag=176):
     index: Index
 
 
+class ApplyBusy(Message, frozen=True, tag=239):
+    """apply → gateways: a long entry has begun, or has ended. A health check does not wait for it."""
+
+    is_busy: bool
+
+
 Proposal = (
     PutRequest
     | DeleteRangeRequest

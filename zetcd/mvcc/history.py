@@ -1,7 +1,8 @@
-"""Responsible for reading changes by revision, as watchers that catch up need them."""
+"""Reads changes by revision, as watchers that catch up need them."""
 
 from __future__ import annotations
 
+import sys
 from typing import NamedTuple
 
 from zetcd.errors import Compacted
@@ -22,7 +23,13 @@ class HistorySlice(NamedTuple):
 
 
 def read_history(
-    view: View, start_revision: Revision, *, events_max: int, bytes_max: int
+    view: View,
+    start_revision: Revision,
+    *,
+    events_max: int,
+    bytes_max: int,
+    large_events: int = sys.maxsize,
+    large_bytes: int = sys.maxsize,
 ) -> HistorySlice:
     """Return the changes from ``start_revision`` on, whole revisions only.
 
@@ -35,6 +42,8 @@ def read_history(
         start_revision: First revision wanted.
         events_max: Events after which the slice ends.
         bytes_max: Bytes of keys and values after which the slice ends.
+        large_events: A revision with more events ends the slice, and is returned without any.
+        large_bytes: The same if its first events have more bytes.
 
     Raises:
         Compacted: ``start_revision`` is before the compact revision.
@@ -44,7 +53,7 @@ def read_history(
         raise Compacted
     revisions: list[RevisionEvents] = []
     events: list[Event] = []
-    total = 0
+    total = before = 0
     open_revision = start_revision
     stop = pack_key(state.current_revision + 1, 0)
     records = view.rev.scan(pack_key(max(start_revision, 0), 0), stop)
@@ -56,12 +65,28 @@ def read_history(
                 events = []
             if events_count >= events_max or total >= bytes_max:
                 return HistorySlice(tuple(revisions), main)
-            open_revision = main
+            open_revision, before = main, total
+        if len(events) >= large_events or total - before >= large_bytes:
+            return HistorySlice((*revisions, RevisionEvents(main, ())), main + 1)
         events.append(event_of(main, record))
         total += len(record)
     if events:
         revisions.append(RevisionEvents(open_revision, tuple(events)))
     return HistorySlice(tuple(revisions), max(start_revision, state.current_revision + 1))
+
+
+def read_part(
+    view: View, revision: Revision, first: int, *, events_max: int, bytes_max: int
+) -> tuple[list[Event], int | None]:
+    """Return changes of one revision from the sub-revision ``first`` on, and the next one; None = there is none."""
+    events: list[Event] = []
+    total = 0
+    for record_key, record in view.rev.scan(pack_key(revision, first), pack_key(revision + 1, 0)):
+        if len(events) >= events_max or total >= bytes_max:
+            return events, unpack_key(record_key)[1]
+        events.append(event_of(revision, record))
+        total += len(record)
+    return events, None
 
 
 def previous(view: View, key: bytes, revision: Revision) -> KeyValue | None:

@@ -74,6 +74,7 @@ Files
     stream         order and credit of one client      progress   progress notifications
     watcher        one watcher                         request    what clients ask for
     response       encoded responses                   options    limits
+    large_revision sends a revision of any size in slices
 
 What etcd does differently
     etcd sleeps 100 ms between rounds for unsynced watchers; here a round follows as long as

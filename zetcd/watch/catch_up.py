@@ -1,4 +1,4 @@
-"""Responsible for giving unsynced watchers the store's past, in rounds of bounded size, in turn.
+"""Gives unsynced watchers the store's past, in rounds of bounded size, in turn.
 
 Fairness: streams take turns, and so do the watchers of a stream. A round reads one window of
 revisions, beginning where the watcher whose turn it is stands; every watcher that stands within the window
@@ -108,38 +108,61 @@ class _Window:
 def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
     """Read one window and give each of the chosen what it wants of it."""
     revisions, reached = _read(hub, first)
+    if reached < first:
+        for watcher in chosen:
+            if watcher.next_revision == first and watcher.is_in_stream:
+                hub.large.begin(watcher)
+        return
     group = WatcherGroup()
     for watcher in chosen:
         if watcher.next_revision <= reached:
             group.add(watcher)
+    hits, count = matches(group, revisions)
+    if count < len(revisions):
+        reached = revisions[count].revision - 1
+        for watcher in [each for each in group if each.next_revision > reached]:
+            group.remove(watcher)
     composer = Composer(
         hub.history,
         raft_term=hub.raft_term,
         complete_revision=reached,
         chunk_bytes_max=hub.options.sync_bytes_max,
         fragment_bytes=hub.options.fragment_bytes,
+        room_bytes=hub.options.response_bytes_max,
     )
     #: Where those go on that could not be sent everything.
     stopped: dict[Watcher, Revision] = {}
-    for span, events in matches(group, revisions).items():
+    #: Those for whom one revision alone is too much.
+    large: list[Watcher] = []
+    for span, events in hits.items():
         span_composer = SpanComposer(composer, events)
         for watcher in span.watchers:
+            had_all_room = composer.is_unused
             chunks = span_composer.chunks(watcher)
             sent = hub.deliver(watcher, chunks)
             if sent < len(chunks):
                 resume = chunks[sent - 1].revision + 1 if sent else watcher.next_revision
                 stopped[watcher] = resume
+            elif span_composer.stopped_at:
+                stopped[watcher] = span_composer.stopped_at
+                if had_all_room and not chunks:
+                    large.append(watcher)
     for watcher in group:
         watcher.next_revision = stopped.get(watcher, reached + 1)
+    for watcher in large:
+        if watcher.is_in_stream and watcher.next_revision <= hub.revision:
+            hub.large.begin(watcher)
 
 
 def _read(hub: Hub, first: Revision) -> tuple[list[RevisionEvents], Revision]:
-    """Return a round's revisions from ``first`` on, and up to where they are complete."""
+    """Return a round's revisions from ``first`` on, and up to where they are complete: before a large one."""
     options = hub.options
     last = min(first + options.sync_revisions_max - 1, hub.history.current_revision)
     revisions: list[RevisionEvents] = []
     size = 0
     for item in hub.history.events(first, last):
+        if not item.events:
+            return revisions, item.revision - 1
         revisions.append(item)
         size += revision_bytes(item)
         if size >= options.sync_bytes_max:

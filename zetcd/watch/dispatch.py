@@ -1,10 +1,10 @@
-"""Responsible for handing batches to the synced watchers, and for noticing missing batches."""
+"""Hands batches to the synced watchers, and notices missing batches."""
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
 
 from zetcd.messages.node import EventBatch, RevisionEvents
 from zetcd.scalars import Revision
@@ -14,6 +14,9 @@ from zetcd.watch.watcher_group import Span, WatcherGroup
 
 if TYPE_CHECKING:
     from zetcd.watch.hub import Hub
+
+#: Pairs of an event and a range that it concerns, after which a turn takes no further revision.
+MATCHES_MAX: Final = 200_000
 
 
 def revision_bytes(revision_events: RevisionEvents) -> int:
@@ -28,6 +31,8 @@ def enqueue(hub: Hub, batch: EventBatch) -> None:
     expected = range(hub.queue_revision + 1, batch.current_revision + 1)
     is_complete = [item.revision for item in fresh] == list(expected)
     size = sum(map(revision_bytes, fresh))
+    # A large revision is read from the store, in slices.
+    is_complete = is_complete and all(len(it.events) <= hub.options.events_max for it in fresh)
     # A synced watcher costs the queue; past its limit each costs a position only.
     if not is_complete or hub.queue_bytes + size > hub.options.queue_bytes_max:
         resynchronise(hub, max(batch.current_revision, hub.queue_revision))
@@ -77,8 +82,16 @@ def hand_out(hub: Hub, now: float) -> None:
     taken = _take(hub)
     if not taken:
         return
-    before, hub.revision = hub.revision, taken[-1].revision
-    if not len(hub.synced):
+    hits, count = matches(hub.synced, taken, 2 * MATCHES_MAX)
+    if not count:
+        # One revision concerns too many ranges: their watchers take turns at reading it.
+        resynchronise(hub, hub.queue_revision)
+        return
+    if count < len(taken):
+        hub.queue.extendleft(taken[count:][::-1])
+        hub.queue_bytes += sum(map(revision_bytes, taken[count:]))
+    before, hub.revision = hub.revision, taken[count - 1].revision
+    if not hits:
         return
     composer = Composer(
         hub.history,
@@ -86,38 +99,54 @@ def hand_out(hub: Hub, now: float) -> None:
         complete_revision=hub.revision,
         chunk_bytes_max=hub.options.sync_bytes_max,
         fragment_bytes=hub.options.fragment_bytes,
+        room_bytes=hub.options.response_bytes_max,
     )
-    for span, events in matches(hub.synced, taken).items():
+    for span, events in hits.items():
         _hand_out_span(hub, SpanComposer(composer, events), span, before=before, now=now)
 
 
 def matches(
-    group: WatcherGroup, revisions: Iterable[RevisionEvents]
-) -> dict[Span, list[PreparedEvent]]:
-    """Return, for each span of ``group`` that an event concerns, its events in order."""
+    group: WatcherGroup, revisions: Sequence[RevisionEvents], give_up_at: int = 0
+) -> tuple[dict[Span, list[PreparedEvent]], int]:
+    """Find, for each span of ``group`` that an event concerns, its events in order.
+
+    Returns:
+        Those, and the number of revisions that they are from: no further one is taken after `MATCHES_MAX`.
+        It is 0 if ``give_up_at`` pairs were reached within a revision.
+    """
     hits: dict[Span, list[PreparedEvent]] = {}
-    for item in revisions:
+    if not len(group):
+        return hits, len(revisions)
+    pairs = 0
+    for count, item in enumerate(revisions):
+        if pairs >= MATCHES_MAX:
+            return hits, count
         for event in item.events:
+            if 0 < give_up_at <= pairs:
+                return {}, 0
             spans = group.matching(event.kv.key)
             if not spans:
                 continue
+            pairs += len(spans)
             prepared = PreparedEvent(event, item.revision)
             for span in spans:
                 hits.setdefault(span, []).append(prepared)
-    return hits
+    return hits, len(revisions)
 
 
 class SpanComposer:
     """The chunks of one span's events, made once for all watchers that are alike."""
 
-    __slots__ = ("_chunks", "_composer", "_events", "_first")
+    __slots__ = ("_chunks", "_composer", "_events", "_first", "stopped_at")
 
     def __init__(self, composer: Composer, events: list[PreparedEvent]) -> None:
         """Compose nothing yet."""
         self._composer = composer
         self._events = events
         self._first = events[0].revision
-        self._chunks: dict[tuple[Variant, int], tuple[Chunk, ...]] = {}
+        self._chunks: dict[tuple[Variant, int], tuple[tuple[Chunk, ...], Revision]] = {}
+        #: `Composer.stopped_at` for the last watcher.
+        self.stopped_at: Revision = 0
 
     def chunks(self, watcher: Watcher) -> tuple[Chunk, ...]:
         """Return what ``watcher`` is to be sent."""
@@ -125,26 +154,31 @@ class SpanComposer:
         if watcher.next_revision > self._first:
             start = bisect_left(self._events, watcher.next_revision, key=_revision)
         kind = (watcher.variant, start)
-        chunks = self._chunks.get(kind)
-        if chunks is None:
+        known = self._chunks.get(kind)
+        if known is None:
             chunks = self._composer.chunks(self._events[start:], watcher.variant)
-            self._chunks[kind] = chunks
-        return chunks
+            known = self._chunks[kind] = (chunks, self._composer.stopped_at)
+        self.stopped_at = known[1]
+        return known[0]
 
 
 def _hand_out_span(
     hub: Hub, composer: SpanComposer, span: Span, *, before: Revision, now: float
 ) -> None:
-    withheld: list[tuple[Watcher, tuple[Chunk, ...], int]] = []
+    withheld: list[tuple[Watcher, tuple[Chunk, ...], int, Revision]] = []
     for watcher in span.watchers:
         chunks = composer.chunks(watcher)
         sent = hub.deliver(watcher, chunks)
-        if sent < len(chunks):
-            withheld.append((watcher, chunks, sent))
-    for watcher, chunks, sent in withheld:
+        if sent < len(chunks) or composer.stopped_at:
+            withheld.append((watcher, chunks, sent, composer.stopped_at))
+    for watcher, chunks, sent, stopped_at in withheld:
         hub.synced.remove(watcher)
         first = max(watcher.next_revision, before + 1)
         watcher.pending_revision = chunks[sent - 1].revision + 1 if sent else first
+        if stopped_at:
+            watcher.next_revision = watcher.pending_revision
+            hub.make_unsynced(watcher)
+            continue
         watcher.next_revision = hub.revision + 1
         hub.withhold(watcher, chunks[sent:], now)
 

@@ -1,4 +1,4 @@
-"""Responsible for what the hub needs to read of the store's past; the actor has it over LMDB.
+"""What the hub needs to read of the store's past; the actor has it over LMDB.
 
 All reads of one turn see one snapshot, which is at least as new as every message the turn received:
 apply commits before it tells anyone. The actor gives the snapshot back at the end of the turn.
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Protocol
 
-from zetcd.messages.kv import KeyValue
+from zetcd.messages.kv import Event, KeyValue
 from zetcd.messages.node import RevisionEvents
 from zetcd.scalars import Revision
 
@@ -31,6 +31,14 @@ class History(Protocol):
         """Yield every revision of [from_revision, to_revision] with all its events, ascending.
 
         Lazy: the hub stops reading when it has enough bytes. ``from_revision`` is not compacted.
+        A revision that is too large to be read at once is yielded without events, and is the last one.
+        """
+        ...
+
+    def part(self, revision: Revision, first: int) -> tuple[list[Event], int | None]:
+        """Return some events of a revision from the sub-revision ``first`` on, and where the next ones begin.
+
+        None = there are no more. The same arguments give the same part.
         """
         ...
 

@@ -1,8 +1,8 @@
-"""Responsible for who is told what next: the synced, unsynced and victim groups, turn by turn.
+"""Decides who is told what next: the synced, unsynced and victim groups, turn by turn.
 
 The parts of a turn are free functions over the `Hub`, one module each: `request` (what clients
 say), `dispatch` (batches to synced watchers), `catch_up` (the store's past to unsynced ones),
-`progress`.
+`large_revision`, `progress`.
 
 Must never wait, read a clock or hold a snapshot of the store beyond a turn.
 """
@@ -24,6 +24,7 @@ from zetcd.messages.node import (
 from zetcd.scalars import Revision, Term
 from zetcd.watch import catch_up, dispatch, progress, request
 from zetcd.watch.history import History
+from zetcd.watch.large_revision import LargeRevisions
 from zetcd.watch.options import WatchOptions
 from zetcd.watch.response import Chunk
 from zetcd.watch.stream import Delivery, Gateway, Stream
@@ -66,6 +67,7 @@ class Hub:
         self.queue_bytes = 0
         self.gateways: dict[int, Gateway] = {}
         self.synced = WatcherGroup()
+        self.large = LargeRevisions()
         #: Streams with unsynced watchers that can be sent events, next first.
         self.runnable: dict[Stream, None] = {}
         #: No catch-up before this time: the store was behind.
@@ -79,6 +81,8 @@ class Hub:
         #: Heap of (time, serial, watcher).
         self.progress_timers: list[tuple[float, int, Watcher]] = []
         self.timer_serial = 0
+        #: Watchers of all groups.
+        self.watchers_total = 0
         #: Watchers with ``progress_notify``.
         self.progress_watchers_count = 0
         #: Streams that asked for progress in this turn.
@@ -126,6 +130,8 @@ class Hub:
         self._wake_streams()
         dispatch.hand_out(self, now)
         catch_up.catch_up(self, now)
+        if self.large.transfers:
+            self.large.advance(self)
         progress.notify(self, now)
         deliveries: list[Delivery] = []
         for gateway in self.gateways.values():
@@ -136,7 +142,7 @@ class Hub:
 
     def next_timer(self, now: float) -> float | None:
         """Return when `ready` has work without further input; None = never."""
-        if self.queue or self.woken:
+        if self.queue or self.woken or (self.large.transfers and self.large.can_advance()):
             return now
         times: list[float] = []
         if self.runnable:
@@ -158,6 +164,11 @@ class Hub:
             "unsynced": sum(len(stream.unsynced) for stream in streams),
             "victim": sum(len(stream.victims) for stream in streams),
         }
+
+    @property
+    def has_watchers(self) -> bool:
+        """Whether anybody watches."""
+        return self.watchers_total > 0
 
     @property
     def streams_count(self) -> int:
@@ -223,6 +234,9 @@ class Hub:
 
     def remove(self, watcher: Watcher) -> None:
         """Take a watcher out of its group and its stream."""
+        transfer = watcher.stream.transfer
+        if transfer is not None and transfer.watcher is watcher:
+            self.large.end(self, transfer)
         if watcher.state is WatcherState.SYNCED:
             self.synced.remove(watcher)
         elif watcher.state is WatcherState.UNSYNCED:
@@ -230,6 +244,7 @@ class Hub:
         else:
             self.release(watcher)
         del watcher.stream.watchers[watcher.watch_id]
+        self.watchers_total -= 1
         self.progress_watchers_count -= watcher.progress_notify
 
     def deliver(self, watcher: Watcher, chunks: tuple[Chunk, ...]) -> int:
@@ -289,6 +304,7 @@ class Hub:
         streams = self._streams()
         watchers = [watcher for stream in streams for watcher in stream.watchers.values()]
         synced = [watcher for watcher in watchers if watcher.state is WatcherState.SYNCED]
+        assert len(watchers) == self.watchers_total
         assert len(synced) == len(self.synced)
         assert all(watcher in self.synced for watcher in synced)
         assert self.victim_bytes == sum(watcher.pending_bytes for watcher in watchers)
@@ -306,6 +322,6 @@ class Hub:
         assert all(bool(watcher.pending) == (watcher in stream.victims) for watcher in watchers)
         if not (stream.answers or unsynced or victims):
             return
-        can_go_on = stream in self.runnable or stream in self.woken
+        can_go_on = stream in self.runnable or stream in self.woken or stream.transfer is not None
         is_out_of_credit = stream.credit_messages <= 0 or stream.credit_bytes <= 0
         assert can_go_on or is_out_of_credit or stream in stream.session.gateway.waiting

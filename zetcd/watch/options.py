@@ -1,4 +1,4 @@
-"""Responsible for the limits of the fan-out; the actor fills them in from the configuration."""
+"""The limits of the fan-out; the actor fills them in from the configuration."""
 
 from __future__ import annotations
 
@@ -18,6 +18,10 @@ class WatchOptions:
     #: Bytes of a response body above which a ``fragment`` watcher gets it in parts (etcd: request
     #: limit + 512 KiB).
     fragment_bytes: int = 2 * _MIB
+    #: Bytes of events that one turn composes. A watcher gets a revision with more in fragments, asked for or not.
+    response_bytes_max: int = 32 * _MIB
+    #: Events of a revision that is handed out from memory; one with more is read from the store, in slices.
+    events_max: int = 4_096
     #: Unsynced watchers caught up in one turn (etcd: 512).
     sync_watchers_max: int = 512
     #: Revisions read for them, or handed to the synced ones, in one turn (etcd: 1000).

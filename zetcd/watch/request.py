@@ -144,6 +144,7 @@ def _refusal(stream: Stream, request: WatchCreateRequest) -> str:
 
 def _add(hub: Hub, watcher: Watcher, now: float) -> None:
     watcher.stream.watchers[watcher.watch_id] = watcher
+    hub.watchers_total += 1
     hub.settle(watcher)
     if watcher.progress_notify:
         hub.progress_watchers_count += 1

@@ -1,4 +1,4 @@
-"""Responsible for turning events into bytes of responses, once for all who want the same.
+"""Turns events into bytes of responses, once for all who want the same.
 
 A `WatchResponse` is a MessagePack array whose last element is the array of events. Of everything in
 it only ``sequence`` and ``watch_id`` differ between watchers that are alike: a body is four pieces,
@@ -11,6 +11,7 @@ suite decodes what comes out and compares it with the struct.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 from typing import Final
 
@@ -70,6 +71,11 @@ class PreparedEvent:
         self._plain: bytes | None = None
         self._with_prev: bytes | None = None
 
+    @property
+    def encoded_bytes(self) -> int:
+        """The bytes of the encodings that were made."""
+        return len(self._plain or b"") + len(self._with_prev or b"")
+
     def is_wanted(self, variant: Variant) -> bool:
         """Say whether the variant's filters let it pass."""
         if self.event.type is EventType.PUT:
@@ -117,10 +123,17 @@ class Chunk:
         self.size = sum(len(tail) for tail in tails) + len(tails) * _OVERHEAD_BYTES
 
 
+def single_chunk(header: ResponseHeader, encoded: list[bytes], *, is_last: bool) -> Chunk:
+    """Return one body with these events: a fragment, unless it is the last one of its revision."""
+    tail = b"".join([_LAST if is_last else _FRAGMENT, array_header(len(encoded)), *encoded])
+    return Chunk(_ARRAY + encode(header), (tail,), header.revision)
+
+
 class Composer:
     """Composes the chunks of one batch for every kind of watcher, each kind once.
 
     Lives as long as the batch is handed out; the last chunk's header has ``complete_revision``.
+    It composes ``room_bytes`` at most, so that a turn is bounded however many ranges are watched.
     """
 
     def __init__(
@@ -131,6 +144,7 @@ class Composer:
         complete_revision: Revision,
         chunk_bytes_max: int,
         fragment_bytes: int,
+        room_bytes: int = sys.maxsize,
     ) -> None:
         """Start without chunks."""
         self._history = history
@@ -138,24 +152,39 @@ class Composer:
         self._complete_revision = complete_revision
         self._chunk_bytes_max = chunk_bytes_max
         self._fragment_bytes = fragment_bytes
+        self._room_bytes = room_bytes
+        #: Nothing was composed yet.
+        self.is_unused = True
+        #: The first revision that the last `chunks` had no room for; 0 = it had room for all.
+        self.stopped_at: Revision = 0
 
     def chunks(self, events: Sequence[PreparedEvent], variant: Variant) -> tuple[Chunk, ...]:
         """Return what a ``variant`` is sent of ``events``; nothing if its filters drop all."""
         chunks: list[Chunk] = []
         encoded: list[bytes] = []
-        size, revision = 0, 0
+        size, revision, complete = 0, 0, self._complete_revision
+        #: Events of ``encoded`` before the current revision.
+        earlier = 0
+        self.stopped_at = 0
         for event in events:
             if not event.is_wanted(variant):
                 continue
-            if size >= self._chunk_bytes_max and event.revision != revision:
-                chunks.append(self._chunk(encoded, variant, revision))
-                encoded, size = [], 0
+            if event.revision != revision:
+                if size >= self._chunk_bytes_max:
+                    chunks.append(self._chunk(encoded, variant, revision))
+                    encoded, size = [], 0
+                earlier, revision = len(encoded), event.revision
+            if self._room_bytes <= 0:
+                del encoded[earlier:]
+                self.stopped_at, complete = revision, revision - 1
+                break
             body = event.encoded(variant, self._history)
             encoded.append(body)
             size += len(body)
-            revision = event.revision
+            self._room_bytes -= len(body)
+            self.is_unused = False
         if encoded:
-            chunks.append(self._chunk(encoded, variant, self._complete_revision))
+            chunks.append(self._chunk(encoded, variant, complete))
         return tuple(chunks)
 
     def _chunk(self, encoded: list[bytes], variant: Variant, revision: Revision) -> Chunk:

@@ -1,4 +1,4 @@
-"""Responsible for one watch stream: its order, its credit, its watchers; and for what leaves.
+"""One watch stream: its order, its credit, its watchers, and what leaves on it.
 
 Must never decide which events a watcher gets. Everything a client sees of a stream passes
 `Stream.send` or `Stream.answer`, which number it; nothing is ever taken back.
@@ -7,7 +7,7 @@ Must never decide which events a watcher gets. Everything a client sees of a str
 from __future__ import annotations
 
 from collections import deque
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
@@ -16,6 +16,9 @@ from zetcd.messages.watch import WatchResponse
 from zetcd.scalars import Revision, WatchID
 from zetcd.watch.response import Chunk
 from zetcd.watch.watcher import Watcher
+
+if TYPE_CHECKING:
+    from zetcd.watch.large_revision import Transfer
 
 
 class Delivery(NamedTuple):
@@ -29,13 +32,15 @@ class Delivery(NamedTuple):
 class Gateway:
     """What the hub knows of one gateway."""
 
-    __slots__ = ("dirty", "number", "room_bytes", "sessions", "waiting")
+    __slots__ = ("dirty", "number", "paces_fragments", "room_bytes", "sessions", "waiting")
 
     def __init__(self, number: int) -> None:
         """Start without sessions and with unknown room: the actor sets it every turn."""
         self.number = number
         #: Bytes that may still be made for it in this turn; not positive = nothing more now.
         self.room_bytes = 1
+        #: It grants credit for each fragment. Native clients grant only for whole revisions, so theirs overdraw it.
+        self.paces_fragments = False
         self.sessions: dict[int, Session] = {}
         #: Streams that have something to send and found no room.
         self.waiting: dict[Stream, None] = {}
@@ -94,10 +99,12 @@ class Stream:
         "credit_bytes",
         "credit_messages",
         "is_closed",
+        "is_mid_revision",
         "next_sequence",
         "next_watch_id",
         "session",
         "stream_id",
+        "transfer",
         "unsynced",
         "victims",
         "watchers",
@@ -118,11 +125,22 @@ class Stream:
         self.victims: dict[Watcher, None] = {}
         #: Responses to requests, still without their sequence, that wait for credit.
         self.answers: deque[WatchResponse] = deque()
+        #: A large revision on its way to one watcher; the other watchers wait.
+        self.transfer: Transfer | None = None
+        #: Some but not all of its fragments have left; answers wait, too.
+        self.is_mid_revision = False
+
+    @property
+    def has_client_credit(self) -> bool:
+        """The client takes more, whatever the gateway does."""
+        return self.credit_messages > 0 and self.credit_bytes > 0
 
     def has_credit(self) -> bool:
         """Say whether anything may be sent; if only the gateway's room is missing, wait for it."""
-        if self.credit_messages <= 0 or self.credit_bytes <= 0:
-            return False
+        return self.credit_messages > 0 and self.credit_bytes > 0 and self.has_room()
+
+    def has_room(self) -> bool:
+        """Say whether the gateway takes more; if not, wait for it."""
         if self.session.gateway.room_bytes > 0:
             return True
         self.session.gateway.waiting[self] = None
@@ -130,7 +148,7 @@ class Stream:
 
     def can_send_events(self) -> bool:
         """Say whether a response with events may leave now."""
-        return not self.answers and self.has_credit()
+        return not self.answers and self.transfer is None and self.has_credit()
 
     def grant(self, messages: int, size: int, messages_max: int, bytes_max: int) -> None:
         """Add credit, up to what may be open; a negative grant counts as none."""
@@ -144,7 +162,7 @@ class Stream:
 
     def flush_answers(self, delivery_bytes_max: int) -> None:
         """Send waiting answers as far as credit and room go."""
-        while self.answers and self.has_credit():
+        while self.answers and not self.is_mid_revision and self.has_credit():
             response = msgspec.structs.replace(self.answers.popleft(), sequence=self.next_sequence)
             self._put([encode(response)], delivery_bytes_max)
 

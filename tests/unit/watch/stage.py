@@ -32,13 +32,26 @@ class MemoryStore:
         self.history: list[RevisionEvents] = []
         self.live: dict[bytes, KeyValue] = {}
         self.reads_count = 0
+        #: Events of a part; a revision with more is large.
+        self.part_events = 4_096
+        self.parts_read = 0
 
     def events(self, from_revision: Revision, to_revision: Revision) -> Iterator[RevisionEvents]:
         assert from_revision >= self.compact_revision, "read of a compacted revision"
         self.reads_count += 1
         for item in self.history:
             if from_revision <= item.revision <= to_revision:
+                if len(item.events) > self.part_events:
+                    yield RevisionEvents(item.revision, ())
+                    return
                 yield item
+
+    def part(self, revision: Revision, first: int) -> tuple[list[Event], int | None]:
+        assert revision >= self.compact_revision, "read of a compacted revision"
+        self.parts_read += 1
+        (events,) = [item.events for item in self.history if item.revision == revision]
+        end = first + self.part_events
+        return list(events[first:end]), end if end < len(events) else None
 
     def get_at(self, key: bytes, revision: Revision) -> KeyValue | None:
         assert revision >= self.compact_revision, "read of a compacted revision"

@@ -54,8 +54,8 @@ class LongEntry:
         """The entry may have changed very many pages."""
         return self.pauses >= _LARGE_PAUSES
 
-    def paused(self, now: float) -> None:
-        """Note a pause; log now and then that the entry is still being executed."""
+    def paused(self, now: float) -> bool:
+        """Note a pause, and log the progress now and then; return whether the entry has just become long."""
         self.pauses += 1
         if self.pauses == 1:
             self._began, self._next_log = now, now + _LOG_SECONDS
@@ -69,6 +69,7 @@ class LongEntry:
                 revision_before=self._applier.revision_before,
                 seconds=round(now - self._began, 1),
             )
+        return self.pauses == _LONG_PAUSES
 
     def backlog(self, queued: Sequence[LogEntry]) -> Backlog:
         """Return what the open transaction and the ``queued`` entries may do to leases."""

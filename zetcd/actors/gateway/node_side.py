@@ -29,6 +29,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder, encode
 from zetcd.messages.node import (
     ActorGone,
+    ApplyBusy,
     ApplyReached,
     ApplyResults,
     AuditWritten,
@@ -67,6 +68,7 @@ _Inbox = (
     | AuthChanged
     | ApplyResults
     | ApplyReached
+    | ApplyBusy
     | Defragmented
     | SnapshotPart
     | StoreReplaced

@@ -60,6 +60,11 @@ class Standing(Protocol):
         ...
 
     @property
+    def is_apply_busy(self) -> bool:
+        """Whether apply works on a long entry."""
+        ...
+
+    @property
     def is_recovering(self) -> bool:
         """Whether this member's log is new and has no vote yet."""
         ...
@@ -110,6 +115,8 @@ def _read(standing: Standing, *, serializable: bool) -> _Reading:
         # A probe asks about the present state, so do not wait for a leader.
         missing = ", ".join(standing.missing)
         return f"{NoLeader.text} (waits for {missing})" if missing else NoLeader.text
+    # All members execute the same long entry: a probe that waited for it would have them all restarted.
+    serializable = serializable or standing.is_apply_busy
     error = yield RangeRequest(_PROBE_KEY, limit=1, keys_only=True, serializable=serializable)
     return "" if error is None else error.text
 

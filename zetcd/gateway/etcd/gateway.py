@@ -417,6 +417,11 @@ class EtcdGateway(Gateway):
         return self._info.is_learner
 
     @property
+    def is_apply_busy(self) -> bool:
+        """Whether apply works on a long entry."""
+        return self.service.is_apply_busy
+
+    @property
     def is_recovering(self) -> bool:
         """Whether this member's log is new and has no vote yet."""
         return self._info.is_recovering

@@ -34,6 +34,7 @@ class Member:
     has_cluster_version: bool = True
     is_learner: bool = False
     is_recovering: bool = False
+    is_apply_busy: bool = False
     on: tuple[AlarmType, ...] = ()
     replies: EtcdReplies = field(default_factory=lambda: EtcdReplies(Transport([])))
     reads: list[Pending] = field(default_factory=list)
