@@ -40,6 +40,7 @@ from zetcd.runtime.files.runtime_directory import (
     remove_runtime_dir,
     socket_directory,
 )
+from zetcd.runtime.files.stamps import Parts, refuse_mixed_parts, stamp_start, stamp_stop
 from zetcd.runtime.listening import check_listen_urls
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.native_keys import native_keys
@@ -191,6 +192,7 @@ def _supervise(
     telemetry.say_as_etcd(config, etcd_lines.starting(config, is_initialized=is_initialized))
     refuse_data_of_etcd(config)
     data = DataDirectory.open(Path(config.data_dir))
+    refuse_mixed_parts(_parts(config))
     take_directory(Path(config.wal_dir), "wal-dir")
     runtime_dir = socket_directory(Path(config.runtime_dir), spare_runtime_dir(config))
     config = replace(config, runtime_dir=str(runtime_dir))
@@ -205,6 +207,10 @@ def _supervise(
             return Ending(ExitCode.OK, next(iter(arrived(signals)), None))
         known = replace(known, start_id=secrets.randbits(64))
         return _run(known, program, data, signals=signals, began=began, notify_socket=notify_socket)
+
+
+def _parts(config: Config) -> Parts:
+    return Parts(Path(config.data_dir), Path(config.wal_dir))
 
 
 def _check_listening(config: Config) -> None:
@@ -238,6 +244,7 @@ def _run(
     began: float,
     notify_socket: str,
 ) -> Ending:
+    stamp_start(_parts(config))
     program.preload()
     addresses = {str(each): each for each in actor_addresses(config)}
     # The spawner logs nothing: it would keep log files that were rotated away.
@@ -266,4 +273,5 @@ def _run(
         if context is not None:
             context.destroy(linger=0)
         remove_runtime_dir(Path(config.runtime_dir))
+        stamp_stop(_parts(config))
         data.close()

@@ -3,6 +3,7 @@
 Files
     check        ``zetcd check``: whether log, checkpoints and store are whole and agree
     restore      makes the data directory of a new cluster's member from a snapshot file
+    etcd_source  checks what an import would leave behind: writes in etcd's log, members
     rebuild      finds everything that a stopped member has: in its store, its log, its checkpoints
     stopped      exports and defragments the store
     lone_member  makes the member the only one of its cluster (``--force-new-cluster``)

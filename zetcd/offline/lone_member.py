@@ -80,6 +80,7 @@ def make_lone(paths: MemberPaths) -> LoneMember:
     """
     if not holds_log(str(paths.wal_dir)):
         raise no_log(paths)
+    paths.refuse_mixed()
     with as_owner_of(_segment(paths)):
         data = DataDirectory.open(paths.data_dir)
     with closing(data), closing(whole_log(paths)) as log:

@@ -36,6 +36,7 @@ from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.given_directories import take_directory
 from zetcd.runtime.files.log_storage import LogOptions, open_log
 from zetcd.runtime.files.runtime_directory import UNFINISHED_NAME
+from zetcd.runtime.files.stamps import Parts, stamp_new
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
 
@@ -92,6 +93,8 @@ def make_member(
         unfinished.touch()
         files.sync_directory(str(data_dir))
         state = _make(config, data_dir, fill, origin, parent)
+        how = f"{origin.name.lower()} at revision {state.current_revision},"
+        stamp_new(Parts(data_dir, wal_dir), how)
         unfinished.unlink()
         files.sync_directory(str(data_dir))
     except BaseException:

@@ -15,10 +15,12 @@ import click
 import zetcd
 from zetcd.ctl.go_text import duration_text, os_error_text, size_text
 from zetcd.ctl.table import draw
-from zetcd.errors import ExitCode, ZetcdError
+from zetcd.errors import ExitCode, InvalidArgument, UnappliedWrites, ZetcdError
 from zetcd.etcd_snapshot import ImportOptions, hash_kv, status_of
 from zetcd.keys.encryption import EXPORT_NOTE, keys_of_environment
+from zetcd.messages.raft import HistoryOrigin
 from zetcd.offline.check.member_lock import MemberPaths
+from zetcd.offline.etcd_source import has_log, log_beside, missing_members, missing_writes
 from zetcd.offline.history import dismiss
 from zetcd.offline.lone_member import make_lone
 from zetcd.offline.restore import restore
@@ -135,26 +137,71 @@ def restore_command(file: Path, *, skip_hash_check: bool, **member: object) -> N
 
     Do this for each member of the new cluster, with the same FILE.
     """
+    if skip_hash_check:
+        _check_etcd_log(file, log_beside(file), is_refused=False)
     _restore(file, member, verifies=not skip_hash_check, needs_digest=not skip_hash_check)
 
 
 @root.command("import")
 @click.argument("source", type=click.Path(path_type=Path))
-def import_command(source: Path, **member: object) -> None:
+@click.option(
+    "--etcd-wal-dir",
+    type=click.Path(path_type=Path, file_okay=False, exists=True),
+    help="etcd's --wal-dir, if it had one.",
+)
+@click.option(
+    "--skip-wal-check",
+    is_flag=True,
+    help="Import even if etcd's WAL has writes that its store lacks.",
+)
+def import_command(
+    source: Path, etcd_wal_dir: Path | None, *, skip_wal_check: bool, **member: object
+) -> None:
     """Make a data directory from the data of a stopped etcd.
 
     Do this for each member of the new cluster. SOURCE is etcd's data directory, its member/snap/db, or a snapshot file.
     """
     file = source / "member" / "snap" / "db" if source.is_dir() else source
-    _restore(file, member, verifies=True, needs_digest=False)
+    if etcd_wal_dir is not None and not has_log(etcd_wal_dir):
+        raise InvalidArgument(f"--etcd-wal-dir {etcd_wal_dir} has no WAL files of an etcd")
+    _check_etcd_log(file, etcd_wal_dir or log_beside(file), is_refused=not skip_wal_check)
+    _restore(file, member, verifies=True, needs_digest=False, origin=HistoryOrigin.IMPORTED)
 
 
-def _restore(file: Path, member: dict[str, object], *, verifies: bool, needs_digest: bool) -> None:
+def _check_etcd_log(file: Path, directory: Path | None, *, is_refused: bool) -> None:
+    """Refuse, or warn of, a store that lacks writes of etcd's log in ``directory``; None = it is a snapshot."""
+    if directory is None:
+        return
+    with opened(file, verifies=False) as reader:
+        if not has_log(directory):
+            _say(
+                f"etcd's WAL is not in {directory}. If etcd was killed, its last writes are only in the WAL; "
+                "zetcdutl import --etcd-wal-dir checks that"
+            )
+        elif (reason := missing_writes(reader, directory)) and is_refused:
+            raise UnappliedWrites(
+                f"{reason}. Start that etcd again while no client writes, wait until it is healthy, stop it "
+                "with SIGTERM, and repeat the import. --skip-wal-check imports without those writes"
+            )
+        elif reason:
+            _say(f"{reason}. Those writes are left out")
+
+
+def _restore(
+    file: Path,
+    member: dict[str, object],
+    *,
+    verifies: bool,
+    needs_digest: bool,
+    origin: HistoryOrigin = HistoryOrigin.RESTORED,
+) -> None:
     bump = bump_of(member)
     config = member_of(member)
     options = ImportOptions(bump_revision=bump, mark_compacted=bump > 0)
     with opened(file, verifies=verifies, needs_digest=needs_digest) as reader:
-        state = restore(config, reader, options)
+        state = restore(config, reader, options, origin=origin)
+        if not needs_digest and (warning := missing_members(reader, config)):
+            _say(warning)
     sys.stdout.write(
         f"Restored {file} into {config.data_dir}: member {config.member_id():x} of cluster "
         f"{config.cluster_id():x}, revision {state.current_revision}\n{how_to_start(config)}"

@@ -14,8 +14,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from zetcd.config import Config
+from zetcd.config.loading import holds_log
 from zetcd.errors import DataDirMismatch
 from zetcd.runtime.files.log_storage import LOCK_NAME
+from zetcd.runtime.files.stamps import Parts, refuse_mixed_parts
 
 
 class MemberPaths(NamedTuple):
@@ -25,6 +27,12 @@ class MemberPaths(NamedTuple):
     wal_dir: Path
     store_dir: Path
     checkpoint_dir: Path
+
+    def refuse_mixed(self) -> None:
+        """Raise `DataDirMismatch` if a stamp shows that the log and the other directories do not belong together."""
+        parts = Parts(self.data_dir, self.wal_dir)
+        if holds_log(str(self.wal_dir)) and parts.member_stamp.exists():
+            refuse_mixed_parts(parts)
 
     @classmethod
     def of_config(cls, config: Config) -> MemberPaths:
@@ -47,7 +55,7 @@ def held_still(paths: MemberPaths) -> Iterator[None]:
     """Keep the member from starting, as far as its directories are there.
 
     Raises:
-        DataDirMismatch: it runs.
+        DataDirMismatch: it runs, or its directories do not belong together.
         OSError: the directory cannot be read.
     """
     with ExitStack() as stack:
@@ -62,4 +70,5 @@ def held_still(paths: MemberPaths) -> Iterator[None]:
                 raise DataDirMismatch(
                     f"{lock.parent} is in use by a running member; stop it first, or check a copy"
                 ) from None
+        paths.refuse_mixed()
         yield

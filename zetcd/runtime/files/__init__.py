@@ -7,6 +7,7 @@ How it works
     `log_tail` reads it beside a running member, and `archive_hold` keeps it until it is archived.
     `checkpoints` and `incoming_checkpoint` keep copies of the store. `runtime_directory` holds the actors' sockets;
     `given_directories` checks existing directories, and `etcd_files` recognises the files of an etcd.
+    `stamps` notices when log, store and checkpoints do not belong together.
     `rotating_file` is a file of lines that is renamed when it is full, `secret_file` one that only its process reads.
     `gradual_removal` frees the blocks of large files in steps.
     `disk_errors` has the messages for disk failures, and `mounts` tells one mount from another.

@@ -1,4 +1,4 @@
-"""Responsible for recognising the files of an etcd, and for saying how a member takes them over.
+"""Recognises the files of an etcd, and explains how a member takes them over.
 
 A member that started beside them would be healthy and empty, and a controller that relies on its content
 would act on the emptiness.
@@ -6,20 +6,24 @@ would act on the emptiness.
 
 from __future__ import annotations
 
-import re
+import os
 import shlex
+from functools import partial
 from pathlib import Path
 from typing import Final
 
+from zetcd.bolt import BoltReader
 from zetcd.config import Config
 from zetcd.config.loading import holds_log
+from zetcd.config.membership_id import member_id_of
 from zetcd.config.urls import parse_initial_cluster
-from zetcd.errors import DataDirMismatch
+from zetcd.errors import CorruptSnapshot, DataDirMismatch
+from zetcd.etcd_snapshot.etcd_log import FILE_NAME
+from zetcd.etcd_snapshot.members import EtcdMember, initial_cluster_of, name_in, voters_of
 
-#: The file of etcd's store, and its log: sequence and first index, both in hexadecimal.
+#: The file of etcd's store, and the directory of its log.
 _STORE: Final = Path("member/snap/db")
 _LOG: Final = Path("member/wal")
-_LOG_NAME: Final = re.compile(r"[0-9a-f]{16}-[0-9a-f]{16}\.wal", re.ASCII)
 #: Where the command that is printed keeps the new data: on the same disk, which may be all that a container keeps.
 _IMPORTED: Final = "zetcd"
 
@@ -34,10 +38,7 @@ def refuse_data_of_etcd(config: Config) -> None:
     if holds_log(config.wal_dir):
         return
     if (data_dir / _STORE).exists() or _has_log(data_dir / _LOG):
-        raise DataDirMismatch(
-            f"data-dir {data_dir} holds the data of an etcd. Take it over with: "
-            f"{_command(config)}   and start with data-dir {data_dir / _IMPORTED}"
-        )
+        raise DataDirMismatch(f"data-dir {data_dir} holds the data of an etcd. {_advice(config)}")
     if _has_log(wal_dir):
         raise DataDirMismatch(
             f"wal-dir {wal_dir} holds the log of an etcd, and data-dir {data_dir} not its member/snap/db. "
@@ -48,17 +49,54 @@ def refuse_data_of_etcd(config: Config) -> None:
 
 def _has_log(directory: Path) -> bool:
     return directory.is_dir() and any(
-        _LOG_NAME.fullmatch(each.name) for each in directory.iterdir()
+        FILE_NAME.fullmatch(each.name) for each in directory.iterdir()
     )
 
 
-def _command(config: Config) -> str:
+def _advice(config: Config) -> str:
+    """Return how to import, so that all members of the etcd cluster end up in one cluster.
+
+    The ``initial-…`` settings are no guide: etcd ignores them after the first start, and kubeadm lists in them
+    only the members that were there before this one. etcd's store has the true members.
+    """
+    voters = _voters(Path(config.data_dir) / _STORE)
+    urls = sorted(config.initial_advertise_peer_urls)
+    own = next((each for each in voters if sorted(each.peer_urls) == urls), None)
+    if own is not None and len(voters) > 1:
+        name = name_in(own, [each.name for each in voters])
+        return _command(config, name, initial_cluster_of(voters), _token(config, voters))
+    if own is None and config.initial_cluster_state == "existing":
+        return (
+            f"Its store lists no voter at {', '.join(urls)}, and initial-cluster may not name all members. "
+            "Run zetcdutl import on every member with the same --initial-cluster, which names all of them"
+        )
+    return _command(config, config.name, config.initial_cluster, config.initial_cluster_token)
+
+
+def _voters(store: Path) -> tuple[EtcdMember, ...]:
+    """Return the voters in etcd's store; none if it cannot be read, which the import then explains."""
+    try:
+        with store.open("rb") as file:
+            read = partial(os.pread, file.fileno())
+            return voters_of(BoltReader(read, store.stat().st_size))
+    except (OSError, CorruptSnapshot):
+        return ()
+
+
+def _token(config: Config, voters: tuple[EtcdMember, ...]) -> str:
+    """Return a token that all members agree on: only founders are sure to have been given the same one."""
+    token = config.initial_cluster_token
+    are_founders = all(each.id == member_id_of(each.peer_urls, token) for each in voters)
+    return token if are_founders else Config().initial_cluster_token
+
+
+def _command(config: Config, name: str, initial_cluster: str, token: str) -> str:
     data_dir = Path(config.data_dir)
     words = ["zetcdutl", "import", str(data_dir), "--data-dir", str(data_dir / _IMPORTED)]
-    words += ["--name", config.name, "--initial-cluster", config.initial_cluster]
-    words += ["--initial-cluster-token", config.initial_cluster_token]
+    words += ["--name", name, "--initial-cluster", initial_cluster]
+    words += ["--initial-cluster-token", token]
     words += ["--initial-advertise-peer-urls", ",".join(config.initial_advertise_peer_urls)]
     text = shlex.join(words)
-    if len(parse_initial_cluster(config.initial_cluster)) > 1:
+    if len(parse_initial_cluster(initial_cluster)) > 1:
         text += "   (on every member, and from a copy of the same member's directory)"
-    return text
+    return f"Take it over with: {text}   and start with data-dir {data_dir / _IMPORTED}"

@@ -1,0 +1,246 @@
+"""Ties the three parts of a member's data together, so that it never starts on a mixture.
+
+etcd keeps everything in ``member/``, and its runbooks copy, exchange and remove that directory. zetcd keeps only
+checkpoints there; the log and the store lie beside it. So each part has a stamp: the same random id, and a number
+that grows at each start and each stop. Earlier releases ignore the files.
+
+The stamp in ``member/`` is written first. So its number is the log's or one more, even after a crash.
+The store is stamped at a stop only: it is a cache, and is believed elsewhere only after a clean stop.
+"""
+
+from __future__ import annotations
+
+import secrets
+import shlex
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import msgspec
+import structlog
+
+from zetcd.config.loading import holds_log
+from zetcd.errors import DataDirMismatch
+from zetcd.runtime.files.durable import OSFileSystem
+
+
+class Stamp(msgspec.Struct, frozen=True):
+    """What a stamp file holds, as JSON."""
+
+    id: str
+    #: Of the log: 0 = ``member/`` may not have been stamped yet.
+    number: int
+    #: When and how this data began, for people.
+    origin: str
+
+    def __str__(self) -> str:
+        """Return the name of the data for an error."""
+        text = f"data {self.id[:8]} ({self.origin[:80]})"
+        return "".join(each if each.isprintable() else "?" for each in text)
+
+
+#: Stands for a file that cannot be read. It proves nothing, and is written again.
+_DAMAGED: Final = Stamp("", 0, "")
+_STAMP_BYTES_MAX: Final = 1_024
+
+
+class Parts(NamedTuple):
+    """The directories of one member."""
+
+    data_dir: Path
+    wal_dir: Path
+
+    @property
+    def member_dir(self) -> Path:
+        """Has the checkpoints."""
+        return self.data_dir / "member"
+
+    @property
+    def store_dir(self) -> Path:
+        """Has LMDB's file."""
+        return self.data_dir / "db"
+
+    @property
+    def log_stamp(self) -> Path:
+        """Its name differs from the others, because the log's directory may be any."""
+        return self.wal_dir / "log-stamp"
+
+    @property
+    def member_stamp(self) -> Path:
+        """That of the checkpoints."""
+        return self.member_dir / "stamp"
+
+    @property
+    def store_stamp(self) -> Path:
+        """That of the store."""
+        return self.store_dir / "stamp"
+
+
+# --- checking ---------------------------------------------------------------------------------------
+
+
+def refuse_mixed_parts(parts: Parts) -> None:
+    """Check that log, store and ``member/`` belong together; changes nothing.
+
+    Raises:
+        DataDirMismatch: they do not; the text names both sides and the ways on.
+    """
+    log, member = _read(parts.log_stamp), _read(parts.member_stamp)
+    if _DAMAGED in (log, member):
+        return
+    check = _problem_with_log if holds_log(str(parts.wal_dir)) else _problem_without_log
+    if problem := check(parts, log, member):
+        raise DataDirMismatch(
+            f"{problem}. Nothing was changed. Unlike etcd, zetcd has its data in three directories, which "
+            f"are copied, exchanged and removed together: {parts.member_dir}, {parts.wal_dir}, {parts.store_dir}"
+        )
+
+
+def _problem_without_log(parts: Parts, log: Stamp | None, member: Stamp | None) -> str:
+    """A log with a stamp and no segment is that of a first start that was interrupted."""
+    is_foreign = member is not None and (log is None or log.id != member.id)
+    if is_foreign or any(parts.member_dir.glob("snap/*.checkpoint")):
+        left = f"{parts.member_dir} belongs to {member or 'a member that has run'}"
+    elif member is None and (parts.store_dir / "data.mdb").exists():
+        left = f"{parts.store_dir} has the store of a member that has run"
+    else:
+        return ""
+    return (
+        f"{left}, but its log is not in {parts.wal_dir}. Put the directory wal of the same data there, or "
+        "correct wal-dir. If the log is lost, move the other two directories away: the member then starts "
+        "empty, and gets the data from the other members or from a restored backup"
+    )
+
+
+def _problem_with_log(parts: Parts, log: Stamp | None, member: Stamp | None) -> str:
+    if member is None:
+        is_expected = not parts.member_dir.is_dir() or (log is not None and log.number > 0)
+        return _missing_member(parts, log) if is_expected else ""
+    if log is None or log.id != member.id:
+        return (
+            f"{parts.member_dir} belongs to {member}, and the log in {parts.wal_dir} to {log or 'other data'}. "
+            "To serve the former, move wal and db away, and put the wal that came with member in place. "
+            "To serve the latter, put its own directory member back"
+        )
+    if not log.number <= member.number <= log.number + 1:
+        older = parts.member_dir if member.number < log.number else parts.wal_dir
+        return (
+            f"{older} is an earlier copy than the rest of {log}: member has stamp {member.number}, the log "
+            f"{log.number}. To go back in time, put back all three directories of one copy, or restore a "
+            f"snapshot. To serve what the log has, type: {_rm(parts.log_stamp, parts.member_stamp)}"
+        )
+    store = _read(parts.store_stamp)
+    if store is not None and store != _DAMAGED and store.id != log.id:
+        return (
+            f"{parts.store_dir} belongs to {store}, and the log in {parts.wal_dir} to {log}. To serve the "
+            "former, put its wal and member in place too. To serve the latter, move db away: it is rebuilt"
+        )
+    return ""
+
+
+def _missing_member(parts: Parts, log: Stamp | None) -> str:
+    still = f"the log in {parts.wal_dir} belongs to {log or 'a member that has run'}"
+    if (parts.member_dir / "snap" / "db").exists():
+        source = shlex.quote(str(parts.data_dir))
+        return (
+            f"{parts.member_dir} holds the data of an etcd, and {still}. To serve the former, import it into "
+            f"a new directory: zetcdutl import {source} --data-dir DIRECTORY. To serve the latter, put its "
+            "own directory member back"
+        )
+    if any(parts.member_dir.glob("snap/*.checkpoint")):
+        return (
+            f"{parts.member_dir} has checkpoints and no stamp, and {still}. To serve the former, move wal "
+            "and db away, and put the wal that came with member in place. To serve the latter, put its own "
+            "directory member back"
+        )
+    keep = f"mkdir -p {shlex.quote(str(parts.member_dir))} && {_rm(parts.log_stamp)}"
+    return (
+        f"{parts.member_dir} was removed or replaced, and {still}. To start this member empty, move wal and "
+        f"db away too. To keep the data, put member back; if it is lost, type: {keep}"
+    )
+
+
+def _rm(*paths: Path) -> str:
+    return shlex.join(["rm", "-f", *map(str, paths)])
+
+
+def _read(path: Path) -> Stamp | None:
+    try:
+        with path.open("rb") as file:
+            return msgspec.json.decode(file.read(_STAMP_BYTES_MAX), type=Stamp)
+    except FileNotFoundError:
+        return None
+    except (OSError, msgspec.DecodeError, UnicodeDecodeError):
+        return _DAMAGED
+
+
+# --- stamping ---------------------------------------------------------------------------------------
+
+
+def stamp_new(parts: Parts, how: str) -> None:
+    """Give the parts a new id; ``how`` says how the data began, such as "restored".
+
+    Raises:
+        OSError: the disk failed.
+    """
+    files = OSFileSystem()
+    files.make_directory(str(parts.member_dir))
+    for stale in (parts.member_stamp, parts.store_stamp):
+        if stale.exists():
+            stale.unlink()
+            files.sync_directory(str(stale.parent))
+    first = Stamp(secrets.token_hex(16), 0, f"{how} {datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}")
+    _write(parts.log_stamp, first)
+    _advance(parts, first)
+
+
+def stamp_start(parts: Parts) -> None:
+    """Note a start, after `refuse_mixed_parts`. A member also starts if its disk is too full for that."""
+    log, member = _read(parts.log_stamp), _read(parts.member_stamp)
+    has_log = holds_log(str(parts.wal_dir))
+    try:
+        if log is None or _DAMAGED in (log, member) or not has_log:
+            stamp_new(parts, "upgraded" if has_log else "first started")
+        else:
+            _advance(parts, log)
+    except OSError as error:
+        _warn(error)
+
+
+def stamp_stop(parts: Parts) -> None:
+    """Note a stop, so that a copy made while the member ran is known as an earlier one."""
+    log, member = _read(parts.log_stamp), _read(parts.member_stamp)
+    if log is None or log == _DAMAGED or log != member:
+        # A part was exchanged under the running member. The next start must see that.
+        return
+    try:
+        stamp = _advance(parts, log)
+        if parts.store_dir.is_dir() and not parts.store_stamp.exists():
+            _write(parts.store_stamp, stamp)
+    except OSError as error:
+        _warn(error)
+
+
+def _advance(parts: Parts, log: Stamp) -> Stamp:
+    stamp = msgspec.structs.replace(log, number=log.number + 1)
+    _write(parts.member_stamp, stamp)
+    _write(parts.log_stamp, stamp)
+    return stamp
+
+
+def _write(path: Path, stamp: Stamp) -> None:
+    files = OSFileSystem()
+    draft = path.with_name(f"{path.name}.new")
+    draft.unlink(missing_ok=True)
+    file = files.open(str(draft), is_new=True)
+    try:
+        file.pwrite(msgspec.json.encode(stamp) + b"\n", 0)
+        file.fdatasync()
+    finally:
+        file.close()
+    files.rename(str(draft), str(path))
+    files.sync_directory(str(path.parent))
+
+
+def _warn(error: OSError) -> None:
+    structlog.get_logger().warning("cannot stamp the data directory", error=str(error))
