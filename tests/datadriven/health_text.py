@@ -5,6 +5,7 @@ A line is a name and any of these words:
     leader  learner  recovering  unfit  removed
     down        it does not run
     unstarted   it was added and has never run
+    foreign     it runs with another history
     old         it runs a version that sends no report
     unheard     it runs, and the leader does not hear it
     unreached   it runs, and the judging member does not reach it
@@ -48,7 +49,7 @@ class Described:
         return Follower(
             self.id,
             is_learner=self.has("learner"),
-            is_heard=not self.has("down", "unstarted", "unheard"),
+            is_heard=not self.has("down", "unstarted", "unheard", "foreign"),
             is_recovering=self.has("recovering"),
             is_fit=not self.has("unfit"),
             lag=self.number("lag"),
@@ -86,6 +87,8 @@ class Described:
             elections=self.number("elections"),
             followers=tuple(followers) if self is leader else (),
             stalled_seconds=self.number("stalled"),
+            history=0x11,
+            foreign=tuple((each.id, "22 (restored)") for each in lines if each.has("foreign")),
         )
 
 
@@ -97,7 +100,9 @@ def view_of(lines, at=0):
     """Return the view of the member in one line."""
     own, lines = lines[at], [each for each in lines if not each.has("removed")]
     reached = [
-        each for each in lines if each is not own and not each.has("down", "unstarted", "unreached")
+        each
+        for each in lines
+        if each is not own and not each.has("down", "unstarted", "unreached", "foreign")
     ]
     return ClusterView(
         0xC1,

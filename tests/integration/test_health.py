@@ -45,6 +45,14 @@ def zetcd_status(node, *flags):
     return subprocess.run(command, capture_output=True, check=False, text=True, timeout=60)
 
 
+def utl(*arguments):
+    program = "from zetcd.commands.utl import main; main()"
+    done = subprocess.run(
+        [sys.executable, "-c", program, *map(str, arguments)], capture_output=True, check=False
+    )
+    assert done.returncode == 0, done
+
+
 def eventually(run, holds):
     """Return the first result that holds: a busy machine may make a member seem absent for a moment."""
     results = []
@@ -167,3 +175,35 @@ def test_members_that_came_back_empty_pass_no_probe_and_are_not_counted(cluster)
     assert f"Keep the data of {leader.name}" in zetcd_status(leader).stdout
     done = Control([web(followers[0])]).run("endpoint", "health", "--command-timeout=1s")
     assert done.returncode == 1
+
+
+def test_a_member_of_another_history_is_named_and_not_counted(cluster):
+    first, second, third = cluster.nodes
+    wait_until(lambda: all(each.status().verdict.history for each in cluster.nodes), "a history id")
+    for node in cluster.nodes:
+        node.stop()
+    # All three are restored; then the third comes back as it was before.
+    backup = third.directory / "backup.db"
+    utl("export", backup, "--data-dir", third.data_dir)
+    members = ",".join(f"{each.name}={each.peer_url}" for each in cluster.nodes)
+    third.data_dir.rename(third.directory / "former")
+    for node in cluster.nodes:
+        shutil.rmtree(node.data_dir, ignore_errors=True)
+        utl("snapshot", "restore", backup, "--data-dir", node.data_dir, "--name", node.name,
+            "--initial-cluster", members, "--initial-advertise-peer-urls", node.peer_url)  # fmt: skip
+        node.start()
+    cluster.wait_serving()
+    wait_until(lambda: all(each.status().verdict.history for each in cluster.nodes), "a new id")
+    third.stop()
+    shutil.rmtree(third.data_dir)
+    (third.directory / "former").rename(third.data_dir)
+    third.start()
+
+    wanted = {"node0": "ok", "node1": "ok", "node2": "foreign"}
+    wait_until(lambda: states(first) == states(second) == wanted, "node2 is known as foreign")
+    done = eventually(lambda: zetcd_status(first, "--check"), lambda done: done.returncode == 21)
+    assert "node2 runs with another history" in done.stdout
+    wanted = {"node0": "foreign", "node1": "foreign", "node2": "ok"}
+    wait_until(lambda: states(third) == wanted, "node2 knows the others as foreign")
+    everybody = Control(cluster.endpoints)
+    eventually(lambda: everybody.run("status"), lambda done: "different histories" in done.stdout)

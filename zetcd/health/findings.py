@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from zetcd.health.replacement import refusal_to_replace
-from zetcd.health.roster import Roster
+from zetcd.health.roster import Roster, foreign_of
 from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step
 from zetcd.health.words import argument, counted, label, listed, printable, timestamp
 from zetcd.messages.cluster import AlarmType
@@ -30,6 +30,7 @@ _LOST_QUORUM: Final = '"Lost quorum" in docs/troubleshooting.md'
 def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
     """Return every finding, the most severe first; ``now`` is in seconds since 1970."""
     found = [
+        *_histories(roster),
         *_leadership(roster),
         *_alarms(roster),
         *(each for member in roster.members for each in _of_member(member, roster)),
@@ -48,6 +49,28 @@ def _ids(members: Sequence[MemberHealth]) -> tuple[str, ...]:
 
 
 # --- leader and quorum ----------------------------------------------------------------------------
+
+
+def _histories(roster: Roster) -> Iterator[Finding]:
+    """Name both sides, and take neither: the judging member may be the one that should not run."""
+    names = {each.id: label(each) for each in roster.members}
+    by_history: dict[str, list[str]] = {}
+    for number, history in sorted(foreign_of(roster.reports.values()).items()):
+        by_history.setdefault(history, []).append(f"{number:x}")
+    own = f"{roster.own.history:016x}" if roster.own.history else "one without an id"
+    severity = Severity.WARNING if roster.has_quorum else Severity.CRITICAL
+    steps = (
+        Step("Decide which history is the right one; the logs say how each began:", _READ_LOG),
+        Step("Stop the members of the other one, and keep their data directories."),
+        Step('Then see "Two histories" in docs/troubleshooting.md.'),
+    )
+    for history, ids in by_history.items():
+        who = " and ".join(names.get(each, each) for each in ids)
+        text = (
+            f"{who} {'runs' if len(ids) == 1 else 'run'} with another history, {printable(history)}; "
+            f"{printable(roster.own.name)} has {own}. Clients may read other data there."
+        )
+        yield Finding("foreign-history", severity, text, steps, tuple(ids))
 
 
 def _leadership(roster: Roster) -> Iterator[Finding]:
@@ -78,7 +101,8 @@ def _leader_elsewhere(roster: Roster) -> MemberHealth | None:
 
 
 def _no_quorum(roster: Roster) -> Finding:
-    absent = [each for each in roster.voters if not each.answers]
+    foreign = [each for each in roster.voters if each.state is MemberState.FOREIGN]
+    absent = [each for each in roster.voters if not each.answers and each not in foreign]
     recovering = [each for each in roster.voters if each.state is MemberState.RECOVERING]
     holders = [each for each in roster.voters if each.votes]
     texts, steps = [], []
@@ -89,10 +113,13 @@ def _no_quorum(roster: Roster) -> Finding:
     if recovering:
         texts.append(f"A new log, and so no vote yet: {listed(recovering)}.")
         steps.append(Step("The log of each of these says what it waits for:", _READ_LOG))
+    if foreign:
+        texts.append(f"Of another history: {listed(foreign)}.")
     if holders:
         steps.append(Step(f"Keep the data of {listed(holders)}: it may be the only copy."))
+    if holders and not foreign:
         steps.append(Step(f"Only if the others' data is lost for good, follow {_LOST_QUORUM}."))
-    ids = _ids([*absent, *recovering])
+    ids = _ids([*absent, *recovering, *foreign])
     return Finding("no-quorum", Severity.CRITICAL, " ".join(texts), tuple(steps), ids)
 
 
@@ -121,6 +148,8 @@ def _alarms(roster: Roster) -> Iterator[Finding]:
 def _of_member(member: MemberHealth, roster: Roster) -> Iterator[Finding]:
     """Yield what keeps a member from counting. Without a quorum, `_no_quorum` has named the voters."""
     if roster.voting_count < roster.quorum and not (member.is_learner or member.votes):
+        return
+    if member.state is MemberState.FOREIGN:
         return
     if not member.answers:
         yield _absent(member, roster)

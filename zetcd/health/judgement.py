@@ -37,6 +37,7 @@ def judge(view: ClusterView, now: float) -> Verdict:
         voters=len(roster.voters),
         quorum=roster.quorum,
         cluster_id=f"{view.cluster_id:x}",
+        history=f"{view.own.history:016x}" if view.own.history else "",
         seen_by=f"{view.own.id:x}",
         leader=roster.leader.id if roster.leader else "",
         term=view.own.term,
@@ -67,9 +68,11 @@ def most_informed(verdicts: Sequence[Verdict]) -> Verdict:
         ),
     )
     clusters = sorted({each.cluster_id for each in verdicts if each.cluster_id})
-    if len(clusters) <= 1:
+    histories = sorted({each.history for each in verdicts if each.history})
+    if len(clusters) <= 1 and len(histories) <= 1:
         return best
-    text = f"The members that were asked belong to different clusters: {', '.join(clusters)}."
+    what, ids = ("clusters", clusters) if len(clusters) > 1 else ("histories", histories)
+    text = f"The members that were asked belong to different {what}: {', '.join(ids)}."
     step = Step("Ask each of them alone to see which is which. Keep the data of all of them.")
     split = Finding("different-clusters", Severity.CRITICAL, text, (step,))
     return unknown("More than one cluster answered.", (split,))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from zetcd.health.verdict import Certificate, MemberHealth, MemberState, quorum_of
@@ -81,6 +82,11 @@ def roster_of(view: ClusterView) -> Roster:
     )
 
 
+def foreign_of(reports: Iterable[MemberReport]) -> dict[int, str]:
+    """Return the members of other histories that any of these has heard, with those histories."""
+    return {member: history for report in reports for member, history in report.foreign}
+
+
 def _by_leader(lead: MemberReport) -> list[Follower]:
     return [Follower(lead.id, is_fit=lead.is_fit), *lead.followers]
 
@@ -103,6 +109,8 @@ def _member(
     name = next((each.name for each in view.members if each.id == seen.id), None)
     condition = None if report is None else report.condition
     state = _state(seen, report, has_started=name != "" or report is not None)
+    if not seen.is_heard and report is None and seen.id in foreign_of((*view.reports, view.own)):
+        state = MemberState.FOREIGN
     return MemberHealth(
         id=f"{seen.id:x}",
         name=name or (report.name if report else ""),

@@ -47,6 +47,8 @@ class Writes(StrEnum):
 class MemberState(StrEnum):
     """How a member is; the first of these that applies."""
 
+    #: What runs under its id belongs to another history: another founding, restore or import.
+    FOREIGN = "foreign"
     #: It was added, and has never run.
     UNSTARTED = "unstarted"
     #: The leader does not hear it; without a leader, the judging member does not.
@@ -96,7 +98,7 @@ class MemberHealth(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def answers(self) -> bool:
         """Whether it is running and in reach."""
-        return self.state not in (MemberState.UNSTARTED, MemberState.MISSING)
+        return self.state not in (MemberState.FOREIGN, MemberState.UNSTARTED, MemberState.MISSING)
 
     @property
     def votes(self) -> bool:
@@ -142,6 +144,8 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     voters: int = 0
     quorum: int = 0
     cluster_id: str = ""
+    #: Tells clusters with the same id apart, such as one and its restored copy; empty = it has none yet.
+    history: str = ""
     #: Id of the member that judged; empty = none answered.
     seen_by: str = ""
     #: Id of the leader; empty = none is known.

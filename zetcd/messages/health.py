@@ -67,6 +67,10 @@ class MemberReport(Message, frozen=True):
     followers: tuple[Follower, ...] = ()
     #: Of a leader: for this time entries have waited and none was committed.
     stalled_seconds: int = 0
+    #: Id of its history; 0 = that has none yet.
+    history: int = 0
+    #: The members of other histories that it has heard lately, each with a description of that history.
+    foreign: tuple[tuple[NodeID, str], ...] = ()
 
 
 class ClusterView(Message, frozen=True, tag=254):

@@ -14,7 +14,17 @@ from zetcd.health.replacement import Action, Order, next_move
 from zetcd.health.verdict import from_json
 from zetcd.messages.health import ClusterView, MemberReport
 
-STATES = ("", "down", "unstarted", "recovering", "lag=5", "unfit", "learner", "learner down")
+STATES = (
+    "",
+    "down",
+    "unstarted",
+    "recovering",
+    "lag=5",
+    "unfit",
+    "learner",
+    "learner down",
+    "foreign",
+)
 
 
 def clusters():
@@ -25,7 +35,7 @@ def clusters():
 
 
 def can_write(voters, failed=()):
-    voting = [each for each in voters if not each.has("down", "unstarted", "recovering")]
+    voting = [each for each in voters if not each.has("down", "unstarted", "recovering", "foreign")]
     return 2 * sum(each not in failed for each in voting) > len(voters)
 
 
@@ -82,9 +92,10 @@ def test_the_word_of_a_leader_counts_more_than_that_of_a_member_that_is_cut_off(
     assert most_informed([alone, follower]) is follower
 
 
-def test_members_of_two_clusters_give_no_common_verdict():
+@pytest.mark.parametrize("field", ["cluster_id", "history"])
+def test_members_of_two_clusters_give_no_common_verdict(field):
     one = judge(view_of(described("a leader")), NOW)
-    both = most_informed([one, msgspec.structs.replace(one, cluster_id="c2")])
+    both = most_informed([one, msgspec.structs.replace(one, **{field: "c2"})])
     assert (both.status, both.findings[0].code) == (Status.UNKNOWN, "different-clusters")
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from zetcd import __version__
+from zetcd.actors.raft.history_text import describe
 from zetcd.actors.raft.peers import Peers
 from zetcd.config import Config
 from zetcd.health.recent import Recent
@@ -92,16 +93,30 @@ class HealthExchange:
             for each in table.members
             if each.name and each.id not in reporting and self._links.is_connected(each.id)
         ]
+        # A member of another history may have the id of one of this history.
+        foreign = self._foreign(core)
         return ClusterView(
             self._cluster_id,
-            self._report(core, heard, now),
+            self._report(core, heard.difference(foreign), foreign, now),
             table.members,
-            tuple(report for report, _ in self._reports.values()),
-            tuple(sorted({*heard, *connected})),
+            tuple(report for report, _ in self._reports.values() if report.id not in foreign),
+            tuple(sorted({*heard, *connected}.difference(foreign))),
             tuple((each.id, each.release) for each in table.versions),
         )
 
-    def _report(self, core: RawNode, heard: frozenset[NodeID], now: float) -> MemberReport:
+    def _foreign(self, core: RawNode) -> dict[NodeID, str]:
+        """Return the members of other histories. Between followers only the reports show them."""
+        own = core.history.history.id
+        reported = {
+            report.id: f"{report.history:016x}"
+            for report, _ in self._reports.values()
+            if own and report.history not in (0, own)
+        }
+        return reported | {each.sender: describe(each.history) for each in core.foreign()}
+
+    def _report(
+        self, core: RawNode, heard: frozenset[NodeID], foreign: dict[NodeID, str], now: float
+    ) -> MemberReport:
         status = core.status()
         self._note(status, now)
         return MemberReport(
@@ -128,6 +143,8 @@ class HealthExchange:
                 for each in status.progress
             ),
             stalled_seconds=int(now - self._progress[1]),
+            history=core.history.history.id,
+            foreign=tuple(sorted(foreign.items())),
         )
 
     def _note(self, status: Status, now: float) -> None:
