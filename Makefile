@@ -94,6 +94,12 @@ test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## run those tests on the co
 clients: $(VENV)/.dev-stamp ## run clients that others have written: Go, Python, Node.js, Rust, Java (builds some, for minutes)
 	@exec $(BIN)/python -m pytest -m clients -v tests/integration/etcd_api $(PYTEST)
 
+.PHONY: test-s3
+test-s3: $(VENV)/.dev-stamp ## run the archive's tests on SeaweedFS, a real S3 server (WEED=path to weed; else micromamba installs it)
+	@weed="$${WEED:-$(CURDIR)/build/seaweedfs/bin/weed}"
+	[ -x "$$weed" ] || micromamba create -y -q -p "$(CURDIR)/build/seaweedfs" -c conda-forge seaweedfs
+	WEED="$$weed" exec $(BIN)/python -m pytest tests/integration/test_backup_s3.py $(PYTEST)
+
 .PHONY: verify
 verify: $(VENV)/.dev-stamp ## gate that changes nothing: lint, format, types, imports, style
 	@$(BIN)/ruff check $(CODE)

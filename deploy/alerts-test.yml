@@ -141,6 +141,28 @@ tests:
           - {labels: '{alertname="ZetcdDescriptorsLow"}', value: 1}
           - {labels: '{alertname="ZetcdArchiveBehind"}', value: 1}
 
+  - name: no member is archived at first, and then pruning fails
+    interval: 2m
+    input_series:
+      - {series: 'up{job="zetcd", instance="node1"}', values: "1x150"}
+      - {series: 'zetcd_archive_lag_seconds{job="zetcd", instance="node1"}', values: "_x60 0x90"}
+      - {series: 'zetcd_backup_failing_tasks{job="zetcd", instance="node1"}', values: "_x60 1x90"}
+    alert_rule_test:
+      - eval_time: 90m
+        alertname: ZetcdNotArchived
+        exp_alerts:
+          - exp_labels: {severity: warning, job: zetcd}
+            exp_annotations:
+              summary: "No running member is archived by zetcd backup run."
+      - {eval_time: 150m, alertname: ZetcdNotArchived}
+      - {eval_time: 150m, alertname: ZetcdBackupTaskFails}
+      - eval_time: 270m
+        alertname: ZetcdBackupTaskFails
+        exp_alerts:
+          - exp_labels: {severity: warning, job: zetcd, instance: node1}
+            exp_annotations:
+              summary: "Base backups, proofs or pruning keep failing on node1."
+
   - name: the archive gets a gap
     interval: 1m
     input_series:

@@ -122,6 +122,21 @@ groups:
         annotations:
           summary: "Changes on {{ $labels.instance }} have waited for the archive for {{ $value | humanizeDuration }}."
 
+      # Remove this rule if snapshots are your only backup.
+      - alert: ZetcdNotArchived
+        expr: count by (job) (up{job="zetcd"} == 1) unless count by (job) (zetcd_archive_lag_seconds{job="zetcd"})
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "No running member is archived by zetcd backup run."
+
+      - alert: ZetcdBackupTaskFails
+        expr: zetcd_backup_failing_tasks{job="zetcd"} > 0
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          summary: "Base backups, proofs or pruning keep failing on {{ $labels.instance }}."
+
       - alert: ZetcdArchiveHasGap
         expr: zetcd_backup_gaps > min_over_time(zetcd_backup_gaps[1h])
         labels: {severity: warning}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ssl
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -39,6 +40,14 @@ class S3Server(ThreadingHTTPServer):
         #: Method, path and head of each request.
         self.seen: list[tuple[str, str, dict[str, str]]] = []
         self.lock = Lock()
+        #: Status and code with which every request is answered.
+        self.refusal: tuple[int, str] | None = None
+        #: As a bucket with Object Lock.
+        self.needs_checksums = False
+        self.ignores_conditions = False
+
+    def handle_error(self, request: object, client_address: object) -> None:
+        """Ignore clients that give up."""
 
     @property
     def url(self) -> str:
@@ -48,10 +57,18 @@ class S3Server(ThreadingHTTPServer):
         parts = urlsplit(path)
         key = unquote(parts.path).lstrip("/").partition("/")[2]
         query = {name: each[0] for name, each in parse_qs(parts.query, True).items()}
+        if self.refusal is not None:
+            return _error(*self.refusal)
+        if self.needs_checksums and method == "PUT" and "x-amz-checksum-sha256" not in head:
+            return _error(400, "Content-MD5 OR x-amz-checksum- HTTP header is required")
         if "uploads" in query or "uploadId" in query:
             return self._upload(method, key, query, body)
         if method == "PUT":
-            if head.get("if-none-match") == "*" and key in self.objects:
+            if (
+                head.get("if-none-match") == "*"
+                and key in self.objects
+                and not self.ignores_conditions
+            ):
                 return _error(412, "PreconditionFailed")
             self.objects[key] = body
             return Answer(200, headers=(("ETag", '"1"'),))
@@ -160,9 +177,13 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def s3_server() -> Iterator[S3Server]:
+def s3_server(
+    kind: type[S3Server] = S3Server, tls: ssl.SSLContext | None = None
+) -> Iterator[S3Server]:
     """Serve an empty bucket until the end."""
-    with S3Server() as server:
+    with kind() as server:
+        if tls is not None:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
         thread = Thread(target=server.serve_forever, kwargs={"poll_interval": 0.02})
         thread.start()
         try:

@@ -46,12 +46,12 @@ def backup(*arguments: str | Path, code: int = 0) -> str:
 
 
 @contextmanager
-def archiving(node: Node, archive: Path) -> Iterator[None]:
+def archiving(node: Node, archive: Path, *options: str) -> Iterator[None]:
     """Run ``zetcd backup run`` beside a node; at the end it writes what is left."""
     command = [sys.executable, "-m", "zetcd", "backup", "run", str(node.config_path)]
     with (node.directory / "archive.log").open("ab") as log:
         process = subprocess.Popen(
-            [*command, "--to", archive.as_uri(), "--every", "1"], stdout=log, stderr=log
+            [*command, "--to", archive.as_uri(), "--every", "1", *options], stdout=log, stderr=log
         )
         try:
             yield
@@ -199,6 +199,6 @@ def test_members_archive_together_and_go_on_without_each_other(tmp_path: Path) -
     written = sum(each.last - each.first + 1 for each in pieces if each is not None)
     # Both may write in the same moment, but not all the time.
     assert written < 1.5 * max(each.last for each in pieces if each is not None)
-    assert "places" in backup("verify", archive)
+    assert "points" in backup("verify", archive)
     with restored(archive, tmp_path / "new") as client:
         assert keys_of(client) == expected

@@ -13,7 +13,8 @@ from hypothesis import strategies as st
 
 from zetcd.archive.committed import Said
 from zetcd.archive.cover import Contents, path_from, routes
-from zetcd.backup.archiver import Archiver, Seen
+from zetcd.backup.archiver import Archiver
+from zetcd.backup.member_state import Seen
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.stores.object_store import StoredObject
 from zetcd.messages.raft import EntryType, HardState, LogEntry
@@ -32,6 +33,9 @@ class MemoryStore:
     objects: dict[str, bytes] = field(default_factory=dict)
     #: For each write to come: None = it works; else it fails, and the object may be there all the same.
     faults: list[bool | None] = field(default_factory=list)
+
+    def check(self, name: str) -> None:
+        pass
 
     def put(self, name: str, parts: Iterable[bytes]) -> bool:
         content = b"".join(parts)

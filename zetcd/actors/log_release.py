@@ -1,4 +1,4 @@
-"""Responsible for deciding which segments of the log are deleted; part of the wal actor.
+"""Decides which segments of the log are deleted; part of the wal actor.
 
     ===================  =====================================================  =============================
     said by              what may go                                            said with

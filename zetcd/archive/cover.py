@@ -1,4 +1,4 @@
-"""Responsible for what an archive can restore: from which base, over which pieces. Knows names only.
+"""Works out from names alone what an archive can restore: from which base backup, over which segments.
 
 Pieces of several members may overlap, and each may have stopped anywhere. So a path prefers the piece whose
 digest before is the digest reached, and else takes one that overlaps. The reader checks where they meet.

@@ -1,4 +1,4 @@
-"""Responsible for the format of the file that makes the log wait for the archive.
+"""The format of the file that makes the log wait for the archive.
 
     zetcd-archive 1 <released> <archived> <checksum>
 

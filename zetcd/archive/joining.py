@@ -1,4 +1,4 @@
-"""Responsible for which small pieces become one, and for telling which pieces that makes superfluous.
+"""Decides which small segments are joined, and which segments that makes redundant.
 
     1…9 │ 10…12 │ 13…40 │ 41…44 │ 45…   ──►   1…44 │ 45…
 
@@ -8,11 +8,13 @@ takes the longest piece. What is new stays as it is, because members that archiv
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from zetcd.archive.manifests import periods_among
 from zetcd.archive.object_names import PieceName, short
 from zetcd.archive.piece import Description, Mark, Piece, assembled, extended
 from zetcd.scalars import Index
@@ -58,6 +60,8 @@ def _groups(
 ) -> tuple[tuple[PieceName, ...], ...]:
     groups: list[list[PieceName]] = [[]]
     total = 0
+    # A restore must not need the keys of an earlier period.
+    key_changes = sorted(periods_among(sizes).values())
     for piece in pieces:
         size, group = sizes[str(piece)], groups[-1]
         if size >= _JOINED_BYTES // 2:
@@ -67,6 +71,7 @@ def _groups(
             and total + size <= _JOINED_BYTES
             and len(group) < count_max
             and _is_next(group[-1], piece)
+            and bisect_right(key_changes, group[0].first) == bisect_right(key_changes, piece.last)
         ):
             group.append(piece)
             total += size

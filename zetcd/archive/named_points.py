@@ -1,6 +1,6 @@
-"""Responsible for points of an archive that people have given a name, such as ``before-upgrade``.
+"""Marks: points of an archive that have a name, such as ``before-upgrade``.
 
-<cluster id>/marks/<name>.json      {"revision": 1234, "time": "2026-12-22T10:00:00Z"}
+<cluster id>/marks/<name>.json      {"revision": 1234, "time": "2026-12-22T10:00:00Z", "index": 1300}
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from zetcd.errors import CorruptArchive, InvalidArgument
-from zetcd.scalars import Revision
+from zetcd.scalars import Index, Revision
 
 #: What the names of these objects begin with.
 FOLDER: Final = "marks/"
@@ -25,6 +25,8 @@ class NamedPoint(msgspec.Struct, frozen=True):
     revision: Revision
     #: When the name was given, in UTC.
     time: str
+    #: The last entry at that time. Later ones may change users or leases and make no revision. 0 = unknown.
+    index: Index = 0
 
 
 def object_of(name: str) -> str:

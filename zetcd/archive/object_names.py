@@ -1,10 +1,11 @@
-"""Responsible for the names of what an archive consists of; names alone say what can be restored.
+"""The names of an archive's objects, which alone show what can be restored.
 
     <cluster id>/log/<first index>-<last index>-<digest before>-<digest after>.zlog
     <cluster id>/base/<index>-<term>-<digest>.checkpoint
 
 All numbers have 16 hexadecimal digits, so names sort by index. Of each digest a name has the first 8 bytes.
-What is encrypted has the same name with ``.age`` behind it.
+What is encrypted has the same name with ``.age`` behind it. A later history with the same cluster id has the folder
+``<cluster id>-<history id>``.
 """
 
 from __future__ import annotations
@@ -19,9 +20,11 @@ from zetcd.scalars import Index, Term
 SHORT_DIGITS: Final = 16
 
 _HEX: Final = "([0-9a-f]{16})"
-_CLUSTER: Final = re.compile(f"{_HEX}/.+", re.ASCII)
 _PIECE: Final = re.compile(rf"log/{_HEX}-{_HEX}-{_HEX}-{_HEX}\.zlog(\.age)?", re.ASCII)
-_BASE: Final = re.compile(rf"base/{_HEX}-{_HEX}-{_HEX}\.checkpoint(\.age)?", re.ASCII)
+_BASE: Final = re.compile(
+    rf"base/{_HEX}-{_HEX}-{_HEX}(?:-([0-9a-f]{{8}}))?\.checkpoint(\.age)?", re.ASCII
+)
+_FOLDER: Final = re.compile(f"{_HEX}(?:-{_HEX})?", re.ASCII)
 _SEALED_SUFFIX: Final = ".age"
 
 
@@ -52,11 +55,14 @@ class BaseName:
     digest: str
     #: It is encrypted.
     is_sealed: bool = False
+    #: Tells it from a copy of the same checkpoint that is encrypted for other recipients; usually empty.
+    copy: str = ""
 
     def __str__(self) -> str:
         """Return the name within the cluster's part of the archive."""
         suffix = _SEALED_SUFFIX if self.is_sealed else ""
-        return f"base/{self.index:016x}-{self.term:016x}-{self.digest}.checkpoint{suffix}"
+        digest = f"{self.digest}-{self.copy}" if self.copy else self.digest
+        return f"base/{self.index:016x}-{self.term:016x}-{digest}.checkpoint{suffix}"
 
 
 def short(digest: bytes) -> str:
@@ -80,20 +86,22 @@ def parse_base(name: str) -> BaseName | None:
     match = _BASE.fullmatch(name)
     if match is None:
         return None
-    return BaseName(int(match[1], 16), int(match[2], 16), match[3], is_sealed=match[4] is not None)
+    index, term = int(match[1], 16), int(match[2], 16)
+    return BaseName(index, term, match[3], is_sealed=match[5] is not None, copy=match[4] or "")
 
 
-def folder_of(cluster_id: int) -> str:
-    """Return what the names of a cluster's objects begin with."""
-    return f"{cluster_id:016x}/"
+def folder_of(cluster_id: int, history: str = "") -> str:
+    """Return what the names of a cluster's objects begin with; ``history`` is the id of a later history."""
+    suffix = f"-{history[:SHORT_DIGITS]}" if history else ""
+    return f"{cluster_id:016x}{suffix}/"
+
+
+def parse_folder(name: str) -> tuple[int, str] | None:
+    """Return the arguments of `folder_of` for the name of a folder; None: it is no part of an archive."""
+    match = _FOLDER.fullmatch(name)
+    return (int(match[1], 16), match[2] or "") if match else None
 
 
 def names_from(first: Index) -> str:
     """Return what the names of all pieces begin with that start at entry ``first``."""
     return f"log/{first:016x}-"
-
-
-def cluster_of(name: str) -> int | None:
-    """Return the cluster that an object belongs to; None: it is no part of an archive."""
-    match = _CLUSTER.fullmatch(name)
-    return int(match[1], 16) if match else None

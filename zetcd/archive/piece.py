@@ -1,4 +1,4 @@
-"""Responsible for the bytes of a piece, and for the running digest over all entries.
+"""The format of an archive segment (`Piece`), and the running digest over all entries.
 
     head (32 bytes) | description (MessagePack) | entries (MessagePack, deflated, perhaps encrypted)
 
@@ -41,7 +41,7 @@ HEAD_BYTES: Final = _HEAD.size + _CRC.size
 #: Type, term, index: what goes into the running digest before the data of an entry.
 _ENTRY: Final = struct.Struct(">BQQ")
 #: The message for an attempt to read encrypted data without a key.
-NEEDS_KEY: Final = "it is encrypted: name the file with its key, --identity FILE"
+NEEDS_KEY: Final = "the archive is encrypted: name the file with its secret key, --identity FILE"
 #: Fast, and a third larger than the best.
 _LEVEL: Final = 1
 
@@ -161,7 +161,7 @@ def description_end(beginning: bytes, name: PieceName) -> int:
         ArchiveMismatch: another version of zetcd wrote it.
     """
     if len(beginning) < HEAD_BYTES or beginning[: len(MAGIC)] != MAGIC:
-        raise CorruptArchive(f"{name} does not begin as a piece of an archive does")
+        raise CorruptArchive(f"{name} does not begin as an archive segment does")
     _, version, description_bytes, _, _ = _HEAD.unpack_from(beginning)
     if version not in {FORMAT_VERSION, SEALED_VERSION}:
         raise ArchiveMismatch(

@@ -1,29 +1,62 @@
-"""Responsible for what an archive can do without when only its younger part must stay restorable.
+"""Decides which files an archive can do without.
 
-    base 100 ─── pieces ─── base 400 ─── pieces ─── base 700 ─── pieces
-    └─── goes ───┘          └─ stays: one more ──────┘    ▲ from here on everything must stay
+    base 100 ─── segments ─── base 400 ─── segments ─── base 700 ─── segments
+    └──── removed ────┘       └─ kept: one more ─────────┘    ▲ every point from here on is kept
 
-A base before the one that is needed stays, with the pieces between them: a base may turn out to be damaged.
+One base backup before the needed one is kept, with the segments between them, in case the needed one is damaged.
+Of the older base backups, the newest of each day or week can be kept, without segments.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Mapping
+from typing import Final, NamedTuple
 
 from zetcd.archive.cover import Contents
+from zetcd.archive.object_names import BaseName
 from zetcd.scalars import Index
 
-#: Bases that stay from before the time that counts.
+#: Base backups that are kept from before the retention window.
 BASES_KEPT: Final = 2
+
+_DAY_MS: Final = 86_400_000
+#: 1970 began on a Thursday, three days into its week.
+_DAYS_SINCE_MONDAY: Final = 3
+
+
+class Retention(NamedTuple):
+    """What must stay restorable."""
+
+    #: Every point of this many seconds before now.
+    seconds: float
+    #: Before that, one base backup for each of this many days, and weeks. Days without one do not count.
+    daily: int = 0
+    weekly: int = 0
 
 
 def dispensable(contents: Contents, keep_from: Index) -> Contents:
-    """Return what may go if every point from ``keep_from`` on must stay restorable."""
+    """Return what is not needed to restore every point from ``keep_from`` on.
+
+    The newest segment is always kept: an archiver compares it with its log before it continues.
+    """
     before = [each for each in contents.bases if each.index <= keep_from]
     if len(before) < BASES_KEPT:
         return Contents((), ())
-    oldest = before[-BASES_KEPT]
+    oldest, newest = before[-BASES_KEPT], contents.newest
     return Contents(
-        tuple(each for each in contents.pieces if each.last <= oldest.index),
+        tuple(each for each in contents.pieces if each.last <= oldest.index and each != newest),
         tuple(each for each in contents.bases if each.index < oldest.index),
     )
+
+
+def long_term(times_ms: Mapping[BaseName, int], retention: Retention) -> tuple[BaseName, ...]:
+    """Return the daily and weekly base backups among some with their times. Days are UTC; weeks begin on Monday."""
+    days: dict[int, BaseName] = {}
+    weeks: dict[int, BaseName] = {}
+    for base in sorted(times_ms, reverse=True):
+        day = times_ms[base] // _DAY_MS
+        if len(days) < retention.daily:
+            days.setdefault(day, base)
+        if len(weeks) < retention.weekly:
+            weeks.setdefault((day + _DAYS_SINCE_MONDAY) // 7, base)
+    return tuple(sorted({*days.values(), *weeks.values()}))

@@ -1,4 +1,4 @@
-"""Responsible for when the next piece and the next base are due."""
+"""Decides when the next segment is due, and when a restore would take too long without a new base backup."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the bytes of an encrypted base.
+"""The format of an encrypted base backup.
 
     slices of the checkpoint, each encrypted | index (MessagePack) | trailer (24 bytes)
 
@@ -78,14 +78,14 @@ def index_bytes(trailer: bytes) -> int:
         ArchiveMismatch: another version of zetcd wrote it.
     """
     if len(trailer) != TRAILER_BYTES or trailer[: len(MAGIC)] != MAGIC:
-        raise CorruptArchive("the file does not end as an encrypted base does")
+        raise CorruptArchive("the file does not end as an encrypted base backup does")
     if _CRC.unpack_from(trailer, _TRAILER.size) != (google_crc32c.value(trailer[: _TRAILER.size]),):
         raise CorruptArchive("the trailer fails its checksum")
     _, version, size, _ = _TRAILER.unpack_from(trailer)
     if version != FORMAT_VERSION:
         raise ArchiveMismatch(
-            f"format version {version} of encrypted bases is not supported, this program reads version "
-            f"{FORMAT_VERSION}; use the version of zetcd that wrote it, or a later one"
+            f"format version {version} of encrypted base backups is not supported, this program reads "
+            f"version {FORMAT_VERSION}; use the version of zetcd that wrote it, or a later one"
         )
     return int(size)
 
@@ -104,5 +104,5 @@ def decode_index(packed: bytes, trailer: bytes, cluster_id: int) -> SealedIndex:
     except DECODE_ERRORS as error:
         raise CorruptArchive(f"the index does not decode: {error}") from None
     if index.cluster_id != cluster_id or index.slice_bytes < 1:
-        raise CorruptArchive(f"it is of cluster {index.cluster_id:016x}")
+        raise CorruptArchive(f"the file belongs to cluster {index.cluster_id:016x}")
     return index

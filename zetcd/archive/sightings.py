@@ -1,16 +1,25 @@
-"""Responsible for what is known of time: how far the log was whenever somebody looked.
+"""Timestamps (`Mark`): how far the log was each time that the archiver polled it.
 
 Times ascend, whatever the clock does: a mark is never earlier than the one before it.
+
+A member that is down, cut off or catching up has an old log. Polling that log shows nothing about the cluster, so the
+next timestamps say since when changes may have been missed.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Final
 
 from msgspec.structs import replace
 
 from zetcd.archive.piece import Mark
-from zetcd.scalars import Index, Revision
+from zetcd.scalars import Index, Revision, Term
+
+#: A member that has its leader back begins to get the missed entries within this time.
+_CATCH_UP_MS_MIN: Final = 2000
+#: Under load it is assumed to need as long for them as it was away, and at most this time.
+_CATCH_UP_MS_MAX: Final = 600_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,6 +28,8 @@ class Applied:
 
     index: Index
     revision: Revision
+    #: Of the entry at ``index``; 0 = unknown.
+    term: Term = 0
 
 
 class Sightings:
@@ -28,12 +39,22 @@ class Sightings:
         """Go on after ``last``, the newest mark of the archive."""
         self._index: Index = 0 if last is None else last.index
         self._wall_ms = 0 if last is None else last.wall_ms
-        #: When the log was looked at last; 0 = not since the start.
+        #: When the log was last known to be as new as the cluster's; 0 = not since the start.
         self._seen_ms = 0
+        #: When the member was last seen without a leader; None = it has caught up since.
+        self._away_ms: int | None = None
         self._marks: list[Mark] = []
 
-    def note(self, wall_ms: int, committed: Index, applied: Applied | None = None) -> None:
+    def note(
+        self,
+        wall_ms: int,
+        committed: Index,
+        applied: Applied | None = None,
+        *,
+        has_leader: bool = True,
+    ) -> None:
         """Take what was seen at a time."""
+        before_ms, is_idle = self._wall_ms, committed <= self._index
         self._wall_ms = max(self._wall_ms, wall_ms)
         if applied is not None and self._index < applied.index < committed:
             self._add(applied.index, applied.revision)
@@ -42,7 +63,17 @@ class Sightings:
         if applied is not None and self._marks and self._marks[-1].index == applied.index:
             # The store comes a moment later than the log.
             self._marks[-1] = replace(self._marks[-1], revision=applied.revision)
-        self._seen_ms = self._wall_ms
+        if not has_leader:
+            self._away_ms = self._wall_ms
+            self._seen_ms = self._seen_ms or before_ms
+        elif self._has_caught_up(is_idle=is_idle):
+            self._away_ms, self._seen_ms = None, self._wall_ms
+
+    def _has_caught_up(self, *, is_idle: bool) -> bool:
+        if self._away_ms is None:
+            return True
+        busy_ms = 0 if is_idle else min(self._away_ms - self._seen_ms, _CATCH_UP_MS_MAX)
+        return self._wall_ms - self._away_ms >= _CATCH_UP_MS_MIN + busy_ms
 
     def _add(self, index: Index, revision: Revision) -> None:
         self._marks.append(Mark(self._seen_ms, self._wall_ms, index, revision))

@@ -1,4 +1,4 @@
-"""Responsible for dividing an entry into its requests: a revision may be in the middle of it."""
+"""Divides an entry into its requests, because a revision may be in the middle of it."""
 
 from __future__ import annotations
 

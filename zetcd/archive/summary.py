@@ -1,4 +1,4 @@
-"""Responsible for what a member shows of its archive, and for the names of proofs.
+"""What a member shows of its archive, and the names of proofs.
 
 ``zetcd backup run`` writes the summary beside the log, so the member never has to ask the store.
 """
@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 
 from zetcd.archive.times import time_text
-from zetcd.scalars import Revision
+from zetcd.scalars import Index, Revision
 
 #: In the directory of the log.
 SUMMARY_NAME: Final = "archived.json"
@@ -30,6 +30,10 @@ class Summary(msgspec.Struct, frozen=True):
     proof_time: int = 0
     #: Revision at which it equalled the cluster; 0 = the last proof failed, or there was none.
     proved_revision: Revision = 0
+    #: Tasks of the archiver whose last attempt failed, such as ``base backup``.
+    failing: tuple[str, ...] = ()
+    #: The member is asked for a checkpoint at this entry or a later one; 0 = for none.
+    checkpoint_wanted: Index = 0
 
     @property
     def proof_text(self) -> str:
@@ -52,3 +56,9 @@ def last_proof(names: Iterable[str]) -> tuple[int, Revision]:
     found = filter(None, map(_PROOF.fullmatch, names))
     wall_ms, revision = max(((int(e[1], 16), int(e[2], 16)) for e in found), default=(0, 0))
     return wall_ms // 1000, revision
+
+
+def proofs_before(names: Iterable[str], wall_ms: int) -> list[str]:
+    """Return the proofs among ``names`` that are older than a time, except the newest of all."""
+    found = sorted((int(e[1], 16), e[0]) for e in filter(None, map(_PROOF.fullmatch, names)))
+    return [name for time_ms, name in found[:-1] if time_ms < wall_ms]

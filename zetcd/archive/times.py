@@ -1,4 +1,4 @@
-"""Responsible for times as people write and read them: always with a zone."""
+"""Times as they are stored and printed: RFC 3339, always with a zone."""
 
 from __future__ import annotations
 
@@ -29,3 +29,9 @@ def time_text(wall_ms: int) -> str:
     """Return a time in UTC, in whole seconds, as `parse_time` reads it."""
     shown = datetime.fromtimestamp(wall_ms // 1000, UTC).replace(tzinfo=None)
     return f"{shown.isoformat()}Z"
+
+
+def exact_time_text(wall_ms: int) -> str:
+    """Return the same with milliseconds, if there are any."""
+    text = time_text(wall_ms)
+    return f"{text[:-1]}.{wall_ms % 1000:03}Z" if wall_ms % 1000 else text

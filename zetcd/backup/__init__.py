@@ -16,6 +16,11 @@ Files
     inspect      ``log`` and ``get``: changes and old keys  prove        ``prove``: compares with the running cluster
     revert       ``revert``: puts keys back                 prune        ``prune``: removes what is no longer needed
     export       ``export``: a snapshot file for etcd
+    points       what a revision or time stands for         typed_times  times and durations as people type them
+    catalog      the archives in an object store            continuity   which archive a log continues
+    records      history, manifests and key periods         mark         ``mark``: names a point
+    member_state how far the member is                      member_files its checkpoints and its stopped store
+    base_schedule  when a base backup is written            maintenance  scheduled proofs and pruning
 
 Not implemented
     Restoring a part of the keys into a new cluster.

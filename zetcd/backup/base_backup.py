@@ -1,38 +1,89 @@
-"""Responsible for ``zetcd backup now``: makes a base of what an archive has, without a member.
+"""``zetcd backup now``: makes a base backup from what an archive has, without a member.
 
-Restores then begin there, and what is older can go. Members write bases themselves only when there is much behind the
-last one.
+It is written for today's keys: the first disk key, and the recipients for which the archive is being written.
 """
 
 from __future__ import annotations
 
+import shutil
 import tempfile
 from contextlib import closing
 from pathlib import Path
+from typing import Final, cast
 
-from zetcd.backup.replay import Progress
+from zetcd.apply.tables import keep_only_key, load_encryption_keys
+from zetcd.backup.points import Point
+from zetcd.backup.replay import Progress, Replay
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import Point, replayed
+from zetcd.backup.restore import replayed
 from zetcd.config.tree import MAP_BYTES_MIN
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
+from zetcd.runtime.lmdb.encrypted_table import ENCRYPTED_TABLES, EncryptedTable
 from zetcd.scalars import Revision
+
+#: Records and bytes that are encrypted again in one transaction.
+_RECORDS_PER_STEP: Final = 10_000
+_BYTES_PER_STEP: Final = 16 * 1024 * 1024
+
+
+def current_recipients(archive: StoredArchive) -> tuple[str, ...]:
+    """Return the public keys for which the newest files were written; none = unencrypted, or not recorded."""
+    sizes = archive.sizes()
+    periods = archive.records.periods(sizes)
+    found = [(each.first - 1, 0, each.keys) for each in periods[-1:]]
+    manifests = archive.records.manifests(archive.contents().bases[-2:])
+    found += [(base.index, e.written_ms, e.keys) for base, e in manifests.items() if e.keys]
+    last = archive.contents().newest
+    # A base backup counts only if no segment follows it.
+    recent = [each for each in found if not each[1] or last is None or each[0] >= last.last]
+    return max(recent, key=lambda each: each[:2])[2].recipients if recent else ()
 
 
 def write_base(
     archive: StoredArchive, point: Point, scratch: Path | None, progress: Progress
 ) -> tuple[Revision, int]:
-    """Write a base for a point, which is one between two entries; return its revision and its bytes.
+    """Write a base backup for a point, which is one between two entries; return its revision and its bytes.
 
     Raises:
-        NotArchived, CorruptArchive, ArchiveMismatch, OSError: as `restoring.restore`.
+        NotArchived, CorruptArchive, ArchiveMismatch, OSError: as `restore.restore`.
     """
     assert point.revision is None, "a revision may be in the middle of an entry"
+    archive.check_store()
     with tempfile.TemporaryDirectory(prefix="zetcd-base-", dir=scratch) as name:
-        store = Path(name) / "store"
+        store, compacted = Path(name) / "store", Path(name) / "compacted"
         store.mkdir()
         with closing(replayed(archive, point, store, progress)) as replay:
-            files = CheckpointFiles(OSFileSystem(), str(Path(name) / "base"), archive.cluster_id)
-            info = files.make(LmdbSource(replay.backend, map_bytes=MAP_BYTES_MIN))
-            return replay.state.current_revision, archive.put_base(files, info.name)
+            revision = replay.state.current_revision
+            if is_renewed := _use_one_key(replay, progress):
+                # Free pages still hold what the old keys encrypted.
+                compacted.mkdir()
+                replay.backend.copy(compacted)
+        if is_renewed:
+            shutil.rmtree(store)
+            store = compacted
+        files = CheckpointFiles(OSFileSystem(), str(Path(name) / "base"), archive.cluster_id)
+        with closing(LmdbBackend(store, map_bytes=MAP_BYTES_MIN, has_values=False)) as backend:
+            info = files.make(LmdbSource(backend, map_bytes=MAP_BYTES_MIN))
+        return revision, archive.put_base(files, info.name)
+
+
+def _use_one_key(replay: Replay, progress: Progress) -> bool:
+    """Encrypt every record with the first disk key; return whether any needed another key, or none."""
+    backend, keys = replay.backend, replay.backend.keys
+    with backend.read() as transaction:
+        if keys is None or load_encryption_keys(transaction) in ((), (keys.current,)):
+            return False
+    for table in ENCRYPTED_TABLES:
+        start: bytes | None = b""
+        while start is not None:
+            with backend.write() as writing:
+                _, start = cast(EncryptedTable, writing.table(table)).renew(
+                    start, records_max=_RECORDS_PER_STEP, bytes_max=_BYTES_PER_STEP
+                )
+            progress(0)
+    with backend.write() as writing:
+        keep_only_key(writing, keys.current, replay.state.consistent_index)
+    return True

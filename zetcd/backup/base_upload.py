@@ -1,4 +1,4 @@
-"""Responsible for uploading a base in a thread, so that new changes do not wait for it."""
+"""Uploads a base backup in a thread, so that new changes do not wait for it."""
 
 from __future__ import annotations
 
@@ -29,7 +29,14 @@ class BaseUpload:
         self._running: tuple[CheckpointName, Future[int]] | None = None
         self._damaged: CheckpointName | None = None
         self._not_before = 0.0
+        #: Why the last upload failed; empty = it did not.
+        self.failure = ""
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
+
+    @property
+    def is_running(self) -> bool:
+        """An upload has begun, and `finished` has not returned it yet."""
+        return self._running is not None
 
     def offer(self, name: CheckpointName, now: float) -> None:
         """Begin to upload a checkpoint, unless an upload runs or has just failed."""
@@ -43,13 +50,14 @@ class BaseUpload:
             return None
         (name, outcome), self._running = self._running, None
         try:
-            return name, outcome.result()
+            size, self.failure = outcome.result(), ""
+            return name, size
         except CorruptCheckpoint as error:
-            self._damaged = name
+            self._damaged, self.failure = name, str(error)
             self._log.error("a damaged checkpoint was not archived", error=str(error))
         except OSError as error:
-            self._not_before = now + _PAUSE_SECONDS
-            self._log.warning("cannot write a base; will try again", error=str(error))
+            self._not_before, self.failure = now + _PAUSE_SECONDS, str(error)
+            self._log.warning("cannot write a base backup; will try again", error=str(error))
         return None
 
     def close(self) -> None:

@@ -1,4 +1,4 @@
-"""Responsible for ``zetcd backup export``: a point of an archive as a snapshot file that etcd reads, too."""
+"""``zetcd backup export``: writes a point of an archive as a snapshot file that etcd reads, too."""
 
 from __future__ import annotations
 
@@ -6,17 +6,21 @@ import tempfile
 from contextlib import closing
 from pathlib import Path
 
+from zetcd.backup.points import Point
 from zetcd.backup.replay import Progress
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import Point, replayed
+from zetcd.backup.restore import replayed
 from zetcd.offline.stopped import snapshot_file
+from zetcd.scalars import Revision
 
 
-def export(archive: StoredArchive, point: Point, file: Path, progress: Progress) -> int:
-    """Write the snapshot file; return its bytes.
+def export(
+    archive: StoredArchive, point: Point, file: Path, progress: Progress
+) -> tuple[Revision, int]:
+    """Write the snapshot file; return its revision and its bytes.
 
     Raises:
-        NotArchived, CorruptArchive, ArchiveMismatch: as `restoring.restore`.
+        NotArchived, CorruptArchive, ArchiveMismatch: as `restore.restore`.
         OSError: the file cannot be written, or there is no room for a temporary store beside it.
     """
     with (
@@ -24,4 +28,5 @@ def export(archive: StoredArchive, point: Point, file: Path, progress: Progress)
         tempfile.TemporaryDirectory(prefix="zetcd-export-", dir=file.parent) as name,
         closing(replayed(archive, point, Path(name), progress)) as replay,
     ):
-        return write(replay.backend)
+        replay.clear_alarms()
+        return replay.state.current_revision, write(replay.backend)

@@ -1,4 +1,4 @@
-"""Responsible for looking into an archive: keys as they were, and who changed what when.
+"""``zetcd backup get`` and ``log``: keys as they were, and when they changed.
 
 Both make a temporary store, as a restore does.
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import tempfile
 from bisect import bisect_left
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -15,13 +15,11 @@ from typing import Final, NamedTuple
 
 from zetcd.archive.cover import routes, spans
 from zetcd.archive.times import time_text
+from zetcd.backup.points import Point, Target, find
 from zetcd.backup.replay import Progress, Replay
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.restore import (
-    Point,
-    Target,
     begun,
-    find,
     naming_the_last_good,
     replayed,
 )
@@ -72,18 +70,18 @@ class Change(NamedTuple):
 @contextmanager
 def keys_at(
     archive: StoredArchive, point: Point, wanted: KeyRange, progress: Progress
-) -> Iterator[Iterator[KeyValue]]:
-    """Give keys as they were at a point, some at a time: there may be more than memory holds.
+) -> Iterator[tuple[Revision, Iterator[KeyValue]]]:
+    """Give the revision of a point, and its keys some at a time: there may be more than memory holds.
 
     Raises:
-        NotArchived, CorruptArchive, ArchiveMismatch, OSError: as `restoring.restore`.
+        NotArchived, CorruptArchive, ArchiveMismatch, OSError: as `restore.restore`.
     """
     with (
         tempfile.TemporaryDirectory(prefix=_PREFIX) as name,
         closing(replayed(archive, point, Path(name), progress)) as replay,
         replay.backend.read() as transaction,
     ):
-        yield _in_pages(View(transaction), wanted)
+        yield replay.state.current_revision, _in_pages(View(transaction), wanted)
 
 
 def _in_pages(view: View, wanted: KeyRange) -> Iterator[KeyValue]:
@@ -96,7 +94,13 @@ def _in_pages(view: View, wanted: KeyRange) -> Iterator[KeyValue]:
 
 
 def changes(
-    archive: StoredArchive, since: Target, until: Target, wanted: KeyRange, progress: Progress
+    archive: StoredArchive,
+    since: Target,
+    until: Target,
+    wanted: KeyRange,
+    progress: Progress,
+    *,
+    note: Callable[[str], None] = lambda _: None,
 ) -> Iterator[Change]:
     """Yield the changes of keys, ascending.
 
@@ -106,20 +110,24 @@ def changes(
         until: the last revision or time.
         wanted: which keys.
         progress: told how far the entries are.
+        note: told if changes may be missing.
 
     Raises:
-        NotArchived, CorruptArchive, ArchiveMismatch, OSError: as `restoring.restore`.
+        NotArchived, CorruptArchive, ArchiveMismatch, OSError: as `restore.restore`.
     """
     end = find(archive, until)
     start = _start(archive, since, end)
     if end.revision is None and start.route.last < end.index:
-        raise NotArchived("it has a gap between the two")
+        raise NotArchived("the archive has a gap between the two points")
     with tempfile.TemporaryDirectory(prefix=_PREFIX) as name:
-        route, replay = begun(archive, replace(start, revision=end.revision), Path(name))
+        route, replay = begun(archive, replace(start, revision=end.revision), Path(name), progress)
         with closing(replay):
             times = _Times(replay, replace(start, route=route), end)
             with naming_the_last_good(replay, end.revision):
                 times.execute(archive, progress)
+            note(end.note)
+            if since == Target() and route.first:
+                note(f"changes before revision {times.first_revision} are not listed")
             with replay.backend.read() as transaction:
                 table = transaction.table(Table.REV)
                 for key, record in table.scan(pack_key(times.first_revision, 0), None):
@@ -180,7 +188,7 @@ class _Times:
                     return
         reached = self._replay.state.current_revision
         if self._end.revision is not None and reached < self._end.revision:
-            raise NotArchived(f"it ends at revision {reached}")
+            raise NotArchived(f"the archive ends at revision {reached}")
 
     def of(self, revision: Revision) -> str:
         """Return when a revision had been seen."""

@@ -1,4 +1,4 @@
-"""Responsible for joining the small pieces of an archive while it grows, a little at a time.
+"""Joins the small segments of an archive while it grows, a little at a time.
 
 What it does can stop anywhere: a joined piece is there as a whole or not at all, and the next look at the archive
 finds the parts that have not been removed. They go one look later, so a reader that has just listed them can read them.
@@ -72,7 +72,7 @@ class Joiner:
             pass
         except OSError as error:
             self._jobs.clear()
-            self._log.warning("small pieces are not joined now", error=str(error))
+            self._log.warning("small segments are not joined now", error=str(error))
         return bool(self._jobs)
 
     def _look(self) -> None:

@@ -1,14 +1,16 @@
-"""Responsible for ``zetcd backup list``: what can be restored, for people and as JSON."""
+"""``zetcd backup list``: what can be restored, and with which keys; for people and as JSON."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import dropwhile
 
 import msgspec
 
 from zetcd.archive.cover import Contents, Span, is_broken, spans
+from zetcd.archive.manifests import KeyPeriod, KeySet, Manifest, needed_keys
 from zetcd.archive.named_points import NamedPoint
-from zetcd.archive.object_names import PieceName
+from zetcd.archive.object_names import BaseName, PieceName
 from zetcd.archive.piece import Mark
 from zetcd.archive.summary import Summary, last_proof
 from zetcd.archive.times import parse_time, time_text
@@ -21,50 +23,84 @@ from zetcd.scalars import Index, Revision
 class Restorable(msgspec.Struct, frozen=True):
     """Every revision and every second from one point to another."""
 
-    #: 0 = it is not known.
+    #: 0 = unknown.
     first_revision: Revision
     #: The last one that is known; there may be some more. 0 = none is known.
     last_revision: Revision
-    #: In UTC; empty = it is not known.
+    #: In UTC; empty = unknown.
     first_time: str
     last_time: str
     first_entry: Index
     last_entry: Index
 
+    @property
+    def is_one_point(self) -> bool:
+        """It is a base backup without segments."""
+        return self.first_entry == self.last_entry
+
+    def has(self, point: NamedPoint) -> bool:
+        """Return whether a mark is within it."""
+        if point.index:
+            return self.first_entry <= point.index <= self.last_entry
+        return self.first_revision <= point.revision <= self.last_revision
+
+
+class KeysFrom(msgspec.Struct, frozen=True):
+    """The keys that a restore needs, from one point until the next such record."""
+
+    first_entry: Index
+    #: It applies from about this revision on.
+    first_revision: Revision
+    #: All of them.
+    disk_keys: tuple[str, ...]
+    #: The secret key of one in each group.
+    recipients: tuple[tuple[str, ...], ...]
+    #: False = files of version 0.2.0 may need more.
+    is_complete: bool
+
 
 class Listed(msgspec.Struct, frozen=True):
-    """The archive of one cluster."""
+    """The archive of one history of one cluster."""
 
     cluster_id: str
     bytes: int
     bases: int
     pieces: int
-    #: Ascending; between two of them there is a gap.
+    #: Ascending: daily and weekly base backups, then ranges with a gap between each two.
     restorable: tuple[Restorable, ...]
     #: Points with a name.
     marks: dict[str, NamedPoint]
     #: What is wrong, as far as it can be seen without reading everything.
     damage: tuple[str, ...] = ()
-    #: None of it can be read without a key.
+    #: None of it can be read without a key of age.
     is_encrypted: bool = False
     summary: Summary = Summary()
+    #: What selects it with ``--cluster``.
+    name: str = ""
+    #: Empty = none is recorded.
+    history_id: str = ""
+    keys: tuple[KeysFrom, ...] = ()
 
 
-def listed(archive: StoredArchive) -> Listed:
-    """Return what an archive has.
+def listed(
+    archive: StoredArchive, sizes: Mapping[str, int] | None = None, name: str = ""
+) -> Listed:
+    """Return what an archive has; ``sizes`` are its objects, if they have just been listed.
 
     Raises:
         CorruptArchive, ArchiveMismatch: it cannot be used.
         OSError: it cannot be reached.
     """
-    sizes = archive.sizes()
+    sizes = archive.sizes() if sizes is None else sizes
     contents = Contents.of(sizes)
+    manifests, record = archive.records.manifests(contents.bases), archive.records.history()
     damage: list[str] = []
     if has_hole := is_broken(contents):
-        damage.append("something is missing, and what follows it cannot be restored")
+        damage.append("a segment is missing, and what follows it cannot be restored")
     restorable = tuple(_restorable(archive, contents, span, damage) for span in spans(contents))
     begin = restorable[-1].first_time if restorable and not has_hole else ""
-    gaps = len(restorable[1:]) + has_hole
+    gaps = len(_ranges(restorable)[1:]) + has_hole
+    keys = _keys(contents, manifests, archive.records.periods(sizes))
     return Listed(
         f"{archive.cluster_id:016x}",
         sum(sizes.values()),
@@ -72,11 +108,20 @@ def listed(archive: StoredArchive) -> Listed:
         len(contents.pieces),
         restorable,
         archive.named_points(),
-        tuple(dict.fromkeys(damage)),
-        all(each.is_sealed for each in contents.bases)
+        tuple(dict.fromkeys([*damage, *archive.records.damage.values()])),
+        bool(contents.bases or contents.pieces)
+        and all(each.is_sealed for each in contents.bases)
         and all(each.is_sealed for each in contents.pieces),
         Summary(parse_time(begin, "") // 1000 if begin else 0, gaps, *last_proof(sizes)),
+        name or archive.name,
+        record.history_id if record else "",
+        keys,
     )
+
+
+def _ranges(restorable: Sequence[Restorable]) -> list[Restorable]:
+    """Leave out the daily and weekly base backups: what is between them was pruned, and is no gap."""
+    return list(dropwhile(lambda each: each.is_one_point, restorable))
 
 
 def _restorable(
@@ -90,60 +135,129 @@ def _restorable(
                 yield archive.description(piece).marks
             except CorruptArchive as error:
                 damage.append(error.detail)
+            except FileNotFoundError:
+                # It has just been joined or pruned.
+                continue
 
     base = next((each for each in contents.bases if each.index == span.first), None)
-    inside = [each for each in contents.pieces if span.first < each.last <= span.last]
-    first = next((marks[0] for marks in marks_of(inside)), None)
-    last: Mark | None = None
-    revision: Revision = 0
+    manifest = None if base is None else archive.records.manifest(base)
+    begin = _first_revision(archive, base, manifest, damage)
+    inside = [each for each in contents.pieces if span.first <= each.last <= span.last]
+    times = (e.wall_ms for marks in marks_of(inside) for e in marks if e.index >= span.first)
+    first_ms = (manifest and manifest.time_ms) or next(times, manifest.state_ms if manifest else 0)
+    last_ms, revision = 0, 0
     for marks in marks_of(sorted(inside, key=lambda each: each.last, reverse=True)):
-        last = last or marks[-1]
-        revision = max(each.revision for each in marks)
-        if revision:
+        last_ms = last_ms or marks[-1].wall_ms
+        if revision := max(each.revision for each in marks):
             break
-    begin: Revision = 1
+    newest = [each for each in contents.bases if each.index == span.last]
+    revision = max([revision, *(e.revision for e in archive.records.manifests(newest).values())])
+    # Rounded up, so that --to-time reaches both ends.
+    ends = (time_text(each + 999) if each else "" for each in (first_ms, last_ms or first_ms))
+    last = begin if span.first == span.last else revision
+    return Restorable(begin, last, next(ends), next(ends), span.first, span.last)
+
+
+def _first_revision(
+    archive: StoredArchive, base: BaseName | None, manifest: Manifest | None, damage: list[str]
+) -> Revision:
     try:
-        if base is not None:
-            begin = archive.revision_of(base)
+        return 1 if base is None else archive.revision_of(base)
     except CorruptArchive as error:
-        begin = 0
         damage.append(error.detail)
-    return Restorable(
-        begin,
-        revision,
-        # Rounded up, so that --to-time reaches both ends.
-        "" if first is None else time_text(first.wall_ms + 999),
-        "" if last is None else time_text(last.wall_ms + 999),
-        span.first,
-        span.last,
-    )
+        return 0
+    except FileNotFoundError:
+        return manifest.revision if manifest else 0
+
+
+def _keys(
+    contents: Contents, manifests: Mapping[BaseName, Manifest], periods: Sequence[KeyPeriod]
+) -> tuple[KeysFrom, ...]:
+    """Return the needed keys at each point where they change."""
+    starts: dict[Index, tuple[Revision, KeySet | None]] = {}
+    ranges = spans(contents)
+    if ranges and ranges[0].first == 0:
+        starts[0] = (1, KeySet())
+    for base in sorted(
+        contents.bases, key=lambda e: manifests[e].written_ms if e in manifests else 0
+    ):
+        manifest = manifests.get(base)
+        starts[base.index] = (manifest.revision, manifest.keys) if manifest else (0, None)
+    points = {each.first: each.revision + 1 for each in periods}
+    points |= {index: revision for index, (revision, _) in starts.items()}
+    found: list[KeysFrom] = []
+    for index in sorted(points):
+        span = next((each for each in ranges if each.first <= index <= each.last), None)
+        if span is None:
+            continue
+        start = max(each for each in starts if each <= index)
+        # A base backup stands for the entries right behind it, too.
+        until = min(index + 1, span.last) if index == start else index
+        needed = needed_keys(start, starts[start][1], periods, until)
+        revision = max(points[index], found[-1].first_revision if found else 1)
+        if not found or needed != (
+            found[-1].disk_keys,
+            found[-1].recipients,
+            found[-1].is_complete,
+        ):
+            found.append(KeysFrom(index, revision, *needed))
+    return tuple(found)
 
 
 def text_of(found: Sequence[Listed]) -> str:
-    """Return a paragraph for each cluster."""
+    """Return a paragraph for each archive."""
     return "\n".join(map(_paragraph, found))
 
 
+def ranges_text(found: Listed) -> str:
+    """Return from when to when an archive reaches, in one line."""
+    if not found.restorable:
+        return "nothing can be restored yet"
+    return _range_text(found.restorable[0], found.restorable[-1])
+
+
+def _range_text(first: Restorable, last: Restorable) -> str:
+    return (
+        f"revision {first.first_revision or 'unknown'} to {last.last_revision or 'unknown'}, "
+        f"{first.first_time or 'unknown'} to {last.last_time or 'unknown'}"
+    )
+
+
 def _paragraph(found: Listed) -> str:
-    secrecy = "encrypted" if found.is_encrypted else "in clear"
-    lines = [
-        f"cluster {found.cluster_id}: {size_text(found.bytes)}, {found.bases} bases, {found.pieces} pieces, {secrecy}"
+    has_disk_keys = any(each.disk_keys for each in found.keys)
+    secrecy = "values encrypted with disk keys" if has_disk_keys else "unencrypted"
+    counts = f"{_counted(found.bases, 'base backup')}, {_counted(found.pieces, 'segment')}"
+    secrecy = "encrypted" if found.is_encrypted else secrecy
+    lines = [f"cluster {found.name}: {size_text(found.bytes)}, {counts}, {secrecy}"]
+    ranges = _ranges(found.restorable)
+    lines += [
+        f"  revision {each.first_revision} only, {each.first_time or 'unknown'}"
+        for each in found.restorable[: len(found.restorable) - len(ranges)]
     ]
-    for position, each in enumerate(found.restorable):
+    for position, each in enumerate(ranges):
         if position:
-            before = found.restorable[position - 1].last_entry
+            before = ranges[position - 1].last_entry
             lines.append(f"  gap: entries {before + 1} to {each.first_entry} are missing")
-        last = each.last_revision or "unknown"
-        lines.append(
-            f"  revision {each.first_revision or 'unknown'} to {last}, {each.first_time or 'unknown'} to "
-            f"{each.last_time or 'unknown'}"
-        )
+        lines.append(f"  {_range_text(each, each)}")
     if not found.restorable:
         lines.append("  nothing can be restored yet")
-    lines += [
-        f"  mark {name}: revision {each.revision}, {each.time}"
-        for name, each in found.marks.items()
-    ]
+    if any(each.disk_keys or each.recipients for each in found.keys):
+        lines += [f"  keys from revision {e.first_revision}: {_keys_text(e)}" for e in found.keys]
+    for name, point in found.marks.items():
+        state = "" if any(each.has(point) for each in found.restorable) else ", NOT in the archive"
+        lines.append(f"  mark {name}: revision {point.revision}, {point.time}{state}")
     lines.append(f"  {found.summary.proof_text}")
     lines += [f"  damaged: {each}" for each in found.damage]
-    return "".join(f"{line}\n" for line in lines)
+    return "".join(f"{line if line.isprintable() else ascii(line)[1:-1]}\n" for line in lines)
+
+
+def _counted(count: int, noun: str) -> str:
+    return f"{count} {noun}{'' if count == 1 else 's'}"
+
+
+def _keys_text(keys: KeysFrom) -> str:
+    parts = [f"disk key {each}" for each in keys.disk_keys]
+    parts += [f"secret key of {' or '.join(group)}" for group in keys.recipients]
+    if not keys.is_complete:
+        parts.append("the keys in use at that time (not recorded)")
+    return ", and ".join(parts) or "none"

@@ -1,7 +1,8 @@
-"""Responsible for ``zetcd backup prove``: restores the newest state, and compares its hash with the running cluster's.
+"""Proves an archive: restores its newest state, and compares the hash with that of the cluster.
 
-The hash is HashKV: every key with its history, at one revision. The cluster may have gone on, and may have removed more
-history; the restored store then forgets the same.
+The hash is HashKV: every key with its history, at one revision. ``zetcd backup prove`` asks the running cluster for
+it, which may have moved on and compacted more; the restored store then compacts the same. ``zetcd backup run`` takes
+it from a new checkpoint of its member, and so needs no endpoint and no password.
 """
 
 from __future__ import annotations
@@ -9,29 +10,35 @@ from __future__ import annotations
 import os
 import tempfile
 import time
-from collections.abc import Callable
-from contextlib import closing
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from zetcd.archive.cover import route_to
+from zetcd.archive.cover import routes
 from zetcd.archive.piece import Mark
 from zetcd.backup.listing import listed
-from zetcd.backup.replay import Progress
+from zetcd.backup.member_files import opened_checkpoint
+from zetcd.backup.points import Point, Target, find
+from zetcd.backup.replay import Progress, Replay, disk_keys
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import Point, replayed
-from zetcd.errors import Compacted, CorruptArchive, FutureRev, NotArchived
+from zetcd.backup.restore import replayed
+from zetcd.errors import (
+    ArchiveMismatch,
+    Compacted,
+    CorruptArchive,
+    FutureRev,
+    MissingEncryptionKey,
+    NotArchived,
+)
 from zetcd.messages.cluster import HashKVResponse
 from zetcd.metrics import DEFINITIONS
 from zetcd.offline.check.replay import hash_of
+from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.scalars import Revision
+from zetcd.snapshot.checkpoint_format import CheckpointName
 
-#: Asks the cluster for its hash at a revision.
-Ask = Callable[[Revision], HashKVResponse]
-
-#: Cluster and archive may be apart for a moment: one of them comes after the other.
-_TRIES: Final = 30
-_PAUSE_SECONDS: Final = 2.0
+_PAUSE_SECONDS: Final = 1.0
 
 #: Metrics in the file for node_exporter, and what they are.
 METRICS: Final = {
@@ -52,74 +59,180 @@ class Proof(NamedTuple):
     hash: int
 
 
+class Live(NamedTuple):
+    """The running cluster."""
+
+    #: The archive must reach this revision, at which the cluster was when the proof began.
+    revision: Revision
+    #: Asks for the hash at a revision.
+    hash_at: Callable[[Revision], HashKVResponse]
+    #: Seconds to wait for the archive.
+    patience: float = 30.0
+
+
 def prove(
     archive: StoredArchive,
-    ask: Ask,
+    live: Live,
     scratch: Path | None,
     progress: Progress,
     pause: Callable[[float], None] = time.sleep,
 ) -> Proof:
-    """Restore the newest revision that is known, and compare it with the cluster.
+    """Wait until the archive has the cluster's revision, restore its newest state, and compare it with the cluster.
 
     Raises:
         CorruptArchive: they differ, or the archive is damaged.
-        NotArchived: there is nothing to compare.
+        NotArchived: the archive is behind the cluster.
         ZetcdError: the cluster does not answer, or refuses.
         OSError: the archive cannot be reached, or there is no room.
     """
-    mark, live = _both(archive, ask, pause)
-    route = route_to(archive.contents(), mark.index)
-    if route is None:
-        raise NotArchived(f"revision {mark.revision} is in a gap of the archive")
-    with (
-        tempfile.TemporaryDirectory(prefix="zetcd-prove-", dir=scratch) as name,
-        closing(replayed(archive, Point(route, mark.index), Path(name), progress)) as replay,
-    ):
-        reached = replay.state.current_revision
-        if reached != mark.revision:
-            raise CorruptArchive(
-                f"entry {mark.index} leads to revision {reached}, and the member was at {mark.revision}"
-            )
-        replay.compact_to(live.compact_revision)
-        found = hash_of(replay.backend, mark.revision).hash
-    if found != live.hash:
-        raise CorruptArchive(
-            f"the restored store differs from the cluster at revision {mark.revision}: hash {found}, not {live.hash}"
+    point, revision, theirs = _caught_up(archive, live, scratch, progress, pause)
+    with _restored(archive, point, scratch, progress) as replay:
+        replay.compact_to(theirs.compact_revision)
+        return _compared(replay, revision, theirs.hash)
+
+
+def _caught_up(
+    archive: StoredArchive,
+    live: Live,
+    scratch: Path | None,
+    progress: Progress,
+    pause: Callable[[float], None],
+) -> tuple[Point, Revision, HashKVResponse]:
+    """Return a point that is as new as the cluster was, its revision, and the cluster's hash there."""
+    reason, counted = "", Mark(0, 0, 0)
+    for left in reversed(range(int(live.patience / _PAUSE_SECONDS) + 1)):
+        end = find(archive, Target())
+        mark = _newest_known(archive, end)
+        if mark.revision < live.revision and mark.index < end.index:
+            # The member did not report the revision of the last entries, so only a restore tells it.
+            if not counted.index or (not left and counted.index != end.index):
+                with _restored(archive, end, scratch, progress) as replay:
+                    counted = Mark(0, 0, end.index, replay.state.current_revision)
+            mark = max(mark, counted, key=lambda each: each.index)
+        reason = (
+            f"the archive ends at revision {mark.revision}, and the cluster is at {live.revision}"
         )
-    return Proof(mark.revision, found)
-
-
-def _both(
-    archive: StoredArchive, ask: Ask, pause: Callable[[float], None]
-) -> tuple[Mark, HashKVResponse]:
-    """Return the newest place whose revision is known, and what the cluster has there."""
-    reason = ""
-    for left in reversed(range(_TRIES)):
-        mark = _newest_known(archive)
+        reason += f" ({end.note})" if end.note else ""
         try:
-            return mark, ask(mark.revision)
+            if mark.revision >= live.revision:
+                return Point(end.route, mark.index), mark.revision, live.hash_at(mark.revision)
         except Compacted:
-            reason = (
-                f"the cluster has removed its history up to a later revision than {mark.revision}"
-            )
+            reason = f"the cluster has compacted its history beyond revision {mark.revision}, where the archive ends"
         except FutureRev:
-            reason = f"the member that answers is not yet at revision {mark.revision}"
+            reason = (
+                f"the archive is at revision {mark.revision}, which the cluster has not reached"
+            )
         if left:
             pause(_PAUSE_SECONDS)
-    raise NotArchived(f"{reason}, the last one in the archive: there is nothing to compare")
+    raise NotArchived(
+        f"{reason}, after a wait of {live.patience:g} s: check that zetcd backup run is running for this cluster, "
+        "and read its log"
+    )
 
 
-def _newest_known(archive: StoredArchive) -> Mark:
-    pieces = archive.contents().pieces
-    for piece in sorted(pieces, key=lambda each: each.last, reverse=True):
+def _newest_known(archive: StoredArchive, end: Point) -> Mark:
+    """Return the last entry on the route to ``end`` whose revision is known without a restore."""
+    route = end.route
+    for piece in reversed(route.pieces):
         for mark in reversed(archive.description(piece).marks):
-            if mark.revision:
+            if mark.revision and mark.index >= route.first:
                 return mark
-    raise NotArchived("no revision in it is known: the member did not run while it was archived")
+    return Mark(0, 0, route.first, 1 if route.base is None else archive.revision_of(route.base))
+
+
+def prove_with_checkpoint(
+    archive: StoredArchive,
+    files: CheckpointFiles,
+    name: CheckpointName,
+    scratch: Path | None,
+    progress: Progress,
+) -> Proof:
+    """Restore the archive up to a checkpoint of the member, compare the two, and record the outcome.
+
+    If the checkpoint itself is a base backup, the restore begins at the one before: that proves the segments.
+
+    Raises:
+        CorruptArchive, NotArchived, ArchiveMismatch, MissingEncryptionKey, CorruptCheckpoint, OSError: as `prove`.
+    """
+    keys = disk_keys(archive.keys.disk_key_file)
+    with opened_checkpoint(files, name, keys, has_values=True) as backend:
+        theirs = hash_of(backend, 0).hash
+    revision = files.info(name).description.revision
+
+    def compared(point: Point) -> Proof:
+        with _restored(archive, point, scratch, progress) as replay:
+            return _compared(replay, revision, theirs)
+
+    with recording(archive) as record:
+        leading = [e for e in routes(archive.contents()) if e.first <= name.index <= e.last]
+        if not leading:
+            raise NotArchived(f"entry {name.index} cannot be restored: a segment is missing")
+        earlier = next((each for each in leading if each.first < name.index), leading[0])
+        if earlier != leading[0]:
+            # The earlier one may need a retired key.
+            with suppress(ArchiveMismatch, MissingEncryptionKey):
+                return record(compared(Point(earlier, name.index)))
+        return record(compared(Point(leading[0], name.index)))
+
+
+@contextmanager
+def recording(
+    archive: StoredArchive, note: Callable[[str], None] | None = None
+) -> Iterator[Callable[[Proof], Proof]]:
+    """Yield what records a proof in the archive; a failed one is recorded, too.
+
+    Args:
+        archive: that is being proved.
+        note: told if the archive cannot be written; None = that is an error.
+    """
+
+    def record(revision: Revision) -> None:
+        try:
+            archive.put_proof(time.time_ns() // 1_000_000, revision)
+        except OSError as error:
+            if note is None:
+                raise
+            note(f"the proof is not recorded in the archive: {error}")
+
+    def passed(proof: Proof) -> Proof:
+        record(proof.revision)
+        return proof
+
+    try:
+        yield passed
+    except (CorruptArchive, NotArchived):
+        record(0)
+        raise
+
+
+@contextmanager
+def _restored(
+    archive: StoredArchive, point: Point, scratch: Path | None, progress: Progress
+) -> Iterator[Replay]:
+    with (
+        tempfile.TemporaryDirectory(prefix="zetcd-prove-", dir=scratch) as name,
+        closing(replayed(archive, point, Path(name), progress)) as replay,
+    ):
+        yield replay
+
+
+def _compared(replay: Replay, revision: Revision, theirs: int) -> Proof:
+    state = replay.state
+    if state.current_revision != revision:
+        raise CorruptArchive(
+            f"entry {state.consistent_index} leads to revision {state.current_revision}, and the member was at "
+            f"{revision}"
+        )
+    found = hash_of(replay.backend, revision).hash
+    if found != theirs:
+        raise CorruptArchive(
+            f"the restored store differs from the cluster at revision {revision}: hash {found}, not {theirs}"
+        )
+    return Proof(revision, found)
 
 
 def write_metrics(file: Path, archive: StoredArchive, proof: Proof | None, now: float) -> None:
-    """Write the outcome for node_exporter, all at once; None: archive and cluster differ.
+    """Write the outcome for node_exporter, all at once; None: the proof failed.
 
     Raises:
         OSError: the file cannot be written.

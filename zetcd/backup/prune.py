@@ -1,42 +1,120 @@
-"""Responsible for ``zetcd backup prune``: removes what nobody needs any more, the oldest first."""
+"""``zetcd backup prune``: removes the files that only points outside the retention need.
+
+Nothing is removed unless the base backups that replace it have just been read, or while the last proof has failed.
+"""
 
 from __future__ import annotations
 
+import time
+from typing import NamedTuple
+
 from zetcd.archive.cover import Contents
+from zetcd.archive.manifests import Manifest
 from zetcd.archive.object_names import BaseName, PieceName
-from zetcd.archive.retention import BASES_KEPT, dispensable
+from zetcd.archive.retention import BASES_KEPT, Retention, dispensable, long_term
+from zetcd.archive.summary import last_proof, proofs_before
+from zetcd.archive.times import time_text
+from zetcd.backup.points import Target, find
+from zetcd.backup.replay import Progress
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import Target, find
-from zetcd.errors import NotArchived
+from zetcd.errors import CorruptArchive, NotArchived
 
 
-def prunable(archive: StoredArchive, wall_ms: int) -> tuple[BaseName | PieceName, ...]:
-    """Return what may go if everything from a time on must stay restorable.
+class Pruned(NamedTuple):
+    """What is removed."""
 
-    Bases come first: whatever has gone when this is interrupted, the rest can be restored.
+    #: Base backups and segments.
+    files: int = 0
+    bytes: int = 0
+    #: Nothing can be removed because the archive has too few base backups.
+    lacks_bases: bool = False
+    #: Marks that can no longer be restored.
+    marks: tuple[str, ...] = ()
+
+
+def prune(
+    archive: StoredArchive, retention: Retention, now: float, progress: Progress, *, removes: bool
+) -> Pruned:
+    """Remove what the retention does not need at ``now`` (seconds since 1970); without ``removes`` only count it.
+
+    Base backups go first: wherever this is interrupted, the rest can be restored.
 
     Raises:
-        CorruptArchive, ArchiveMismatch, OSError: the archive cannot be used.
+        CorruptArchive: a base backup that would be kept is damaged, or the last proof has failed.
+        ArchiveMismatch, OSError: the archive cannot be used.
     """
-    contents = archive.contents()
-    if not contents.bases:
-        return ()
+    sizes, cutoff_ms = archive.sizes(), int((now - retention.seconds) * 1000)
+    contents = Contents.of(sizes)
+    old = _outside(archive, contents, cutoff_ms)
+    kept = contents.bases[len(old.bases) :][:BASES_KEPT]
+    manifests = {each: _manifest(archive, contents, each) for each in old.bases}
+    spared = long_term({base: each.state_ms for base, each in manifests.items()}, retention)
+    gone: tuple[BaseName | PieceName | str, ...] = (
+        *(each for each in old.bases if each not in spared),
+        *old.pieces,
+    )
+    if not gone:
+        return Pruned(lacks_bases=len(contents.bases) < BASES_KEPT)
+    _require_no_failed_proof(sizes)
+    # Daily and weekly ones are read when they lose their segments.
+    losing = [each for each in spared if old.pieces and each.index + 1 >= old.pieces[0].first]
+    for base in (*losing, *kept):
+        archive.check_base(base, progress)
+    marks = _lost_marks(archive, contents, kept[0])
+    if removes:
+        for base in (*spared, *kept):
+            if archive.records.manifest(base) is None:
+                archive.records.put_manifest(base, _manifest(archive, contents, base))
+        for each in gone + tuple(proofs_before(sizes, cutoff_ms)):
+            progress(0)
+            archive.remove(each)
+    return Pruned(len(gone), sum(sizes[str(each)] for each in gone), marks=marks)
+
+
+def _outside(archive: StoredArchive, contents: Contents, cutoff_ms: int) -> Contents:
+    """Return what only points before a time need."""
+    if len(contents.bases) < BASES_KEPT or cutoff_ms < 0:
+        return Contents((), ())
     try:
-        keep_from = find(archive, Target(wall_ms=wall_ms)).index
+        return dispensable(contents, find(archive, Target(wall_ms=cutoff_ms)).index)
     except NotArchived:
         # The archive is younger, or the time is in a gap.
+        return Contents((), ())
+
+
+def _manifest(archive: StoredArchive, contents: Contents, base: BaseName) -> Manifest:
+    """Return the manifest of a base backup. For one of version 0.2.0, the segments around it tell its time."""
+    if (found := archive.records.manifest(base)) is not None:
+        return found
+    time_ms = archive.time_of(base.index, contents)
+    later = next((each.first for each in contents.pieces if each.first > base.index), 0)
+    try:
+        revision = archive.revision_of(base)
+    except CorruptArchive:
+        revision = 0
+    last = contents.newest.last if contents.newest else 0
+    written_ms = time_ms or archive.time_of(later, contents) or archive.time_of(last, contents)
+    return Manifest(revision, time_ms, written_ms or time.time_ns() // 1_000_000)
+
+
+def _require_no_failed_proof(names: dict[str, int]) -> None:
+    seconds, revision = last_proof(names)
+    if seconds and not revision:
+        raise CorruptArchive(
+            f"the last proof, at {time_text(seconds * 1000)}, failed, so nothing is removed: older files may be the "
+            "only good ones. Fix the cause, and run zetcd backup prove"
+        )
+
+
+def _lost_marks(archive: StoredArchive, contents: Contents, oldest: BaseName) -> tuple[str, ...]:
+    """Return the marks between the archive's first segment and the base backup at which it will begin."""
+    points = archive.named_points()
+    if not points:
         return ()
-    gone: Contents = dispensable(contents, keep_from)
-    if gone.bases or gone.pieces:
-        for base in contents.bases[len(gone.bases) :][:BASES_KEPT]:
-            _check(archive, base)
-    return (*gone.bases, *gone.pieces)
-
-
-def _check(archive: StoredArchive, base: BaseName) -> None:
-    """Read a base that restores will depend on. Without its key, only its index and length can be checked."""
-    if base.is_sealed and archive.keys.unseal is None:
-        archive.revision_of(base)
-        return
-    for _ in archive.base_slices(base):
-        pass
+    first = contents.pieces[0].first if contents.pieces else 0
+    revision = archive.revision_of(oldest)
+    return tuple(
+        name
+        for name, each in points.items()
+        if (first <= each.index < oldest.index if each.index else each.revision < revision)
+    )

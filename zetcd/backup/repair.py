@@ -1,4 +1,4 @@
-"""Responsible for writing missing pieces again, while the member's log still has their entries."""
+"""Writes missing segments again, while the member's log still has their entries."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from zetcd.runtime.files.log_tail import LogTail
 from zetcd.scalars import Index
 
 
-def mend(archive: StoredArchive, wal_dir: Path) -> None:
+def repair(archive: StoredArchive, wal_dir: Path) -> None:
     """Fill the holes behind the last restorable point, as far as the log allows.
 
     Raises:

@@ -1,4 +1,4 @@
-"""Responsible for making a store as it was at some point: tables of a base, and entries executed on them.
+"""Makes a store as it was at some point: the tables of a base backup, and entries executed on them.
 
 Uses the state machine that apply uses, so leases end and history is compacted where the log says so.
 """
@@ -17,7 +17,7 @@ from zetcd.apply.encrypted_entries import decrypted
 from zetcd.apply.tables import note_encryption_key, refound
 from zetcd.archive.splitting import requests_of
 from zetcd.config.tree import MAP_BYTES_MIN
-from zetcd.keys.encryption import keys_of_environment
+from zetcd.keys.encryption import EncryptionKeys, keys_of_environment, read_keys
 from zetcd.lease import Lessor, LessorOptions
 from zetcd.messages.cluster import Member
 from zetcd.messages.raft import FOUNDING_TERM, LogEntry
@@ -36,8 +36,17 @@ _RECORDS_PER_STEP: Final = 10_000
 _NOBODY: Final = 0
 _NO_LIMIT: Final = 2**63
 
-#: Called with the index reached.
+#: Called with the index reached; 0 = a base backup is being read or written.
 Progress = Callable[[Index], None]
+
+
+def disk_keys(file: str) -> EncryptionKeys | None:
+    """Return the keys in ``file``, or else in the file that the environment names, ready to encrypt."""
+    keys = read_keys(file)
+    if keys is None:
+        return keys_of_environment()
+    keys.use(keys.choice(keys.ids))
+    return keys
 
 
 class _BeyondRevisionError(Exception):
@@ -92,7 +101,12 @@ class Replay:
     """A store that goes forward in time."""
 
     def __init__(
-        self, directory: Path, cluster_id: int, *, revision_max: Revision | None = None
+        self,
+        directory: Path,
+        cluster_id: int,
+        *,
+        revision_max: Revision | None = None,
+        key_file: str = "",
     ) -> None:
         """Open what ``directory`` holds: the tables of a base, or nothing.
 
@@ -100,13 +114,14 @@ class Replay:
             directory: of the store.
             cluster_id: of the archive.
             revision_max: go no further than to the last moment before the revision after this one; None = no limit.
+            key_file: has the disk keys; empty = the one that the environment names, if any.
 
         Raises:
             DataDirMismatch: the tables are of another cluster or version.
             MissingEncryptionKey: they are encrypted with a key that is not there.
         """
         is_restored = any(directory.iterdir())
-        self._keys = keys_of_environment()
+        self._keys = disk_keys(key_file)
         self.backend = LmdbBackend(directory, map_bytes=MAP_BYTES_MIN, keys=self._keys)
         self._bounded = _BoundedBackend(
             self.backend, _NO_LIMIT if revision_max is None else revision_max
@@ -148,7 +163,9 @@ class Replay:
             MissingEncryptionKey: one is encrypted with a key that is not there.
         """
         for group in groups:
-            wanted = group[: max(0, last + 1 - group[0].index)]
+            # Entries that the base backup has may need a retired key.
+            known = max(0, self.state.consistent_index + 1 - group[0].index)
+            wanted = group[known : max(0, last + 1 - group[0].index)]
             for start in range(0, len(wanted), _ENTRIES_PER_STEP):
                 entries = decrypted(wanted[start : start + _ENTRIES_PER_STEP], self._keys)
                 if not self._is_done(entries):
@@ -186,6 +203,13 @@ class Replay:
         if revision > self.state.compact_revision:
             schedule_compaction(self.state, revision)
         self.finish_compaction()
+
+    def clear_alarms(self) -> None:
+        """Remove the alarms, which belong to the members of the archived cluster."""
+        with self.backend.write() as transaction:
+            table = transaction.table(Table.ALARM)
+            for key in [key for key, _ in table.scan(b"", None)]:
+                table.delete(key)
 
     def found(self, identity: Identity, founders: tuple[Member, ...], bump_revision: int) -> None:
         """Make the store that of a new cluster's member, right behind the entries that found it.

@@ -1,15 +1,20 @@
-"""Responsible for the objects of one cluster in a place for backups: pieces and bases, written and verified."""
+"""Writes and verifies one cluster's segments and base backups in an object store."""
 
 from __future__ import annotations
 
+import hashlib
+import time
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from threading import Event
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from zetcd.archive.cover import Contents, Route, path_from
 from zetcd.archive.joining import joined_parts
+from zetcd.archive.manifests import KeySet, Manifest, manifest_name
 from zetcd.archive.named_points import (
     FOLDER,
     NamedPoint,
@@ -21,7 +26,6 @@ from zetcd.archive.named_points import (
 from zetcd.archive.object_names import (
     BaseName,
     PieceName,
-    cluster_of,
     folder_of,
     names_from,
     parse_piece,
@@ -42,6 +46,8 @@ from zetcd.archive.piece import (
 )
 from zetcd.archive.sealed_base import sealed
 from zetcd.archive.summary import proof_name
+from zetcd.backup.member_files import disk_keys_of
+from zetcd.backup.records import Records
 from zetcd.backup.stores.object_store import ObjectStore, StoredFile
 from zetcd.backup.stores.sealed_file import SealedFile
 from zetcd.errors import CorruptArchive, CorruptCheckpoint, NotArchived
@@ -55,25 +61,50 @@ from zetcd.runtime.files.checkpoints import (
 from zetcd.scalars import Index, Revision
 from zetcd.snapshot.checkpoint_format import CheckpointInfo, CheckpointName, encode_trailer
 
+#: Bytes of a base backup in one request.
+_READ_BYTES: Final = 4 * 1024 * 1024
+_CHECK_NAME: Final = "write-check"
+
 
 class Keys(NamedTuple):
-    """What is done about secrecy."""
+    """The keys with which an archive is written and read."""
 
-    #: Encrypts what is written; None = it stays in clear.
+    #: Encrypts what is written; None = it stays unencrypted.
     seal: Cipher | None = None
-    #: Decrypts what is read; None = only what is in clear can be restored.
+    #: Decrypts what is read; None = only unencrypted files can be restored.
     unseal: Cipher | None = None
+    #: The public keys for which ``seal`` encrypts, sorted.
+    recipients: tuple[str, ...] = ()
+    #: The members' ``encryption-key-file``; empty = the one that the environment names, if any.
+    disk_key_file: str = ""
 
 
 class StoredArchive:
-    """The archive of one cluster."""
+    """The archive of one history of one cluster."""
 
-    def __init__(self, store: ObjectStore, cluster_id: int, keys: Keys | None = None) -> None:
-        """Use a place, which may have nothing of the cluster yet."""
+    def __init__(
+        self, store: ObjectStore, cluster_id: int, keys: Keys | None = None, history: str = ""
+    ) -> None:
+        """Use a folder that may not exist yet; ``history`` is empty for the cluster's first one."""
         self._store = store
         self.keys = keys or Keys()
-        self._folder = folder_of(cluster_id)
+        self._folder = folder_of(cluster_id, history)
         self.cluster_id = cluster_id
+        self.is_later_history = bool(history)
+        self.records = Records(store, self._folder)
+
+    @property
+    def name(self) -> str:
+        """The name of its folder."""
+        return self._folder.removesuffix("/")
+
+    def of_history(self, history: str) -> StoredArchive:
+        """Return the archive of a later history with the same cluster id."""
+        return StoredArchive(self._store, self.cluster_id, self.keys, history)
+
+    def check_store(self) -> None:
+        """Return if the object store can be written and keeps what it accepts; raises `OSError`."""
+        self._store.check(self._folder + _CHECK_NAME)
 
     # --- reading -----------------------------------------------------------------------------------
 
@@ -200,7 +231,7 @@ class StoredArchive:
         """
         info = self.info(base)
         left = info.trailer.tables_bytes
-        verification = Verification(self._file(base), info)
+        verification = Verification(self._file(base), info, _READ_BYTES)
         try:
             while chunk := verification.step():
                 yield chunk[:left]
@@ -208,8 +239,41 @@ class StoredArchive:
         except CorruptCheckpoint as error:
             raise CorruptArchive(f"{base}: {error.detail}") from None
 
-    def write_tables(self, base: BaseName, directory: Path) -> None:
-        """Put the tables of a base into an empty directory.
+    def check_base(self, base: BaseName, progress: Callable[[Index], None]) -> None:
+        """Read a base backup. An encrypted one is compared with its manifest, which needs no key.
+
+        Without manifest and key, only its index and length can be checked.
+
+        Raises:
+            CorruptArchive: it is damaged.
+        """
+        manifest = self.records.manifest(base) if base.is_sealed else None
+        if manifest is not None and manifest.sha256:
+            file, digest = StoredFile(self._store, self._folder + str(base)), hashlib.sha256()
+            for offset in range(0, file.size(), _READ_BYTES):
+                digest.update(file.pread(_READ_BYTES, offset))
+                progress(0)
+            if digest.hexdigest() != manifest.sha256:
+                raise CorruptArchive(f"{base} fails the checksum in its manifest")
+        elif base.is_sealed and self.keys.unseal is None:
+            self.revision_of(base)
+        else:
+            for _ in self.base_slices(base):
+                progress(0)
+
+    def time_of(self, index: Index, contents: Contents) -> int:
+        """Return by when an entry had been committed, in milliseconds since 1970; 0 = no segment tells."""
+        for piece in contents.pieces:
+            if piece.first <= index <= piece.last:
+                with suppress(CorruptArchive, FileNotFoundError):
+                    marks = self.description(piece).marks
+                    return next(each.wall_ms for each in marks if each.index >= index)
+        return 0
+
+    def write_tables(
+        self, base: BaseName, directory: Path, progress: Callable[[Index], None]
+    ) -> None:
+        """Put the tables of a base backup into an empty directory.
 
         Raises:
             CorruptArchive: it is damaged; what has been written is of no use.
@@ -217,6 +281,7 @@ class StoredArchive:
         with (directory / TABLES_NAME).open("xb") as target:
             for each in self.base_slices(base):
                 target.write(each)
+                progress(0)
 
     def following(self, index: Index, digest: bytes) -> PieceName | None:
         """Return the longest piece that another member has written behind ``index``; None: there is none."""
@@ -242,7 +307,9 @@ class StoredArchive:
         try:
             return decode_point(self._store.read(path, DESCRIPTION_READ_BYTES), name)
         except FileNotFoundError:
-            raise NotArchived(f"it has no mark {name}") from None
+            raise NotArchived(
+                f"the archive has no mark {name}: zetcd backup list shows the marks"
+            ) from None
 
     # --- writing -----------------------------------------------------------------------------------
 
@@ -256,20 +323,21 @@ class StoredArchive:
         """
         seal = self.keys.seal
         description, content = encode_piece(self.cluster_id, entries, before, marks, seal)
-        return description, self._put(description.name, [content])
+        is_new = self._put_new(description.name, [content])
+        return description, len(content) if is_new else self.size(description.name)
 
     def put_joined(self, pieces: Sequence[tuple[Description, bytes]]) -> None:
         """Write consecutive pieces, which are encrypted, as one."""
         description, content = joined_parts(pieces)
-        self._put(description.name, [content])
+        self._put_new(description.name, [content])
 
-    def _put(self, name: PieceName | BaseName, parts: Iterable[bytes]) -> int:
-        """Write an object, unless there is one, and return its bytes.
+    def _put_new(self, name: PieceName | BaseName, parts: Iterable[bytes]) -> bool:
+        """Write an object; return False if there is one already.
 
         Its size is asked for, because the log lets go of what the archive has.
 
         Raises:
-            OSError: the place refuses, or has not kept what it took.
+            OSError: the object store refuses, or has not kept what it took.
         """
         path, size = self._folder + str(name), 0
 
@@ -280,7 +348,7 @@ class StoredArchive:
                 yield part
 
         if not self._store.put(path, counted()):
-            return self._store.size(path)
+            return False
         try:
             found = self._store.size(path)
         except FileNotFoundError:
@@ -288,8 +356,10 @@ class StoredArchive:
         if found != size:
             # Otherwise the next attempt would find it, and count it as written.
             self._store.delete(path)
-            raise OSError(f"{path}: the store accepted {size} bytes, but kept {found}")
-        return size
+            raise OSError(
+                f"{path}: the object store accepted {size} bytes, but kept {found}: it may be full"
+            )
+        return True
 
     def put_named_point(self, name: str, point: NamedPoint) -> bool:
         """Give a point a name; return False, and change nothing, if another one has it.
@@ -297,6 +367,9 @@ class StoredArchive:
         Raises:
             InvalidArgument: this cannot be a name.
         """
+        # Some object stores would overwrite it.
+        with suppress(NotArchived):
+            return self.named_point(name) == point
         is_new = self._store.put(self._folder + object_of(name), [encode_point(point)])
         # A request that had to be repeated may find what it wrote itself.
         return is_new or self.named_point(name) == point
@@ -305,25 +378,54 @@ class StoredArchive:
         """Record that a restore equalled the cluster at a revision; 0 = the proof failed."""
         self._store.put(self._folder + proof_name(wall_ms, revision), [b"\n"])
 
-    def remove(self, name: PieceName | BaseName) -> None:
-        """Remove an object that is damaged, or that nobody needs."""
+    def remove(self, name: PieceName | BaseName | str) -> None:
+        """Remove an object that is damaged, or that nobody needs; a base backup with its manifest."""
         self._store.delete(self._folder + str(name))
+        if isinstance(name, BaseName):
+            self._store.delete(self._folder + manifest_name(name))
 
     def put_base(
         self, files: CheckpointFiles, name: CheckpointName, stop: Event | None = None
     ) -> int:
-        """Write a checkpoint of the member, which is verified on the way; return its bytes.
+        """Write a checkpoint, which is verified on the way, and its manifest; return its bytes.
 
         Raises:
             CorruptCheckpoint: it is damaged.
             OSError: the store refuses, the member has removed the checkpoint, or ``stop`` was set.
         """
-        info = files.info(name)
-        content, seal = _checkpoint_bytes(files, info, stop), self.keys.seal
-        if seal is not None:
-            content = sealed(content, seal, self.cluster_id, info.description.revision)
-        base = BaseName(name.index, name.term, short(info.digest), is_sealed=seal is not None)
-        return self._put(base, content)
+        info, contents = files.info(name), self.contents()
+        base, revision = self._name_for(info, contents), info.description.revision
+        # Before the upload, during which the member may remove the checkpoint.
+        keys = KeySet(disk_keys_of(files, name), self.keys.recipients)
+        digest = hashlib.sha256()
+        is_new = base not in contents.bases
+        if is_new:
+            content = _checkpoint_bytes(files, info, stop)
+            if self.keys.seal is not None:
+                content = sealed(content, self.keys.seal, self.cluster_id, revision)
+            is_new = self._put_new(base, _hashed(content, digest.update))
+        if is_new or not base.is_sealed:
+            times = self.time_of(name.index, contents), time.time_ns() // 1_000_000
+            checksum = digest.hexdigest() if is_new else ""
+            self.records.put_manifest(base, Manifest(revision, *times, keys, checksum))
+        return self.size(base)
+
+    def _name_for(self, info: CheckpointInfo, contents: Contents) -> BaseName:
+        """Return the name of a base backup: a new one if the checkpoint is there for other recipients only."""
+        recipients, is_sealed = self.keys.recipients, self.keys.seal is not None
+        base = BaseName(info.name.index, info.name.term, short(info.digest), is_sealed)
+        if not is_sealed or base not in contents.bases:
+            return base
+        manifest = self.records.manifest(base)
+        if manifest and manifest.keys and manifest.keys.recipients == recipients:
+            return base
+        return replace(base, copy=hashlib.sha256(" ".join(recipients).encode()).hexdigest()[:8])
+
+
+def _hashed(parts: Iterable[bytes], update: Callable[[bytes], None]) -> Iterator[bytes]:
+    for part in parts:
+        update(part)
+        yield part
 
 
 def overlap_is_equal(before: Piece, piece: Piece) -> bool:
@@ -376,27 +478,3 @@ def _checkpoint_bytes(
     finally:
         verification.close()
     yield encode_trailer(info.trailer)
-
-
-def clusters_in(store: ObjectStore) -> tuple[int, ...]:
-    """Return the clusters that have an archive in a place."""
-    found = (cluster_of(f"{each}/-") for each in store.folders())
-    return tuple(each for each in found if each is not None)
-
-
-def opened(store: ObjectStore, url: str, cluster: str, keys: Keys | None = None) -> StoredArchive:
-    """Return the archive of a cluster, given its id in hexadecimal, or of the only one that there is.
-
-    Raises:
-        NotArchived: there is none, or there are several.
-    """
-    there = {f"{each:x}": each for each in clusters_in(store)}
-    wanted = cluster.lower().lstrip("0")
-    if not there:
-        raise NotArchived(f"{url} has no archive: zetcd backup run writes one")
-    if wanted in there:
-        return StoredArchive(store, there[wanted], keys)
-    if cluster or len(there) > 1:
-        raise NotArchived(f"{url} has clusters {', '.join(there)}: name one of them with --cluster")
-    (only,) = there.values()
-    return StoredArchive(store, only, keys)

@@ -1,80 +1,123 @@
-"""Responsible for ``zetcd backup revert``: puts keys back into the running cluster as they were.
+"""``zetcd backup revert``: puts keys back into the running cluster as they were.
 
-What somebody has written since is not lost: a key goes back only if nobody changes it between the look and the write.
+A key is written only if nobody changes it between the read and the write. Keys with a lease are skipped by default:
+they are locks, elections and registrations, and would come back without an owner.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from zetcd.client import Client, get, mod_revision, put
-from zetcd.errors import ZetcdError
+from zetcd.errors import LeaseNotFound, ZetcdError
 from zetcd.messages.kv import KeyValue, RangeResponse
+from zetcd.scalars import LeaseID
 
 #: Operations that a member takes in one transaction, unless it is configured otherwise.
 TXN_OPS: Final = 128
 #: Bytes of keys and values in one transaction; members take 1.5 MiB.
 _TXN_BYTES: Final = 1024 * 1024
-#: Times that keys are looked at again because somebody changed them.
+#: Times that keys are read again because another client changed them.
 _TRIES: Final = 10
 
 
-class Reverted(NamedTuple):
-    """How many keys are what."""
+class RevertOptions(NamedTuple):
+    """What is put back."""
 
-    missing: int = 0
+    #: Also keys that have another value now.
+    overwrites: bool = False
+    #: Keys with a lease: ``skip`` them, ``reattach`` them if the lease still exists, or ``detach`` them from it.
+    leased: str = "skip"
+    #: False = only compare.
+    writes: bool = False
+
+
+class Reverted(NamedTuple):
+    """Numbers of keys."""
+
+    written: int = 0
+    #: They have another value now, and stay.
     changed: int = 0
     equal: int = 0
-    #: Of those that go back: they had a lease.
-    leased: int = 0
+    #: They had or have a lease.
+    skipped: int = 0
 
     def plus(self, other: Reverted) -> Reverted:
         """Return the sum."""
         return Reverted(*(one + more for one, more in zip(self, other, strict=True)))
 
 
-def revert(
-    client: Client, wanted: Iterable[KeyValue], *, overwrites: bool, is_done: bool
-) -> Reverted:
-    """Compare keys with those of the cluster, and put back what is missing.
+#: Told each key with a lease, and what is done with it.
+Report = Callable[[bytes, str], None]
 
-    Args:
-        client: of the cluster.
-        wanted: keys as they were.
-        overwrites: put back those that have another value now, too.
-        is_done: False = compare only.
+
+def revert(
+    client: Client, wanted: Iterable[KeyValue], options: RevertOptions, report: Report
+) -> Reverted:
+    """Compare keys as they were with those of the cluster, and put back what is missing.
 
     Raises:
         ZetcdError: the cluster refuses, does not answer, or changes them all the time. Some may be back.
     """
     total = Reverted()
     for batch in _batches(wanted):
-        total = total.plus(_revert(client, batch, overwrites=overwrites, is_done=is_done))
+        total = total.plus(_revert(client, batch, options, report))
     return total
 
 
 def _revert(
-    client: Client, batch: Sequence[KeyValue], *, overwrites: bool, is_done: bool
+    client: Client, batch: Sequence[KeyValue], options: RevertOptions, report: Report
 ) -> Reverted:
     for _ in range(_TRIES):
         answers = client.txn().then(*(get(each.key) for each in batch)).commit().responses
         now = {kv.key: kv for each in answers if isinstance(each, RangeResponse) for kv in each.kvs}
-        missing = [each for each in batch if each.key not in now]
-        changed = [each for each in batch if each.key in now and now[each.key].value != each.value]
-        wrong = missing + changed if overwrites else missing
-        equal, leased = len(batch) - len(missing) - len(changed), sum(bool(e.lease) for e in wrong)
-        found = Reverted(len(missing), len(changed), equal, leased)
-        if not is_done or not wrong:
-            return found
+        differing = [e for e in batch if e.key not in now or now[e.key].value != e.value]
+        wrong = [each for each in differing if options.overwrites or each.key not in now]
+        alive = _alive(client, wrong) if options.leased == "reattach" else frozenset()
+        plans = [(each, *_lease_for(each, now.get(each.key), options, alive)) for each in wrong]
+        puts = [put(kv.key, kv.value, lease=lease) for kv, lease, _ in plans if lease is not None]
         unchanged = [
             mod_revision(each.key) == (now[each.key].mod_revision if each.key in now else 0)
-            for each in wrong
+            for each in puts
         ]
-        puts = (put(each.key, each.value) for each in wrong)
-        if client.txn().when(*unchanged).then(*puts).commit().succeeded:
-            return found
+        try:
+            is_done = not (options.writes and puts) or (
+                client.txn().when(*unchanged).then(*puts).commit().succeeded
+            )
+        except LeaseNotFound:
+            # It has expired meanwhile.
+            continue
+        if is_done:
+            for kv, _, outcome in plans:
+                if outcome:
+                    report(kv.key, outcome)
+            equal = len(batch) - len(differing)
+            return Reverted(len(puts), len(differing) - len(wrong), equal, len(wrong) - len(puts))
     raise ZetcdError(f"other clients keep changing keys such as {batch[0].key!r}")
+
+
+def _alive(client: Client, keys: Iterable[KeyValue]) -> frozenset[LeaseID]:
+    leases = sorted({each.lease for each in keys if each.lease})
+    return frozenset(each for each in leases if client.time_to_live(each).ttl >= 0)
+
+
+def _lease_for(
+    old: KeyValue, now: KeyValue | None, options: RevertOptions, alive: frozenset[LeaseID]
+) -> tuple[LeaseID | None, str]:
+    """Return the lease with which a key is written (0 = none, None = it is skipped), and the words for that."""
+    current = 0 if now is None else now.lease
+    if not old.lease and not current:
+        return 0, ""
+    if options.leased == "detach":
+        return 0, f"without its lease {old.lease or current:x}"
+    if current and current != old.lease:
+        return None, f"skipped: it now belongs to lease {current:x}"
+    if options.leased == "skip":
+        return None, f"skipped: it had lease {old.lease:x}"
+    if old.lease not in alive:
+        return None, f"skipped: its lease {old.lease:x} no longer exists"
+    return old.lease, f"with its lease {old.lease:x}"
 
 
 def _batches(wanted: Iterable[KeyValue]) -> Iterator[list[KeyValue]]:

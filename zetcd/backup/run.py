@@ -1,4 +1,4 @@
-"""Responsible for ``zetcd backup run``: looks once a second, goes on after failures, ends when it is told to."""
+"""``zetcd backup run``: polls the log once a second, retries after failures, and stops when it is told to."""
 
 from __future__ import annotations
 
@@ -6,41 +6,41 @@ import os
 import select
 import time
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 import structlog
 
-from zetcd.archive.committed import Said
-from zetcd.archive.sightings import Applied
-from zetcd.archive.times import parse_time
-from zetcd.backup.archiver import Archiver, Seen
+from zetcd.archive.retention import Retention
+from zetcd.backup.archiver import Archiver, LogReplaced
+from zetcd.backup.continuity import ArchiveAhead, NotYet
+from zetcd.backup.maintenance import Maintenance
+from zetcd.backup.member_state import poll
 from zetcd.backup.repository import Keys, StoredArchive
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.config import Config
-from zetcd.errors import CorruptArchive, DataDirMismatch, NothingToRestore
+from zetcd.errors import DataDirMismatch, NothingToRestore
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.runtime.processes.stop_signals import stop_signals
+from zetcd.scalars import Index, Revision
+from zetcd.snapshot.checkpoint_format import PARTIAL_SUFFIX
 from zetcd.supervision.identity import log_identity
-from zetcd.supervision.node_status import NodeStatus
-from zetcd.supervision.status_query import ask
 
-#: Between two looks at the log: as exactly a time can be restored.
-LOOK_SECONDS: Final = 1.0
+#: Between two polls of the log: as exactly a time can be restored.
+POLL_SECONDS: Final = 1.0
 #: Part of ``--every`` that is needed to notice a change and to upload it.
 _RESERVE_SECONDS: Final = 3.0
-#: Between two listings of the whole archive. A large archive is listed less often.
-_REVIEW_SECONDS: Final = 60.0
-_REVIEW_SECONDS_PER_PIECE: Final = 0.05
-#: Clocks of members may differ by this much without a warning.
-_CLOCK_SECONDS_MAX: Final = 60.0
 #: Longest pause after failures, which doubles from one to the next.
 _PAUSE_SECONDS_MAX: Final = 60.0
-#: At the end, entries that were written a moment ago have so much time to be committed.
-_LAST_SECONDS: Final = 2.0
+#: At the end, entries that were written a moment ago have this time to be committed.
+_LAST_SECONDS: Final = 5.0
 _LAST_PAUSE_SECONDS: Final = 0.1
-#: It needs a hundredth of what a member needs for a put, so it gets on all the same.
+#: With ``--once``, the member has this time to begin a checkpoint.
+_CHECKPOINT_SECONDS: Final = 20.0
+#: A member that is catching up, or entries that no member confirms, are reported after this time.
+_QUIET_SECONDS: Final = 10.0
+#: It needs a hundredth of what a member needs for a put, so it makes progress all the same.
 _NICE: Final = 5
 
 
@@ -48,19 +48,35 @@ class NoLogYet(DataDirMismatch):
     """The member has not been started for the first time."""
 
 
-def seen_of(status: NodeStatus | None) -> Seen:
-    """Return what a node's status says of its log; None: it does not answer."""
-    if status is None:
-        return Seen()
-    facts = [
-        status.fact(actor, key)
-        for actor, key in (("raft", "term"), ("raft", "committed"), ("apply", "applied"), ("apply", "revision"))
-    ]  # fmt: skip
-    term, committed, applied, revision = (int(each) if each.isdecimal() else None for each in facts)
-    return Seen(
-        None if term is None or committed is None else Said(term, committed),
-        None if applied is None or revision is None else Applied(applied, revision),
-    )
+class RunOptions(NamedTuple):
+    """What ``zetcd backup run`` is asked to do. Durations are seconds; 0 = never."""
+
+    #: A change is in the archive after this time.
+    every: float = 10.0
+    base_every: float = 0.0
+    prove_every: float = 0.0
+    retention: Retention | None = None
+    #: For the temporary store of a proof; None = the system's temporary directory.
+    scratch: Path | None = None
+
+    @property
+    def base_seconds(self) -> float:
+        """Between two base backups. Nothing can be pruned without some, so a retention implies daily ones."""
+        if self.base_every or self.retention is None:
+            return self.base_every
+        return max(1.0, min(86_400.0, self.retention.seconds))
+
+    def maintenance(self) -> Maintenance:
+        """Return what proves and prunes."""
+        return Maintenance(self.prove_every, self.retention, self.scratch)
+
+
+class Archived(NamedTuple):
+    """How far the archive is."""
+
+    entry: Index
+    #: 0 = unknown.
+    revision: Revision
 
 
 def opened_archiver(
@@ -70,6 +86,7 @@ def opened_archiver(
     keys: Keys | None = None,
     *,
     waits_for_bases: bool = True,
+    base_seconds: float = 0.0,
 ) -> Archiver:
     """Begin to follow the log of a member.
 
@@ -77,7 +94,12 @@ def opened_archiver(
         NoLogYet: it has none.
         DataDirMismatch, ArchiveMismatch, NothingToRestore, OSError: see `Archiver`.
     """
-    identity = log_identity(Path(config.wal_dir))
+    try:
+        identity = log_identity(Path(config.wal_dir))
+    except PermissionError as error:
+        raise DataDirMismatch(
+            f"cannot read the log ({error}): run this as the member's user or as root"
+        ) from None
     if identity is None:
         raise NoLogYet(
             f"there is no log of a member in {config.wal_dir}; it comes with its first start"
@@ -85,121 +107,185 @@ def opened_archiver(
     return Archiver(
         MemberPaths.of_config(config),
         StoredArchive(store, identity.cluster_id, keys),
-        lambda: seen_of(ask(config).status),
+        lambda: poll(config),
         seconds_max=seconds_max,
         waits_for_bases=waits_for_bases,
+        base_seconds=base_seconds,
     )
 
 
-def archive_once(config: Config, store: ObjectStore, keys: Keys | None = None) -> Archiver:
-    """Write everything that is committed now; return the archiver, which is closed.
+def archive_once(
+    config: Config, store: ObjectStore, keys: Keys | None, options: RunOptions
+) -> Archived:
+    """Write everything that is committed now, then the base backup, proof and pruning that are due.
 
     Raises:
-        ZetcdError, OSError: see `opened_archiver`.
+        ZetcdError, OSError: see `opened_archiver`; or one of those tasks failed.
     """
-    archiver = opened_archiver(config, store, _LAST_SECONDS, keys)
     try:
+        archiver = opened_archiver(
+            config, store, _LAST_SECONDS, keys, base_seconds=options.base_seconds
+        )
+    except ArchiveAhead as ahead:
+        if not ahead.agrees:
+            raise
+        return Archived(ahead.committed, 0)
+    with closing(archiver), closing(options.maintenance()) as maintenance:
         _finish(archiver)
         while archiver.join():
             pass
-        archiver.review()
-    finally:
-        archiver.close()
-    return archiver
+        _maintain_once(archiver, maintenance)
+        if archiver.bases.wanted:
+            reason = (
+                archiver.bases.failure or "the member has made no checkpoint: it must be running"
+            )
+            if options.base_seconds:
+                raise OSError(f"the changes are archived, but not the base backup: {reason}")
+            structlog.get_logger().warning("a base backup is due and not written", error=reason)
+        maintenance.raise_failure()
+        return Archived(archiver.index, archiver.revision)
+
+
+def _maintain_once(archiver: Archiver, maintenance: Maintenance) -> None:
+    """Do what is due, and wait for the checkpoints that it needs as long as the member works on one."""
+    until = 0.0
+    while maintenance.step(archiver, time.monotonic(), waits=True) and archiver.seen.is_running:
+        if not until or any(archiver.paths.checkpoint_dir.glob(f"own*{PARTIAL_SUFFIX}")):
+            until = time.monotonic() + _CHECKPOINT_SECONDS
+        if time.monotonic() > until or archiver.bases.failure:
+            return
+        time.sleep(2 * _LAST_PAUSE_SECONDS)
+        archiver.step(time.monotonic(), is_last=True)
 
 
 def _finish(archiver: Archiver) -> None:
-    """Write everything that is committed now; what the member says of it is up to a second old."""
+    """Write everything that is committed now, and warn of the rest. What a member reports is up to a second old."""
     until = time.monotonic() + _LAST_SECONDS
     archiver.step(time.monotonic())
-    while not archiver.is_settled and time.monotonic() < until:
+    end = archiver.log_end
+
+    def is_settled() -> bool:
+        applied = archiver.seen.applied
+        reached = min(archiver.committed, applied.index if applied else 0)
+        return not archiver.seen.is_running or reached >= min(end, archiver.log_end)
+
+    while not is_settled() and time.monotonic() < until:
         time.sleep(_LAST_PAUSE_SECONDS)
         archiver.step(time.monotonic())
     archiver.step(time.monotonic(), is_last=True)
+    _warn_of_unconfirmed(archiver, min(end, archiver.log_end))
+    if archiver.seen.is_running and not archiver.seen.has_leader:
+        structlog.get_logger().warning(
+            "the member has no leader: the cluster may have later changes than its log"
+        )
+
+
+def _warn_of_unconfirmed(archiver: Archiver, end: Index) -> None:
+    if archiver.committed < end:
+        structlog.get_logger().warning(
+            "the end of the log is not archived, and may hold acknowledged writes: the member has not confirmed that "
+            "it is committed. It is archived once the member runs and answers",
+            first_entry=archiver.committed + 1,
+            last_entry=end,
+        )
 
 
 def waiting_seconds(seconds_max: float) -> float:
     """Return how long a change may wait after it was seen, to be in the archive ``seconds_max`` after its commit."""
-    return max(LOOK_SECONDS, seconds_max - _RESERVE_SECONDS)
+    return max(POLL_SECONDS, seconds_max - _RESERVE_SECONDS)
 
 
-def follow(
-    config: Config, store: ObjectStore, seconds_max: float, keys: Keys | None = None
-) -> None:
+def follow(config: Config, store: ObjectStore, keys: Keys | None, options: RunOptions) -> None:
     """Archive until SIGTERM or SIGINT arrives, then write what is committed and return.
 
     Raises:
-        DataDirMismatch, ArchiveMismatch, WalCorruption: a person must look.
+        DataDirMismatch, ArchiveMismatch, WalCorruption: a person must decide.
         OSError: the last changes could not be written.
     """
+
+    def begin() -> Archiver:
+        seconds, bases = waiting_seconds(options.every), options.base_seconds
+        return opened_archiver(
+            config, store, seconds, keys, waits_for_bases=False, base_seconds=bases
+        )
+
     # On busy cores the member runs first.
     os.nice(_NICE)
-    with suppress(OSError):
-        store.remove_leftovers()
-    with stop_signals() as signals:
-        seconds = waiting_seconds(seconds_max)
-        following = Following(
-            lambda: opened_archiver(config, store, seconds, keys, waits_for_bases=False)
-        )
-        try:
-            while True:
-                pause = following.turn(is_last=False)
-                if select.select([signals], [], [], pause)[0]:
-                    following.turn(is_last=True)
-                    return
-        finally:
-            following.close()
+    with stop_signals() as signals, closing(Following(begin, options)) as following:
+        with suppress(OSError):
+            store.remove_leftovers()
+        while not select.select([signals], [], [], following.turn(is_last=False))[0]:
+            pass
+        following.turn(is_last=True)
 
 
 class Following:
-    """An archiver, made as soon as that is possible."""
+    """An archiver, made as soon as that is possible, and again when the member has another log."""
 
-    def __init__(self, begin: Callable[[], Archiver]) -> None:
-        """Make the archiver with ``begin``."""
+    def __init__(self, begin: Callable[[], Archiver], options: RunOptions | None = None) -> None:
+        """Make archivers with ``begin``."""
         self._begin = begin
+        self._options = options or RunOptions()
         self._archiver: Archiver | None = None
-        self._pause = LOOK_SECONDS
-        self._told = ""
-        self._review_at = 0.0
+        self._maintenance = self._options.maintenance()
+        self._pause = POLL_SECONDS
+        self._reported = ""
+        #: When the member last answered, or all of its log was known to be committed.
+        self._confirmed_at = time.monotonic()
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
     def turn(self, *, is_last: bool) -> float:
         """Do a step; return how long to wait for the next one."""
         try:
-            if self._archiver is None:
-                self._archiver = self._begin()
-            if is_last:
-                _finish(self._archiver)
-            else:
-                self._archiver.step(time.monotonic())
+            try:
+                self._step(is_last=is_last)
+            except LogReplaced as error:
+                self._log.warning("following a new log", reason=str(error))
+                self.close()
+                self._maintenance = self._options.maintenance()
+                self._step(is_last=is_last)
         except (NoLogYet, NothingToRestore, OSError) as error:
-            if is_last and isinstance(error, OSError):
-                raise OSError(f"the last changes are not archived: {error}") from error
-            self._pause = min(2 * self._pause, _PAUSE_SECONDS_MAX)
-            if str(error) != self._told:
-                self._log.warning("cannot archive; will try again", error=str(error))
-                self._told = str(error)
-            return self._pause
-        if self._told:
+            return self._failed(error, is_last=is_last)
+        if self._reported and self._archiver is not None:
             self._log.info("archiving again", entry=self._archiver.index)
-        self._pause, self._told = LOOK_SECONDS, ""
-        if not is_last and self._archiver.index and time.monotonic() >= self._review_at:
-            self._review(self._archiver)
+        self._pause, self._reported = POLL_SECONDS, ""
         return self._pause
 
-    def _review(self, archiver: Archiver) -> None:
-        self._review_at = time.monotonic() + _REVIEW_SECONDS
-        try:
-            found = archiver.review()
-        except (CorruptArchive, NothingToRestore, OSError) as error:
-            self._log.warning("cannot check the archive; will try again", error=str(error))
+    def _step(self, *, is_last: bool) -> None:
+        if self._archiver is None:
+            self._archiver = self._begin()
+        archiver, now = self._archiver, time.monotonic()
+        if is_last:
+            _finish(archiver)
             return
-        self._review_at += found.pieces * _REVIEW_SECONDS_PER_PIECE
-        last = found.restorable[-1].last_time if found.restorable else ""
-        if last and parse_time(last, "") / 1000 > time.time() + _CLOCK_SECONDS_MAX:
-            self._log.warning("the archive's time is ahead of this clock", archive_time=last)
+        archiver.step(now)
+        if archiver.index:
+            self._maintenance.step(archiver, now, waits=False)
+        if archiver.seen.is_running or archiver.committed >= archiver.log_end:
+            self._confirmed_at = now
+        elif now - self._confirmed_at > _QUIET_SECONDS:
+            _warn_of_unconfirmed(archiver, archiver.log_end)
+            self._confirmed_at = float("inf")
+
+    def _failed(self, error: Exception, *, is_last: bool) -> float:
+        """Report a failure once; return the pause before the next attempt."""
+        is_covered = isinstance(error, ArchiveAhead) and error.agrees
+        if is_last and not is_covered and not isinstance(error, NoLogYet):
+            raise OSError(f"the last changes are not archived: {error}") from error
+        # Numbers in the text, such as durations, differ from one attempt to the next.
+        text = "".join(each for each in str(error) if not each.isdigit())
+        if text != self._reported:
+            report = self._log.info if is_covered else self._log.warning
+            report("cannot archive; will try again", error=str(error))
+            self._reported = text
+        # The member's first writes must not wait for a long pause.
+        is_waiting = isinstance(error, NoLogYet | NotYet)
+        self._pause = POLL_SECONDS if is_waiting else min(2 * self._pause, _PAUSE_SECONDS_MAX)
+        return self._pause
 
     def close(self) -> None:
-        """Close the archiver, if there is one."""
+        """Abandon background work, and close the archiver."""
+        self._maintenance.close()
         if self._archiver is not None:
             self._archiver.close()
+            self._archiver = None

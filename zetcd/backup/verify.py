@@ -1,10 +1,11 @@
-"""Responsible for ``zetcd backup verify``: reads all of an archive, and executes it in a temporary directory."""
+"""``zetcd backup verify``: reads all of an archive, and executes it in a temporary directory."""
 
 from __future__ import annotations
 
 import tempfile
 from collections.abc import Sequence
 from contextlib import closing
+from itertools import dropwhile, pairwise
 from pathlib import Path
 from typing import NamedTuple
 
@@ -12,7 +13,7 @@ from zetcd.archive.cover import Contents, Route, is_broken, routes
 from zetcd.archive.piece import Description
 from zetcd.backup.replay import Progress, Replay
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import naming_the_last_good
+from zetcd.backup.restore import naming_the_last_good, opened_store
 from zetcd.errors import CorruptArchive, InvariantViolation, NotArchived
 from zetcd.messages.raft import LogEntry
 from zetcd.scalars import Index, Revision
@@ -24,7 +25,7 @@ class Proved(NamedTuple):
     first: Index
     last: Index
     revision: Revision
-    #: Places at which the revision was the one that the member had there.
+    #: Points at which the revision was the one that the member had there.
     compared: int
 
 
@@ -39,17 +40,23 @@ def verify(archive: StoredArchive, scratch: Path | None, progress: Progress) -> 
     contents = archive.contents()
     wanted = _longest(contents)
     if not wanted:
-        raise NotArchived("it has nothing that could be restored yet")
+        raise NotArchived("the archive has nothing that could be restored yet")
     started = [route.base for route in wanted]
     for base in contents.bases:
         if base not in started:
             for _ in archive.base_slices(base):
-                pass
+                progress(0)
     read = {name for route in wanted for name in route.pieces}
     for name in contents.pieces:
         if name not in read:
             archive.piece(name)
     proved = tuple(_proved(archive, route, scratch, progress) for route in wanted)
+    archive.records.history()
+    archive.records.manifests(contents.bases)
+    archive.records.periods(archive.sizes())
+    archive.named_points()
+    for damage in archive.records.damage.values():
+        raise CorruptArchive(f"{damage}. Restores do not need this file: remove it")
     if is_broken(contents):
         last = proved[-1]
         raise CorruptArchive(
@@ -57,6 +64,12 @@ def verify(archive: StoredArchive, scratch: Path | None, progress: Progress) -> 
             f"it is revision {last.revision}: --to-revision {last.revision}"
         )
     return proved
+
+
+def gaps_between(proved: Sequence[Proved]) -> list[tuple[Index, Index]]:
+    """Return the first and last entry of each gap. What follows a daily or weekly base backup was pruned."""
+    ranges = dropwhile(lambda each: each.first == each.last, proved)
+    return [(a.last + 1, b.first) for a, b in pairwise(ranges) if a.last + 1 < b.first]
 
 
 def _longest(contents: Contents) -> list[Route]:
@@ -72,10 +85,8 @@ def _proved(
     archive: StoredArchive, route: Route, scratch: Path | None, progress: Progress
 ) -> Proved:
     with tempfile.TemporaryDirectory(prefix="zetcd-verify-", dir=scratch) as name:
-        directory = Path(name)
-        if route.base is not None:
-            archive.write_tables(route.base, directory)
-        with closing(Replay(directory, archive.cluster_id)) as replay, naming_the_last_good(replay):
+        replay = opened_store(archive, route, Path(name), None, progress)
+        with closing(replay), naming_the_last_good(replay):
             compared = 0
             for piece in archive.pieces(route):
                 compared += _execute(replay, piece.description, piece.entries, progress)

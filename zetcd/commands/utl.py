@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from zetcd.commands.backup.commands import restore_command
+from zetcd.commands.backup.restoring import restore_command
 from zetcd.runtime.processes.core_files import forbid_core_files
 from zetcd.utl import main as utl
 

@@ -86,6 +86,8 @@ _TABLE: Final = (
     _gauge("zetcd_backup_window_start_time_seconds",
         "Every second from this time on can be restored, since 1970. 0: unknown.", "cluster"),
     _gauge("zetcd_backup_gaps", "Gaps in the archive.", "cluster"),
+    _gauge("zetcd_backup_failing_tasks",
+        "Tasks of zetcd backup run whose last attempt failed: listing, base backup, proof, prune.", "cluster"),
     # apply
     _gauge("etcd_server_proposals_applied_total", "Index of the last entry that this member has applied."),
     _counter("etcd_server_slow_apply_total", "Batches that took longer than warning-apply-duration to apply."),

@@ -45,6 +45,7 @@ def archive_figures(status: NodeStatus) -> tuple[Figure, ...]:
         figure("zetcd_backup_proved_revision", found.proved_revision, cluster),
         figure("zetcd_backup_window_start_time_seconds", found.window_start, cluster),
         figure("zetcd_backup_gaps", found.gaps, cluster),
+        figure("zetcd_backup_failing_tasks", len(found.failing), cluster),
     )
 
 

@@ -7,9 +7,9 @@ import pytest
 from zetcd.archive.object_names import (
     BaseName,
     PieceName,
-    cluster_of,
     folder_of,
     parse_base,
+    parse_folder,
     parse_piece,
     short,
 )
@@ -44,5 +44,6 @@ def test_a_piece_has_entries() -> None:
 
 def test_a_cluster_has_a_folder() -> None:
     assert folder_of(0xC1) == "00000000000000c1/"
-    assert cluster_of(f"{folder_of(0xC1)}{PIECE}") == 0xC1
-    assert cluster_of("lost+found/x") is None
+    assert parse_folder(folder_of(0xC1)[:-1]) == (0xC1, "")
+    assert parse_folder(folder_of(0xC1, "a" * 16)[:-1]) == (0xC1, "a" * 16)
+    assert parse_folder("lost+found") is None

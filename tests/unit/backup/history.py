@@ -7,18 +7,23 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from zetcd.apply import Applier, ApplierOptions, Identity, initialise
+from zetcd.archive.committed import Said
+from zetcd.archive.sightings import Applied
+from zetcd.backup.member_state import Seen
 from zetcd.lease import Lessor, LessorOptions
+from zetcd.messages import raft
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, TxnRequest
 from zetcd.messages.lease import LeaseExpireRequest, LeaseGrantRequest
 from zetcd.messages.node import ActorRole, Origin, Proposal, ProposalBatch
-from zetcd.messages.raft import EntryType, HardState, LogEntry
+from zetcd.messages.raft import EntryType, HardState, HistoryOrigin, HistoryState, LogEntry
 from zetcd.messages.storage import StorageAppend
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.raft.membership import bootstrap_entries
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.history_file import write_history_state
 from zetcd.runtime.files.log_storage import LogOptions, open_log
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
@@ -33,6 +38,8 @@ class History:
     def __init__(self, directory: Path, seed: int = 7) -> None:
         self.paths = MemberPaths.of_data_dir(directory)
         self.paths.store_dir.mkdir(parents=True)
+        #: False = the log on disk does not show that its last entry is committed, as after a real write.
+        self.records_commits = True
         self.random = random.Random(seed)
         self.backend = LmdbBackend(self.paths.store_dir, map_bytes=_MAP_BYTES)
         initialise(self.backend, Identity(CLUSTER, 1), ())
@@ -55,7 +62,18 @@ class History:
     def _write(self, entries: Sequence[LogEntry]) -> None:
         last = entries[-1]
         self.applier.apply_entries(entries, now=0.0)
-        self.storage.append([StorageAppend(tuple(entries), HardState(last.term, 1, last.index))])
+        state = HardState(last.term, 1, last.index - (not self.records_commits))
+        self.storage.append([StorageAppend(tuple(entries), state)])
+
+    def seen(self) -> Seen:
+        """Return what the member would report while it runs."""
+        index = self.storage.last_index
+        said = Said(self.storage.hard_state.term, index)
+        return Seen(said, Applied(index, self.revision), has_leader=True, disk_key="")
+
+    def name_history(self, history_id: int, origin: HistoryOrigin = HistoryOrigin.UPGRADED) -> None:
+        state = HistoryState(raft.History(history_id, origin))
+        write_history_state(OSFileSystem(), str(self.paths.wal_dir), self.storage.life.id, state)
 
     def execute(self, *requests: Proposal) -> None:
         """Commit requests as one entry."""

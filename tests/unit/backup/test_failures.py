@@ -22,10 +22,11 @@ from tests.unit.backup.test_restore import (
     history_hash,
     ignored,
 )
-from zetcd.backup.archiver import Archiver, Seen
+from zetcd.backup.archiver import Archiver
+from zetcd.backup.member_state import Seen
+from zetcd.backup.points import Target, find
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import Target, find
-from zetcd.backup.run import LOOK_SECONDS, Following
+from zetcd.backup.run import POLL_SECONDS, Following
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.verify import verify
 from zetcd.errors import CorruptArchive
@@ -89,8 +90,8 @@ def test_a_place_that_is_full_or_lies_gets_everything_later(
             history.go_on(3)
             store.troubles = [trouble] * count
             pauses = [following.turn(is_last=False) for _ in range(count + 1)]
-            assert pauses[-1] == LOOK_SECONDS
-            assert all(each > LOOK_SECONDS for each in pauses[:-1])
+            assert pauses[-1] == POLL_SECONDS
+            assert all(each > POLL_SECONDS for each in pauses[:-1])
     assert verify(stored, tmp_path, ignored)[0].revision == history.revision
 
 
@@ -123,7 +124,7 @@ def test_a_clock_that_jumps_never_brings_later_changes(tmp_path: Path, history: 
     for second in (10, 30, 50):
         with closing(at(stored, tmp_path / str(second), Target(wall_ms=second * SECOND))) as replay:
             assert replay.state.current_revision <= seen[second]
-    assert "nobody looked at the log" in find(stored, Target(wall_ms=50 * SECOND)).note
+    assert "may be missing" in find(stored, Target(wall_ms=50 * SECOND)).note
     with closing(at(stored, tmp_path / "x", Target(revision=seen[40]))) as replay:
         assert replay.state.current_revision == seen[40]
 

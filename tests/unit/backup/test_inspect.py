@@ -9,8 +9,8 @@ import pytest
 from tests.unit.backup.history import History
 from tests.unit.backup.test_restore import SECOND, archive, archive_of, ignored
 from zetcd.backup.inspect import Change, KeyRange, changes, keys_at
+from zetcd.backup.points import Target, find
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import Target, find
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 
 ALL = KeyRange(b"\0", b"\0")
@@ -67,9 +67,9 @@ def test_changes_between_two_points(
 
 def test_keys_as_they_were(stored: StoredArchive) -> None:
     for revision, expected in ((1, {}), (3, {b"a": b"1", b"b": b"1"}), (5, {b"b": b"1"})):
-        with keys_at(stored, find(stored, Target(revision=revision)), ALL, ignored) as found:
+        with keys_at(stored, find(stored, Target(revision=revision)), ALL, ignored) as (_, found):
             assert {each.key: each.value for each in found} == expected
-    with keys_at(stored, find(stored, Target(revision=4)), KeyRange(b"a"), ignored) as found:
+    with keys_at(stored, find(stored, Target(revision=4)), KeyRange(b"a"), ignored) as (_, found):
         (only,) = found
     assert (only.value, only.create_revision, only.mod_revision, only.version) == (b"2", 2, 4, 2)
 
@@ -79,6 +79,6 @@ def test_more_keys_than_are_read_at_once(tmp_path: Path) -> None:
     keys = [b"p/%03d" % number for number in range(200)]
     history.execute(*map(PutRequest, (b"o", *keys, b"q")))
     archive(history, made)
-    with keys_at(made, find(made, Target()), KeyRange(b"p/", b"p0"), ignored) as found:
+    with keys_at(made, find(made, Target()), KeyRange(b"p/", b"p0"), ignored) as (_, found):
         assert [each.key for each in found] == keys
     history.close()

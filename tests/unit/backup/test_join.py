@@ -11,8 +11,8 @@ from structlog.testing import capture_logs
 from tests.unit.backup.history import CLUSTER, History
 from tests.unit.backup.test_restore import archive, archive_of, ignored
 from zetcd.backup.join import Joiner
+from zetcd.backup.points import Target, find
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import Target, find
 from zetcd.backup.verify import verify
 
 

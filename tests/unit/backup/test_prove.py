@@ -11,10 +11,12 @@ import click
 import pytest
 
 from tests.unit.backup.history import History
+from tests.unit.backup.test_restore import archive as archive_without_member
 from tests.unit.backup.test_restore import archive_of, ignored
 from zetcd.archive.sightings import Applied
-from zetcd.backup.archiver import Archiver, Seen
-from zetcd.backup.prove import METRICS, Proof, prove, write_metrics
+from zetcd.backup.archiver import Archiver
+from zetcd.backup.member_state import Seen
+from zetcd.backup.prove import METRICS, Live, Proof, prove, write_metrics
 from zetcd.backup.repository import StoredArchive
 from zetcd.commands.backup.commands import backup_group
 from zetcd.commands.main import main
@@ -60,7 +62,7 @@ def test_a_cluster_that_has_gone_on_is_the_same_at_that_revision(
     archived = history.revision
     history.go_on(5)
     compact(history, archived - 3)
-    proof = prove(stored, lambda at: live(history, at), tmp_path, ignored)
+    proof = prove(stored, Live(archived, lambda at: live(history, at)), tmp_path, ignored)
     assert proof == (archived, live(history, archived).hash)
 
 
@@ -73,7 +75,7 @@ def test_another_value_is_noticed(tmp_path: Path, history: History) -> None:
     while other.revision < history.revision:
         other.execute(PutRequest(b"k", b"another"))
     with pytest.raises(CorruptArchive, match=f"the cluster at revision {history.revision}: "):
-        prove(stored, lambda at: live(other, at), tmp_path, ignored)
+        prove(stored, Live(history.revision, lambda at: live(other, at)), tmp_path, ignored)
     other.close()
 
 
@@ -87,7 +89,7 @@ def test_an_archive_that_is_behind_a_compaction_is_waited_for(
     compact(history, history.revision)
     proof = prove(
         stored,
-        lambda at: live(history, at),
+        Live(1, lambda at: live(history, at)),
         tmp_path,
         ignored,
         pause=lambda _: archive(history, stored),
@@ -95,8 +97,28 @@ def test_an_archive_that_is_behind_a_compaction_is_waited_for(
     assert proof.revision == history.revision
     history.go_on(5)
     compact(history, history.revision)
-    with pytest.raises(NotArchived, match="removed its history up to a later revision than"):
-        prove(stored, lambda at: live(history, at), tmp_path, ignored, pause=lambda _: None)
+    with pytest.raises(NotArchived, match="compacted its history beyond revision"):
+        prove(
+            stored, Live(1, lambda at: live(history, at)), tmp_path, ignored, pause=lambda _: None
+        )
+
+
+@pytest.mark.parametrize("knows_revisions", [True, False])
+def test_an_archive_that_lacks_one_write_fails(
+    tmp_path: Path, history: History, knows_revisions: bool
+) -> None:
+    stored = archive_of(tmp_path / "archive")
+    write = archive if knows_revisions else archive_without_member
+    history.go_on(20)
+    write(history, stored)
+    history.execute(PutRequest(b"late"))
+    cluster = Live(history.revision, lambda at: live(history, at), patience=3)
+    with pytest.raises(
+        NotArchived, match=f"ends at revision {history.revision - 1}, and the cluster"
+    ):
+        prove(stored, cluster, tmp_path, ignored, pause=lambda _: None)
+    proof = prove(stored, cluster, tmp_path, ignored, pause=lambda _: write(history, stored))
+    assert proof.revision == history.revision
 
 
 def test_node_exporter_reads_the_outcome(tmp_path: Path, history: History) -> None:

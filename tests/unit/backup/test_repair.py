@@ -20,9 +20,10 @@ from tests.unit.backup.test_restore import (
     ignored,
 )
 from tests.unit.commands.backup.test_commands import run
-from zetcd.backup.archiver import Archiver, Seen
+from zetcd.backup.archiver import Archiver
+from zetcd.backup.member_state import Seen
+from zetcd.backup.points import Target, find
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import Target, find
 from zetcd.backup.verify import verify
 from zetcd.errors import ExitCode
 

@@ -12,10 +12,12 @@ import pytest
 from tests.unit.backup.history import CLUSTER, History
 from zetcd.apply.tables import load_conf_state, load_leases, load_members
 from zetcd.archive.times import parse_time
-from zetcd.backup.archiver import Archiver, Seen
+from zetcd.backup.archiver import Archiver
+from zetcd.backup.member_state import Seen
+from zetcd.backup.points import Target, find
 from zetcd.backup.replay import Replay
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import Target, find, replayed, restore
+from zetcd.backup.restore import replayed, restore
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.verify import verify
 from zetcd.config.loading import founder_from_table
@@ -120,14 +122,12 @@ def test_a_time_at_which_nobody_looked_is_told(tmp_path: Path, history: History)
     history.go_on(3)
     archive(history, stored, 3600)
     found = find(stored, Target(wall_ms=parse_time("1970-01-01T00:30:00Z", "")))
-    assert "nobody looked at the log between 1970-01-01T00:00:10Z and 1970-01-01T01:00:00Z" in (
-        found.note
-    )
+    assert "between 1970-01-01T00:00:10Z and 1970-01-01T01:00:00Z" in (found.note)
 
 
 def test_what_is_not_there_is_told(tmp_path: Path, history: History) -> None:
     stored = archive_of(tmp_path / "archive")
-    with pytest.raises(NotArchived, match="no base yet"):
+    with pytest.raises(NotArchived, match="no base backup yet"):
         find(stored, Target())
     history.go_on(5)
     archive(history, stored)

@@ -16,11 +16,12 @@ from tests.unit.backup.history import CLUSTER, History
 from tests.unit.backup.test_repair import flip
 from tests.unit.backup.test_restore import archive, archive_of
 from zetcd.archive.summary import Summary
-from zetcd.backup.archiver import Archiver, Seen
+from zetcd.backup.archiver import Archiver
 from zetcd.backup.base_upload import BaseUpload
+from zetcd.backup.member_state import Seen
+from zetcd.backup.points import Target, find
 from zetcd.backup.repository import StoredArchive
-from zetcd.backup.restore import Target, find
-from zetcd.backup.run import LOOK_SECONDS, Following, opened_archiver, waiting_seconds
+from zetcd.backup.run import POLL_SECONDS, Following, opened_archiver, waiting_seconds
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.verify import verify
 from zetcd.commands.backup.options import refusing
@@ -38,26 +39,27 @@ def test_a_log_and_a_place_that_come_later_are_waited_for(tmp_path: Path) -> Non
     with closing(Following(lambda: opened_archiver(config, store, 0.0))) as following:
         with capture_logs() as logs:
             pauses = [following.turn(is_last=False) for _ in range(9)]
-        assert pauses == [min(60.0, LOOK_SECONDS * 2**each) for each in range(1, 10)]
+        assert pauses == [POLL_SECONDS] * 9, "the first writes must not wait"
         assert len(logs) == 1, "the same reason is told once"
         assert "it comes with its first start" in logs[0]["error"]
 
         history = History(tmp_path / "member")
         history.go_on(3)
         with capture_logs() as logs:
-            following.turn(is_last=False)
+            pauses = [following.turn(is_last=False) for _ in range(9)]
+        assert pauses == [min(60.0, POLL_SECONDS * 2**each) for each in range(1, 10)]
         assert str(tmp_path / "archive") in logs[0]["error"]
 
         (tmp_path / "archive").mkdir()
-        assert following.turn(is_last=False) == LOOK_SECONDS
+        assert following.turn(is_last=False) == POLL_SECONDS
         assert len(list((tmp_path / "archive").rglob("*.zlog"))) == 1
 
         # The disk goes away for a while.
         (tmp_path / "archive").rename(tmp_path / "gone")
         history.go_on(3)
-        assert following.turn(is_last=False) > LOOK_SECONDS
+        assert following.turn(is_last=False) > POLL_SECONDS
         (tmp_path / "gone").rename(tmp_path / "archive")
-        assert following.turn(is_last=False) == LOOK_SECONDS
+        assert following.turn(is_last=False) == POLL_SECONDS
         assert len(list((tmp_path / "archive").rglob("*.zlog"))) == 2
         history.close()
 

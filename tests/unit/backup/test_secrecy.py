@@ -13,9 +13,10 @@ from tests.unit.backup.history import CLUSTER, History
 from tests.unit.backup.test_join import join
 from tests.unit.backup.test_restore import archive, at, history_hash, ignored
 from tests.unit.commands.backup.test_commands import run
-from zetcd.backup.archiver import Archiver, Seen
+from zetcd.backup.archiver import Archiver
+from zetcd.backup.member_state import Seen
+from zetcd.backup.points import Target
 from zetcd.backup.repository import Keys, StoredArchive
-from zetcd.backup.restore import Target
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.verify import verify
 from zetcd.errors import ArchiveMismatch, ExitCode
@@ -131,6 +132,6 @@ def test_the_commands_make_and_take_keys(tmp_path: Path) -> None:
     assert "Restored revision 2 " in restored.output
     run("key", tmp_path / "other")
     other = run("get", place, "secret", "--identity", tmp_path / "other")
-    assert (other.exit_code, "do not open it" in other.output) == (ExitCode.DATA_DIR, True)
+    assert (other.exit_code, "do not open a file" in other.output) == (ExitCode.DATA_DIR, True)
     config_is_no_key = run("get", place, "secret", "--identity", config)
     assert "AGE-SECRET-KEY-1" in config_is_no_key.output

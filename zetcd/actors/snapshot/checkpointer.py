@@ -12,6 +12,7 @@ and then marked. Must never remove a checkpoint that a restart may need.
 from __future__ import annotations
 
 from collections.abc import Callable
+from pathlib import Path
 from typing import NamedTuple, Protocol
 
 import structlog
@@ -24,6 +25,7 @@ from zetcd.metrics import Histogram
 from zetcd.mvcc.backend import ReadTransaction
 from zetcd.mvcc.state import load_state
 from zetcd.runtime.clock import Clock
+from zetcd.runtime.files.archive_hold import wanted_checkpoint
 from zetcd.runtime.files.checkpoints import (
     CheckpointDraft,
     CheckpointFiles,
@@ -82,6 +84,7 @@ class Checkpointer:
         self._clock = clock
         self._send = send_to_wal
         self._pauses = pauses
+        self._wal_dir = Path(config.wal_dir)
         self._options = PolicyOptions(
             entries_min=config.snapshot_count,
             log_bytes_min=config.snapshot.log_bytes_min,
@@ -194,7 +197,9 @@ class Checkpointer:
             index,
             store.copy_bytes(),
         )
-        is_wanted = self._is_forced and self._applied_index > index
+        is_wanted = (self._is_forced and self._applied_index > index) or (
+            index < wanted_checkpoint(self._wal_dir) <= self._applied_index
+        )
         self._is_forced = False
         if is_wanted or is_due(growth, self._options):
             self._begin(store, now)

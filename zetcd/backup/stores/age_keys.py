@@ -1,4 +1,4 @@
-"""Responsible for keys of archives: those of age (https://age-encryption.org), whose format other programs read, too.
+"""Keys of archives: those of age (https://age-encryption.org), whose format other programs read, too.
 
 The process that archives has public keys only. The file with the secret one is needed to restore.
 """
@@ -29,7 +29,8 @@ def sealing_for(recipients: Sequence[str]) -> Cipher:
             keys.append(pyrage.x25519.Recipient.from_str(each))
         except pyrage.RecipientError:
             limit = "a public key such as age1…, as zetcd backup key prints it"
-            raise InvalidArgument(field="--recipient", value=each, limit=limit) from None
+            shown = "a secret key" if each.upper().startswith("AGE-SECRET") else each
+            raise InvalidArgument(field="--recipient", value=shown, limit=limit) from None
 
     def seal(content: bytes) -> bytes:
         return bytes(pyrage.encrypt(content, keys))
@@ -76,7 +77,10 @@ class Identities:
         try:
             return bytes(pyrage.decrypt(content, self._keys))
         except pyrage.DecryptError as error:
-            raise ArchiveMismatch(f"the keys in {self._file} do not open it: {error}") from None
+            raise ArchiveMismatch(
+                f"the keys in {self._file} do not open a file of the archive ({error}): zetcd backup list shows which "
+                "keys each point needs, and one file can hold several"
+            ) from None
 
 
 def write_identity(file: Path) -> str:

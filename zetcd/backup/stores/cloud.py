@@ -1,100 +1,135 @@
-"""Responsible for keeping backups in an object store: S3 and what speaks like it, Google Cloud Storage, Azure.
-
-The library obstore does the requests. Credentials come from the environment, and only from there: a machine that has
-none is never asked for its own (the metadata service of a cloud), because that would also happen by mistake.
-"""
+"""Keeps backups in an object store: S3 and compatible servers, Google Cloud Storage, Azure. Uses obstore."""
 
 from __future__ import annotations
 
 import os
-import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import timedelta
 from itertools import chain
-from typing import Final
+from typing import TYPE_CHECKING, Final, cast
 from urllib.parse import urlsplit
 
 import obstore
+import structlog
 from obstore.exceptions import AlreadyExistsError, BaseError
+from obstore.store import ObjectStore as LibraryStore
 from obstore.store import from_url
 
+from zetcd.backup.stores.cloud_errors import NEEDS_CHECKSUM, NO_BUCKET, explained
+from zetcd.backup.stores.cloud_settings import SECRETS, check_credentials, client_options
 from zetcd.backup.stores.object_store import StoredObject
 from zetcd.errors import InvalidArgument
 
-#: Variables for each scheme; all of one line are needed.
-_CREDENTIALS: Final = {
-    "s3": (
-        ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
-        ("AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"),
-    ),
-    "gs": (
-        ("GOOGLE_APPLICATION_CREDENTIALS",),
-        ("GOOGLE_SERVICE_ACCOUNT",),
-        ("GOOGLE_SERVICE_ACCOUNT_KEY",),
-    ),
-    "az": (
-        ("AZURE_STORAGE_ACCOUNT_NAME", "AZURE_STORAGE_ACCOUNT_KEY"),
-        ("AZURE_STORAGE_ACCOUNT_NAME", "AZURE_STORAGE_SAS_TOKEN"),
-        ("AZURE_STORAGE_ACCOUNT_NAME", "AZURE_TENANT_ID", "AZURE_CLIENT_ID", "AZURE_CLIENT_SECRET"),
-        ("AZURE_STORAGE_ACCOUNT_NAME", "AZURE_TENANT_ID", "AZURE_CLIENT_ID", "AZURE_FEDERATED_TOKEN_FILE"),
-    ),
-}  # fmt: skip
-#: One of them may name a server without TLS.
-_ENDPOINTS: Final = (
-    "AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT", "AZURE_STORAGE_ENDPOINT", "AZURE_ENDPOINT",
-)  # fmt: skip
+if TYPE_CHECKING:
+    from obstore.store import ClientConfig, RetryConfig
+
 #: Larger objects are sent in parts.
 _WHOLE_BYTES: Final = 32 * 1024 * 1024
-#: An address in an error can have a signature behind the question mark.
-_QUERY: Final = re.compile(r"\?\S+")
-_TEXT_MAX: Final = 300
+_CHECK_CONTENT: Final = b"zetcd checks with this file that the object store keeps what it accepts\n"
 
 
 class CloudStore:
     """Objects below a URL such as ``s3://bucket/prod``; implements `ObjectStore`."""
 
     def __init__(
-        self, url: str, *, seconds_max: float = 60.0, whole_bytes: int = _WHOLE_BYTES
+        self,
+        url: str,
+        *,
+        seconds_max: float = 60.0,
+        whole_bytes: int = _WHOLE_BYTES,
+        may_ask_metadata: bool = False,
     ) -> None:
         """Connect to nothing yet.
 
         Args:
             url: with the scheme ``s3``, ``gs`` or ``az``.
-            seconds_max: longest time that a request is tried again after failures.
+            seconds_max: longest time for which a request is retried.
             whole_bytes: objects up to this size are sent in one request.
+            may_ask_metadata: without credentials in the environment, ask the platform's metadata service.
 
         Raises:
-            InvalidArgument: credentials are missing, or the URL is wrong.
+            InvalidArgument: credentials are missing, or a setting is wrong.
         """
         self._url = url
         self._whole_bytes = whole_bytes
-        _require_credentials(urlsplit(url).scheme)
-        is_clear = any(os.environ.get(each, "").startswith("http://") for each in _ENDPOINTS)
+        scheme = urlsplit(url).scheme
+        check_credentials(scheme, os.environ, may_ask_metadata=may_ask_metadata)
+        self._options = cast("ClientConfig", client_options(scheme, os.environ))
+        self._retries: RetryConfig = {
+            "max_retries": 5,
+            "retry_timeout": timedelta(seconds=seconds_max),
+            "backoff": {
+                "init_backoff": timedelta(milliseconds=100),
+                "max_backoff": timedelta(seconds=5),
+                "base": 2,
+            },
+        }
+        #: Checksums are sent once the server asks for them: not every compatible server takes them.
+        self._may_add_checksums = scheme == "s3"
+        self._ignores_conditions = False
         try:
-            self._store = from_url(
-                url,
-                client_options={"allow_http": is_clear, "timeout": timedelta(seconds=60)},
-                retry_config={
-                    "max_retries": 5,
-                    "retry_timeout": timedelta(seconds=seconds_max),
-                    "backoff": {
-                        "init_backoff": timedelta(milliseconds=100),
-                        "max_backoff": timedelta(seconds=5),
-                        "base": 2,
-                    },
-                },
+            self._store: LibraryStore = from_url(
+                url, client_options=self._options, retry_config=self._retries
             )
         except (BaseError, ValueError) as error:
-            raise InvalidArgument(f"{url}: {_told(error)}") from None
+            raise InvalidArgument(self._explained(error)) from None
+
+    def _explained(self, error: BaseException) -> str:
+        secrets = [(name, os.environ[name]) for name in SECRETS if os.environ.get(name)]
+        return f"{self._url}: {explained(error, secrets)}"
 
     @contextmanager
-    def _answers(self) -> Iterator[None]:
-        """Turn the library's errors into `OSError`, without anything secret."""
+    def _answers(self, *, is_of_object: bool = False) -> Iterator[None]:
+        """Turn the library's errors into `OSError`; only an object that is looked for can be "not found"."""
         try:
             yield
-        except BaseError as error:
-            raise OSError(f"{self._url}: {_told(error)}") from None
+        except FileNotFoundError as error:
+            is_missing = is_of_object and not NO_BUCKET.search(str(error))
+            raise (FileNotFoundError if is_missing else OSError)(self._explained(error)) from None
+        except (BaseError, NotImplementedError) as error:
+            if self._may_add_checksums and NEEDS_CHECKSUM.search(str(error)):
+                self._add_checksums()
+            raise OSError(self._explained(error)) from None
+        except BaseException as error:
+            # A panic of Rust has no class that could be imported.
+            if type(error).__name__ != "PanicException":
+                raise
+            raise OSError(f"{self._explained(error)}: check the endpoint and region") from None
+
+    def _add_checksums(self) -> None:
+        self._may_add_checksums = False
+        self._store = from_url(
+            self._url,
+            client_options=self._options,
+            retry_config=self._retries,
+            checksum_algorithm="SHA256",
+        )
+
+    def check(self, name: str) -> None:
+        """See `ObjectStore.check`."""
+        if self.put(name, [_CHECK_CONTENT]) and self.put(name, [_CHECK_CONTENT]):
+            self._ignores_conditions = True
+            structlog.get_logger().warning(
+                "the object store ignores If-None-Match, so files are not protected from being overwritten; "
+                "upgrade it, or archive from one member only",
+                url=self._url,
+            )
+        try:
+            is_kept = self.read(name, 2 * len(_CHECK_CONTENT)) == _CHECK_CONTENT
+        except FileNotFoundError:
+            is_kept = False
+        if not is_kept or name not in [each.name for each in self.listed(name[:-1])]:
+            raise OSError(
+                f"{self._url}: the object store accepted {name}, but does not return or list it as it was "
+                "written: use a store that reads its own writes"
+            )
+
+    def _exists(self, name: str) -> bool:
+        with suppress(FileNotFoundError):
+            self.size(name)
+            return True
+        return False
 
     def put(self, name: str, parts: Iterable[bytes]) -> bool:
         """See `ObjectStore.put`."""
@@ -104,17 +139,28 @@ class CloudStore:
             size += len(part)
             if size > self._whole_bytes:
                 return self._put_large(name, chain(begun, left))
+        if self._ignores_conditions and self._exists(name):
+            return False
+        content, store = b"".join(begun), self._store
+        try:
+            return self._put_whole(name, content)
+        except OSError:
+            if self._store is store:
+                raise
+        # Now with a checksum.
+        return self._put_whole(name, content)
+
+    def _put_whole(self, name: str, content: bytes) -> bool:
         with self._answers():
             try:
-                obstore.put(self._store, name, b"".join(begun), mode="create")
+                obstore.put(self._store, name, content, mode="create")
             except AlreadyExistsError:
                 return False
         return True
 
     def _put_large(self, name: str, parts: Iterator[bytes]) -> bool:
         """Send an object in parts. It cannot be made to depend on there being none: two writers write the same."""
-        with suppress(FileNotFoundError):
-            self.size(name)
+        if self._exists(name):
             return False
         failures: list[Exception] = []
 
@@ -138,12 +184,12 @@ class CloudStore:
         """See `ObjectStore.read`."""
         if not size:
             return b""
-        with self._answers():
+        with self._answers(is_of_object=True):
             return bytes(obstore.get_range(self._store, name, start=offset, length=size))
 
     def size(self, name: str) -> int:
         """See `ObjectStore.size`."""
-        with self._answers():
+        with self._answers(is_of_object=True):
             return obstore.head(self._store, name)["size"]
 
     def listed(self, prefix: str = "") -> list[StoredObject]:
@@ -165,25 +211,8 @@ class CloudStore:
 
     def delete(self, name: str) -> None:
         """See `ObjectStore.delete`."""
-        with self._answers(), suppress(FileNotFoundError):
+        with suppress(FileNotFoundError), self._answers(is_of_object=True):
             obstore.delete(self._store, name)
 
     def remove_leftovers(self) -> None:
         """See `ObjectStore.remove_leftovers`: the store has them, and a rule of the bucket can remove them."""
-
-
-def _require_credentials(scheme: str) -> None:
-    choices = _CREDENTIALS[scheme]
-    if not any(all(os.environ.get(name) for name in names) for names in choices):
-        told = "; or ".join(" and ".join(names) for names in choices)
-        raise InvalidArgument(f"{scheme}:// needs credentials in the environment: {told}")
-
-
-def _told(error: Exception) -> str:
-    """Return the first line of an error, without anything secret."""
-    text = _QUERY.sub("?…", str(error).partition("\n")[0])
-    secrets = {name for choices in _CREDENTIALS.values() for names in choices for name in names}
-    for name in secrets:
-        if value := os.environ.get(name):
-            text = text.replace(value, f"${name}")
-    return text[:_TEXT_MAX]

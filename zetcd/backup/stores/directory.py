@@ -1,4 +1,4 @@
-"""Responsible for keeping backups as files in a directory, which may be the disk of another machine.
+"""Keeps backups as files in a directory, which may be on the disk of another machine.
 
 A file has its name only when all of it is on the disk. What a crash left half-written ends in ``.partial`` and does
 not count.
@@ -31,6 +31,16 @@ class DirectoryStore:
         """Use an existing directory: one that is missing is more often a disk that is not mounted."""
         self._root = root
         self._files = OSFileSystem()
+
+    def check(self, name: str) -> None:
+        """See `ObjectStore.check`."""
+        self._root.stat()
+        folder = (self._root / name).parent
+        folder = folder if folder.is_dir() else self._root
+        if not os.access(folder, os.W_OK | os.X_OK):
+            raise OSError(
+                f"{folder} is not writable for this user: change its owner, or mount it read-write"
+            )
 
     def put(self, name: str, parts: Iterable[bytes]) -> bool:
         """See `ObjectStore.put`."""

@@ -1,4 +1,4 @@
-"""Responsible for what is asked of a place for backups; must never know what the objects mean."""
+"""The interface of an object store, which never knows what the objects mean."""
 
 from __future__ import annotations
 
@@ -18,6 +18,10 @@ class ObjectStore(Protocol):
 
     Every method raises `OSError` if the place cannot be reached, or refuses.
     """
+
+    def check(self, name: str) -> None:
+        """Return if the store can be written and keeps what it accepts; may leave an object called ``name``."""
+        ...
 
     def put(self, name: str, parts: Iterable[bytes]) -> bool:
         """Store an object, durably and all at once; return False, and change nothing, if there is one already.

@@ -1,4 +1,4 @@
-"""Responsible for finding the place for backups that a URL names."""
+"""Opens the object store that a URL names."""
 
 from __future__ import annotations
 
@@ -13,12 +13,13 @@ from zetcd.errors import InvalidArgument
 _CLOUDS: Final = ("s3", "gs", "az")
 
 
-def open_store(url: str, field: str) -> ObjectStore:
+def open_store(url: str, field: str, *, may_ask_metadata: bool = False) -> ObjectStore:
     """Return the place at ``url``, which may also be just the path of a directory.
 
     Args:
         url: such as ``file:///backups/prod`` or ``s3://bucket/prod``.
         field: how the user calls it, for errors.
+        may_ask_metadata: a cloud's metadata service may be asked for credentials.
 
     Raises:
         InvalidArgument: there is no such place, or it cannot be used.
@@ -27,7 +28,7 @@ def open_store(url: str, field: str) -> ObjectStore:
     if "://" in url or url.startswith("file:"):
         parts = urlsplit(url)
         if parts.scheme in _CLOUDS:
-            return _cloud(url, field)
+            return _cloud(url, field, may_ask_metadata=may_ask_metadata)
         is_local = parts.netloc in ("", "localhost") and parts.path.startswith("/")
         if parts.scheme != "file" or not is_local or parts.query or parts.fragment:
             raise InvalidArgument(
@@ -43,12 +44,12 @@ def open_store(url: str, field: str) -> ObjectStore:
     return DirectoryStore(path)
 
 
-def _cloud(url: str, field: str) -> ObjectStore:
+def _cloud(url: str, field: str, *, may_ask_metadata: bool) -> ObjectStore:
     parts = urlsplit(url)
     if "@" in parts.netloc or not parts.netloc or parts.query or parts.fragment:
         # The value is not shown: there may be a password in it.
         raise InvalidArgument(
-            f"{field} must be a bucket and a folder, such as {parts.scheme}://bucket/prod; credentials belong into the "
+            f"{field} must be a bucket and a folder, such as {parts.scheme}://bucket/prod; credentials belong in the "
             "environment"
         )
     try:
@@ -59,4 +60,4 @@ def _cloud(url: str, field: str) -> ObjectStore:
         raise InvalidArgument(
             f"{parts.scheme}:// needs the package obstore: pip install 'zetcd[backup]'"
         ) from None
-    return CloudStore(url)
+    return CloudStore(url, may_ask_metadata=may_ask_metadata)

@@ -1,4 +1,4 @@
-"""Responsible for reading an encrypted base as the checkpoint that it is."""
+"""Reads an encrypted base backup as the checkpoint that it is."""
 
 from __future__ import annotations
 

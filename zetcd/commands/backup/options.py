@@ -1,4 +1,4 @@
-"""Responsible for what several commands of ``zetcd backup`` share: options, and what becomes of them."""
+"""Options that several commands of ``zetcd backup`` share, and how those commands report errors and progress."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import os
 import signal
 import sys
 import threading
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import wraps
@@ -14,19 +15,30 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import click
 
-from zetcd.errors import ExitCode, InvalidArgument, ZetcdError, exit_code_of
+from zetcd.errors import (
+    ArchiveMismatch,
+    ExitCode,
+    InvalidArgument,
+    NotArchived,
+    ZetcdError,
+    exit_code_of,
+)
 
 if TYPE_CHECKING:
+    from zetcd.archive.retention import Retention
+    from zetcd.backup.catalog import Named
     from zetcd.backup.inspect import KeyRange
+    from zetcd.backup.points import Point, Target
     from zetcd.backup.repository import Keys, StoredArchive
-    from zetcd.backup.restore import Target
+    from zetcd.backup.stores.object_store import ObjectStore
     from zetcd.client import Client
-    from zetcd.scalars import Index
+    from zetcd.scalars import Index, Revision
 
 FILE: Final = click.Path(path_type=Path, dir_okay=False, exists=True)
 DIRECTORY: Final = click.Path(path_type=Path, file_okay=False, exists=True)
+REVISION: Final = click.IntRange(1, 2**63 - 1)
 CLUSTER: Final = click.option(
-    "--cluster", default="", help="Id of the cluster, if the directory has several."
+    "--cluster", default="", help="The cluster as zetcd backup list names it, if there are several."
 )
 RECIPIENTS: Final = click.option(
     "--recipient",
@@ -36,42 +48,147 @@ RECIPIENTS: Final = click.option(
     help="Encrypt for the owner of this public key (age1…). Can be repeated.",
 )
 IDENTITY: Final = click.option(
-    "--identity",
+    "--identity", type=FILE, help="File with the secret keys of an encrypted archive."
+)
+DISK_KEYS: Final = click.option(
+    "--encryption-key-file",
+    "disk_key_file",
     type=FILE,
-    help="File with the secret key of an encrypted archive.",
+    help="File with the members' disk keys. Default: $ZETCD_ENCRYPTION_KEY_FILE.",
+)
+METADATA: Final = click.option(
+    "--metadata-credentials",
+    "may_ask_metadata",
+    is_flag=True,
+    envvar="ZETCD_METADATA_CREDENTIALS",
+    show_envvar=True,
+    help="Ask the cloud's metadata service for the credentials of this machine or pod.",
+)
+SCRATCH: Final = click.option(
+    "--scratch", type=DIRECTORY, help="Directory for the temporary store. Default: $TMPDIR."
+)
+KEEP_DAILY: Final = click.option(
+    "--keep-daily",
+    default=0,
+    type=click.IntRange(0, 100_000),
+    metavar="N",
+    help="Before --keep, keep one base backup for each of N days.",
+)
+KEEP_WEEKLY: Final = click.option(
+    "--keep-weekly",
+    default=0,
+    type=click.IntRange(0, 100_000),
+    metavar="N",
+    help="Before --keep, keep one base backup for each of N weeks.",
 )
 
 
-class Place(NamedTuple):
-    """The archive that a command line names."""
+def note(text: str) -> None:
+    """Print something for people that is no part of the output."""
+    if text:
+        click.echo(f"Note: {text}", err=True)
+
+
+class Source(NamedTuple):
+    """The archive that a command line names, and the keys for it."""
 
     url: str
-    cluster: str
-    identity: Path | None
-    recipients: tuple[str, ...] = ()
+    cluster: str = ""
+    identity: Path | None = None
+    disk_key_file: Path | None = None
+    may_ask_metadata: bool = False
 
-    def archive(self, field: str = "URL") -> StoredArchive:
-        """Open it; ``field`` is where its URL was given."""
-        from zetcd.backup.repository import opened  # noqa: PLC0415
+    def store(self, field: str = "URL") -> ObjectStore:
+        """Open the object store; ``field`` is where its URL was given."""
         from zetcd.backup.stores.opening import open_store  # noqa: PLC0415
 
-        keys = keys_for(self.recipients, self.identity)
-        return opened(open_store(self.url, field), self.url, self.cluster, keys)
+        return open_store(self.url, field, may_ask_metadata=self.may_ask_metadata)
+
+    def keys(self, recipients: tuple[str, ...] = ()) -> Keys:
+        """Return what decrypts, and what encrypts for ``recipients``."""
+        from zetcd.backup.repository import Keys  # noqa: PLC0415
+
+        keys = Keys(disk_key_file=str(self.disk_key_file or ""))
+        if not recipients and self.identity is None:
+            return keys
+        with needing_age():
+            from zetcd.backup.stores.age_keys import Identities, sealing_for  # noqa: PLC0415
+        return keys._replace(
+            seal=sealing_for(recipients) if recipients else None,
+            recipients=tuple(sorted(set(recipients))),
+            unseal=None if self.identity is None else Identities(self.identity).unseal,
+        )
+
+    def archive(self, field: str = "URL") -> StoredArchive:
+        """Open the one archive that is meant."""
+        from zetcd.backup.catalog import opened  # noqa: PLC0415
+
+        return opened(self.store(field), self.url, self.cluster, self.keys(), note)
+
+    def archives(self) -> list[Named]:
+        """Open all archives, or those that ``--cluster`` names."""
+        from zetcd.backup.catalog import selected  # noqa: PLC0415
+
+        return selected(self.store(), self.url, self.cluster, self.keys())
+
+    def of(self, client: Client) -> Source:
+        """Return the same for the cluster of ``client``, which has answered, unless ``--cluster`` names another."""
+        return self._replace(cluster=self.cluster or f"{client.cluster_id:x}")
 
 
 def reading(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command the options that say which archive it reads, as one argument."""
+    """Give a command the options that name an archive and its keys, as one argument."""
 
     @wraps(command)
-    def with_place(url: str, cluster: str, identity: Path | None, **more: object) -> None:
-        command(Place(url, cluster, identity), **more)
+    def with_source(
+        url: str,
+        cluster: str,
+        identity: Path | None,
+        disk_key_file: Path | None,
+        may_ask_metadata: bool,
+        **more: object,
+    ) -> None:
+        with refusing():
+            command(Source(url, cluster, identity, disk_key_file, may_ask_metadata), **more)
 
-    return CLUSTER(IDENTITY(with_place))
+    return CLUSTER(IDENTITY(DISK_KEYS(METADATA(with_source))))
+
+
+def for_each(archives: list[Named], work: Callable[[str, StoredArchive], None]) -> None:
+    """Call ``work`` with what its lines begin with, and each archive. One that fails does not stop the others."""
+    if len(archives) == 1:
+        work("", archives[0].archive)
+        return
+    code = ExitCode.OK
+    for name, archive in archives:
+        try:
+            work(f"cluster {name}: ", archive)
+        except ZetcdError as error:
+            click.echo(f"Error: cluster {name}: {error}", err=True)
+            code = code if code == ExitCode.CORRUPTION else exit_code_of(error)
+    if code:
+        sys.exit(code)
+
+
+def duration_of(text: str | None, field: str) -> float:
+    """Return the seconds of an option; 0 = it is not given."""
+    from zetcd.backup.typed_times import typed_duration  # noqa: PLC0415
+
+    return 0.0 if text is None else typed_duration(text, field)
+
+
+def retention_of(keep: str | None, daily: int, weekly: int) -> Retention | None:
+    """Return what ``--keep``, ``--keep-daily`` and ``--keep-weekly`` ask for; None = to keep everything."""
+    from zetcd.archive.retention import Retention  # noqa: PLC0415
+
+    if keep is None and (daily or weekly):
+        raise InvalidArgument("--keep-daily and --keep-weekly need --keep, such as --keep 7d")
+    return None if keep is None else Retention(duration_of(keep, "--keep"), daily, weekly)
 
 
 @contextmanager
 def _cleaning_up_on_sigterm() -> Iterator[None]:
-    """Turn SIGTERM into an exception, so that temporary stores are removed: they hold values in clear."""
+    """Turn SIGTERM into an exception, so that temporary stores are removed: they may hold unencrypted values."""
     if threading.current_thread() is not threading.main_thread():
         yield
         return
@@ -89,7 +206,8 @@ def refusing() -> Iterator[None]:
         with _cleaning_up_on_sigterm():
             yield
     except ZetcdError as error:
-        click.echo(f"Error: {error}", err=True)
+        is_plain = isinstance(error, NotArchived | ArchiveMismatch)
+        click.echo(f"Error: {error.detail if is_plain else error}", err=True)
         sys.exit(ExitCode.USAGE if isinstance(error, InvalidArgument) else exit_code_of(error))
     except BrokenPipeError:
         # `| head` has seen enough. What is left in the buffer has nowhere to go.
@@ -136,10 +254,12 @@ class WithConnection(click.Command):
 
 
 TO_REVISION: Final = click.option(
-    "--to-revision", type=click.IntRange(1, 2**63 - 1), help="The state at this revision."
+    "--to-revision", type=REVISION, help="The state at this revision."
 )
 TO_TIME: Final = click.option(
-    "--to-time", metavar="TIME", help="The state at this time, such as 2026-12-22T10:00:00Z."
+    "--to-time",
+    metavar="TIME",
+    help='The state at this time: "2026-12-22 10:00 UTC", "10 minutes ago" or @1797933600.',
 )
 TO_MARK: Final = click.option("--to-mark", metavar="NAME", help="The point with this name.")
 PREFIX: Final = click.option("--prefix", is_flag=True, help="All keys that begin with KEY.")
@@ -158,8 +278,8 @@ def keys_named(key: str, *, is_prefix: bool) -> KeyRange:
 
 def target_of(end: str, points: dict[str, int | str | None], archive: StoredArchive) -> Target:
     """Return what ``--from-…`` or ``--to-…`` say."""
-    from zetcd.archive.times import parse_time  # noqa: PLC0415
-    from zetcd.backup.restore import Target  # noqa: PLC0415
+    from zetcd.backup.points import Target  # noqa: PLC0415
+    from zetcd.backup.typed_times import typed_time  # noqa: PLC0415
 
     given = {
         each: points[each]
@@ -171,9 +291,10 @@ def target_of(end: str, points: dict[str, int | str | None], archive: StoredArch
         raise InvalidArgument(f"{names} cannot be used together")
     for name, value in given.items():
         if name.endswith("_time"):
-            return Target(wall_ms=parse_time(str(value), f"--{end}-time"))
+            return Target(wall_ms=typed_time(str(value), f"--{end}-time", time.time()))
         if name.endswith("_mark"):
-            return Target(archive.named_point(str(value)).revision)
+            mark = archive.named_point(str(value))
+            return Target(mark.revision, index=mark.index)
         return Target(int(str(value)))
     return Target()
 
@@ -191,18 +312,13 @@ def needing_age() -> Iterator[None]:
         ) from None
 
 
-def keys_for(recipients: tuple[str, ...], identity: Path | None) -> Keys:
-    """Return what encrypts and decrypts. New files are also encrypted for ``identity``."""
-    from zetcd.backup.repository import Keys  # noqa: PLC0415
+def report_point(target: Target, point: Point, revision: Revision) -> None:
+    """Print which moment and revision ``--to-time`` stands for, and what is uncertain about the point."""
+    from zetcd.archive.times import exact_time_text  # noqa: PLC0415
 
-    if not recipients and identity is None:
-        return Keys()
-    with needing_age():
-        from zetcd.backup.stores.age_keys import Identities, sealing_for  # noqa: PLC0415
-    if identity is None:
-        return Keys(sealing_for(recipients))
-    own = Identities(identity)
-    return Keys(sealing_for((*own.recipients, *recipients)), own.unseal)
+    if target.wall_ms is not None:
+        note(f"--to-time {exact_time_text(target.wall_ms)} is revision {revision}")
+    note(point.note)
 
 
 @contextmanager
@@ -214,4 +330,4 @@ def progress_shown() -> Iterator[Callable[[Index], None]]:
     from rich.console import Console  # noqa: PLC0415
 
     with Console(stderr=True).status("reading the archive") as shown:
-        yield lambda index: shown.update(f"entry {index}")
+        yield lambda index: shown.update(f"entry {index}" if index else "base backup")

@@ -1,4 +1,4 @@
-"""Responsible for an archive's two files beside the log: `zetcd.archive.hold` and `zetcd.archive.summary`."""
+"""Reads and writes an archive's two files beside the log: `zetcd.archive.hold` and `zetcd.archive.summary`."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from zetcd.archive.hold import HOLD_NAME, NOTHING_ARCHIVED, Hold, decode_hold, e
 from zetcd.archive.summary import SUMMARY_NAME, Summary
 from zetcd.errors import DataDirMismatch
 from zetcd.runtime.files.durable import FILE_MODE, OSFileSystem
+from zetcd.scalars import Index
 
 #: The file has one line, which is shorter.
 _READ_BYTES = 128
@@ -42,6 +43,12 @@ def read_summary(wal_dir: Path) -> Summary | None:
         return None
 
 
+def wanted_checkpoint(wal_dir: Path) -> Index:
+    """Return the entry from which on the archiver asks for a checkpoint; 0 = it asks for none."""
+    summary = read_summary(wal_dir)
+    return 0 if summary is None else summary.checkpoint_wanted
+
+
 def write_summary(wal_dir: Path, summary: Summary) -> None:
     """Replace the summary if it has changed. It is not synced: the next listing writes a lost one again."""
     if summary == read_summary(wal_dir):
@@ -69,7 +76,7 @@ class ArchiveHold:
             DataDirMismatch: another process archives this log.
             OSError: the file cannot be written.
         """
-        path = wal_dir / HOLD_NAME
+        path = self._path = wal_dir / HOLD_NAME
         is_new = not path.exists()
         self._descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, FILE_MODE)
         try:
@@ -85,6 +92,13 @@ class ArchiveHold:
         except OSError:
             self.close()
             raise
+
+    def is_in_place(self) -> bool:
+        """Return whether this is still the file beside the log: the data directory may have been replaced."""
+        try:
+            return os.path.samestat(self._path.stat(), os.fstat(self._descriptor))
+        except FileNotFoundError:
+            return False
 
     def write(self, hold: Hold) -> None:
         """Say how far the archive is, durably."""

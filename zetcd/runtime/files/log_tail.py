@@ -1,4 +1,4 @@
-"""Responsible for reading a log while its member writes it.
+"""Reads a log while its member writes it.
 
 Never writes, takes no lock, and never waits for the member. A batch that is only partly there is looked for again the
 next time. What is read may not have been synced yet: whether an entry is committed is said elsewhere.
@@ -117,6 +117,16 @@ class LogTail:
         trailer = records[-1]
         if type(trailer) is TrailerRecord:
             self._next_name = segment_name(trailer.next_number, trailer.next_index)
+
+    def is_replaced(self) -> bool:
+        """Return whether the segment that is being read has been removed or exchanged before its end."""
+        header = self._segment.header
+        try:
+            file, found = self._opened(segment_name(header.number, header.first_index))
+        except FileNotFoundError:
+            return not self._next_name
+        file.close()
+        return found != header
 
     def entries(self, low: Index, high: Index, bytes_max: int) -> tuple[LogEntry, ...]:
         """Return entries ``[low, high)``, which have been read; fewer if they exceed ``bytes_max``.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import random
 from collections.abc import Iterator
 from contextlib import closing
@@ -11,13 +10,16 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
-from tests.s3_server import FAULTS, S3Server, s3_server
+from tests.s3_server import FAULTS, S3Server
 from tests.unit.backup.history import CLUSTER, History
+from tests.unit.backup.stores.conftest import SECRET
 from tests.unit.backup.test_restore import at, history_hash, ignored
-from zetcd.backup.archiver import Archiver, Seen
-from zetcd.backup.repository import StoredArchive, clusters_in
-from zetcd.backup.restore import Target
-from zetcd.backup.run import LOOK_SECONDS, Following, opened_archiver
+from zetcd.backup.archiver import Archiver
+from zetcd.backup.catalog import archives_in
+from zetcd.backup.member_state import Seen
+from zetcd.backup.points import Target
+from zetcd.backup.repository import StoredArchive
+from zetcd.backup.run import POLL_SECONDS, Following, opened_archiver
 from zetcd.backup.stores.object_store import StoredObject
 from zetcd.backup.stores.opening import open_store
 from zetcd.backup.verify import verify
@@ -25,25 +27,6 @@ from zetcd.config import config_from_table
 from zetcd.errors import InvalidArgument
 
 cloud = pytest.importorskip("zetcd.backup.stores.cloud", reason="zetcd[backup] is not installed")
-
-SECRET = "c2VjcmV0LXNlY3JldA"
-
-
-@pytest.fixture(autouse=True)
-def _bare(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let nothing of this machine's decide where requests go, or who makes them."""
-    for name in list(os.environ):
-        if name.startswith(("AWS_", "GOOGLE_", "AZURE_")) or name.lower().endswith("_proxy"):
-            monkeypatch.delenv(name)
-
-
-@pytest.fixture
-def server(monkeypatch: pytest.MonkeyPatch) -> Iterator[S3Server]:
-    with s3_server() as made:
-        monkeypatch.setenv("AWS_ENDPOINT_URL", made.url)
-        monkeypatch.setenv("AWS_ACCESS_KEY_ID", "somebody")
-        monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", SECRET)
-        yield made
 
 
 def test_objects_are_written_once(server: S3Server) -> None:
@@ -98,7 +81,7 @@ def test_an_archive_survives_a_bad_network(server: S3Server, tmp_path: Path) -> 
             server.faults = [rng.choice([None, *FAULTS]) for _ in range(3)]
             following.step(second, second * 1000)
     server.faults = []
-    assert clusters_in(store) == (CLUSTER,)
+    assert [each.archive.cluster_id for each in archives_in(store)] == [CLUSTER]
     assert verify(stored, tmp_path, ignored)[0].revision == history.revision
     assert len(stored.contents().pieces) < 12
     for revision in range(1, history.revision + 1, 8):
@@ -130,9 +113,9 @@ def test_wrong_credentials_are_told_in_the_words_of_the_store(
         (told,) = logs
         assert "SignatureDoesNotMatch" in told["error"]
         assert SECRET not in told["error"]
-        # A person has mended them.
-        assert following.turn(is_last=False) == LOOK_SECONDS
-    assert len(server.objects) == 1
+        # A person has corrected them.
+        assert following.turn(is_last=False) == POLL_SECONDS
+    assert len([each for each in server.objects if each.endswith(".zlog")]) == 1
     history.close()
 
 

@@ -14,7 +14,7 @@ from click.testing import CliRunner, Result
 from tests.unit.backup.history import CLUSTER, History
 from tests.unit.backup.test_restore import archive as base_archive
 from tests.unit.backup.test_restore import archive_of
-from zetcd.backup.run import seen_of
+from zetcd.backup.member_state import Seen, seen_of
 from zetcd.commands.main import main
 from zetcd.errors import ExitCode
 from zetcd.etcd_snapshot import status_of
@@ -85,9 +85,12 @@ def test_what_is_mistyped_is_named(archive: Path, options: tuple[str, ...], told
 
 def test_of_several_clusters_one_is_named(archive: Path) -> None:
     (archive / f"{7:016x}").mkdir()
-    done = run("verify", archive)
+    done = run("get", archive)
     assert done.exit_code == ExitCode.FAILED
-    assert "has clusters 7, c1: name one of them with --cluster" in done.output
+    assert (
+        f"name one of them with --cluster\n  {7:016x}  nothing can be restored yet\n" in done.output
+    )
+    assert f"  {CLUSTER:016x}  revision 1 to " in done.output
     assert run("verify", archive, "--cluster", f"{CLUSTER:016X}").exit_code == 0
 
 
@@ -123,7 +126,7 @@ def test_damage_has_its_exit_code(archive: Path) -> None:
 
 def test_a_member_that_says_nothing_is_not_believed_anything() -> None:
     status = NodeStatus("n", "1", "2", "", 1, "ready", 1.0, "leader", "1", 3, "data")
-    assert seen_of(None) == seen_of(status) == (None, None)
+    assert seen_of(None) == seen_of(status) == Seen()
     raft = ActorStatus("raft-0", facts={"term": "3", "committed": "9"})
     status = NodeStatus("n", "1", "2", "", 1, "ready", 1.0, "leader", "1", 3, "", actors=(raft,))
     assert seen_of(status).said == (3, 9)
@@ -182,7 +185,9 @@ def test_the_unit_archives(archive: Path) -> None:
     places = {"/etc/zetcd/config.toml": archive.parent / "config.toml"}
     places["/var/backups/zetcd-archive"] = archive
     done = CliRunner().invoke(main, [*(str(places.get(each, each)) for each in typed), "--once"])
-    assert (done.exit_code, done.output) == (0, "Archived up to entry 11\n")
+    # The unit asks for base backups, and the member of this test does not run.
+    assert done.exit_code == ExitCode.FAILED
+    assert "the changes are archived, but not the base backup" in done.output
 
 
 def test_an_archive_without_bases_gets_some_and_then_old_points_can_go(tmp_path: Path) -> None:
@@ -194,12 +199,28 @@ def test_an_archive_without_bases_gets_some_and_then_old_points_can_go(tmp_path:
     assert "zetcd backup now writes one" in run("prune", place, "--keep", "1h").output
     for second in (20, 30):
         done = run("now", place, "--to-time", f"1970-01-01T00:00:{second}Z")
-        assert (done.exit_code, "Base written: revision" in done.output) == (0, True), done.output
+        assert (done.exit_code, "Base backup written: revision" in done.output) == (0, True), (
+            done.output
+        )
     assert "Removed 2 files" in run("prune", place, "--keep", "1h", "--yes").output
     done = run("restore", "--from", place, "--data-dir", tmp_path / "new")
     assert f"Restored revision {history.revision} " in done.output, done.output
     assert run("verify", place).exit_code == 0
     history.close()
+
+
+@pytest.mark.parametrize(
+    ("options", "told"),
+    [
+        ((), "either its CONFIG_FILE or --data-dir"),
+        (("--data-dir", "x", "--keep-daily", "3"), "need --keep"),
+        (("--data-dir", "x", "--base-every", "daily"), "--base-every"),
+        (("--data-dir", "x", "--prove-every", "1d", "--recipient", "age1"), "--identity FILE"),
+    ],
+)
+def test_run_checks_its_options(tmp_path: Path, options: tuple[str, ...], told: str) -> None:
+    done = run("run", "--to", tmp_path, "--once", *options)
+    assert (done.exit_code, told in done.output) == (ExitCode.USAGE, True), done.output
 
 
 def test_a_point_gets_a_name(archive: Path) -> None:

@@ -1,0 +1,174 @@
+"""Archives in SeaweedFS, an S3 server that others have written. `make test-s3` installs it and runs these."""
+
+from __future__ import annotations
+
+import json
+import os
+import random
+import signal
+import subprocess
+import uuid
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from tests.integration.cluster import PATIENCE_SECONDS, wait_until
+from tests.ports import free_ports, is_free
+from tests.unit.backup.history import CLUSTER, History
+from tests.unit.backup.test_maintenance import DAY, MONDAY, days_of
+from tests.unit.backup.test_restore import at, history_hash, ignored
+from tests.unit.commands.backup.test_commands import run
+from zetcd.archive.retention import Retention
+from zetcd.backup.archiver import Archiver
+from zetcd.backup.points import Target
+from zetcd.backup.prune import prune
+from zetcd.backup.repository import StoredArchive
+from zetcd.backup.stores.opening import open_store
+
+WEED = os.environ.get("WEED", "")
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.skipif(not WEED, reason="needs SeaweedFS: make test-s3"),
+    pytest.mark.timeout(300),
+]
+_LISTENERS = ("master", "volume", "filer", "s3")
+
+
+@pytest.fixture(scope="module")
+def endpoint(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    directory, ports = tmp_path_factory.mktemp("seaweedfs"), free_ports(8)
+    user = {
+        "name": "zetcd",
+        "credentials": [{"accessKey": "key", "secretKey": "password"}],
+        "actions": ["Admin"],
+    }
+    (directory / "s3.json").write_text(json.dumps({"identities": [user]}))
+    command = [
+        WEED,
+        "server",
+        "-s3",
+        "-dir=.",
+        "-ip=127.0.0.1",
+        "-ip.bind=127.0.0.1",
+        "-s3.config=s3.json",
+    ]
+    command += [
+        "-master.volumeSizeLimitMB=256",
+        "-volume.max=50",
+        "-master.telemetry=false",
+        "-s3.port.iceberg=0",
+    ]
+    for name, port, grpc in zip(_LISTENERS, ports[:4], ports[4:], strict=True):
+        command += [f"-{name}.port={port}", f"-{name}.port.grpc={grpc}"]
+    shell = [WEED, "shell", f"-master=127.0.0.1:{ports[0]}.{ports[4]}"]
+
+    def has_bucket() -> bool:
+        script = "s3.bucket.create -name backups\ns3.bucket.list\n"
+        done = subprocess.run(
+            shell,
+            input=script,
+            capture_output=True,
+            text=True,
+            check=False,
+            timeout=PATIENCE_SECONDS,
+        )
+        return "size:" in done.stdout and not is_free(ports[3])
+
+    with (directory / "log").open("wb") as log:
+        server = subprocess.Popen(
+            command, cwd=directory, stdout=log, stderr=log, start_new_session=True
+        )
+    try:
+        wait_until(has_bucket, f"SeaweedFS has a bucket; see {directory}/log", 120)
+        yield f"http://127.0.0.1:{ports[3]}"
+    finally:
+        os.killpg(server.pid, signal.SIGKILL)
+        server.wait()
+
+
+@pytest.fixture
+def url(endpoint: str, monkeypatch: pytest.MonkeyPatch) -> str:
+    for name in [e for e in os.environ if e.startswith("AWS_") or e.lower().endswith("_proxy")]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("AWS_ENDPOINT_URL", endpoint)
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "key")
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "password")
+    return f"s3://backups/{uuid.uuid4()}"
+
+
+@pytest.mark.parametrize("checksum", ["", "sha256"])
+def test_objects_are_written_once_and_found(url: str, monkeypatch, checksum: str) -> None:
+    if checksum:
+        monkeypatch.setenv("AWS_CHECKSUM_ALGORITHM", checksum)
+    store, large = open_store(url, "--to"), random.Random(1).randbytes(40 << 20)
+    store.check("c1/write-check")
+    for name, content in (("c1/log/01-a", b"12345"), ("c1/log/02-b", large)):
+        assert [store.put(name, [content]), store.put(name, [content[::-1]])] == [True, False]
+        assert store.read(name, len(content) + 9, 2) == content[2:]
+    assert store.listed("c1/log/02-") == [("c1/log/02-b", len(large))]
+    assert store.folders() == ["c1"]
+    store.delete("c1/log/01-a")
+    with pytest.raises(FileNotFoundError):
+        store.size("c1/log/01-a")
+
+
+def test_more_objects_than_one_page_are_listed(url: str) -> None:
+    store, names = open_store(url, "--to"), [f"c1/log/{each:04}" for each in range(1010)]
+    for each in names:
+        store.put(each, [b"1"])
+    assert [each.name for each in store.listed("c1/")] == names
+
+
+def test_two_members_archive_and_join_and_every_revision_comes_back(
+    url: str, tmp_path: Path
+) -> None:
+    stored = StoredArchive(open_store(url, "--to"), CLUSTER)
+    with closing(History(tmp_path / "one")) as one, closing(History(tmp_path / "two")) as two:
+        archivers = []
+        for each in (one, two):
+            each.name_history(0xA)
+            archivers.append(
+                Archiver(each.paths, stored, each.seen, seconds_max=0.0, pieces_kept=2)
+            )
+        with closing(archivers[0]), closing(archivers[1]):
+            for second in range(1, 21):
+                one.go_on(2)
+                two.go_on(2)
+                archivers[second % 2].step(second, second * 1000)
+                while archivers[second % 2].join():
+                    pass
+        assert len(stored.contents().pieces) < 20
+        for revision in range(1, one.revision + 1, 5):
+            with closing(at(stored, tmp_path / str(revision), Target(revision=revision))) as replay:
+                assert history_hash(replay.backend, 0) == history_hash(one.backend, revision)
+
+
+def test_the_commands_work_on_a_pruned_archive(url: str, tmp_path: Path) -> None:
+    stored = StoredArchive(open_store(url, "--to"), CLUSTER)
+    with closing(History(tmp_path / "member")) as history:
+        days_of(history, stored, 8)
+    assert prune(stored, Retention(DAY, 2), MONDAY + 8 * DAY, ignored, removes=True).files
+    for typed, expected in (
+        (
+            ("run", "--data-dir", tmp_path / "member", "--to", url, "--once"),
+            "Archived up to entry 9",
+        ),
+        (("mark", url, "here", "--to-revision", "9", "--wait", "0"), "here is revision 9"),
+        (("now", url), "Base backup written: revision 9"),
+        (("list", url), "revision 5 to 9"),
+        (("verify", url), "revision 9;"),
+        (
+            ("restore", "--from", url, "--to-mark", "here", "--data-dir", tmp_path / "new"),
+            "Restored revision 9 ",
+        ),
+    ):
+        done = run(*typed)
+        assert (done.exit_code, expected in done.output) == (0, True), done.output
+
+
+def test_refusals_have_their_cause(url: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert "the bucket does not exist" in run("list", "s3://missing/prod").output
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "mistyped")
+    assert "the credentials are wrong" in run("list", url).output

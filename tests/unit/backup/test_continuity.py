@@ -1,0 +1,163 @@
+"""An archive never mixes two histories, and an archiver never follows a log that is gone."""
+
+from __future__ import annotations
+
+import errno
+import json
+import os
+import shutil
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from structlog.testing import capture_logs
+
+from tests.unit.backup.history import History
+from tests.unit.backup.test_restore import archive, archive_of
+from tests.unit.backup.test_run import config_of
+from tests.unit.commands.backup.test_commands import run
+from zetcd.backup.continuity import AnotherHistory, NotYet
+from zetcd.backup.run import Following, opened_archiver
+from zetcd.backup.stores.directory import DirectoryStore
+from zetcd.errors import DataDirMismatch
+from zetcd.messages.kv import PutRequest
+from zetcd.messages.raft import HistoryOrigin
+from zetcd.runtime.files.archive_hold import read_hold
+
+FIRST, LATER = "00000000000000c1", "00000000000000c1-000000000000000b"
+
+
+def member(directory: Path, key: bytes, count: int, history_id: int) -> History:
+    made = History(directory)
+    made.name_history(history_id)
+    for number in range(count):
+        made.execute(PutRequest(key + b"%d" % number, b"x"))
+    return made
+
+
+def keys_in(place: Path, *cluster: str) -> set[str]:
+    done = run("get", place, "--json", *cluster)
+    assert done.exit_code == 0, done.output
+    return {json.loads(each)["key"] for each in done.stdout.splitlines()}
+
+
+def folders(place: Path) -> list[str]:
+    return sorted(each.name for each in place.iterdir())
+
+
+@pytest.mark.parametrize("first_id", [0, 0xA], ids=["archive of 0.2.0", "with a history"])
+@pytest.mark.parametrize("count", [2, 9], ids=["shorter", "longer"])
+def test_a_later_history_gets_its_own_folder(tmp_path: Path, first_id: int, count: int) -> None:
+    place = tmp_path / "archive"
+    with closing(member(tmp_path / "one", b"a", 5, first_id)) as one:
+        archive(one, archive_of(place))
+    before = keys_in(place)
+    with closing(member(tmp_path / "two", b"b", count, 0xB)) as two:
+        archive(two, archive_of(place))
+        two.execute(PutRequest(b"more"))
+        archive(two, archive_of(place))
+    assert folders(place) == [FIRST, LATER]
+    names = [each["name"] for each in json.loads(run("list", place, "--json").stdout)]
+    assert keys_in(place, "--cluster", names[0]) == before
+    newest = keys_in(place, "--cluster", "c1")
+    assert (len(newest), newest & before) == (count + 1, set())
+    assert newest == keys_in(place) == keys_in(place, "--cluster", names[1])
+    assert f"using the newest history, {LATER}" in run("get", place).stderr
+    assert run("verify", place).stdout.count("Restored entries") == 2
+
+
+def test_an_upgraded_member_continues_its_archive(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    history.go_on(5)
+    archive(history, stored)
+    assert stored.records.history() is None
+    history.name_history(0xA)
+    history.go_on(5)
+    archive(history, stored)
+    assert folders(tmp_path / "archive") == [FIRST]
+    assert stored.records.history().history_id == f"{0xA:016x}"
+    assert stored.contents().newest.last == history.storage.last_index
+
+
+def test_a_log_that_shares_no_entry_with_an_old_archive_does_not_continue_it(
+    tmp_path: Path, history: History
+) -> None:
+    history.go_on(3)
+    archive(history, archive_of(tmp_path / "archive"))
+    with closing(member(tmp_path / "two", b"b", 200, 0xB)) as two:
+        two.release(two.checkpoint())
+        archive(two, archive_of(tmp_path / "archive"))
+    assert folders(tmp_path / "archive") == [FIRST, LATER]
+
+
+@pytest.mark.parametrize("first_id", [0, 0xA])
+def test_a_member_without_its_id_waits_and_claims_no_progress(tmp_path: Path, first_id) -> None:
+    stored = archive_of(tmp_path / "archive")
+    with closing(member(tmp_path / "one", b"a", 5, first_id)) as one:
+        archive(one, stored)
+    with closing(History(tmp_path / "two")) as two:
+        two.name_history(0, HistoryOrigin.RESTORED)
+        with pytest.raises(NotYet, match="no history id yet"):
+            archive(two, stored)
+    # The member measures its lag from this.
+    assert read_hold(str(two.paths.wal_dir / "archived")).archived == 0
+
+
+def test_an_old_copy_of_a_disk_is_noticed_although_it_was_behind(tmp_path: Path) -> None:
+    stored = archive_of(tmp_path / "archive")
+    with closing(member(tmp_path / "one", b"a", 5, 0xA)) as one:
+        archive(one, stored)
+    with closing(member(tmp_path / "copy", b"a", 2, 0xA)) as copy:
+        with pytest.raises(NotYet, match="entries up to 6, and this member up to 3"):
+            archive(copy, stored)
+        assert (
+            run(
+                "run", "--data-dir", tmp_path / "copy", "--to", tmp_path / "archive", "--once"
+            ).exit_code
+            == 0
+        )
+        copy.go_on(9)
+        with pytest.raises(AnotherHistory):
+            archive(copy, stored)
+
+
+@pytest.mark.parametrize("change", ["moved", "removed", "forced"])
+def test_the_archiver_follows_a_new_log_or_history(tmp_path: Path, change: str) -> None:
+    place, directory = tmp_path / "archive", tmp_path / "member"
+    place.mkdir()
+    config, log = config_of(directory), member(directory, b"a", 3, 0xA)
+    with closing(Following(lambda: opened_archiver(config, DirectoryStore(place), 0.0))) as running:
+        running.turn(is_last=False)
+        if change == "forced":
+            log.name_history(0xB, HistoryOrigin.FORCED)
+            log.execute(PutRequest(b"new"))
+        else:
+            log.close()
+            directory.rename(tmp_path / "old") if change == "moved" else shutil.rmtree(directory)
+            with capture_logs() as logs:
+                running.turn(is_last=False)
+            assert "no log of a member" in logs[-1]["error"]
+            log = member(directory, b"b", 4, 0xB)
+        running.turn(is_last=False)
+    log.close()
+    assert folders(place) == [FIRST, LATER]
+    assert (len(keys_in(place)), len(keys_in(place, "--cluster", f"{FIRST}-{0:016x}"))) == (4, 3)
+
+
+def test_a_read_only_data_directory_ends_the_archiver(
+    tmp_path: Path, history: History, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    real = os.open
+
+    def on_a_read_only_mount(path, flags, *more, **named):
+        if flags & os.O_RDWR and str(path).startswith(str(history.paths.wal_dir)):
+            raise OSError(errno.EROFS, os.strerror(errno.EROFS))
+        return real(path, flags, *more, **named)
+
+    monkeypatch.setattr(os, "open", on_a_read_only_mount)
+    config, store = config_of(tmp_path / "member"), DirectoryStore(tmp_path)
+    with (
+        closing(Following(lambda: opened_archiver(config, store, 0.0))) as running,
+        pytest.raises(DataDirMismatch, match="mount the data directory read-write"),
+    ):
+        running.turn(is_last=False)

@@ -1,0 +1,201 @@
+"""One process writes base backups, proves and prunes; and what is pruned leaves a usable archive."""
+
+from __future__ import annotations
+
+import json
+import time
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from tests.unit.backup.history import CLUSTER, History
+from tests.unit.backup.test_repair import flip
+from tests.unit.backup.test_restore import archive_of, at, history_hash, ignored
+from tests.unit.commands.backup.test_commands import run
+from zetcd.archive.retention import Retention
+from zetcd.backup.archiver import Archiver
+from zetcd.backup.listing import listed
+from zetcd.backup.maintenance import Maintenance
+from zetcd.backup.points import Target, find
+from zetcd.backup.prove import Live, prove
+from zetcd.backup.prune import prune
+from zetcd.backup.repository import Keys, StoredArchive
+from zetcd.backup.stores.directory import DirectoryStore
+from zetcd.backup.verify import verify
+from zetcd.errors import CorruptArchive, ExitCode
+from zetcd.messages.kv import PutRequest
+from zetcd.offline.check.replay import hash_of
+from zetcd.runtime.files.archive_hold import read_summary, wanted_checkpoint
+
+DAY = 86_400
+#: 1970-01-05, a Monday.
+MONDAY = 4 * DAY
+
+
+def days_of(history: History, stored: StoredArchive, days: int) -> dict[int, int]:
+    """Archive some changes and a base backup at noon of each day; return the revision of each second."""
+    revisions = {}
+    with closing(Archiver(history.paths, stored, history.seen, seconds_max=0.0)) as archiver:
+        for second in range(MONDAY + DAY // 2, MONDAY + days * DAY, DAY):
+            history.execute(PutRequest(b"k", b"%d" % second))
+            archiver.step(second, second * 1000)
+            history.checkpoint()
+            stored.put_base(history.checkpoints, history.checkpoints.names()[-1])
+            revisions[second] = history.revision
+    return revisions
+
+
+def sealing(tmp_path: Path, name: str) -> Keys:
+    age_keys = pytest.importorskip("zetcd.backup.stores.age_keys", reason="no zetcd[backup]")
+    public = age_keys.write_identity(tmp_path / name)
+    return Keys(age_keys.sealing_for([public]), recipients=(public,))
+
+
+def in_folder(tmp_path: Path, keys: Keys) -> StoredArchive:
+    (tmp_path / "archive").mkdir(exist_ok=True)
+    return StoredArchive(DirectoryStore(tmp_path / "archive"), CLUSTER, keys)
+
+
+def settle(history: History, archiver: Archiver, maintenance: Maintenance, now: float) -> None:
+    """Run the archiver beside a member that makes the checkpoints that it is asked for."""
+    for _ in range(3):
+        archiver.step(now)
+        maintenance.step(archiver, now, waits=True)
+        names = history.checkpoints.names()
+        if wanted_checkpoint(history.paths.wal_dir) > (names[-1].index if names else 0):
+            history.checkpoint()
+
+
+def test_a_month_leaves_a_week_then_days_then_weeks(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    revisions = days_of(history, stored, 30)
+    for day in range(1, 31, 3):
+        prune(stored, Retention(7 * DAY, 3, 2), MONDAY + (day + 2) * DAY, ignored, removes=True)
+    times = stored.records.manifests(stored.contents().bases).values()
+    days = [(each.time_ms // 1000 - MONDAY) // DAY for each in times]
+    assert days == [13, 18, 19, 20, *range(21, 30)]
+    assert listed(stored).summary.gaps == 0
+    assert len(verify(stored, tmp_path, ignored)) >= 2
+    for day, restored in ((13, 13), (15, 13), (20, 20), (21, 21), (25, 25), (29, 29)):
+        target = Target(wall_ms=(MONDAY + day * DAY + DAY // 2 + 1) * 1000)
+        with closing(at(stored, tmp_path / str(day), target)) as replay:
+            expected = revisions[MONDAY + restored * DAY + DAY // 2]
+            assert history_hash(replay.backend, 0) == history_hash(history.backend, expected)
+    between = find(stored, Target(wall_ms=(MONDAY + 15 * DAY) * 1000))
+    assert (
+        "only base backups are kept of that time: this is the one of 1970-01-18T12" in between.note
+    )
+
+
+@pytest.mark.parametrize("has_manifests", [True, False], ids=["0.3.0", "0.2.0"])
+def test_the_most_that_can_be_pruned_leaves_times_and_proofs(
+    tmp_path: Path, history: History, has_manifests: bool
+) -> None:
+    stored = archive_of(tmp_path / "archive")
+    days_of(history, stored, 3)
+    assert run("now", tmp_path / "archive").exit_code == 0
+    for each in [] if has_manifests else tmp_path.glob("archive/*/*/*.json"):
+        each.unlink()
+    assert "Removed" in run("prune", tmp_path / "archive", "--keep", "0", "--yes").output
+    stored = archive_of(tmp_path / "archive")
+    (found,) = listed(stored).restorable
+    for moment in (found.first_time, found.last_time, "now"):
+        done = run("get", tmp_path / "archive", "--to-time", moment)
+        assert (done.exit_code, " is revision " in done.stderr) == (0, True), done.output
+    live = Live(history.revision, lambda at: hash_of(history.backend, at).response(2), 0)
+    assert prove(stored, live, tmp_path, ignored).revision == history.revision
+
+
+@pytest.mark.parametrize("trouble", ["damaged base backup", "failed proof"])
+def test_nothing_is_pruned_without_a_good_replacement(tmp_path: Path, history, trouble) -> None:
+    stored = in_folder(tmp_path, sealing(tmp_path, "key"))
+    days_of(history, stored, 4)
+    if trouble == "failed proof":
+        stored.put_proof(1000, 0)
+    else:
+        # Without the secret key only the manifest can tell.
+        path = max(tmp_path.glob("archive/*/base/*.age"))
+        path.write_bytes(path.read_bytes()[:500] + b"damage" + path.read_bytes()[506:])
+    before = stored.sizes()
+    done = run("prune", tmp_path / "archive", "--keep", "1h", "--yes")
+    assert (done.exit_code, stored.sizes()) == (ExitCode.CORRUPTION, before), done.output
+
+
+def test_all_clusters_are_pruned_even_if_one_fails(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    days_of(history, stored, 4)
+    first = tmp_path / "archive" / stored.name
+    other = stored.of_history(f"{7:016x}")
+    days_of_other = History(tmp_path / "other")
+    with closing(days_of_other):
+        days_of(days_of_other, other, 4)
+    flip(max(first.glob("base/*.checkpoint")))
+    done = run("prune", tmp_path / "archive", "--keep", "1h", "--yes")
+    assert done.exit_code == ExitCode.CORRUPTION
+    assert (len(stored.contents().bases), len(other.contents().bases)) == (4, 2)
+
+
+def test_bases_proofs_and_pruning_need_no_other_process(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0, base_seconds=1e-9)
+    with closing(archiver), closing(Maintenance(1e-9, Retention(0), tmp_path)) as maintenance:
+        for now in range(100, 600, 100):
+            history.go_on(3)
+            settle(history, archiver, maintenance, now)
+        maintenance.raise_failure()
+        written = archiver.bases.written_count
+        settle(history, archiver, maintenance, 700)
+        assert archiver.bases.written_count == written == 5, "none without a change"
+    summary = read_summary(history.paths.wal_dir)
+    assert (summary.proved_revision, summary.failing) == (history.revision, ())
+    assert len(stored.contents().bases) == 2
+
+
+def test_a_failed_proof_is_shown_and_stops_pruning(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    days_of(history, stored, 4)
+    stored.put_proof(1000, 2)
+    history.go_on(1)
+    archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0)
+    with closing(archiver), closing(Maintenance(DAY, Retention(0), tmp_path)) as maintenance:
+        archiver.step(1.0)
+        flip(max(tmp_path.glob("archive/*/log/*")))
+        settle(history, archiver, maintenance, 100)
+        with pytest.raises(CorruptArchive):
+            maintenance.raise_failure()
+    summary = read_summary(history.paths.wal_dir)
+    assert (summary.failing, "FAILED" in summary.proof_text) == (("proof",), True)
+    assert len(stored.contents().bases) == 4
+
+
+@pytest.mark.parametrize("changes", [0, 3], ids=["idle", "busy"])
+def test_a_new_recipient_alone_restores_the_newest_state(tmp_path: Path, history, changes) -> None:
+    old, new = sealing(tmp_path, "old"), sealing(tmp_path, "new")
+    days_of(history, in_folder(tmp_path, old), 2)
+    history.go_on(changes)
+    stored = in_folder(tmp_path, new)
+    archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0, pieces_kept=1)
+    with closing(archiver), closing(Maintenance(0, None, None)) as maintenance:
+        for now in range(100, 700, 100):
+            settle(history, archiver, maintenance, now)
+            history.go_on(changes)
+        archiver.step(time.monotonic())
+        assert archiver.bases.written_count == 1
+    place = tmp_path / "archive"
+    done = run(
+        "restore", "--from", place, "--data-dir", tmp_path / "d", "--identity", tmp_path / "new"
+    )
+    assert f"Restored revision {history.revision} " in done.output
+    assert run("get", place, "--to-revision", "3", "--identity", tmp_path / "old").exit_code == 0
+    refused = run("get", place, "--to-revision", "2", "--identity", tmp_path / "new")
+    assert "zetcd backup list shows which keys" in refused.output
+    keys = json.loads(run("list", place, "--json").stdout)[0]["keys"]
+    assert [keys[0]["recipients"], keys[-1]["recipients"]] == [
+        [[*old.recipients]],
+        [[*new.recipients]],
+    ]
+    (tmp_path / "both").write_text((tmp_path / "old").read_text() + (tmp_path / "new").read_text())
+    assert run("now", place, "--identity", tmp_path / "both").exit_code == 0
+    newest = json.loads(run("list", place, "--json").stdout)[0]["keys"][-1]
+    assert newest["recipients"] == [[*new.recipients]], "the retired key gets no new copy"

@@ -1,0 +1,169 @@
+"""Decides when the archiver writes a base backup, and records which keys its segments need.
+
+A base backup is a checkpoint of the member, so it needs no secret key. One is written
+
+* when restoring from the last one would take long: the member's newest checkpoint will do;
+* when the schedule says so, a segment is lost, or a restore would need a retired key: the member is asked for a new
+  checkpoint (`BaseSchedule.wanted`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import structlog
+
+from zetcd.archive.cover import Contents, is_broken, whole_from
+from zetcd.archive.manifests import KeyPeriod, KeySet, needed_keys, next_keys
+from zetcd.archive.object_names import PieceName
+from zetcd.archive.schedule import SinceBase, is_base_due
+from zetcd.backup.base_upload import BaseUpload
+from zetcd.backup.member_state import Seen
+from zetcd.backup.repository import StoredArchive
+from zetcd.keys.encryption import CLEAR, key_name, key_of
+from zetcd.messages.raft import LogEntry
+from zetcd.runtime.files.checkpoints import CheckpointFiles
+from zetcd.scalars import Index, Revision
+from zetcd.snapshot.checkpoint_format import CheckpointName
+
+#: Between two base backups for the same change of keys; doubles, because members may disagree about keys for days.
+_KEY_PAUSE_SECONDS_MIN: Final = 5.0
+_KEY_PAUSE_SECONDS_MAX: Final = 6 * 3600.0
+#: A member that runs and has not made the wanted checkpoint in this time is reported.
+_CHECKPOINT_SECONDS_MAX: Final = 900.0
+
+
+class BaseSchedule:
+    """The base backups of one archive."""
+
+    def __init__(
+        self, archive: StoredArchive, checkpoints: CheckpointFiles, seconds: float
+    ) -> None:
+        """Write one every ``seconds``; 0 = only when one is needed. `refresh` comes first."""
+        self._archive = archive
+        self._checkpoints = checkpoints
+        self._seconds = seconds
+        self._upload = BaseUpload(archive, checkpoints)
+        self._since = SinceBase(0, 0, 0, 0, 0)
+        #: Of the newest base backup; None = unknown. An archive without one begins with an empty store.
+        self._base_keys: KeySet | None = KeySet()
+        self._base_ms = 0
+        self._periods: list[KeyPeriod] = []
+        self._may_shrink = False
+        #: The keys for which the last base backup was asked, at which entry, and when to ask again.
+        self._asked: tuple[str | None, Index] = (None, -1)
+        self._key_pause = self._keys_not_before = 0.0
+        #: A checkpoint at this entry or a later one is to be uploaded; 0 = none is.
+        self.wanted: Index = 0
+        self._wanted_since = 0.0
+        self._is_overdue = False
+        #: Base backups that this process has written.
+        self.written_count = 0
+        self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
+
+    @property
+    def is_broken(self) -> bool:
+        """The newest entries cannot be restored before there is a new base backup."""
+        return self._since.is_broken
+
+    @property
+    def failure(self) -> str:
+        """Why a base backup that is due has not been written; empty = nothing is wrong."""
+        overdue = "the member has not made a checkpoint: check its log, version and disk space"
+        return self._upload.failure or (overdue if self._is_overdue else "")
+
+    def refresh(self, sizes: Mapping[str, int]) -> None:
+        """Take what the archive has now; other members write to it, too."""
+        contents = Contents.of(sizes)
+        index = contents.bases[-1].index if contents.bases else 0
+        newest = [each for each in contents.bases if each.index == index]
+        behind = [sizes[str(each)] for each in contents.pieces if each.last > index]
+        last = max(index, contents.newest.last if contents.newest else 0)
+        size = sizes[str(newest[-1])] if newest else 0
+        self._since = SinceBase(index, size, last, len(behind), sum(behind))
+        if is_broken(contents):
+            # Only a base backup from there on leads to the end.
+            self._since = self._since._replace(base_index=whole_from(contents) - 1, is_broken=True)
+        manifests = self._archive.records.manifests(newest).values()
+        manifest = max(manifests, key=lambda each: each.written_ms, default=None)
+        self._base_keys = manifest.keys if manifest else None if newest else KeySet()
+        self._base_ms = manifest.written_ms if manifest else 0
+        self._periods = self._archive.records.periods(sizes)
+        if index >= self.wanted and not self._upload.is_running and not self._reason(0, None):
+            self.wanted, self._is_overdue = 0, False
+
+    def record_keys(self, entries: Sequence[LogEntry], revision: Revision) -> None:
+        """Begin a key period if the segment that is about to be written needs one."""
+        ids = {key_of(each.data) for each in entries} - {CLEAR}
+        used = KeySet(tuple(sorted(map(key_name, ids))), self._archive.keys.recipients)
+        current = self._periods[-1].keys if self._periods else None
+        keys = next_keys(current, used, may_shrink=self._may_shrink)
+        if keys is not None:
+            period = KeyPeriod(entries[0].index, revision, keys)
+            self._archive.records.put_period(period)
+            self._periods.append(period)
+        self._may_shrink = False
+
+    def grown(self, piece: PieceName, size: int) -> None:
+        """Note that the archive has one more segment."""
+        since = self._since
+        self._since = since._replace(
+            last=piece.last, pieces=since.pieces + 1, pieces_bytes=since.pieces_bytes + size
+        )
+
+    def _reason(self, wall_ms: int, disk_key: str | None) -> str:
+        """Return why a new checkpoint is needed; empty = none is."""
+        since = self._since
+        if since.is_broken:
+            return "missing segment"
+        is_old = wall_ms - self._base_ms >= self._seconds * 1000
+        if self._seconds and is_old and since.last > since.base_index:
+            return "schedule"
+        needed = needed_keys(since.base_index, self._base_keys, self._periods, since.last)
+        return "keys" if needed.is_outdated(self._archive.keys.recipients, disk_key) else ""
+
+    def due(self, now: float, wall_ms: int, seen: Seen) -> str:
+        """Return why the member should be asked for a checkpoint now; empty = it should not."""
+        if self.wanted or not self._since.last:
+            return ""
+        reason = self._reason(wall_ms, seen.disk_key)
+        if reason == "keys" and self._asked[0] == seen.disk_key:
+            is_worth_it = self._since.last > self._asked[1] and now >= self._keys_not_before
+            return reason if is_worth_it else ""
+        return reason
+
+    def ask(self, reason: str, index: Index, now: float, seen: Seen) -> None:
+        """Want a checkpoint at ``index``, where the archive ends, or later."""
+        self.wanted, self._wanted_since, self._may_shrink = index, now, True
+        if reason == "keys":
+            pause = 2 * self._key_pause if self._asked[0] == seen.disk_key else 0.0
+            self._key_pause = min(max(pause, _KEY_PAUSE_SECONDS_MIN), _KEY_PAUSE_SECONDS_MAX)
+            self._asked, self._keys_not_before = (seen.disk_key, index), now + self._key_pause
+        self._log.info("a base backup is due", reason=reason)
+
+    def step(self, now: float, index: Index, seen: Seen, *, waits: bool) -> None:
+        """Upload a fitting checkpoint up to entry ``index``, if one is due; ``waits``: until it is there."""
+        if self.wanted or is_base_due(self._since):
+            low = self._since.base_index + 1 if is_base_due(self._since) else self.wanted
+            fitting = [each for each in self._checkpoints.names() if low <= each.index <= index]
+            if fitting:
+                self._upload.offer(fitting[-1], now)
+            elif self.wanted and seen.is_running and not self._is_overdue:
+                self._is_overdue = now - self._wanted_since > _CHECKPOINT_SECONDS_MAX
+                if self._is_overdue:
+                    self._log.warning("cannot write a base backup", error=self.failure)
+        if written := self._upload.finished(now, waits=waits):
+            self.note_written(*written)
+
+    def note_written(self, name: CheckpointName, size: int) -> None:
+        """Note that a base backup has arrived in the archive."""
+        self._log.info("base backup written", entry=name.index, bytes=size)
+        self.written_count += 1
+        if name.index >= self.wanted:
+            self.wanted, self._is_overdue = 0, False
+        self.refresh(self._archive.sizes())
+
+    def close(self) -> None:
+        """Abandon a running upload."""
+        self._upload.close()

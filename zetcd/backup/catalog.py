@@ -1,0 +1,88 @@
+"""Finds the archives in an object store, and the one that ``--cluster`` means.
+
+A cluster id is computed from URLs and token, so a restored cluster can have the id of an earlier one. Each history has
+a folder of its own. A cluster id alone means the newest of them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from zetcd.archive.object_names import SHORT_DIGITS, parse_folder
+from zetcd.backup.listing import listed, ranges_text
+from zetcd.backup.repository import Keys, StoredArchive
+from zetcd.backup.stores.object_store import ObjectStore
+from zetcd.errors import NotArchived
+
+
+class Named(NamedTuple):
+    """An archive, and what selects it with ``--cluster``."""
+
+    name: str
+    archive: StoredArchive
+
+
+def archives_in(store: ObjectStore, keys: Keys | None = None) -> list[Named]:
+    """Return all archives, by cluster id, and the histories of one cluster from the oldest to the newest."""
+    clusters: dict[int, list[StoredArchive]] = {}
+    for cluster_id, history in filter(None, map(parse_folder, store.folders())):
+        archive = StoredArchive(store, cluster_id, keys, history)
+        clusters.setdefault(cluster_id, []).append(archive)
+    return [each for archives in clusters.values() for each in _histories(archives)]
+
+
+def _histories(archives: list[StoredArchive]) -> list[Named]:
+    if len(archives) == 1:
+        return [Named(archives[0].name, archives[0])]
+    found = []
+    for archive in archives:
+        record = archive.records.history()
+        if archive.is_later_history:
+            found.append((record.began_ms if record else 0, Named(archive.name, archive)))
+        else:
+            found.append((-1, Named(f"{archive.name}-{'0' * SHORT_DIGITS}", archive)))
+    return [named for _, named in sorted(found, key=lambda each: each[0])]
+
+
+def selected(store: ObjectStore, url: str, cluster: str, keys: Keys | None = None) -> list[Named]:
+    """Return the archives that ``cluster`` names: all histories of a cluster id, or one; empty = all archives.
+
+    Raises:
+        NotArchived: there is none.
+    """
+    there = archives_in(store, keys)
+    if not there:
+        raise NotArchived(f"{url} has no archive: zetcd backup run writes one")
+    wanted = cluster.lower().lstrip("0")
+    found = [
+        each
+        for each in there
+        if not cluster or wanted in (each.name.lstrip("0"), f"{each.archive.cluster_id:x}")
+    ]
+    if not found:
+        raise NotArchived(f"{url} has no archive of cluster {cluster}. It has:{_overview(there)}")
+    return found
+
+
+def opened(
+    store: ObjectStore, url: str, cluster: str, keys: Keys | None, note: Callable[[str], None]
+) -> StoredArchive:
+    """Return the one archive that ``cluster`` names; ``note`` is told if the cluster has older histories.
+
+    Raises:
+        NotArchived: there is none, or there are several clusters.
+    """
+    *older, newest = found = selected(store, url, cluster, keys)
+    if any(each.archive.cluster_id != newest.archive.cluster_id for each in older):
+        raise NotArchived(
+            f"{url} has several clusters: name one of them with --cluster{_overview(found)}"
+        )
+    if older:
+        names = ", ".join(each.name for each in older)
+        note(f"using the newest history, {newest.name}; --cluster selects an older one: {names}")
+    return newest.archive
+
+
+def _overview(found: list[Named]) -> str:
+    return "".join(f"\n  {each.name}  {ranges_text(listed(each.archive))}" for each in found)

@@ -1,0 +1,172 @@
+"""Chooses the archive that a log continues, so that no archive ever has entries of two histories.
+
+    the archive's history id    the log's       then
+    the same                    known           it is continued
+    another                     known           the log gets a folder of its own
+    known                       not known yet   the archiver waits
+    none: empty, or of 0.2.0    known           it is continued and claimed if the log proves that it belongs there;
+                                                otherwise the log gets a folder of its own
+    none                        not known       it is continued unless entries differ
+
+The newest entries are compared in every case: an old copy of a disk has the right id, too.
+"""
+
+from __future__ import annotations
+
+import time
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import NamedTuple
+
+import structlog
+
+from zetcd.archive.cover import Contents
+from zetcd.archive.manifests import HistoryRecord
+from zetcd.archive.object_names import PieceName
+from zetcd.archive.schedule import PIECE_BYTES
+from zetcd.backup.repair import digest_of
+from zetcd.backup.repository import StoredArchive
+from zetcd.errors import ArchiveMismatch, CorruptArchive
+from zetcd.messages.raft import HistoryOrigin
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.history_file import read_history
+from zetcd.runtime.files.log_tail import LogTail
+from zetcd.scalars import Index
+
+
+class AnotherHistory(ArchiveMismatch):
+    """Log and archive have different entries at the same index."""
+
+
+class NotYet(OSError):
+    """Nothing can be archived before the member has made progress."""
+
+
+class ArchiveAhead(NotYet):
+    """The archive has entries that the member has not committed yet, so its end cannot be compared."""
+
+    def __init__(self, last: Index, committed: Index, *, agrees: bool) -> None:
+        """``agrees``: the newest entries that both have were compared, and are equal."""
+        super().__init__(
+            f"the archive has entries up to {last}, and this member up to {committed} so far"
+        )
+        self.committed = committed
+        self.agrees = agrees
+
+
+class LogFacts(NamedTuple):
+    """What is known of a member's log."""
+
+    directory: Path
+    committed: Index
+    #: Its history id in hexadecimal; empty = it has none yet.
+    history: str
+    #: An archiver has recorded progress beside it.
+    was_archived: bool
+
+
+def history_of(wal_dir: Path) -> str:
+    """Return the history id of a log in hexadecimal; empty = it has none yet."""
+    history = read_history(OSFileSystem(), str(wal_dir))
+    return f"{history.id:016x}" if history.id else ""
+
+
+def awaits_history(wal_dir: Path) -> bool:
+    """Return whether a log begins a history whose id its first leader has not chosen yet."""
+    history = read_history(OSFileSystem(), str(wal_dir))
+    return not history.id and history.origin is not HistoryOrigin.UPGRADED
+
+
+def another_history(archive: StoredArchive, index: Index) -> AnotherHistory:
+    """Return the error for entries that differ at ``index`` or before."""
+    return AnotherHistory(
+        f"the archive has another history of cluster {archive.cluster_id:016x}, from entry {index} on or before: "
+        "the member was restored, or its disk is an old copy. Archive it into a new directory"
+    )
+
+
+def claim(archive: StoredArchive, history: str) -> bool:
+    """Record a history in an archive that has none; return whether the archive belongs to that history."""
+    return archive.records.claim(HistoryRecord(history, time.time_ns() // 1_000_000))
+
+
+def continued(first: StoredArchive, log: LogFacts) -> StoredArchive:
+    """Return the archive for a log, given the folder of its cluster id.
+
+    Raises:
+        NotYet: that cannot be decided yet.
+        OSError: the archive cannot be reached.
+    """
+    record = first.records.history()
+    if not log.history:
+        is_new = not log.was_archived and awaits_history(log.directory)
+        if record is not None or (is_new and first.contents().pieces):
+            raise NotYet(
+                "the member has no history id yet, so it cannot be told whether the archive is its own; it gets one "
+                "when it runs version 0.3.0 or later and has a leader"
+            )
+        return first
+    own = first.of_history(log.history)
+    if own.records.history() is None:
+        if (record is not None or _belongs_to(first, log)) and claim(first, log.history):
+            return first
+        structlog.get_logger().warning(
+            "the archive has another history with this cluster id, which is kept; beginning a new folder",
+            folder=own.name,
+        )
+    if not claim(own, log.history):
+        raise another_history(own, 1)
+    return own
+
+
+def _belongs_to(archive: StoredArchive, log: LogFacts) -> bool:
+    """Return whether a log continues an archive that names no history."""
+    contents = archive.contents()
+    try:
+        return not contents.pieces or compare(archive, contents, log) or log.was_archived
+    except AnotherHistory:
+        return False
+    except ArchiveAhead as ahead:
+        if ahead.agrees or log.was_archived:
+            raise
+        return False
+
+
+def compare(archive: StoredArchive, contents: Contents, log: LogFacts) -> bool:
+    """Compare the newest entries that log and archive both have; return whether there are any.
+
+    Raises:
+        AnotherHistory: they differ.
+        ArchiveAhead: the log does not reach the end of the archive yet.
+    """
+    ordered = sorted(contents.pieces, key=lambda each: (each.last, each.first), reverse=True)
+    # Encrypted entries can only be compared by the digest of a whole segment.
+    shared = (e for e in ordered if (e.last if e.is_sealed else e.first) <= log.committed)
+    agrees = False
+    for piece in shared:
+        with suppress(CorruptArchive):
+            agrees = _compare_segment(archive, piece, log)
+            break
+    if ordered and log.committed < ordered[0].last:
+        raise ArchiveAhead(ordered[0].last, log.committed, agrees=agrees)
+    return agrees
+
+
+def _compare_segment(archive: StoredArchive, piece: PieceName, log: LogFacts) -> bool:
+    with closing(LogTail(OSFileSystem(), str(log.directory), piece.first)) as tail:
+        tail.advance()
+        low, last = max(piece.first, tail.index.first_index), min(piece.last, log.committed)
+        if low > last or (piece.is_sealed and low > piece.first):
+            return False
+        if piece.is_sealed:
+            found = archive.checked(piece)
+            if digest_of(tail, low, last, found.before) != found.after:
+                raise another_history(archive, low)
+            return True
+        entries = archive.piece(piece).entries
+        while low <= last:
+            own = tail.entries(low, last + 1, PIECE_BYTES)
+            if own != entries[low - piece.first : low - piece.first + len(own)]:
+                raise another_history(archive, low)
+            low += len(own)
+        return True

@@ -1,0 +1,192 @@
+"""What ``zetcd backup run`` does beside archiving: it lists, proves and prunes the archive, and reports to the member.
+
+Proofs and pruning run in a thread, one at a time, so that new changes do not wait for them. With proofs on, nothing is
+pruned before one has passed.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
+from threading import Event
+from typing import Final
+
+import structlog
+from msgspec.structs import replace
+
+from zetcd.archive.retention import Retention
+from zetcd.archive.summary import Summary
+from zetcd.archive.times import parse_time
+from zetcd.backup.archiver import Archiver, LogReplaced
+from zetcd.backup.prove import prove_with_checkpoint
+from zetcd.backup.prune import prune
+from zetcd.errors import CorruptArchive, NothingToRestore, ZetcdError
+from zetcd.runtime.files.archive_hold import read_summary, write_summary
+from zetcd.scalars import Index
+from zetcd.snapshot.checkpoint_format import CheckpointName
+
+#: Between two listings of the whole archive. A large archive is listed less often.
+_REVIEW_SECONDS: Final = 60.0
+_REVIEW_SECONDS_PER_PIECE: Final = 0.05
+#: Clocks of members may differ by this much without a warning.
+_CLOCK_SECONDS_MAX: Final = 60.0
+#: Longest time between two prunings, and before a failed proof is repeated.
+_REPEAT_SECONDS_MAX: Final = 3600.0
+#: A proof that has waited this long for the member has failed.
+_PROOF_WAIT_SECONDS_MAX: Final = 900.0
+
+_LISTING: Final = "listing"
+_BASE: Final = "base backup"
+_PROOF: Final = "proof"
+_PRUNE: Final = "prune"
+
+
+class Maintenance:
+    """Looks after the archive of one `Archiver`."""
+
+    def __init__(
+        self, proof_seconds: float, retention: Retention | None, scratch: Path | None
+    ) -> None:
+        """Prove every ``proof_seconds`` (0 = never), and prune unless ``retention`` is None."""
+        self._proof_seconds = proof_seconds
+        self._retention = retention
+        self._scratch = scratch
+        self._thread = ThreadPoolExecutor(1)
+        self._stop = Event()
+        self._running: tuple[str, Future[None]] | None = None
+        #: By task, the error of its last attempt.
+        self._failures: dict[str, Exception] = {}
+        #: From the last listing; None = there has been none.
+        self._summary: Summary | None = None
+        self._review_at = self._prove_at = self._prune_at = 0.0
+        self._bases_seen = 0
+        #: The proof that is due compares at this entry or a later one; 0 = none is due.
+        self._proof_index: Index = 0
+        self._proof_since = 0.0
+        self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
+
+    def step(self, archiver: Archiver, now: float, *, waits: bool) -> bool:
+        """Do what is due; ``waits``: until it is done. Return whether something waits for the member.
+
+        Raises:
+            LogReplaced, ArchiveMismatch: as `Archiver.step`.
+        """
+        if archiver.bases.written_count != self._bases_seen:
+            self._bases_seen, self._review_at = archiver.bases.written_count, 0.0
+            self._prune_at = 0.0
+        while True:
+            self._collect(waits=waits)
+            if now >= self._review_at:
+                self._review(archiver, now)
+            if self._running is not None or not self._begin_task(archiver, now) or not waits:
+                break
+        self._publish(archiver)
+        return bool(archiver.bases.wanted or self._proof_index)
+
+    def raise_failure(self) -> None:
+        """Raise the error of a task that has failed, or has not been done."""
+        for error in self._failures.values():
+            raise error
+        if self._proof_index:
+            raise OSError("the archive is not proved: the member must be running and have a leader")
+
+    def _review(self, archiver: Archiver, now: float) -> None:
+        self._review_at = now + _REVIEW_SECONDS
+        try:
+            found = archiver.review()
+        except LogReplaced:
+            raise
+        except (CorruptArchive, NothingToRestore, OSError) as error:
+            self._failures[_LISTING] = error
+            self._log.warning("cannot check the archive; will try again", error=str(error))
+            return
+        self._failures.pop(_LISTING, None)
+        self._summary = found.summary
+        self._review_at += found.pieces * _REVIEW_SECONDS_PER_PIECE
+        last = found.restorable[-1].last_time if found.restorable else ""
+        if last and parse_time(last, "") / 1000 > time.time() + _CLOCK_SECONDS_MAX:
+            self._log.warning("the archive's time is ahead of this clock", archive_time=last)
+
+    def _begin_task(self, archiver: Archiver, now: float) -> bool:
+        """Begin a proof or a pruning; return whether one was due and could begin."""
+        summary = self._summary
+        if summary is None or self._stop.is_set():
+            return False
+        is_proved = bool(summary.proved_revision)
+        is_old = not is_proved or time.time() - summary.proof_time >= self._proof_seconds
+        if self._proof_seconds and is_old and now >= self._prove_at:
+            return self._begin_proof(archiver, now)
+        self._proof_index = 0
+        if self._retention is None or now < self._prune_at:
+            return False
+        if self._proof_seconds and (not is_proved or _PROOF in self._failures):
+            return False
+        retention = self._retention
+        self._prune_at = now + min(max(retention.seconds / 10, 5.0), _REPEAT_SECONDS_MAX)
+        self._submit(_PRUNE, lambda: self._prune(archiver, retention))
+        return True
+
+    def _begin_proof(self, archiver: Archiver, now: float) -> bool:
+        if not self._proof_index:
+            self._proof_index, self._proof_since = archiver.committed, now
+        names = archiver.checkpoints.names() if archiver.seen.has_leader else ()
+        fitting = [each for each in names if self._proof_index <= each.index <= archiver.index]
+        if not fitting:
+            if now - self._proof_since > _PROOF_WAIT_SECONDS_MAX and _PROOF not in self._failures:
+                self._fail(_PROOF, OSError("the member has no leader, or makes no checkpoint"))
+            return False
+        self._proof_index = 0
+        self._prove_at = now + min(self._proof_seconds, _REPEAT_SECONDS_MAX)
+        self._submit(_PROOF, lambda: self._prove(archiver, fitting[-1]))
+        return True
+
+    def _submit(self, task: str, work: Callable[[], None]) -> None:
+        self._running = task, self._thread.submit(work)
+
+    def _progress(self, _: Index) -> None:
+        if self._stop.is_set():
+            raise InterruptedError("the archiver is stopping")
+
+    def _prove(self, archiver: Archiver, name: CheckpointName) -> None:
+        files = archiver.checkpoints
+        proof = prove_with_checkpoint(archiver.archive, files, name, self._scratch, self._progress)
+        self._log.info("proof passed", revision=proof.revision, hash=proof.hash)
+
+    def _prune(self, archiver: Archiver, retention: Retention) -> None:
+        done = prune(archiver.archive, retention, time.time(), self._progress, removes=True)
+        if done.files:
+            self._log.info("pruned", files=done.files, bytes=done.bytes)
+
+    def _collect(self, *, waits: bool) -> None:
+        if self._running is None or not (waits or self._running[1].done()):
+            return
+        (task, outcome), self._running = self._running, None
+        self._review_at = 0.0
+        try:
+            outcome.result()
+        except (ZetcdError, OSError) as error:
+            self._fail(task, error)
+        else:
+            self._failures.pop(task, None)
+
+    def _fail(self, task: str, error: Exception) -> None:
+        self._failures[task] = error
+        self._log.error("a backup task failed; will try again", task=task, error=str(error))
+
+    def _publish(self, archiver: Archiver) -> None:
+        """Write what the member shows of its archive, and the checkpoint that it is asked for."""
+        directory = archiver.paths.wal_dir
+        failing = (*self._failures, *([_BASE] if archiver.bases.failure else []))
+        summary = replace(
+            self._summary or read_summary(directory) or Summary(),
+            failing=tuple(sorted(failing)),
+            checkpoint_wanted=max(archiver.bases.wanted, self._proof_index),
+        )
+        write_summary(directory, summary)
+
+    def close(self) -> None:
+        """Abandon a running task."""
+        self._stop.set()
+        self._thread.shutdown()

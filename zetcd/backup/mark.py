@@ -1,0 +1,51 @@
+"""``zetcd backup mark``: gives the cluster's present state a name."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+from zetcd.archive.cover import spans
+from zetcd.archive.named_points import NamedPoint
+from zetcd.archive.times import time_text
+from zetcd.backup.listing import listed
+from zetcd.backup.repository import StoredArchive
+from zetcd.client import Client
+from zetcd.errors import InvalidArgument
+from zetcd.scalars import Index, Revision
+
+_PAUSE_SECONDS: Final = 1.0
+
+
+def present_of(client: Client) -> tuple[Revision, Index]:
+    """Return a revision and an entry that include every write that was acknowledged before this call."""
+    revision = client.get(b"\0").header.revision
+    return revision, client.status().raft_index
+
+
+def put_mark(archive: StoredArchive, name: str, revision: Revision, index: Index) -> NamedPoint:
+    """Give a point a name.
+
+    Raises:
+        InvalidArgument: this cannot be a name, or another point has it.
+    """
+    point = NamedPoint(revision, time_text(time.time_ns() // 1_000_000), index)
+    if not archive.put_named_point(name, point):
+        raise InvalidArgument(f"there is a mark {name} already: choose another name")
+    return point
+
+
+def is_archived(archive: StoredArchive, point: NamedPoint, seconds: float) -> bool:
+    """Return whether the archive has a point; waits up to ``seconds`` for it."""
+    until = time.monotonic() + seconds
+    while not _has(archive, point):
+        if time.monotonic() >= until:
+            return False
+        time.sleep(_PAUSE_SECONDS)
+    return True
+
+
+def _has(archive: StoredArchive, point: NamedPoint) -> bool:
+    if point.index:
+        return any(each.first <= point.index <= each.last for each in spans(archive.contents()))
+    return any(each.has(point) for each in listed(archive).restorable)

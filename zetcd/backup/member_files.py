@@ -1,0 +1,82 @@
+"""Reads a member's checkpoints, and the store of a cleanly stopped member. Writes nothing and takes no lock."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from threading import Lock
+from typing import Final
+
+import lmdb
+
+from zetcd.apply.tables import load_encryption_keys
+from zetcd.config.tree import MAP_BYTES_MIN
+from zetcd.errors import CorruptCheckpoint, NotCapable
+from zetcd.keys.encryption import CLEAR, EncryptionKeys, key_name
+from zetcd.messages.raft import SnapshotMetadata
+from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
+from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.runtime.lmdb.checkpoint import describe_tables
+from zetcd.runtime.lmdb.trust import is_trusted
+from zetcd.scalars import Revision
+from zetcd.snapshot.checkpoint_format import CheckpointName
+
+#: LMDB lets a process open a file once at a time, and uploads and proofs have a thread each.
+_OPENING: Final = Lock()
+#: No running member has this witness, so only a clean stop makes its store trusted.
+_NO_WITNESS: Final = "another process"
+
+
+@contextmanager
+def opened_checkpoint(
+    files: CheckpointFiles, name: CheckpointName, keys: EncryptionKeys | None, *, has_values: bool
+) -> Iterator[LmdbBackend]:
+    """Yield the tables of a checkpoint, which is verified first: LMDB trusts what it reads.
+
+    Raises:
+        CorruptCheckpoint: the file is damaged.
+        MissingEncryptionKey: values are wanted, and their key is missing.
+        OSError: the member has removed the file.
+    """
+    files.verify(name)
+    path = Path(files.path(str(name)))
+    with _OPENING:
+        try:
+            backend = LmdbBackend(
+                path,
+                map_bytes=MAP_BYTES_MIN,
+                readonly=True,
+                has_writer=False,
+                is_file=True,
+                has_values=has_values,
+                keys=keys,
+            )
+        except NotCapable:
+            raise FileNotFoundError(f"the member has removed {path}") from None
+        except lmdb.Error as error:
+            raise CorruptCheckpoint(f"{name}: {error}") from None
+        with closing(backend):
+            yield backend
+
+
+def disk_keys_of(files: CheckpointFiles, name: CheckpointName) -> tuple[str, ...]:
+    """Return the ids of the disk keys that a checkpoint needs, sorted; raises as `opened_checkpoint`."""
+    with (
+        opened_checkpoint(files, name, None, has_values=False) as backend,
+        backend.read() as transaction,
+    ):
+        ids = load_encryption_keys(transaction)
+    return tuple(sorted(key_name(each) for each in ids if each != CLEAR))
+
+
+def state_at_clean_stop(store_dir: Path) -> tuple[SnapshotMetadata, Revision] | None:
+    """Return the last applied entry and the revision of a member that stopped cleanly; None for any other member."""
+    try:
+        if not is_trusted(store_dir, _NO_WITNESS):
+            return None
+        tables = describe_tables(str(store_dir / TABLES_NAME), map_bytes=MAP_BYTES_MIN)
+        # A member that starts changes the marker before it changes a page.
+        return (tables.snapshot, tables.revision) if is_trusted(store_dir, _NO_WITNESS) else None
+    except (OSError, NotCapable, lmdb.Error):
+        return None

@@ -1,0 +1,177 @@
+"""Finds the point of an archive that a revision, a time or a mark stands for, and says how exact it is."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from zetcd.archive.cover import Contents, Route, is_broken, route_to, routes, spans
+from zetcd.archive.object_names import PieceName
+from zetcd.archive.piece import Mark
+from zetcd.archive.times import time_text
+from zetcd.backup.repository import StoredArchive
+from zetcd.errors import CorruptArchive, NotArchived
+from zetcd.scalars import Index, Revision
+
+#: The log is polled once a second. A time that is further from the last good poll gets a note.
+_UNSEEN_MS_MAX: Final = 3000
+#: Segments of several members overlap, and their clocks differ: this many beyond the bisected one are read, too.
+_SEGMENTS_AHEAD: Final = 16
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """What to restore: the newest state, if it says nothing."""
+
+    revision: Revision | None = None
+    wall_ms: int | None = None
+    #: With ``revision``: stop at this entry at the latest; 0 = right before the next revision.
+    index: Index = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Point:
+    """A point that can be restored."""
+
+    route: Route
+    index: Index
+    #: Stop before the revision after this one; None = do not.
+    revision: Revision | None = None
+    #: What the user should know of it.
+    note: str = ""
+
+    @property
+    def token(self) -> str:
+        """Part of the new cluster's id: another one than that of the archive's cluster."""
+        return f"at-{self.index}" if self.revision is None else f"revision-{self.revision}"
+
+
+def find(archive: StoredArchive, target: Target) -> Point:
+    """Return the point of the archive that a target stands for.
+
+    Raises:
+        NotArchived: there is none; the text says what there is.
+        CorruptArchive, ArchiveMismatch: the archive cannot be used.
+    """
+    contents = archive.contents()
+    if target.revision is not None:
+        return _at_revision(archive, contents, target.revision, target.index)
+    if target.wall_ms is not None:
+        return _at_time(archive, contents, target.wall_ms)
+    route = max(routes(contents), key=lambda each: (each.last, each.first), default=None)
+    if route is None:
+        raise NotArchived("the archive has no base backup yet")
+    note = "a segment is missing in the archive, and this is the last state before it"
+    return Point(route, route.last, note=note if is_broken(contents) else "")
+
+
+def _at_revision(
+    archive: StoredArchive, contents: Contents, revision: Revision, index: Index
+) -> Point:
+    first, damage = 0, None
+    for route in routes(contents):
+        try:
+            # An empty store is at revision 1.
+            first = 1 if route.base is None else archive.revision_of(route.base)
+        except CorruptArchive as error:
+            damage = error
+            continue
+        if first > revision or 0 < index < route.first:
+            continue
+        if route.last < index:
+            raise NotArchived(
+                f"the mark is at entry {index}, and the archive has the entries before it only up to {route.last}: "
+                "the rest is not archived yet, or was pruned"
+            )
+        return Point(route, index or route.last, revision)
+    if damage is not None:
+        raise damage
+    if not first:
+        raise NotArchived("the archive has no base backup yet")
+    if first <= revision:
+        raise NotArchived(f"the archive begins after the mark; try --to-revision {revision}")
+    raise NotArchived(f"the archive begins at revision {first}, after revision {revision}")
+
+
+def _at_time(archive: StoredArchive, contents: Contents, wall_ms: int) -> Point:
+    later: Mark | None = None
+    damage: CorruptArchive | None = None
+    for mark in _marks_backwards(archive, contents.pieces, wall_ms):
+        if isinstance(mark, CorruptArchive):
+            damage = mark
+        elif mark.wall_ms > wall_ms:
+            later, damage = mark, None
+        elif (route := route_to(contents, mark.index)) is not None:
+            note = _note(route, mark, later, wall_ms)
+            if damage is not None:
+                note = f"changes after {time_text(mark.wall_ms)} may be missing. {damage}"
+            return Point(route, mark.index, note=note)
+        elif any(each.first < each.last < mark.index for each in spans(contents)):
+            raise NotArchived(f"the time {time_text(wall_ms)} is in a gap of the archive")
+        else:
+            break
+    if damage is not None:
+        raise damage
+    return _at_base(archive, contents, wall_ms, later)
+
+
+def _marks_backwards(
+    archive: StoredArchive, pieces: Sequence[PieceName], wall_ms: int
+) -> Iterator[Mark | CorruptArchive]:
+    """Yield timestamps from a little after ``wall_ms`` back to the first one, and errors for damaged segments."""
+
+    def begins_ms(piece: PieceName) -> int:
+        try:
+            return archive.description(piece).marks[0].wall_ms
+        except CorruptArchive:
+            return 0
+
+    ordered = sorted(pieces, key=lambda each: (each.last, -each.first))
+    end = bisect_right(ordered, wall_ms, key=begins_ms) + _SEGMENTS_AHEAD
+    for piece in reversed(ordered[:end]):
+        try:
+            yield from reversed(archive.description(piece).marks)
+        except CorruptArchive as error:
+            yield error
+
+
+def _at_base(archive: StoredArchive, contents: Contents, wall_ms: int, later: Mark | None) -> Point:
+    """Return the newest base backup from before a time whose segments have been pruned."""
+    manifests = archive.records.manifests(contents.bases)
+    older = [base for base, each in manifests.items() if each.state_ms <= wall_ms]
+    if not older:
+        begins = [each.state_ms for each in manifests.values()] + ([later.wall_ms] if later else [])
+        if not begins:
+            raise NotArchived("the archive has no times: use --to-revision")
+        raise NotArchived(
+            f"the archive begins at {time_text(min(begins) + 999)}, after {time_text(wall_ms)}"
+        )
+    base = older[-1]
+    manifest, route = manifests[base], route_to(contents, base.index)
+    assert route is not None, "a base backup leads to itself"
+    note = (
+        f"only base backups are kept of that time: this is the one of {time_text(manifest.state_ms)}, "
+        "without the changes after it"
+    )
+    if later is not None and route.pieces and manifest.time_ms:
+        note = _note(route, Mark(0, manifest.time_ms, base.index), later, wall_ms)
+    return Point(route, base.index, note=note)
+
+
+def _note(route: Route, mark: Mark, later: Mark | None, wall_ms: int) -> str:
+    """Return what is uncertain about the state at a time between two timestamps."""
+    seen = time_text(mark.wall_ms)
+    if later is None:
+        return f"the last change in the archive is from {seen}"
+    if later.index > route.last:
+        return f"the archive has a gap after {seen}: this is the state before the gap"
+    exact_ms = later.since_ms or mark.wall_ms
+    if wall_ms - exact_ms <= _UNSEEN_MS_MAX:
+        return ""
+    return (
+        f"changes of up to {(wall_ms - exact_ms + 999) // 1000} s before that time may be missing: between "
+        f"{time_text(exact_ms)} and {time_text(later.wall_ms)} the archiver or its member was down or behind. "
+        "zetcd backup log shows the later revisions, and --to-revision reaches each of them"
+    )

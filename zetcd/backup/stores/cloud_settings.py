@@ -1,0 +1,127 @@
+"""Turns the environment into settings for obstore: credentials, endpoints, certificates, proxies, time-outs.
+
+Without credentials obstore asks the machine's metadata service. That would also happen after a typing mistake, with
+whatever role the machine has, so it must be allowed explicitly.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final
+from urllib.parse import urlsplit
+
+from zetcd.errors import InvalidArgument
+
+#: Variables for each scheme; all of one line are needed.
+CREDENTIALS: Final = {
+    "s3": (
+        ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
+        ("AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"),
+    ),
+    "gs": (
+        ("GOOGLE_APPLICATION_CREDENTIALS",),
+        ("GOOGLE_SERVICE_ACCOUNT",),
+        ("GOOGLE_SERVICE_ACCOUNT_KEY",),
+    ),
+    "az": (
+        ("AZURE_STORAGE_ACCOUNT_NAME", "AZURE_STORAGE_ACCOUNT_KEY"),
+        ("AZURE_STORAGE_ACCOUNT_NAME", "AZURE_STORAGE_SAS_TOKEN"),
+        ("AZURE_STORAGE_ACCOUNT_NAME", "AZURE_TENANT_ID", "AZURE_CLIENT_ID", "AZURE_CLIENT_SECRET"),
+        ("AZURE_STORAGE_ACCOUNT_NAME", "AZURE_TENANT_ID", "AZURE_CLIENT_ID", "AZURE_FEDERATED_TOKEN_FILE"),
+    ),
+}  # fmt: skip
+#: Variables whose values no message may show.
+SECRETS: Final = (
+    "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_ACCESS_KEY_ID", "GOOGLE_SERVICE_ACCOUNT_KEY",
+    "AZURE_STORAGE_ACCOUNT_KEY", "AZURE_STORAGE_SAS_TOKEN", "AZURE_CLIENT_SECRET", "IDENTITY_HEADER",
+)  # fmt: skip
+
+_ENDPOINTS: Final = {
+    "s3": ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"),
+    "gs": ("GOOGLE_BASE_URL",),
+    "az": ("AZURE_STORAGE_ENDPOINT", "AZURE_ENDPOINT"),
+}
+_PREFIXES: Final = {"s3": "AWS_", "gs": "GOOGLE_", "az": "AZURE_"}
+#: obstore reads these behind the prefix, but forgets them as soon as it is given any client option.
+_CLIENT_OPTIONS: Final = (
+    "allow_http", "timeout", "connect_timeout", "read_timeout", "pool_idle_timeout", "http1_only", "http2_only",
+    "proxy_url", "proxy_ca_certificate", "proxy_excludes", "user_agent",
+)  # fmt: skip
+_CA_FILES: Final = ("ZETCD_BACKUP_CA_FILE", "AWS_CA_BUNDLE")
+
+
+def check_credentials(scheme: str, variables: Mapping[str, str], *, may_ask_metadata: bool) -> None:
+    """Return if obstore will take the credentials that the user means.
+
+    Raises:
+        InvalidArgument: there are none, or only a part of them.
+    """
+    choices = CREDENTIALS[scheme]
+    if any(all(variables.get(name) for name in names) for names in choices):
+        return
+    if not may_ask_metadata:
+        listed = "; or ".join(" and ".join(names) for names in choices)
+        raise InvalidArgument(
+            f"{scheme}:// needs credentials in the environment: {listed}. To use the role or identity of this "
+            "machine or pod, add --metadata-credentials"
+        )
+    is_half_a_pod_identity = (
+        scheme == "s3"
+        and "AWS_CONTAINER_CREDENTIALS_FULL_URI" in variables
+        and "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE" not in variables
+        and "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI" not in variables
+    )
+    if is_half_a_pod_identity:
+        # obstore would silently use the role of the node.
+        raise InvalidArgument(
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI also needs AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"
+        )
+
+
+def client_options(scheme: str, variables: Mapping[str, str]) -> dict[str, str | bytes | bool]:
+    """Return obstore's ``client_options``.
+
+    Raises:
+        InvalidArgument: an endpoint is no URL, or a file of certificates cannot be read.
+    """
+    endpoints = [
+        _endpoint(each, variables[each]) for each in _ENDPOINTS[scheme] if each in variables
+    ]
+    options: dict[str, str | bytes | bool] = {
+        "allow_http": any(each.startswith("http://") for each in endpoints),
+        "timeout": "60s",
+    }
+    for key in _CLIENT_OPTIONS:
+        if value := variables.get(_PREFIXES[scheme] + key.upper()):
+            options[key] = value
+    for name in _CA_FILES if scheme == "s3" else _CA_FILES[:1]:
+        if path := variables.get(name):
+            options["root_certificate"] = _certificates(name, path)
+            break
+    return options
+
+
+def _endpoint(name: str, url: str) -> str:
+    try:
+        parts = urlsplit(url)
+        is_url = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
+    except ValueError:
+        is_url = False
+    if not is_url or " " in url:
+        shown = url.rpartition("@")[2].partition("?")[0]
+        limit = "a URL with its scheme, such as https://storage.example.com:9000"
+        raise InvalidArgument(field=name, value=shown, limit=limit)
+    return url
+
+
+def _certificates(name: str, path: str) -> bytes:
+    try:
+        content = Path(path).read_bytes()
+    except OSError as error:
+        raise InvalidArgument(
+            f"{name} is {path!r}, which cannot be read: {error.strerror}"
+        ) from None
+    if b"-----BEGIN CERTIFICATE-----" not in content:
+        raise InvalidArgument(field=name, value=path, limit="a file with PEM certificates")
+    return content

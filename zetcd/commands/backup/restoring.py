@@ -1,0 +1,283 @@
+"""The commands that read from an archive: ``log``, ``get``, ``revert``, ``export`` and ``restore``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import click
+
+from zetcd.commands.backup.options import (
+    PREFIX,
+    REVISION,
+    TO_MARK,
+    TO_REVISION,
+    TO_TIME,
+    Source,
+    WithConnection,
+    keys_named,
+    note,
+    progress_shown,
+    reading,
+    report_point,
+    running_cluster,
+    target_of,
+)
+from zetcd.errors import InvalidArgument
+from zetcd.utl.new_member import bump_of, how_to_start, member_of, member_options
+
+if TYPE_CHECKING:
+    from zetcd.backup.inspect import KeyRange
+    from zetcd.backup.revert import Reverted
+    from zetcd.messages.kv import KeyValue
+
+#: The values of ``--to-…`` and ``--from-…``.
+_Points = dict[str, int | str | None]
+
+
+@click.command("log")
+@click.argument("url")
+@click.argument("wanted", metavar="[KEY]", default="")
+@PREFIX
+@click.option("--from-revision", type=REVISION, help="First revision.")
+@click.option("--from-time", metavar="TIME", help="Changes after this time.")
+@TO_REVISION
+@TO_TIME
+@TO_MARK
+@click.option("--json", "is_json", is_flag=True, help="Print each change as JSON, with its value.")
+@reading
+def log_command(
+    source: Source, wanted: str, *, prefix: bool, is_json: bool, **points: int | str | None
+) -> None:
+    """Show when KEY was changed, or every key without KEY.
+
+    The time is that at which the archiver noticed the change, usually within a second.
+    """
+    from zetcd.backup.inspect import changes  # noqa: PLC0415
+    from zetcd.ctl.go_text import quote  # noqa: PLC0415
+
+    archive, keys = source.archive(), keys_named(wanted, is_prefix=prefix)
+    since, until = (target_of(end, points, archive) for end in ("from", "to"))
+    with progress_shown() as progress:
+        for each in changes(archive, since, until, keys, progress, note=note):
+            if is_json:
+                click.echo(_json(each.event.kv, time=each.time, is_delete=each.is_delete))
+            else:
+                kind, key = "delete" if each.is_delete else "put", quote(each.event.kv.key)
+                click.echo(f"{each.time:20}  {each.revision:10}  {kind:6}  {key}")
+
+
+@click.command("get")
+@click.argument("url")
+@click.argument("wanted", metavar="[KEY]", default="")
+@PREFIX
+@TO_REVISION
+@TO_TIME
+@TO_MARK
+@click.option("--json", "is_json", is_flag=True, help="Print a JSON object for each key.")
+@click.option(
+    "--txn", "is_txn", is_flag=True, help="Print what zetcdctl txn takes to put them back."
+)
+@reading
+def get_command(
+    source: Source,
+    wanted: str,
+    *,
+    prefix: bool,
+    is_json: bool,
+    is_txn: bool,
+    **points: int | str | None,
+) -> None:
+    """Show KEY as it was at some revision or time, or every key without KEY."""
+    with _keys_at(source, points, keys_named(wanted, is_prefix=prefix)) as found:
+        if is_txn:
+            _print_txn(found)
+            return
+        for each in found:
+            click.echo(_json(each) if is_json else each.key + b"\n" + each.value)
+
+
+@contextmanager
+def _keys_at(source: Source, points: _Points, keys: KeyRange) -> Iterator[Iterator[KeyValue]]:
+    from zetcd.backup.inspect import keys_at  # noqa: PLC0415
+    from zetcd.backup.points import find  # noqa: PLC0415
+
+    archive = source.archive()
+    target = target_of("to", points, archive)
+    point = find(archive, target)
+    with ExitStack() as opened:
+        with progress_shown() as progress:
+            revision, found = opened.enter_context(keys_at(archive, point, keys, progress))
+        report_point(target, point, revision)
+        yield found
+
+
+def _print_txn(found: Iterable[KeyValue]) -> None:
+    """Print no conditions, then the puts, and nothing for the other case."""
+    from zetcd.backup.revert import TXN_OPS  # noqa: PLC0415
+    from zetcd.ctl.go_text import quote  # noqa: PLC0415
+
+    count = 0
+    click.echo()
+    for each in found:
+        count += 1
+        click.echo(f"put -- {quote(each.key)} {quote(each.value)}")
+        if each.lease:
+            note(f"{quote(each.key)} had a lease: put back like this, it never expires")
+    click.echo("\n")
+    if count > TXN_OPS:
+        note(f"a transaction takes {TXN_OPS} keys; zetcd backup revert makes several")
+
+
+def _json(kv: KeyValue, **more: object) -> str:
+    """Return a key with all its fields; bytes in base64."""
+    import msgspec  # noqa: PLC0415
+
+    fields = {name: getattr(kv, name) for name in kv.__struct_fields__}
+    return msgspec.json.encode(fields | more).decode()
+
+
+@click.command("revert", cls=WithConnection)
+@click.argument("url")
+# Not "key": that is the name of the option --key.
+@click.argument("wanted", metavar="KEY", default="")
+@PREFIX
+@click.option("--all", "is_all", is_flag=True, help="Every key, instead of KEY.")
+@TO_REVISION
+@TO_TIME
+@TO_MARK
+@click.option("--overwrite", is_flag=True, help="Also put back keys that have another value now.")
+@click.option(
+    "--leased-keys",
+    default="skip",
+    show_default=True,
+    type=click.Choice(["skip", "reattach", "detach"]),
+    help="Keys with a lease: skip them, reattach them if it still exists, or put them back without it.",
+)
+@click.option("--yes", is_flag=True, help="Write the keys. Without this, they are only counted.")
+@reading
+def revert_command(  # noqa: PLR0913 - one for each option
+    source: Source,
+    wanted: str,
+    *,
+    prefix: bool,
+    is_all: bool,
+    overwrite: bool,
+    leased_keys: str,
+    yes: bool,
+    **points: int | str | None,
+) -> None:
+    """Put KEY back into the running cluster, as it was at some revision or time.
+
+    Keys that exist stay as they are, and so does everything else.
+    """
+    from zetcd.backup.revert import RevertOptions, revert  # noqa: PLC0415
+    from zetcd.ctl.go_text import quote  # noqa: PLC0415
+
+    if is_all and wanted:
+        raise InvalidArgument("KEY and --all cannot be used together")
+    # An unset variable of the shell must not overwrite the whole store.
+    if not wanted and not is_all and (overwrite or not prefix):
+        raise InvalidArgument("KEY is empty: name a key or a prefix, or use --all for every key")
+    if all(each is None for each in points.values()):
+        raise InvalidArgument("name the point to go back to: --to-revision, --to-time or --to-mark")
+    with running_cluster() as client:
+        client.status()
+        with _keys_at(source.of(client), points, keys_named(wanted, is_prefix=prefix)) as old:
+            options = RevertOptions(overwrite, leased_keys, writes=yes)
+            done = revert(client, old, options, lambda key, how: click.echo(f"{quote(key)} {how}"))
+    _print_reverted(done, is_written=yes)
+
+
+def _print_reverted(done: Reverted, *, is_written: bool) -> None:
+    if is_written:
+        click.echo(f"Keys put back: {done.written}")
+    else:
+        click.echo(f"Keys to put back: {done.written}{'; --yes does it' if done.written else ''}")
+    if done.changed:
+        click.echo(
+            f"Keys that stay, with another value: {done.changed}; --overwrite puts them back"
+        )
+    if done.skipped:
+        click.echo(f"Keys skipped because of a lease: {done.skipped}; see --leased-keys")
+    if not any(done):
+        note("no such key existed at that point: zetcd backup log shows when it did")
+
+
+@click.command("export")
+@click.argument("url")
+@click.argument("file", type=click.Path(path_type=Path, dir_okay=False))
+@TO_REVISION
+@TO_TIME
+@TO_MARK
+@reading
+def export_command(source: Source, file: Path, **points: int | str | None) -> None:
+    """Write FILE, a snapshot file that zetcdutl and etcdutl restore."""
+    from zetcd.backup.export import export  # noqa: PLC0415
+    from zetcd.backup.points import find  # noqa: PLC0415
+    from zetcd.backup.replay import disk_keys  # noqa: PLC0415
+    from zetcd.ctl.go_text import size_text  # noqa: PLC0415
+    from zetcd.keys.encryption import EXPORT_NOTE  # noqa: PLC0415
+
+    archive = source.archive()
+    target = target_of("to", points, archive)
+    point = find(archive, target)
+    with progress_shown() as progress:
+        revision, size = export(archive, point, file, progress)
+    report_point(target, point, revision)
+    if source.identity or disk_keys(archive.keys.disk_key_file) is not None:
+        note(EXPORT_NOTE)
+    click.echo(f"Snapshot saved at {file}, {size_text(size)}")
+
+
+@click.command("restore")
+@click.option("--from", "url", required=True, metavar="URL", help="Where the archive is.")
+@TO_REVISION
+@TO_TIME
+@TO_MARK
+@member_options
+@click.option(
+    "--initial-cluster-token",
+    default="",
+    help="Part of the new cluster's id. Default: made of the old id and the point restored.",
+)
+@reading
+def restore_command(
+    source: Source,
+    to_revision: int | None,
+    to_time: str | None,
+    to_mark: str | None,
+    **member: object,
+) -> None:
+    """Make a data directory as it was at some revision or time, by default the last one.
+
+    It is for a new cluster. Do this for each of its members, with the same revision or time.
+    """
+    from zetcd.backup.listing import listed, ranges_text  # noqa: PLC0415
+    from zetcd.backup.points import Target, find  # noqa: PLC0415
+    from zetcd.backup.restore import restore  # noqa: PLC0415
+
+    bump, archive = bump_of(member), source.archive("--from")
+    points = {"to_revision": to_revision, "to_time": to_time, "to_mark": to_mark}
+    target = target_of("to", points, archive)
+    point = find(archive, target)
+    if not member["initial_cluster_token"]:
+        member["initial_cluster_token"] = f"{archive.name}-{point.token}"
+    config = member_of(member)
+    with progress_shown() as progress:
+        revision = restore(archive, point, config, bump, progress)
+    report_point(target, point, revision)
+    if target == Target():
+        note(f"this is the end of the archive, which has {ranges_text(listed(archive))}")
+    if to_time is not None and len(config.initial_members()) > 1:
+        note("restore the other members with exactly that --to-time")
+    click.echo(
+        f"Restored revision {revision} into {config.data_dir}: member {config.member_id():x} of the new cluster "
+        f"{config.cluster_id():x}\n{how_to_start(config, with_token=True)}",
+        nl=False,
+    )
+
+
+COMMANDS: Final = (log_command, get_command, revert_command, export_command, restore_command)
