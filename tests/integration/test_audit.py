@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import os
 import signal
@@ -103,7 +104,7 @@ def test_who_did_what(node: Node, protocol: str) -> None:
     assert txn["revision"] == revision + 1
     for line in (written, denied, txn, watched, line_with(log, request="Range", key=key)):
         assert (line["user"], line["protocol"], line["member"]) == ("al", protocol, node.name)
-        assert line["client"].startswith("127.0.0.1:") == (protocol == "grpc")
+        assert line["client"].partition(":")[0] == "127.0.0.1"
     text = log.read_text()
     for secret in (token, PASSWORD, "guess-of-a-thief", VALUE.decode()):
         assert secret not in text
@@ -157,6 +158,48 @@ def test_a_directory_that_is_not_there_yet(tmp_path: Path) -> None:
             client.put(b"last")
         assert node.stop() == 0
         assert lines_of(directory / "audit.jsonl")[-1]["key"] == "last"
+
+
+def test_a_required_log_refuses_changes_until_it_can_be_written(tmp_path: Path) -> None:
+    directory = tmp_path / "later"
+    extra = f'[audit]\nfile = "{directory}/audit.jsonl"\nrequired = true\n'
+    with (
+        Cluster(tmp_path, 1, extra) as cluster,
+        closing(HttpClient(cluster.nodes[0].client_port)) as http,
+    ):
+        (node,) = cluster.nodes
+        accepted = []
+
+        def is_accepted() -> bool:
+            key = base64.b64encode(b"key%d" % len(accepted)).decode()
+            status, answer = http.post("/v3/kv/put", {"key": key})
+            if status == 200:
+                accepted.append(f"key{len(accepted)}")
+            else:
+                assert "the audit log cannot record" in answer["message"]
+            return status == 200
+
+        wait_until(lambda: not is_accepted(), "puts are refused")
+        assert node.is_serving()
+        directory.mkdir()
+        wait_until(is_accepted, "puts are accepted again")
+        for key in accepted:
+            line_with(directory / "audit.jsonl", key=key, result="ok")
+
+
+@pytest.mark.parametrize("protocol", ["grpc", "native"])
+def test_failed_authentications_are_in_the_log_of_the_member(node: Node, protocol: str) -> None:
+    url = node.endpoint if protocol == "native" else f"http://127.0.0.1:{node.client_port}"
+    with Client(url, timeout=TIMEOUT_SECONDS) as client, pytest.raises(AuthFailed):
+        client.authenticate(f"{protocol}\x1b[2J", "guess-of-a-thief")
+    with closing(HttpClient(node.client_port)) as http:
+        assert http.post("/v3/kv/range", {"key": "YQ=="}, "forged")[0] == 401
+    login = line_with(node.log_path, event="failed to authenticate", user=f"{protocol}\\033[2J")
+    token = line_with(node.log_path, event="invalid auth token")
+    assert login["remote_addr"].startswith("127.0.0.1")
+    assert token["remote_addr"].startswith("127.0.0.1")
+    assert "guess-of-a-thief" not in node.log()
+    assert "forged" not in node.log()
 
 
 def test_requests_do_not_wait_for_the_disk_of_the_log(node: Node) -> None:

@@ -1,6 +1,6 @@
-"""Responsible for the process that writes the audit log, so that only it waits for that disk.
+"""The process that writes the audit log, so that only it waits for that disk.
 
-What cannot be written is lost, and counted: the member serves its clients all the same.
+What cannot be written is lost, and counted. With ``audit.required``, its gateway keeps it and sends it again.
 """
 
 from __future__ import annotations
@@ -36,11 +36,15 @@ def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
 class AuditActor(Actor):
     """Writes the batches of all gateways, in the order in which they come."""
 
-    def __init__(self, mailbox: Mailbox, clock: Clock, file: RotatingFile) -> None:
+    def __init__(
+        self, mailbox: Mailbox, clock: Clock, file: RotatingFile, *, is_required: bool = False
+    ) -> None:
         """Write to ``file``."""
         super().__init__(mailbox, clock)
         self._file = file
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
+        self._is_required = is_required
+        self._is_failing = False
         self._written_count = 0
         self._lost_count = 0
         #: Lost since the file could last be written.
@@ -50,24 +54,28 @@ class AuditActor(Actor):
         """Write a batch, and ask for the next one."""
         if isinstance(message, AuditLines):
             self._write(message)
-            self.mailbox.send(sender, AuditWritten())
+            self.mailbox.send(sender, AuditWritten(has_failed=self._is_failing))
 
     def _write(self, batch: AuditLines) -> None:
         try:
             self._file.write(batch.lines)
         except OSError as error:
-            if not self._lost_now:
+            if not self._is_failing:
                 self._log.error("the audit log cannot be written", error=described(error))
-            self._lost_now += batch.count
-            self._lost_count += batch.count
+            self._is_failing = True
+            if not self._is_required:
+                self._lost_now += batch.count
+                self._lost_count += batch.count
             return
         self._written_count += batch.count
-        if self._lost_now:
+        if self._is_failing:
             self._log.warning("the audit log is written again", lost_lines=self._lost_now)
-            self._lost_now = 0
+            self._is_failing, self._lost_now = False, 0
 
     def advance(self, now: float) -> None:
-        """Do nothing more: batches are written as they come."""
+        """Find out at the start whether the file can be written; batches are written as they come."""
+        if not self.is_ready:
+            self._write(AuditLines(0, b""))
         self.become_ready()
 
     def report(self, now: float) -> None:
@@ -95,4 +103,4 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     """Build the actor; it has no sockets but its mailbox."""
     audit = setting.config.audit
     file = RotatingFile(audit.file, bytes_max=audit.file_bytes_max, files_kept=audit.files_kept)
-    return AuditActor(setting.mailbox, setting.clock, file), ()
+    return AuditActor(setting.mailbox, setting.clock, file, is_required=audit.required), ()

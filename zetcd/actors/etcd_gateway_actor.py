@@ -29,6 +29,7 @@ from zetcd.config import Config
 from zetcd.errors import InvariantViolation
 from zetcd.gateway.etcd import EtcdGateway
 from zetcd.gateway.etcd.gateway import message_bytes_max, transport_options
+from zetcd.gateway.pending import Credentials
 from zetcd.gateway.transport.grpc import TransportOptions
 from zetcd.gateway.transport.grpc.connection import connection_of
 from zetcd.gateway.transport.grpc.options import UNLIMITED_STREAMS
@@ -69,7 +70,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._timer_at = float("inf")
         self._is_turn_due = False
 
-    def origin_of(self, request_id: int) -> tuple[str, str]:
+    def origin_of(self, request_id: int, credentials: Credentials) -> tuple[str, str]:
         """Return the protocol of an open request and the address of its client; empty = not known."""
         core = self._core
         token = core.call_of(request_id)

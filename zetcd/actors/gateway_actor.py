@@ -16,6 +16,8 @@ from zetcd.actors.run import ActorSetting
 from zetcd.config.native_urls import urls_of
 from zetcd.errors import ExitCode, PortInUse
 from zetcd.gateway.native.gateway import NativeGateway
+from zetcd.gateway.native.session import Session
+from zetcd.gateway.pending import Credentials
 from zetcd.messages.node import Shutdown
 from zetcd.runtime.client_socket import ClientSocket, SendResult, ZmqClientSocket
 from zetcd.runtime.native_keys import NativeKeys, native_keys
@@ -37,15 +39,15 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
         keys: NativeKeys | None = None,
     ) -> None:
         """Wire the core to the socket of its clients, which ``keys`` encrypt."""
-        # ZeroMQ does not say where a client is.
+        # A request id does not say which session it is of.
         super().__init__(setting, core, lambda _: "")
         self._socket = socket
         self._keys = keys
         self._has_more_frames = False
 
-    def origin_of(self, request_id: int) -> tuple[str, str]:
-        """Return the protocol; ZeroMQ does not say where a client is."""
-        return "native", ""
+    def origin_of(self, request_id: int, credentials: Credentials) -> tuple[str, str]:
+        """Return the protocol, and the address of a session's client."""
+        return "native", credentials.address if isinstance(credentials, Session) else ""
 
     def run(self, sources: Sequence[Pollable]) -> None:
         """Do turns until the actor stops; clients connect at once, and wake it only when they are served."""
@@ -58,10 +60,14 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
     def advance(self, now: float) -> None:
         """Take clients' frames, then send everything that follows."""
         core = self._core
+        for routing_id in self._socket.take_closed():
+            core.connection_closed(routing_id)
         frames = self._socket.receive(CLIENT_FRAMES_PER_TURN_MAX if self._serves_clients else 0)
-        self._has_more_frames = len(frames) == CLIENT_FRAMES_PER_TURN_MAX
-        for routing_id, frame, owner in frames:
+        self._has_more_frames = len(frames) == CLIENT_FRAMES_PER_TURN_MAX or self._socket.has_closed
+        for routing_id, frame, owner, address in frames:
             core.step_client(routing_id, frame, now, owner)
+            if address:
+                core.set_address(routing_id, address)
         if self._keys is not None:
             self._follow(self._keys, now)
         super().advance(now)
@@ -127,7 +133,7 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     options = gateway_options(config, address, mailbox.incarnation)
     core = NativeGateway(options, setting.clock.now())
     doors = [] if socket.doorkeeper is None else [socket.doorkeeper]
-    return NativeGatewayActor(setting, core, socket, keys), [socket, *doors]
+    return NativeGatewayActor(setting, core, socket, keys), [socket, socket.connections, *doors]
 
 
 __all__ = ["INBOX", "NativeGatewayActor", "build", "neighbours"]

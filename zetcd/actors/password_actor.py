@@ -1,13 +1,14 @@
-"""Responsible for the process that looks at passwords: bcrypt takes so long that nobody else could wait for it.
+"""The process that checks and hashes passwords: bcrypt takes too long for any other actor to wait for it.
 
-It looks at one password at a time, runs when nobody else wants the processor, and knows no user: gateways send the
-hash with the password. It holds nothing that could be lost; when it dies, gateways ask its successor.
+It has a low priority, and knows no user: gateways send the hash with the password. It holds nothing that could be
+lost; when it dies, gateways ask its successor.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 import bcrypt
@@ -33,6 +34,7 @@ from zetcd.metrics.figures import histogram_figure
 from zetcd.metrics.histogram import Histogram
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.mailbox import Address, Mailbox
+from zetcd.runtime.processes.workers import Workers, usable_cores
 from zetcd.runtime.sockets.inlet import Pollable
 
 _Inbox = Hello | Shutdown | ActorGone | PasswordCheck | PasswordHash
@@ -61,16 +63,30 @@ def does_fit(password: str, password_hash: bytes, cost: int) -> bool:
     """Whether a password is the one that was hashed; without a hash, the answer takes as long as with ``cost``."""
     is_hash = _BCRYPT_HASH.fullmatch(password_hash) is not None
     stored = password_hash if is_hash else b"$2a$%02d" % cost + _NOBODYS
-    return bcrypt.checkpw(password.encode()[:_PASSWORD_BYTES_MAX], stored) and is_hash
+    try:
+        return bcrypt.checkpw(password.encode()[:_PASSWORD_BYTES_MAX], stored) and is_hash
+    except ValueError:
+        # It looks like a hash, but bcrypt refuses its salt. An import can bring one.
+        return is_hash and does_fit(password, b"", cost)
+
+
+def _answers(questions: Sequence[PasswordCheck | PasswordHash], cost: int) -> list[Message]:
+    """Answer questions that are all the same; runs in a worker."""
+    first = questions[0]
+    if isinstance(first, PasswordHash):
+        return [PasswordHashed(first.request_id, hash_of(first.password, cost))]
+    is_right = does_fit(first.password, first.password_hash, cost)
+    return [PasswordChecked(each.request_id, is_right) for each in questions]
 
 
 class PasswordActor(Actor):
-    """Answers one question a turn."""
+    """Does one computation for each worker in a turn."""
 
-    def __init__(self, mailbox: Mailbox, clock: Clock, cost: int) -> None:
+    def __init__(self, mailbox: Mailbox, clock: Clock, cost: int, workers: int = 1) -> None:
         """Start with nothing to do; ``cost`` is that of new hashes."""
         super().__init__(mailbox, clock)
         self._cost = cost
+        self._workers = Workers(workers)
         self._queue: PasswordQueue[Address] = PasswordQueue()
         self._refused_count = 0
         self._seconds = Histogram.of(_SECONDS)
@@ -79,31 +95,29 @@ class PasswordActor(Actor):
         """Let a question wait for its turn."""
         if not isinstance(message, (PasswordCheck, PasswordHash)):
             return
-        if not self._queue.add(sender, message):
+        for to, question in self._queue.add(sender, message):
             self._refused_count += 1
-            self._refuse(sender, message, RequestTooManyRequests.number)
+            self._refuse(to, question, RequestTooManyRequests.number)
 
     def advance(self, now: float) -> None:
-        """Answer the request that has waited longest, unless its client has given up."""
+        """Answer the questions whose turn it is, unless their clients have given up."""
         self.become_ready()
+        turns = [self._next_turn(now) for _ in range(self._workers.count)]
+        turns = [each for each in turns if each]
+        jobs = [partial(_answers, [question for _, question in each], self._cost) for each in turns]
+        for turn, answers in zip(turns, self._workers.run(jobs), strict=True):
+            for (sender, _), answer in zip(turn, answers, strict=True):
+                self.mailbox.send(sender, answer)
+            self._seconds.observe(self.clock.now() - now)
+
+    def _next_turn(self, now: float) -> list[tuple[Address, PasswordCheck | PasswordHash]]:
         waiting = []
         for sender, question in self._queue.take():
             if question.deadline <= now:
                 self._refuse(sender, question, Timeout.number)
             else:
                 waiting.append((sender, question))
-        if not waiting:
-            return
-        _, first = waiting[0]
-        if isinstance(first, PasswordHash):
-            password_hash = hash_of(first.password, self._cost)
-            answers: list[Message] = [PasswordHashed(first.request_id, password_hash)]
-        else:
-            is_right = does_fit(first.password, first.password_hash, self._cost)
-            answers = [PasswordChecked(each.request_id, is_right) for _, each in waiting]
-        for (sender, _), answer in zip(waiting, answers, strict=True):
-            self.mailbox.send(sender, answer)
-        self._seconds.observe(self.clock.now() - now)
+        return waiting
 
     def _refuse(self, to: Address, question: PasswordCheck | PasswordHash, error: int) -> None:
         kind = PasswordHashed if isinstance(question, PasswordHash) else PasswordChecked
@@ -112,6 +126,10 @@ class PasswordActor(Actor):
     def wait_seconds(self, now: float) -> float:
         """Wait for questions only when there are none."""
         return 0.0 if len(self._queue) else super().wait_seconds(now)
+
+    def close(self) -> None:
+        """End the workers."""
+        self._workers.close()
 
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return figures for `zetcd status`."""
@@ -128,4 +146,6 @@ class PasswordActor(Actor):
 
 def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     """Build the actor; it has no sockets but its mailbox."""
-    return PasswordActor(setting.mailbox, setting.clock, setting.config.bcrypt_cost), ()
+    config = setting.config
+    workers = config.password_workers or usable_cores()
+    return PasswordActor(setting.mailbox, setting.clock, config.bcrypt_cost, workers), ()

@@ -1,68 +1,106 @@
-"""Responsible for who waits for bcrypt, and for how many may: each takes tens of milliseconds of a core.
+"""Decides whose password bcrypt checks next: each check takes tens of milliseconds of a core.
 
-A client that guesses passwords keeps other users waiting for a moment, but never fills the queue with one
-name, and does not hold up new passwords: admins set those. The many clients of one user, who all log in
-when a cluster comes back, send the same password: it is looked at once for all of them.
+Addresses take turns, and so do the users of one address. So a client that guesses passwords delays another
+client's login by one check, and cannot lock a user out. New passwords go first: admins set those.
+The many clients of one user send the same password, which is checked once for all of them.
 """
 
 from __future__ import annotations
 
-from collections import Counter, deque
+from collections import deque
 from typing import Final, Generic, TypeVar
 
 from zetcd.messages.node import PasswordCheck, PasswordHash
 
-#: The sender: an address, which means nothing here.
+#: The sender: a gateway's address, which means nothing here.
 S = TypeVar("S")
 
-#: Passwords of log-ins that wait at a time, and those under one name.
-CHECKS_MAX: Final = 64
+#: Different passwords that wait at a time, and those of one name from one address.
+CHECKS_MAX: Final = 4096
 CHECKS_OF_USER_MAX: Final = 4
+#: Logins that wait for one check.
+SHARING_MAX: Final = 20_000
 #: New passwords that wait at a time.
-HASHES_MAX: Final = 16
+HASHES_MAX: Final = 256
+
+#: Name, password and hash.
+_Check = tuple[str, str, bytes]
+
+
+class _Client:
+    """The checks from one address, by user, in the order of their turns."""
+
+    def __init__(self) -> None:
+        self.users: dict[str, deque[_Check]] = {}
+        self.count = 0
 
 
 class PasswordQueue(Generic[S]):
-    """What waits for the one worker, in the order in which it came; new passwords first."""
+    """What waits for the workers."""
 
     def __init__(self) -> None:
         """Start empty."""
-        #: By name, password and hash, in the order of their first request.
-        self._checks: dict[tuple[str, str, bytes], list[tuple[S, PasswordCheck]]] = {}
-        self._of_user: Counter[str] = Counter()
+        self._checks: dict[_Check, list[tuple[S, PasswordCheck]]] = {}
+        #: By address, in the order of their turns.
+        self._clients: dict[str, _Client] = {}
         self._hashes: deque[tuple[S, PasswordHash]] = deque()
 
     def __len__(self) -> int:
         """Return how much work waits."""
         return len(self._checks) + len(self._hashes)
 
-    def add(self, sender: S, question: PasswordCheck | PasswordHash) -> bool:
-        """Let a question wait; False: too many do."""
+    def add(
+        self, sender: S, question: PasswordCheck | PasswordHash
+    ) -> list[tuple[S, PasswordCheck | PasswordHash]]:
+        """Queue a question; return those that are refused because too many wait.
+
+        If the queue is full, the address with the most checks loses one.
+        """
         if isinstance(question, PasswordHash):
             if len(self._hashes) >= HASHES_MAX:
-                return False
+                return [(sender, question)]
             self._hashes.append((sender, question))
-            return True
-        user = question.user
-        asked = (user, question.password, question.password_hash)
-        if asked in self._checks:
-            self._checks[asked].append((sender, question))
-            return True
-        if len(self._checks) >= CHECKS_MAX or self._of_user[user] >= CHECKS_OF_USER_MAX:
-            return False
-        self._of_user[user] += 1
-        self._checks[asked] = [(sender, question)]
-        return True
+            return []
+        check = (question.user, question.password, question.password_hash)
+        if check in self._checks:
+            if len(self._checks[check]) >= SHARING_MAX:
+                return [(sender, question)]
+            self._checks[check].append((sender, question))
+            return []
+        client = self._clients.setdefault(question.client, _Client())
+        waiting = client.users.setdefault(question.user, deque())
+        if len(waiting) >= CHECKS_OF_USER_MAX:
+            return [(sender, question)]
+        waiting.append(check)
+        client.count += 1
+        self._checks[check] = [(sender, question)]
+        return self._evict() if len(self._checks) > CHECKS_MAX else []
+
+    def _evict(self) -> list[tuple[S, PasswordCheck | PasswordHash]]:
+        address, client = max(reversed(self._clients.items()), key=lambda each: each[1].count)
+        user = next(reversed(client.users))
+        check = client.users[user].pop()
+        client.count -= 1
+        if not client.users[user]:
+            del client.users[user]
+        if not client.count:
+            del self._clients[address]
+        return [*self._checks.pop(check)]
 
     def take(self) -> list[tuple[S, PasswordCheck | PasswordHash]]:
-        """Return whose turn it is: those who all want the same to be looked at; empty: nobody waits."""
+        """Return the questions whose turn it is, which one computation answers; empty: none waits."""
         if self._hashes:
             return [self._hashes.popleft()]
-        if not self._checks:
+        if not self._clients:
             return []
-        asked = next(iter(self._checks))
-        user = asked[0]
-        self._of_user[user] -= 1
-        if not self._of_user[user]:
-            del self._of_user[user]
-        return [*self._checks.pop(asked)]
+        address = next(iter(self._clients))
+        client = self._clients.pop(address)
+        user = next(iter(client.users))
+        waiting = client.users.pop(user)
+        check = waiting.popleft()
+        client.count -= 1
+        if waiting:
+            client.users[user] = waiting
+        if client.count:
+            self._clients[address] = client
+        return [*self._checks.pop(check)]

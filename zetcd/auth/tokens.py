@@ -103,3 +103,14 @@ class Tokens(Protocol):
             InvalidAuthToken: nothing, now or later.
         """
         ...
+
+    def withdrawals(self) -> int:
+        """Return how often a key that verifies tokens was withdrawn since the start."""
+        ...
+
+    def signed_user(self, text: str) -> str:
+        """Return the user of a token, expired or not, if a present key has signed it; else empty.
+
+        Asked only after a withdrawal.
+        """
+        ...

@@ -14,7 +14,7 @@ SIGN_METHODS: Final = (
     *("HS256", "HS384", "HS512", "RS256", "RS384", "RS512", "PS256", "PS384", "PS512"),
     *("ES256", "ES384", "ES512", "EdDSA"),
 )
-_OPTIONS: Final = ("sign-method", "priv-key", "pub-key", "ttl")
+_OPTIONS: Final = ("sign-method", "priv-key", "pub-key", "ttl", "aud", "iss")
 _TTL: Final = "5m"
 
 
@@ -28,6 +28,9 @@ class JwtOptions(NamedTuple):
     ttl_seconds: float
     #: Options that mean nothing; etcd warns of them.
     unknown: tuple[str, ...] = ()
+    #: The claims ``aud`` and ``iss`` that a token must have; empty = any.
+    audience: str = ""
+    issuer: str = ""
 
 
 def parse_auth_token(text: str) -> JwtOptions | None:
@@ -55,7 +58,9 @@ def parse_auth_token(text: str) -> JwtOptions | None:
     if not any(keys) or (method.startswith("HS") and not keys[0]):
         raise ValueError("auth: missing key data")
     unknown = tuple(name for name in options if name not in _OPTIONS)
-    return JwtOptions(method, *keys, ttl_seconds, unknown)
+    return JwtOptions(
+        method, *keys, ttl_seconds, unknown, options.get("aud", ""), options.get("iss", "")
+    )
 
 
 def _options(text: str) -> dict[str, str]:

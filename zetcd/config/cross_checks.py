@@ -377,6 +377,8 @@ def _check_auth_token(config: Config) -> Iterator[Problem]:
 def _check_safeguards(config: Config) -> Iterator[Problem]:
     if config.encryption_required and not config.encryption_key_file:
         yield Problem("encryption-required", "true", "needs a key", "set encryption-key-file")
+    if config.audit.required and not config.audit.file:
+        yield Problem("audit.required", "true", "needs an audit log", "set audit.file")
 
 
 _CHECKS: Final[tuple[Callable[[Config], Iterable[Problem]], ...]] = (

@@ -236,6 +236,11 @@ class AuditConfig:
     files_kept: int = setting(10, "files", low=1, high=1000)
     #: Share of successful reads and keep-alives that gets a line. Every other request gets one.
     read_share: float = setting(0.01, "0 = none, 1 = all", low=0, high=1)
+    #: Rate of lines about refused requests at each gateway, so that a flood cannot rotate the history away.
+    #: It can be saved up for 256 s. Refusals above it are counted in one line.
+    refusal_bytes_per_second: int = setting(4 * KIB, "bytes; 0 = no limit", low=0, high=GIB)
+    #: Refuse requests that need a line while the log cannot be written, instead of losing their lines.
+    required: bool = setting(False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -216,6 +216,8 @@ class Config:
     auth_token_ttl: int = setting(300, "seconds", low=1, high=31_536_000)
     #: Cost of the hashes of new passwords; one more doubles the time of each login.
     bcrypt_cost: int = setting(10, "bcrypt's limits", low=4, high=31)
+    #: Passwords that are checked at the same time; 0 = one for each core, up to 8, and within the CPU quota.
+    password_workers: int = setting(0, "threads", low=0, high=256)
     #: New passwords have at least this many characters; 0 = no minimum, as in etcd.
     password_length_min: int = setting(0, "characters; bcrypt uses 72 bytes", low=0, high=72)
 

@@ -9,6 +9,7 @@ from zetcd.auth.tokens import Tokens
 from zetcd.config.sections import GatewayConfig
 from zetcd.defects import Defects
 from zetcd.gateway.audit.audit import Audit
+from zetcd.gateway.auth.failure_log import FailureLog
 from zetcd.keys.encryption import EncryptionKeys
 from zetcd.messages.node import ActorRole, Origin
 from zetcd.scalars import NodeID
@@ -54,6 +55,8 @@ class GatewayOptions:
     encryption_keys: EncryptionKeys | None = None
     #: Hears of every request; None = there is no audit log.
     audit: Audit | None = None
+    #: Hears of every failed request.
+    failures: FailureLog = field(default_factory=FailureLog)
     #: Characters of a new password; as `password-length-min`.
     password_length_min: int = 0
     #: Takes the unexpected exceptions of single connections and calls.

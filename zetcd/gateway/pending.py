@@ -34,6 +34,15 @@ class _NoCredentials:
     common_name = ""
 
 
+class ProvenUser:
+    """Stands for a user whom an earlier step of the same call has authenticated, whatever became of the token."""
+
+    def __init__(self, user: str) -> None:
+        """Speak for ``user``, as a certificate would."""
+        self.token = ""
+        self.common_name = user
+
+
 #: Of a client that shows nothing.
 NOTHING: Final[Credentials] = _NoCredentials()
 #: Of the member itself, which may read everything.

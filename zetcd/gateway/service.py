@@ -155,6 +155,7 @@ class Service:
         self._awaits_leader = awaits_leader
         self.audit = options.audit
         self.defects = options.defects
+        self.failures = options.failures
         self.encryption_keys = options.encryption_keys
         self._rounds = ReadRounds(options.limits.read_retry_interval)
         self.admission = Admission(options, replies, self._rounds, self.submit, self._begin)
@@ -169,7 +170,11 @@ class Service:
         self._maintenance = Maintenance(options, replies, self._reads)
         self._changes = MemberChanges(options, replies)
         self.logins = Logins(
-            self.identity, replies, self.header, password_length_min=options.password_length_min
+            self.identity,
+            replies,
+            self.header,
+            password_length_min=options.password_length_min,
+            host_of=options.failures.host_of,
         )
         self._lease_ids = LeaseIDs(options.node_id, options.start_id, options.incarnation)
         self._info = LeaderInfo(0, 0, Role.FOLLOWER)
@@ -231,6 +236,8 @@ class Service:
             raise RequestTooLarge(
                 f"{pending.body_bytes} bytes, at most {self._options.request_bytes_max} are allowed"
             )
+        if self.audit is not None and self.audit.backlog.is_blocked:
+            self.audit.admit(pending.request)
         if self.limits.is_active and not self.limits.admit(pending):
             # It is refused a little later.
             self._proposals.turned_away()
@@ -453,7 +460,7 @@ class Service:
             self.logins.hashed(message)
         elif type(message) is AuditWritten:
             if self.audit is not None:
-                self.audit.written()
+                self.audit.backlog.written(has_failed=message.has_failed)
         elif type(message) is ApplyBusy:
             self.is_apply_busy = message.is_busy
         elif type(message) is AuthChanged:
@@ -675,7 +682,10 @@ class Service:
         proposals, rounds, audit = self._proposals, self._rounds, self.audit
         lost_lines: tuple[Figure, ...] = ()
         if audit is not None:
-            lost_lines = (figure("zetcd_audit_lines_total", audit.lost_count, "lost"),)
+            lost_lines = (
+                figure("zetcd_audit_lines_total", audit.backlog.lost_count, "lost"),
+                figure("zetcd_audit_lines_total", audit.backlog.omitted_count, "omitted"),
+            )
         return (
             figure("etcd_mvcc_range_total", self._reads.ranges_count),
             figure("etcd_server_proposals_pending", proposals.inflight_count),

@@ -593,6 +593,8 @@ class PasswordCheck(ConfidentialMessage, frozen=True, tag=242):
     password_hash: bytes
     #: Monotonic seconds of the machine, past which nobody waits for the answer.
     deadline: float
+    #: Address of the client, without its port: addresses take turns.
+    client: str = ""
 
 
 class PasswordChecked(Message, frozen=True, tag=243):
@@ -638,6 +640,9 @@ class AuditLines(Message, frozen=True, tag=246):
 
 class AuditWritten(Message, frozen=True, tag=247):
     """audit → gateway: answers `AuditLines`, whatever became of them."""
+
+    #: None of them was written.
+    has_failed: bool = False
 
 
 # --- supervision -----------------------------------------------------------------------------------

@@ -15,6 +15,7 @@ Files
     listening         whether a port is free        tls          certificates and encryption
     memory_backend    the store in memory           sockets      the ZeroMQ calls of a turn
     jwt_keys          tokens that are signed with keys in files
+    native_connections  which connection a native client's routing id belongs to
     native_keys       keys of the native port, and who may connect
 
 Not implemented

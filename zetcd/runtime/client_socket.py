@@ -1,10 +1,12 @@
-"""Responsible for the socket of clients of the native protocol; knows frames, not their meaning.
+"""The socket for clients of the native protocol; knows frames, not their meaning.
 
 One ROUTER socket, bound to the gateway's own URLs. The server assigns the routing ids (a client
 that could choose its own could take over another one's answers). With keys, all URLs are encrypted,
 and each session begins with the name of the user whose key it was.
 
 Invariants
+    - With keys, a routing id takes requests only from the connection that sent its HELLO.
+    - Once a connection is known to have closed, nothing is sent to its routing id until its session has ended.
     - Nothing here waits: every send and receive is non-blocking.
     - Nothing is dropped silently: without ROUTER_MANDATORY a full pipe loses answers and leaves
       gaps; with it, and without a timeout, a send could block for ever. So: mandatory *and*
@@ -21,9 +23,10 @@ import zmq
 
 from zetcd.keys.curve import KeyOwner
 from zetcd.messages.client import FrameType
+from zetcd.runtime.native_connections import Connections
 from zetcd.runtime.native_keys import Doorkeeper, NativeKeys
-from zetcd.runtime.sockets.calls import receive, send_routed
-from zetcd.runtime.sockets.pyzmq_calls import has_input
+from zetcd.runtime.sockets.calls import receive_routed, send_routed
+from zetcd.runtime.sockets.pyzmq_calls import has_input, origin_of
 
 #: Answers one client may leave unread in its pipe; past it the gateway keeps (a few of) them
 #: itself.
@@ -43,6 +46,7 @@ _UNSENT_MS_MAX: Final = 60_000
 
 #: Type of a session's first frame, where a frame has it.
 _HELLO: Final = bytes([FrameType.HELLO])
+_HELLO_KIND: Final = int(FrameType.HELLO)
 
 # pyzmq's enums cost a conversion on every call; this is the plain integer.
 _NOBLOCK: Final = int(zmq.NOBLOCK)
@@ -65,8 +69,10 @@ class ClientFrame(NamedTuple):
     routing_id: bytes
     #: None: the message did not consist of exactly one frame.
     frame: bytes | None
-    #: Whose key the client has shown; only with a HELLO, and None in clear text.
+    #: Whose key the client has shown; only with a HELLO, and None without encryption.
     owner: KeyOwner | None = None
+    #: Of the client, without a port; only with a HELLO.
+    address: str = ""
 
 
 class ClientSocket(Protocol):
@@ -78,6 +84,15 @@ class ClientSocket(Protocol):
 
     def send(self, routing_id: bytes, frame: bytes) -> SendResult:
         """Send one frame without waiting."""
+        ...
+
+    def take_closed(self) -> list[bytes]:
+        """Return the routing ids whose sessions must end before the next `receive`."""
+        ...
+
+    @property
+    def has_closed(self) -> bool:
+        """A connection has closed, and `take_closed` has not returned it yet."""
         ...
 
     def close(self, linger_ms: int = 0) -> None:
@@ -106,7 +121,7 @@ class ZmqClientSocket:
             received.
             handshake_seconds: a peer that has not finished the ZMTP handshake by then is
                 disconnected (a slow loris).
-            keys: who may connect; None = everybody, in clear text.
+            keys: who may connect; None = everybody, unencrypted.
 
         Raises:
             zmq.ZMQError: a URL is in use or malformed; its ``errno`` says which.
@@ -129,6 +144,9 @@ class ZmqClientSocket:
         socket.setsockopt(zmq.IPV6, 1)
         #: Decides who may connect; to be polled, too.
         self.doorkeeper = Doorkeeper(context, keys, socket) if keys is not None else None
+        on_failure = None if self.doorkeeper is None else self.doorkeeper.handshake_failed
+        #: To be polled, too.
+        self.connections = Connections(context, socket, on_failure)
         #: Where the socket is reached, with the ports the system chose.
         self.endpoints: list[str] = []
         try:
@@ -148,35 +166,63 @@ class ZmqClientSocket:
         """Return at most ``limit`` messages without waiting; decide who may connect."""
         if self.doorkeeper is not None:
             return self._receive_with_owners(self.doorkeeper, limit)
+        messages = receive_routed(self._socket, limit, _HELLO_KIND)
+        self.connections.follow(is_drained=len(messages) < limit)
         return [
-            ClientFrame(parts[0], parts[1] if len(parts) == 2 else None)
-            for parts in receive(self._socket, limit)
+            ClientFrame(parts[0], parts[1]) if len(parts) == 2 else self._unusual(parts)
+            for parts in messages
         ]
 
+    def _unusual(self, parts: list[bytes], owner: KeyOwner | None = None) -> ClientFrame:
+        """Return a HELLO, which comes with its origin, or a message of too many frames."""
+        if len(parts) != 4:
+            return ClientFrame(parts[0], None)
+        self.connections.greeted(parts[0], int(parts[2]))
+        # The socket is of IPv6, and shows IPv4 addresses in that form.
+        return ClientFrame(parts[0], parts[1], owner, parts[3].decode().removeprefix("::ffff:"))
+
     def _receive_with_owners(self, door: Doorkeeper, limit: int) -> list[ClientFrame]:
-        """Receive through pyzmq, whose frames know the key of their connection."""
+        """Receive through pyzmq, whose frames know their connection and its key."""
         door.answer()
-        received: list[ClientFrame] = []
+        messages: list[tuple[bytes, zmq.Frame]] = []
         read = self._socket.recv
-        while len(received) < limit and has_input(self._socket):
-            routing_id = read(_NOBLOCK)
-            # Asking a Frame for `more` costs a third of asking the socket for RCVMORE
-            # (bench/micro/gateway_put.py). A ROUTER hands out whole messages: no part is missing.
-            part = read(_NOBLOCK, False)
-            if part.more:
+        while len(messages) < limit and has_input(self._socket):
+            # A ROUTER hands out whole messages: no part is missing.
+            messages.append((read(_NOBLOCK), read(_NOBLOCK, False)))
+            if messages[-1][1].more:
                 self._discard_rest()
-                received.append(ClientFrame(routing_id, None))
-                continue
-            frame = part.bytes
-            # Asking costs as much as receiving, so only a session's first frame is asked about.
-            owner = None
-            if frame[2:3] == _HELLO:
-                owner = door.owner_of(part)
-                if owner is None:
-                    # Like a handshake that was not answered: when the client tries again, it is told why.
-                    continue
-            received.append(ClientFrame(routing_id, frame, owner))
-        return received
+        self.connections.follow(is_drained=len(messages) < limit)
+        received = [self._with_owner(door, routing_id, part) for routing_id, part in messages]
+        return [each for each in received if each is not None]
+
+    def _with_owner(
+        self, door: Doorkeeper, routing_id: bytes, part: zmq.Frame
+    ) -> ClientFrame | None:
+        """Return a message of an encrypted connection; None: it is ignored."""
+        if part.more:
+            return ClientFrame(routing_id, None)
+        frame, mark, marks = part.bytes, door.mark_of(part), self.connections.marks
+        if marks.get(routing_id, mark) != mark:
+            # Another connection has claimed the routing id of one that has closed.
+            self.connections.closing.setdefault(routing_id, False)
+            return None
+        if frame[2:3] != _HELLO:
+            return ClientFrame(routing_id, frame)
+        owner = door.owner_of(mark)
+        if owner is None:
+            # Like a handshake that was not answered: when the client tries again, it is told why.
+            return None
+        marks[routing_id] = mark
+        return self._unusual([routing_id, frame, *origin_of(part)], owner)
+
+    def take_closed(self) -> list[bytes]:
+        """Return the routing ids whose sessions must end before the next `receive`."""
+        return self.connections.take_closed() if self.connections.closing else []
+
+    @property
+    def has_closed(self) -> bool:
+        """A connection has closed, and `take_closed` has not returned it yet."""
+        return bool(self.connections.closing)
 
     def _discard_rest(self) -> None:
         """Read the remaining frames of a message that has too many."""
@@ -185,6 +231,8 @@ class ZmqClientSocket:
 
     def send(self, routing_id: bytes, frame: bytes) -> SendResult:
         """Send one frame without waiting."""
+        if routing_id in self.connections.closing:
+            return SendResult.GONE
         try:
             is_sent = send_routed(self._socket, routing_id, frame)
         except zmq.ZMQError as error:
@@ -197,4 +245,5 @@ class ZmqClientSocket:
         """Close the socket, giving what was sent last at most ``linger_ms`` to leave."""
         if self.doorkeeper is not None:
             self.doorkeeper.close()
+        self.connections.close()
         self._socket.close(linger_ms)

@@ -1,9 +1,9 @@
-"""Responsible for JSON web tokens, signed and checked with the keys in the files that ``auth-token`` names.
+"""Signs and verifies JSON web tokens with the keys in the files that ``auth-token`` names.
 
 The files are read again when they change. That of public keys may hold several: to replace a pair, add the
 new public key at every member, then replace the private key, then, a TTL later, remove the old public key.
 
-Loads the libraries that it needs, so only who has such tokens imports it.
+Loads the libraries that it needs, so it is imported only for such tokens.
 """
 
 from __future__ import annotations
@@ -14,7 +14,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final, NamedTuple
 
-import msgspec
 import structlog
 from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
@@ -24,16 +23,16 @@ from jwt import InsecureKeyLengthWarning, InvalidSignatureError, PyJWS, PyJWTErr
 from jwt.algorithms import HMACAlgorithm
 
 from zetcd.auth import Records
+from zetcd.auth.jwt import check_claims, claims_for, user_in
 from zetcd.auth.tokens import Proof
 from zetcd.config.auth_token import JwtOptions
 from zetcd.errors import InvalidAuthToken, TokensVerifyOnly
-from zetcd.messages.auth import AuthState, Caller
+from zetcd.messages.auth import AuthState
 from zetcd.runtime.tls.contexts import WatchedFiles
 
 #: Longer texts are no tokens.
 TOKEN_CHARS_MAX: Final = 8_192
-_REVISION_MAX: Final = 2**63 - 1
-#: A token is looked at anew so often: its key may have been withdrawn.
+#: A token is verified again this often: its key may have been withdrawn.
 RECHECK_SECONDS: Final = 10.0
 
 PrivateKey = rsa.RSAPrivateKey | ec.EllipticCurvePrivateKey | ed25519.Ed25519PrivateKey
@@ -52,19 +51,6 @@ _HASHES: Final = {
     "HS384": HMACAlgorithm.SHA384,
     "HS512": HMACAlgorithm.SHA512,
 }
-
-
-class _Claims(msgspec.Struct, omit_defaults=True):
-    """What etcd puts into a token, and looks at; other claims do not matter."""
-
-    username: str
-    #: To Go and JavaScript 7.0 is the same as 7.
-    revision: int | float
-    exp: int | float | None = None
-    nbf: int | float | None = None
-
-
-_CLAIMS: Final = msgspec.json.Decoder(_Claims)
 
 
 class _Secret(HMACAlgorithm):
@@ -120,7 +106,7 @@ def _private_key(path: str, kind: type[PrivateKey]) -> PrivateKey:
 def _public_keys(path: str, kind: type[PublicKey]) -> tuple[PublicKey, ...]:
     try:
         found = [_public_key(block) for block in _PEM.finditer(Path(path).read_bytes())]
-    except (ValueError, UnsupportedAlgorithm) as error:
+    except (ValueError, UnsupportedAlgorithm, x509.InvalidVersion) as error:
         raise ValueError(f"pub-key: {error}") from None
     keys = tuple(key for key in found if isinstance(key, kind))
     if not found:
@@ -146,6 +132,7 @@ class JwtTokens:
         self._wall_seconds = wall_seconds
         self._files = WatchedFiles(tuple(filter(None, (options.priv_key, options.pub_key))))
         self._looked_at = 0
+        self._withdrawals = 0
         self._keys = read_keys(options)
         if self._method in _HASHES:
             self._signer = PyJWS(algorithms=())
@@ -182,6 +169,7 @@ class JwtTokens:
             self._keys = before
             log.warning("keys of tokens cannot be used, the old ones stay", error=str(error))
         else:
+            self._withdrawals += any(key not in self._keys.checking for key in before.checking)
             log.info("keys of tokens were read again", files=self._files.paths)
 
     def issue(self, user: str, state: AuthState) -> str:
@@ -189,35 +177,42 @@ class JwtTokens:
         self._follow_files()
         if self._keys.signing is None:
             raise TokensVerifyOnly
-        ends_at = self._wall_seconds() + int(self._options.ttl_seconds)
-        claims = _Claims(user, state.revision, ends_at)
-        packed = msgspec.json.encode(claims)
-        return self._signer.encode(packed, self._keys.signing, self._method)
+        claims = claims_for(user, state.revision, self._options, self._wall_seconds())
+        return self._signer.encode(claims, self._keys.signing, self._method)
 
     def read(self, text: str, records: Records) -> Proof | None:
-        """See `Tokens.read`; whether the user's password has changed since then is judged with his rights."""
+        """See `Tokens.read`; a password that has changed since then is noticed with the user's permissions."""
         self._follow_files()
-        claims = self._claims(text)
-        revision, now = int(claims.revision), self._wall_seconds()
-        if revision != claims.revision or not 0 <= revision <= _REVISION_MAX:
-            raise InvalidAuthToken
-        ends_at = float("inf") if claims.exp is None else claims.exp
-        if ends_at <= now or (claims.nbf or 0) > now or not claims.username:
-            raise InvalidAuthToken
-        caller = Caller(claims.username, revision)
-        return Proof(caller, min(ends_at, now + RECHECK_SECONDS))
+        now = self._wall_seconds()
+        claims = self._verified(text)
+        if claims is None:
+            raise InvalidAuthToken("it is malformed, or signed by no known key")
+        caller, expires_at = check_claims(claims, self._options, now)
+        return Proof(caller, min(expires_at, now + RECHECK_SECONDS))
 
-    def _claims(self, text: str) -> _Claims:
+    def withdrawals(self) -> int:
+        """See `Tokens.withdrawals`."""
+        self._follow_files()
+        return self._withdrawals
+
+    def signed_user(self, text: str) -> str:
+        """See `Tokens.signed_user`."""
+        return user_in(self._verified(text) or b"")
+
+    def _verified(self, text: str) -> bytes | None:
+        """Return the claims of a token that one of the keys has signed."""
         if len(text) > TOKEN_CHARS_MAX or not text.isascii():
-            raise InvalidAuthToken
+            return None
         for key in self._keys.checking:
             try:
-                return _CLAIMS.decode(self._signer.decode(text, key, (self._method,)))
+                claims: bytes = self._signer.decode(text, key, (self._method,))
             except InvalidSignatureError:
                 continue
-            except (PyJWTError, ValueError, msgspec.MsgspecError):
-                break
-        raise InvalidAuthToken
+            except (PyJWTError, ValueError, TypeError, RecursionError):
+                # PyJWT parses the header before it verifies it, and lets some errors of that through.
+                return None
+            return claims
+        return None
 
 
 # It would be said for each token; `_check_keys` has said it.

@@ -1,4 +1,4 @@
-"""Responsible for who may connect to an encrypted native port: keys from files, and ZeroMQ's questions.
+"""Decides who may connect to an encrypted native port: keys from files, and ZeroMQ's questions.
 
 ZeroMQ asks about the key of each client that connects, and waits for the answer without holding up anybody
 (ZAP, RFC 27). The gateway's own loop answers, a few in each turn, from a table in memory.
@@ -10,7 +10,6 @@ Invariants
 
 from __future__ import annotations
 
-import struct
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -35,10 +34,6 @@ _ANSWERS_PER_TURN_MAX: Final = 64
 #: Files are looked at so often at most.
 _LOOK_SECONDS: Final = 1.0
 _VERSION: Final = b"1.0"
-#: Where ZeroMQ tells of handshakes that failed before it could ask.
-_FAILURES: Final = "inproc://native-handshakes"
-#: Behind the number of an event.
-_REASON: Final = struct.Struct("=2xI")
 _REASONS: Final = {
     int(zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH): "it speaks clear text",
     int(zmq.PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC): "it expects another key of this member",
@@ -143,13 +138,7 @@ class Doorkeeper:
         socket.setsockopt(zmq.ZAP_DOMAIN, b"native")
         # Without it, ZeroMQ would let everybody in while nobody answers.
         socket.setsockopt(zmq.ZAP_ENFORCE_DOMAIN, 1)
-        self._socket = socket
-        socket.monitor(_FAILURES, zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL)
-        #: News of clients that did not come so far as to be asked about.
-        self._failures = context.socket(zmq.PAIR)
-        # With a limit, the thread of all connections would wait for this process to read.
-        self._failures.setsockopt(zmq.RCVHWM, 0)
-        self._failures.connect(_FAILURES)
+        self._connections_count = 0
 
     def answer(self) -> None:
         """Answer the questions that wait, at most some of them."""
@@ -159,12 +148,11 @@ class Doorkeeper:
             if not has_input(self.inbox):
                 break
             self._answer(self.inbox.recv_multipart(zmq.NOBLOCK), now)
-        for _ in range(_ANSWERS_PER_TURN_MAX):
-            if not has_input(self._failures):
-                break
-            event, _endpoint = self._failures.recv_multipart(zmq.NOBLOCK)
-            (reason,) = _REASON.unpack_from(event)
-            self._complaints.tell(_REFUSED, _REASONS.get(reason, "it breaks the handshake"), now)
+
+    def handshake_failed(self, reason: int) -> None:
+        """Log a client that failed before ZeroMQ could ask about it."""
+        why = _REASONS.get(reason, "it breaks the handshake")
+        self._complaints.tell(_REFUSED, why, time.monotonic())
 
     def _answer(self, question: list[bytes], now: float) -> None:
         _, request_id, _, address, _, _, key = question
@@ -179,18 +167,22 @@ class Doorkeeper:
                 public_key=public.decode(),
             )
         status = (b"200", b"OK") if is_welcome else (b"400", b"unknown key")
-        # The key comes back with every message of the connection, for `owner_of`.
-        self.inbox.send_multipart([_VERSION, request_id, *status, public, b""], zmq.NOBLOCK)
+        # It comes back with every message of the connection, which cannot forge it.
+        self._connections_count += 1
+        mark = b"%s %d" % (public, self._connections_count)
+        self.inbox.send_multipart([_VERSION, request_id, *status, mark, b""], zmq.NOBLOCK)
 
-    def owner_of(self, frame: zmq.Frame) -> KeyOwner | None:
-        """Return whose key encrypts the connection that a frame has come on; None: it was withdrawn just now."""
-        public = str(frame.get("User-Id")).encode()
+    @staticmethod
+    def mark_of(frame: zmq.Frame) -> str:
+        """Return what tells the connection of a frame from all others."""
+        return str(frame.get("User-Id"))
+
+    def owner_of(self, mark: str) -> KeyOwner | None:
+        """Return whose key encrypts a connection; None: it was withdrawn just now."""
+        public = mark.partition(" ")[0].encode()
         name = self._keys.user_of(public)
         return None if name is None else KeyOwner(public, name)
 
     def close(self) -> None:
-        """Close the sockets; must come before the guarded one is closed."""
-        # First, or the thread of all connections would wait for somebody to read the news.
-        self._socket.disable_monitor()
-        self._failures.close(0)
+        """Close the socket for questions."""
         self.inbox.close(0)

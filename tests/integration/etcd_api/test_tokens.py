@@ -6,6 +6,7 @@ import base64
 import hmac
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
@@ -36,11 +37,14 @@ from tests.integration.etcd_api.auth_scene import (
     without_login,
 )
 from tests.integration.etcd_api.auth_ways import (
+    Grpc,
+    Native,
     Watches,
     Way,
     Who,
 )
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.gateway.etcd.proto import v3lock_pb2
 
 pytestmark = MARKS
 
@@ -152,6 +156,52 @@ def test_a_watch_outlives_its_token(tmp_path: Path) -> None:
                 way.ask(al, "Auth.Authenticate", pb.AuthenticateRequest(name="al", password="al"))
                 == OK
             )
+
+
+def test_a_watch_ends_when_the_key_of_its_token_is_withdrawn(tmp_path: Path, keys: Path) -> None:
+    public = tmp_path / "public.pem"
+    public.write_text((keys / "issuer.pem").read_text() + (keys / "other.pem").read_text())
+    extra = f'auth-token = "{_JWT},pub-key={public}"'
+    with Scene(tmp_path, extra=extra).running() as scene, ExitStack() as stack:
+        revision, watching = scene.write(b"foo"), {}
+        for kind in (Grpc, Native):
+            for issuer in ("issuer", "other"):
+                who = Who(token=signed(claims_of(scene, "al"), keys, issuer))
+                watches = watching[kind, issuer] = stack.enter_context(scene.way(kind).watches(who))
+                watches.add(b"foo", b"", revision)
+                assert watches.next() == b"foo"
+        public.write_text((keys / "issuer.pem").read_text())
+        for kind in (Grpc, Native):
+            assert watching[kind, "other"].next() == BAD_TOKEN
+        scene.write(b"foo")
+        for kind in (Grpc, Native):
+            assert watching[kind, "issuer"].next() == b"foo"
+
+
+def test_a_waiter_whose_token_has_expired_leaves_the_queue_of_a_lock(
+    scenes: dict[str, Scene], keys: Path
+) -> None:
+    scene = scenes["jwt"]
+    queue = pb.RangeRequest(key=b"expired/", range_end=b"expired0")
+    lease = scene.admin("Lease.LeaseGrant", pb.LeaseGrantRequest(TTL=3600)).ID
+    scene.write(b"expired/holder")
+    way = scene.way(Grpc)
+
+    def waits() -> bool:
+        if not asked or asked[-1][1].done():
+            who = Who(token=signed(claims_of(scene, ROOT, exp=time.time() + _SHORT_SECONDS), keys))
+            request = v3lock_pb2.LockRequest(name=b"expired", lease=lease)
+            asked.append((who, pool.submit(way.ask, who, "Lock.Lock", request)))
+        return scene.admin("KV.Range", queue).count == 2
+
+    asked = []
+    with ThreadPoolExecutor(1) as pool:
+        wait_until(waits, "the waiter is queued before its token expires")
+        who, answer = asked[-1]
+        wait_until(lambda: way.get(who, b"foo") == BAD_TOKEN, "its token expires")
+        scene.admin("KV.DeleteRange", pb.DeleteRangeRequest(key=b"expired/holder"))
+        assert answer.result() == BAD_TOKEN
+    wait_until(lambda: scene.admin("KV.Range", queue).count == 0, "its key is removed")
 
 
 @case(54, 55, 56)

@@ -98,7 +98,7 @@ class Node:
             each: MemoryMailbox(self.post, each, 1) for each in (SUPERVISOR, RAFT, APPLY, WATCH)
         }
         mailbox = MemoryMailbox(self.post, GATEWAY, 2)
-        actor, [self.socket] = gateway_actor.build(
+        actor, [self.socket, _] = gateway_actor.build(
             ActorSetting(self.config, self.clock, mailbox, self.context)
         )
         assert isinstance(actor, NativeGatewayActor)
@@ -305,6 +305,11 @@ class HesitantSocket:
         self.refusals = refusals
         self.incoming: list[ClientFrame] = []
         self.sent: list[bytes] = []
+
+    has_closed = False
+
+    def take_closed(self) -> list[bytes]:
+        return []
 
     def receive(self, limit: int) -> list[ClientFrame]:
         frames, self.incoming = self.incoming[:limit], self.incoming[limit:]

@@ -34,7 +34,7 @@ COST = 4
 class Stage:
     """The actor and a gateway."""
 
-    def __init__(self) -> None:
+    def __init__(self, workers: int = 1) -> None:
         post = MemoryPost(
             UnionDecoder(
                 Hello
@@ -49,7 +49,7 @@ class Stage:
         )
         self.clock = ManualClock(10.0)
         self.gateway = MemoryMailbox(post, GATEWAY, 1)
-        self.actor = PasswordActor(MemoryMailbox(post, PASSWORD, 2), self.clock, COST)
+        self.actor = PasswordActor(MemoryMailbox(post, PASSWORD, 2), self.clock, COST, workers)
         self.gateway.greet(PASSWORD)
         self.actor.turn()
         self.answers()
@@ -110,6 +110,14 @@ def test_clients_with_the_same_password_are_answered_together() -> None:
         *(PasswordChecked(number, is_right=True) for number in range(1, 30)),
     ]
     assert dict(stage.actor.facts())["answered"] == "1"
+
+
+def test_each_worker_checks_a_password_in_the_same_turn() -> None:
+    stage = Stage(workers=3)
+    stage.ask(check(1), check(2, "wrong"), check(3), check(4))
+    stage.actor.turn()
+    stage.actor.close()
+    assert stage.answers() == [PasswordChecked(each, is_right=each != 2) for each in (1, 2, 3)]
 
 
 def test_a_hash_is_as_etcd_writes_it() -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 import zmq
 
+from zetcd.messages.client import FrameType, pack_frame
 from zetcd.runtime.client_socket import ClientFrame, SendResult, ZmqClientSocket
 
 FRAME_BYTES_MAX = 100_000
@@ -71,7 +72,7 @@ def test_a_frame_comes_with_an_id_that_leads_back(
     alice, bob = clients.connect(server.endpoints[0]), clients.connect(server.endpoints[0])
     alice.send(b"from alice")
     bob.send(b"from bob")
-    ids = {frame: routing_id for routing_id, frame, _ in receive(server, 2)}
+    ids = {frame: routing_id for routing_id, frame, *_ in receive(server, 2)}
     assert all(len(each) == 5 and each[0] == 0 for each in ids.values())
     assert server.send(ids[b"from bob"], b"to bob") is SendResult.SENT
     assert bob.recv() == b"to bob"
@@ -113,10 +114,10 @@ def test_an_oversized_frame_costs_its_sender_the_connection(
 ) -> None:
     bad, good = clients.connect(server.endpoints[0]), clients.connect(server.endpoints[0])
     bad.send(b"hello")
-    [(bad_id, _, _)] = receive(server)
+    [(bad_id, _, *_)] = receive(server)
     bad.send(bytes(FRAME_BYTES_MAX + 1))
     good.send(bytes(FRAME_BYTES_MAX))
-    [(_, frame, _)] = receive(server)
+    [(_, frame, *_)] = receive(server)
     assert frame is not None
     assert len(frame) == FRAME_BYTES_MAX
     until(lambda: server.send(bad_id, b"are you there") is SendResult.GONE)
@@ -125,7 +126,7 @@ def test_an_oversized_frame_costs_its_sender_the_connection(
 def test_a_client_that_left_is_gone(server: ZmqClientSocket, clients: Clients) -> None:
     client = clients.connect(server.endpoints[0])
     client.send(b"hello")
-    [(routing_id, _, _)] = receive(server)
+    [(routing_id, _, *_)] = receive(server)
     client.close(0)
     until(lambda: server.send(routing_id, b"x") is SendResult.GONE)
     assert server.send(b"\0none", b"x") is SendResult.GONE
@@ -136,9 +137,9 @@ def test_a_client_that_does_not_read_fills_its_pipe_and_nobody_elses(
 ) -> None:
     slow, good = clients.connect(server.endpoints[0], hwm=1), clients.connect(server.endpoints[0])
     slow.send(b"slow")
-    [(slow_id, _, _)] = receive(server)
+    [(slow_id, _, *_)] = receive(server)
     good.send(b"good")
-    [(good_id, _, _)] = receive(server)
+    [(good_id, _, *_)] = receive(server)
     # Far more than the pipe and the buffers of both kernels hold.
     sent = (server.send(slow_id, bytes(50_000)) for _ in range(20_000))
     assert SendResult.FULL in sent
@@ -162,7 +163,7 @@ def test_it_also_listens_on_ipc(clients: Clients, tmp_path: Path) -> None:
     urls = ["tcp://127.0.0.1:0", f"ipc://{tmp_path}/native"]
     server = ZmqClientSocket(clients.context, urls, frame_bytes_max=FRAME_BYTES_MAX)
     clients.connect(urls[1]).send(b"local")
-    [(_, frame, _)] = receive(server)
+    [(_, frame, *_)] = receive(server)
     assert frame == b"local"
     server.close()
 
@@ -179,3 +180,25 @@ def test_tcp_finds_dead_clients_because_a_heartbeat_could_abort_libzmq(
     assert server.inbox.getsockopt(zmq.HEARTBEAT_IVL) == 0
     assert server.inbox.getsockopt(zmq.TCP_KEEPALIVE) == 1
     assert server.inbox.getsockopt(zmq.TCP_MAXRT) > 0
+
+
+def test_a_closed_connection_is_reported_after_its_last_message(
+    server: ZmqClientSocket, clients: Clients
+) -> None:
+    client = clients.connect(server.endpoints[0])
+    client.send(pack_frame(FrameType.HELLO, 0))
+    (hello,) = receive(server)
+    assert hello.address == "127.0.0.1"
+    client.send(b"last")
+    client.close(10_000)
+    frames: list[ClientFrame] = []
+    closed: list[bytes] = []
+
+    def is_closed() -> bool:
+        frames.extend(server.receive(1))
+        closed.extend(server.take_closed())
+        return bool(closed)
+
+    until(is_closed)
+    assert ([each.frame for each in frames], closed) == ([b"last"], [hello.routing_id])
+    assert not server.has_closed

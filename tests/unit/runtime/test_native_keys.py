@@ -11,11 +11,12 @@ import pytest
 import structlog.testing
 import zmq
 
+from tests.integration.cluster import wait_until
 from tests.unit.runtime.test_client_socket import receive, until
 from zetcd.errors import ConfigError
 from zetcd.keys.curve import KeyOwner, KeyPair, read_pair, write_keys
 from zetcd.messages.client import FrameType, pack_frame
-from zetcd.runtime.client_socket import ZmqClientSocket
+from zetcd.runtime.client_socket import ClientFrame, SendResult, ZmqClientSocket
 from zetcd.runtime.native_keys import NativeKeys
 
 HELLO = pack_frame(FrameType.HELLO, 0)
@@ -181,3 +182,34 @@ def test_a_port_that_is_taken_leaves_nothing_open(tmp_path: Path) -> None:
             ZmqClientSocket(other, taken, frame_bytes_max=1000, keys=port.keys)
         # Would wait for a socket that is open.
         other.term()
+
+
+def test_the_routing_id_of_a_closed_connection_serves_no_other_one(tmp_path: Path) -> None:
+    def connect(pair: KeyPair, frame: bytes) -> zmq.Socket[bytes]:
+        socket = port.context.socket(zmq.DEALER)
+        port.clients.append(socket)
+        socket.curve_serverkey, socket.curve_publickey = port.pair.public, pair.public
+        socket.curve_secretkey, socket.routing_id = pair.secret, b"\0same"
+        socket.connect(port.socket.endpoints[0])
+        socket.send(frame)
+        return socket
+
+    def read() -> list[ClientFrame]:
+        frames.extend(port.socket.receive(10))
+        return frames
+
+    frames: list[ClientFrame] = []
+    with opened(tmp_path) as port:
+        first, second = port.allow("first"), port.allow("second")
+        owner = connect(first, HELLO)
+        wait_until(lambda: bool(read()), "the HELLO arrives")
+        assert frames.pop().address == "127.0.0.1"
+        owner.close(0)
+        wait_until(lambda: not read() and port.socket.has_closed, "the close is noticed")
+        other = connect(second, b"a request")
+        # It is identified once ZeroMQ has let go of the old connection, and ignored from then on.
+        for _ in range(50):
+            assert read() == []
+            assert port.socket.send(b"\0same", b"an event") is SendResult.GONE
+            assert not other.poll(10)
+        assert port.socket.take_closed() == [b"\0same"]

@@ -1,4 +1,4 @@
-"""Responsible for bringing the lines of a gateway's audit log to the actor that writes them."""
+"""Brings the lines of a gateway's audit log to the actor that writes them."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import structlog
 from zetcd.actors.actor import AUDIT
 from zetcd.config import Config
 from zetcd.gateway.audit.audit import Audit
+from zetcd.gateway.audit.backlog import Backlog
 from zetcd.messages.node import AuditLines
 from zetcd.runtime.mailbox import Mailbox
 
@@ -23,6 +24,10 @@ def audit_of(config: Config) -> Audit | None:
         read_share=config.audit.read_share,
         random=random.random,
         wall_seconds=time.time,
+        backlog=Backlog(
+            refusal_bytes_per_second=config.audit.refusal_bytes_per_second,
+            is_required=config.audit.required,
+        ),
     )
 
 
@@ -40,13 +45,13 @@ class AuditFeed:
         """Send what is due; ``is_last``: all that there is, since the gateway ends."""
         audit = self._audit
         self._send(audit.take(now, is_last=is_last))
-        if audit.lost_count and not self._has_told:
+        if audit.backlog.lost_count and not self._has_told:
             self._has_told = True
             self._log.error("lines of the audit log are lost: they are not written fast enough")
 
     def again(self) -> None:
         """Send to a new process what the old one may not have written."""
-        self._send(self._audit.unwritten())
+        self._send(self._audit.backlog.unwritten())
 
     def _send(self, batch: AuditLines | None) -> None:
         if batch is not None:

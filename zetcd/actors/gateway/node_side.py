@@ -22,6 +22,7 @@ from zetcd.config import Config
 from zetcd.errors import NotCapable
 from zetcd.gateway.gateway import Gateway, ToWatch
 from zetcd.gateway.options import GatewayOptions
+from zetcd.gateway.pending import Credentials
 from zetcd.gateway.service import ToApply, ToRaft
 from zetcd.keys.encryption import read_keys
 from zetcd.membership import is_started
@@ -148,6 +149,7 @@ class GatewayActor(Actor, Generic[G]):
         self._config = config = setting.config
         self._core = core
         self._slow_log = SlowRequestLog(config, remote_of)
+        core.service.failures.origin_of = self.origin_of
         self._audit_feed: AuditFeed | None = None
         audit = core.service.audit
         if audit is not None:
@@ -162,7 +164,7 @@ class GatewayActor(Actor, Generic[G]):
         self._serves_clients = False
         self._stop_at = float("inf")
 
-    def origin_of(self, request_id: int) -> tuple[str, str]:
+    def origin_of(self, request_id: int, credentials: Credentials) -> tuple[str, str]:
         """Return the protocol of an open request and the address of its client; empty = not known."""
         raise NotImplementedError
 
@@ -294,6 +296,11 @@ class GatewayActor(Actor, Generic[G]):
         self.is_draining = True
         self._stop_at = now + request.drain_seconds * _DRAIN_SHARE
         self._core.service.drain()
+
+    def report(self, now: float) -> None:
+        """Also notice keys of tokens that were withdrawn, even if no client sends a token."""
+        self._core.service.guard.follow_keys()
+        super().report(now)
 
     def figures(self) -> tuple[Figure, ...]:
         """Return requests, reads and proposals for /metrics."""

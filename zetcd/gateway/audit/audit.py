@@ -1,7 +1,7 @@
-"""Responsible for the audit log of one gateway: which requests get a line, and the lines that are not written yet.
+"""Decides which requests of one gateway get a line in the audit log, and makes the lines.
 
-Another process writes them, since a disk may take its time. It has one batch at a time. What collects meanwhile is
-bounded: lines beyond that are lost, and counted. Requests never wait.
+Another process writes them, since a disk may take its time. Requests never wait for it: `backlog` drops lines when it
+is full. With ``audit.required`` it drops none but refusals, and requests are refused instead.
 """
 
 from __future__ import annotations
@@ -12,36 +12,34 @@ from typing import Final
 
 import msgspec
 
-from zetcd.errors import Code, ZetcdError
+from zetcd.errors import CannotAudit, Code, ZetcdError
+from zetcd.gateway.audit.backlog import Backlog, LineClass
 from zetcd.gateway.audit.lines import described, has_written, is_read, is_vital, text_of
+from zetcd.gateway.auth.failure_log import no_origin, no_user
 from zetcd.gateway.auth.guard import Verdict
-from zetcd.gateway.pending import INSIDE, Credentials, Pending
+from zetcd.gateway.pending import INSIDE, NOTHING, Credentials, Pending
 from zetcd.gateway.request_kinds import Audited, kinds_with
-from zetcd.messages.auth import Caller
+from zetcd.messages.auth import AuthenticateRequest, Caller
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, UnaryResponse
+from zetcd.messages.cluster import StatusRequest
 from zetcd.messages.codec import UnionDecoder, decoder_of
+from zetcd.messages.lease import LeaseKeepAliveRequest
 from zetcd.messages.node import AuditLines
 from zetcd.messages.watch import WatchCreateRequest
 
-#: Bytes of lines that may wait; as many again for log-ins and changes of users, members and alarms.
-WAITING_BYTES_MAX: Final = 4 * 1024 * 1024
-#: A batch is sent when it is this large, or this old.
-_BATCH_BYTES: Final = 256 * 1024
-_BATCH_SECONDS: Final = 0.2
+#: Omitted refusals are counted in a line at most this often.
+_OMITTED_SECONDS: Final = 10.0
+#: After these, a proposed request may still have been executed.
+_UNKNOWN_OUTCOMES: Final = (Code.CANCELED, Code.DEADLINE_EXCEEDED, Code.UNAVAILABLE, Code.UNKNOWN)
+#: Served while required lines cannot be written: leases must not expire for that, and the operator needs the status.
+_NEVER_REFUSED: Final = frozenset({LeaseKeepAliveRequest, StatusRequest})
+_BLOCKED: Final = "audit.required is set, and audit.file cannot be written, or not fast enough"
 
 _WRITES: Final = kinds_with(Audited.WRITE)
 _decode_response: Final = UnionDecoder(UnaryResponse).decode
 _decode_error: Final = decoder_of(ErrorBody).decode
 _encode: Final = msgspec.json.Encoder().encode
-
-
-def _not_known(_request_id: int) -> tuple[str, str]:
-    return "", ""
-
-
-def _nobody(_token: str) -> str:
-    return ""
 
 
 class Audit:
@@ -54,6 +52,7 @@ class Audit:
         read_share: float,
         random: Callable[[], float],
         wall_seconds: Callable[[], float],
+        backlog: Backlog | None = None,
     ) -> None:
         """Start without lines.
 
@@ -62,24 +61,31 @@ class Audit:
             read_share: of successful reads, the part that gets a line.
             random: returns a number from 0 to 1, exclusive.
             wall_seconds: Unix time.
+            backlog: takes the lines; None = one without a rate.
         """
         self._member = member
         self._read_share = read_share
         self._random = random
         self._wall_seconds = wall_seconds
         #: Returns the protocol of a request and the address of its client; empty = not known.
-        self.origin_of: Callable[[int], tuple[str, str]] = _not_known
+        self.origin_of: Callable[[int, Credentials], tuple[str, str]] = no_origin
         #: Returns whose token it is; for requests that end before they are admitted.
-        self.user_of: Callable[[str], str] = _nobody
-        self._lines: list[bytes] = []
-        self._waiting_bytes = 0
-        self._due_at = 0.0
-        #: Sent, and not confirmed.
-        self._sent: AuditLines | None = None
-        #: For want of room.
-        self.lost_count = 0
+        self.user_of: Callable[[str], str] = no_user
+        self.backlog = backlog or Backlog()
+        #: Omitted refusals that a line has counted, and when the next such line may be made.
+        self._omitted_count = 0
+        self._omitted_at = 0.0
 
     # --- requests ---------------------------------------------------------------------------------
+
+    def admit(self, request: Message) -> None:
+        """Refuse a request that needs a line; for while the backlog is blocked.
+
+        Raises:
+            CannotAudit: it needs one.
+        """
+        if type(request) not in _NEVER_REFUSED and (self._read_share >= 1 or not is_read(request)):
+            raise CannotAudit(_BLOCKED)
 
     def answered(self, pending: Pending, response: Message) -> None:
         """Note a request that has succeeded."""
@@ -120,10 +126,10 @@ class Audit:
             error: why it was refused.
         """
         call, credentials, request = asked
-        line = self._begun(call, credentials, None) | described(request)
-        line["request"] = method.rpartition("/")[2]
-        self._end(line, error.code, error.text)
-        self._add(line, is_vital=False)
+        if self.backlog.reserve(LineClass.REFUSAL):
+            line = self._begun(call, credentials, None) | described(request, is_brief=True)
+            line["request"] = method.rpartition("/")[2]
+            self._add(LineClass.REFUSAL, line, error.code, error.text)
 
     def judged(
         self,
@@ -131,23 +137,25 @@ class Audit:
         then: Verdict,
         verdict: Caller | ZetcdError,
     ) -> None:
-        """Note whether somebody may watch, then pass the verdict on.
+        """Note whether a client may watch, then pass the verdict on.
 
         Args:
             asked: the id of the call, who called, and for what.
             then: takes the verdict.
-            verdict: as of `Guard.ask`.
+            verdict: as of `Guard.ask`; a refusal takes its place if the watch cannot be recorded.
         """
         call, credentials, request = asked
         if type(request) is WatchCreateRequest:
-            caller, code, text = None, Code.OK, ""
+            if self.backlog.is_blocked and isinstance(verdict, Caller):
+                verdict = CannotAudit(_BLOCKED)
+            kind, caller, code, text = LineClass.ACCESS, None, Code.OK, ""
             if isinstance(verdict, ZetcdError):
-                code, text = verdict.code, verdict.text
+                kind, code, text = LineClass.REFUSAL, verdict.code, verdict.text
             else:
                 caller = verdict
-            line = self._begun(call, credentials, caller) | described(request)
-            self._end(line, code, text)
-            self._add(line, is_vital=False)
+            if self.backlog.reserve(kind):
+                line = self._begun(call, credentials, caller) | described(request)
+                self._add(kind, line, code, text)
         then(verdict)
 
     def _note(
@@ -155,62 +163,66 @@ class Audit:
     ) -> None:
         if pending.credentials is INSIDE:
             return
-        request = pending.request
+        request, kind = pending.request, _class_of(pending, code)
+        if not self.backlog.reserve(kind):
+            return
         line = self._begun(pending.request_id, pending.credentials, pending.caller)
-        line |= described(request, response)
-        self._end(line, code, text)
+        line |= described(request, response, is_brief=kind > LineClass.CHANGE)
+        revision = 0
         if response is not None and has_written(request, response):
-            line["revision"] = response.header.revision  # type: ignore[attr-defined]
-        self._add(line, is_vital=is_vital(request))
+            revision = response.header.revision  # type: ignore[attr-defined]
+        self._add(kind, line, code, text, revision)
 
     def _begun(
         self, request_id: int, credentials: Credentials, caller: Caller | None
     ) -> dict[str, object]:
-        moment = datetime.fromtimestamp(self._wall_seconds(), UTC)
-        protocol, address = self.origin_of(request_id)
+        protocol, address = self.origin_of(request_id, credentials)
         user = caller.user if caller is not None else self.user_of(credentials.token)
         return {
-            "ts": moment.isoformat(timespec="milliseconds").replace("+00:00", "Z"),
+            "ts": self._timestamp(),
             "member": self._member,
             "protocol": protocol,
             "client": address,
             "user": text_of((user or credentials.common_name).encode()),
         }
 
-    @staticmethod
-    def _end(line: dict[str, object], code: Code = Code.OK, text: str = "") -> None:
-        line["result"] = "ok" if code is Code.OK else code.name
-        if text:
-            line["error"] = text
+    def _timestamp(self) -> str:
+        moment = datetime.fromtimestamp(self._wall_seconds(), UTC)
+        return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
     # --- lines --------------------------------------------------------------------------------------
 
-    def _add(self, line: dict[str, object], *, is_vital: bool) -> None:
-        room = WAITING_BYTES_MAX * 2 if is_vital else WAITING_BYTES_MAX
-        if self._waiting_bytes >= room:
-            self.lost_count += 1
-            return
-        octets = _encode(line)
-        self._lines.append(octets)
-        self._waiting_bytes += len(octets) + 1
+    def _add(
+        self, kind: LineClass, line: dict[str, object], code: Code, text: str, revision: int = 0
+    ) -> None:
+        line["result"] = "ok" if code is Code.OK else code.name
+        if text:
+            line["error"] = text
+        if revision:
+            line["revision"] = revision
+        self.backlog.add(kind, _encode(line))
 
     def take(self, now: float, *, is_last: bool = False) -> AuditLines | None:
         """Return the next batch, if it is time for one; ``is_last``: all that there is."""
-        if not self._lines or not (is_last or self._is_due(now)):
-            return None
-        self._due_at = now + _BATCH_SECONDS
-        self._sent = AuditLines(len(self._lines), b"\n".join([*self._lines, b""]))
-        self._lines, self._waiting_bytes = [], 0
-        return self._sent
+        count = self.backlog.omitted_count - self._omitted_count
+        if count and (is_last or now >= self._omitted_at):
+            self._omitted_count, self._omitted_at = (
+                self.backlog.omitted_count,
+                now + _OMITTED_SECONDS,
+            )
+            if self.backlog.reserve(LineClass.ACCESS):
+                line = self._begun(0, NOTHING, None) | {
+                    "request": "OmittedRefusals",
+                    "count": count,
+                }
+                self._add(LineClass.ACCESS, line, Code.RESOURCE_EXHAUSTED, "")
+        return self.backlog.take(now, is_last=is_last)
 
-    def _is_due(self, now: float) -> bool:
-        is_full = self._waiting_bytes >= _BATCH_BYTES
-        return self._sent is None and (is_full or now >= self._due_at)
 
-    def written(self) -> None:
-        """Note that the batch has been dealt with."""
-        self._sent = None
-
-    def unwritten(self) -> AuditLines | None:
-        """Return the batch that nobody has confirmed, for a new process that writes."""
-        return self._sent
+def _class_of(pending: Pending, code: Code) -> LineClass:
+    request = pending.request
+    if code is not Code.OK and not (pending.is_proposed and code in _UNKNOWN_OUTCOMES):
+        return LineClass.VITAL_REFUSAL if is_vital(request) else LineClass.REFUSAL
+    if type(request) is AuthenticateRequest or is_read(request):
+        return LineClass.ACCESS
+    return LineClass.ADMIN_CHANGE if is_vital(request) else LineClass.CHANGE

@@ -1,4 +1,4 @@
-"""Responsible for what a line of the audit log says of a request: which keys, users or members, and what came of it.
+"""Describes a request for the audit log: which keys, users or members, and what came of it.
 
 Only the fields named here are ever shown, so values, passwords, hashes and tokens cannot be.
 
@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from enum import IntEnum
+from itertools import islice
 from typing import Final
 
 from zetcd.gateway.request_kinds import Audited, kinds_with
@@ -60,6 +61,11 @@ from zetcd.messages.lease import (
 from zetcd.messages.limits import ExtendedLimitSetRequest, Limit, LimitSetRequest
 from zetcd.messages.watch import WatchCreateRequest
 from zetcd.mvcc.validation import is_read_only
+
+#: Bytes of a key or name that are shown.
+FIELD_BYTES_MAX: Final = 1024
+#: Operations of a transaction that changed nothing, and URLs, that are shown.
+ITEMS_MAX: Final = 8
 
 _RANGE: Final = ("key", "range_end")
 _LEASE: Final = ("id:lease",)
@@ -134,27 +140,38 @@ def is_vital(request: Message) -> bool:
     return type(request) in _VITAL
 
 
-def text_of(octets: bytes) -> str:
-    r"""Return octets as text from which they can be told: what is no text is ``\xNN``, a backslash is doubled."""
-    text = octets.replace(b"\\", b"\\\\").decode("utf-8", "backslashreplace")
+def text_of(content: bytes) -> str:
+    r"""Return bytes as unambiguous text: what is no text is ``\xNN``, a backslash is doubled, a cut is ``\...``."""
+    if len(content) > FIELD_BYTES_MAX:
+        return f"{text_of(content[:FIELD_BYTES_MAX])}\\...({len(content)} bytes)"
+    text = content.replace(b"\\", b"\\\\").decode("utf-8", "backslashreplace")
     if text.isprintable():
         return text
     return "".join([each if each.isprintable() else _escaped(each) for each in text])
 
 
 def _escaped(character: str) -> str:
-    return "".join([f"\\x{octet:02x}" for octet in character.encode()])
+    return "".join([f"\\x{byte:02x}" for byte in character.encode()])
 
 
-def described(request: Message, response: Message | None = None) -> dict[str, object]:
-    """Return what a line says of a request; a transaction with a response shows what was executed."""
+def described(
+    request: Message, response: Message | None = None, *, is_brief: bool = False
+) -> dict[str, object]:
+    """Return what a line says of a request; a transaction with a response shows what was executed.
+
+    With ``is_brief``, only the first operations of a transaction are shown.
+    """
     if type(request) is ExtendedLimitSetRequest:
         request = LimitSetRequest(request.limit)
     line: dict[str, object] = {"request": type(request).__name__.removesuffix("Request")}
     if type(request) is TxnRequest:
         if type(response) is TxnResponse:
             line["succeeded"] = response.succeeded
-        line["operations"] = [described(each) for each in _operations(request, response)]
+        operations = _operations(request, response)
+        shown = islice(operations, ITEMS_MAX if is_brief else None)
+        line["operations"] = [described(each) for each in shown]
+        if next(operations, None) is not None:
+            line["has_more_operations"] = True
         return line
     _describe(request, line)
     if type(request) is RoleGrantPermissionRequest and request.permission is not None:
@@ -179,7 +196,7 @@ def _shown(name: str, value: object) -> object:
     if isinstance(value, str):
         return text_of(value.encode())
     if isinstance(value, tuple):
-        return [text_of(str(each).encode()) for each in value]
+        return [text_of(str(each).encode()) for each in value[:ITEMS_MAX]]
     return f"{value:x}" if name in _HEXADECIMAL else value
 
 

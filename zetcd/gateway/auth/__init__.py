@@ -2,6 +2,7 @@
 
 Files
     identity, simple_tokens, logins        who the caller is
+    failure_log                            logs wrong passwords and invalid tokens
     guard, admission                       permissions
     limits, limit_accounts, written_bytes  limits of users and prefixes
     user_answers                           answers about users and roles

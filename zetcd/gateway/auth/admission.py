@@ -55,6 +55,7 @@ class Admission:
         self.identity = Identity(options.tokens, options.wall_seconds)
         self.guard = Guard(self.identity, self._confirm)
         self.limits = Limits(self.identity, self.guard, replies)
+        options.failures.user_of = self.identity.user_of
         if options.audit is not None:
             options.audit.user_of = self.identity.user_of
         #: Whether a leader can say what is committed.
@@ -80,7 +81,21 @@ class Admission:
             then = partial(audit.judged, (call, credentials, request), then)
         if self.limits.is_active and type(request) is WatchCreateRequest:
             then = partial(self._limit_watch, request, now, then)
+        if self.identity.is_enabled:
+            then = partial(self._log_refusal, call, credentials, now, then)
         self.guard.ask(credentials, request, now, then)
+
+    def _log_refusal(
+        self,
+        call: int,
+        credentials: Credentials,
+        now: float,
+        then: Verdict,
+        verdict: Caller | ZetcdError,
+    ) -> None:
+        if isinstance(verdict, ZetcdError):
+            self._options.failures.refused(call, credentials, verdict, now)
+        then(verdict)
 
     def _limit_watch(
         self, request: WatchCreateRequest, now: float, then: Verdict, verdict: Caller | ZetcdError

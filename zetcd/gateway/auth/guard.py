@@ -111,6 +111,11 @@ class Guard:
             with self._backend.read() as transaction:
                 self.look(transaction)
 
+    def follow_keys(self) -> None:
+        """Have long-running calls authorized again if a key of tokens was withdrawn."""
+        if self._identity.follow_keys():
+            self.has_changed = True
+
     # --- requests ---------------------------------------------------------------------------------
 
     def must_ask(self, request: Message) -> bool:
@@ -208,6 +213,10 @@ class Guard:
         try:
             if caller is ANONYMOUS:
                 caller = self.caller_of(credentials, now)
+            elif self._identity.is_enabled and self._identity.is_withdrawn(
+                credentials.token, caller.user
+            ):
+                return InvalidAuthToken("its key was withdrawn")
             self._judge(caller, request)
         except ZetcdError as refusal:
             return refusal

@@ -69,6 +69,9 @@ class Identity:
         #: By text. When the first is full it becomes the second, whose tokens come back when they are used.
         self._known: dict[str, _Known] = {}
         self._known_before: dict[str, _Known] = {}
+        self._withdrawals = 0
+        #: By token, `Tokens.signed_user` since the last withdrawal.
+        self._signed_users: dict[str, str] = {}
 
     def set_backend(self, backend: Backend | None) -> None:
         """Look users up in this store from now on; None: there is none, nobody is known."""
@@ -111,6 +114,25 @@ class Identity:
         if self._backend is None:
             return None
         return Caller(common_name, self._revision) if common_name else ANONYMOUS
+
+    def follow_keys(self) -> bool:
+        """Return whether a key of tokens was withdrawn since the last call; every token is then verified again."""
+        withdrawals = 0 if self._tokens is None else self._tokens.withdrawals()
+        if withdrawals == self._withdrawals:
+            return False
+        self._withdrawals = withdrawals
+        self._known_before, self._known, self._signed_users = self._known, {}, {}
+        return True
+
+    def is_withdrawn(self, token: str, user: str) -> bool:
+        """Whether a withdrawal has left the token of a running call without a signature for its user."""
+        if not token or not self._withdrawals or self._tokens is None:
+            return False
+        if token not in self._signed_users:
+            if len(self._signed_users) >= _KNOWN_MAX:
+                self._signed_users = {}
+            self._signed_users[token] = self._tokens.signed_user(token)
+        return self._signed_users[token] != user
 
     def user_of(self, token: str) -> str:
         """Return whose token it was when it was last found good here; empty: it never was. Proves nothing."""

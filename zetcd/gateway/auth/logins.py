@@ -1,4 +1,4 @@
-"""Responsible for whatever needs a password looked at or hashed; that takes long, so another actor does it.
+"""Handles the requests that need a password checked or hashed; that takes long, so another actor does it.
 
     log-in          password and stored hash → password actor → a token, or AuthFailed
     new password    password → password actor → its hash takes its place, and the request goes on
@@ -15,6 +15,7 @@ from typing import Final, NamedTuple, cast
 
 from msgspec.structs import replace
 
+from zetcd.auth.users import NAME_BYTES_MAX
 from zetcd.errors import (
     AuthFailed,
     AuthNotEnabled,
@@ -37,6 +38,13 @@ from zetcd.messages.node import PasswordCheck, PasswordChecked, PasswordHash, Pa
 
 #: bcrypt looks at no more.
 PASSWORD_BYTES_MAX: Final = 72
+#: A login waits this long for its turn, unless its client gives up earlier. As in etcd, the time-out of other
+#: requests does not apply: when a cluster comes back, all clients log in at once.
+LOGIN_SECONDS_MAX: Final = 60.0
+
+
+def _no_host(_pending: Pending) -> str:
+    return ""
 
 
 class _Waiting(NamedTuple):
@@ -58,6 +66,7 @@ class Logins:
         header: Callable[[], ResponseHeader],
         *,
         password_length_min: int = 0,
+        host_of: Callable[[Pending], str] = _no_host,
     ) -> None:
         """Start with nothing to do.
 
@@ -66,7 +75,9 @@ class Logins:
             replies: takes answers.
             header: makes that of an answer.
             password_length_min: characters of a new password.
+            host_of: returns the address of a request's client.
         """
+        self._host_of = host_of
         self._password_length_min = password_length_min
         self._identity = identity
         self._replies = replies
@@ -92,8 +103,12 @@ class Logins:
         if not state.is_enabled:
             raise AuthNotEnabled
         stored = b"" if user is None or user.no_password else user.password_hash
+        patience = min(pending.client_deadline or float("inf"), pending.started + LOGIN_SECONDS_MAX)
+        pending.deadline = max(pending.deadline, patience)
+        # What is cut off changes no result, and would fill the queue with megabytes.
+        name, password = request.name[: NAME_BYTES_MAX + 1], request.password[:PASSWORD_BYTES_MAX]
         question = PasswordCheck(
-            self._next_id(), request.name, request.password, stored, pending.deadline
+            self._next_id(), name, password, stored, pending.deadline, self._host_of(pending)
         )
         self._ask(_Waiting(pending, question))
 

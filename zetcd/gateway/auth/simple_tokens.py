@@ -1,4 +1,4 @@
-"""Responsible for the tokens of ``auth-token = "simple"``: whose key the store keeps, valid at every member."""
+"""The tokens of ``auth-token = "simple"``: the store keeps their key, so every member accepts them."""
 
 from __future__ import annotations
 
@@ -55,3 +55,11 @@ class SimpleTokens:
             raise InvalidAuthToken
         expires_at = token.issued_at + self._ttl_seconds
         return Proof(Caller(token.user, token.auth_revision), expires_at, self._ttl_seconds)
+
+    def withdrawals(self) -> int:
+        """See `Tokens.withdrawals`; the key changes only while authentication is off."""
+        return 0
+
+    def signed_user(self, text: str) -> str:
+        """See `Tokens.signed_user`; nothing is ever withdrawn."""
+        raise NotImplementedError

@@ -138,7 +138,7 @@ class EtcdGateway(Gateway):
         self._calls = SplitTransport(self.transport, self.http)
         self._responses = Responses(options.cluster_id, options.node_id)
         slow_requests = SlowRequests(options.slow_request_seconds)
-        self._replies = EtcdReplies(self._calls, slow_requests, options.audit)
+        self._replies = EtcdReplies(self._calls, slow_requests, options.audit, options.failures)
         self._replies.on_defect = self._fail_call
         self._replies.call_of = self.call_of
         super().__init__(Service(options, self._replies, awaits_leader=True), slow_requests)

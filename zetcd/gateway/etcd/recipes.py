@@ -26,7 +26,7 @@ from zetcd.gateway.etcd.replies import Asker, EtcdReplies
 from zetcd.gateway.etcd.statuses import status_of
 from zetcd.gateway.etcd.watch_calls import Judge, WatchCalls
 from zetcd.gateway.etcd.watch_responses import WatchBody
-from zetcd.gateway.pending import Credentials, Pending
+from zetcd.gateway.pending import Credentials, Pending, ProvenUser
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
 from zetcd.messages.codec import decoder_of
@@ -85,6 +85,8 @@ class _Run:
     credentials: Credentials
     #: When the caller gives up; None = it has not said.
     deadline: float | None
+    #: The user that an earlier step was made for; empty: none.
+    user: str = ""
     #: What it waits for.
     request_id: int = 0
     session_id: int = 0
@@ -190,7 +192,9 @@ class Recipes:
         if run.session_id:
             self._unlisten(run)
         if run.context.undo is not None:
-            self._submit(self._replies.inner_id(), run.context.undo, self, run.credentials)
+            # The call may have ended because its token has expired.
+            credentials = ProvenUser(run.user) if run.user else run.credentials
+            self._submit(self._replies.inner_id(), run.context.undo, self, credentials)
             run.context.undo = None
 
     # --- requests -----------------------------------------------------------------------------------
@@ -199,6 +203,8 @@ class Recipes:
         """Go on with the response."""
         run = self._by_request.pop(pending.request_id, None)
         if run is not None:
+            if pending.caller is not None:
+                run.user = pending.caller.user
             self._resume(run, response)
 
     def call_of(self, request_id: int) -> int:

@@ -14,6 +14,7 @@ import msgspec
 from zetcd.errors import ZetcdError
 from zetcd.gateway.audit.audit import Audit
 from zetcd.gateway.audit.slow_requests import SlowRequests
+from zetcd.gateway.auth.failure_log import FailureLog
 from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.statuses import error_of_body
 from zetcd.gateway.pending import Pending
@@ -60,10 +61,12 @@ class EtcdReplies:
         transport: CallTransport,
         slow: SlowRequests | None = None,
         audit: Audit | None = None,
+        failures: FailureLog | None = None,
     ) -> None:
         """Start without requests; ``transport`` knows which clients read."""
         self._slow = slow or SlowRequests()
         self._audit = audit
+        self._failures = failures or FailureLog()
         #: Of the turn; monotonic seconds.
         self.now = 0.0
         self._transport = transport
@@ -149,6 +152,7 @@ class EtcdReplies:
         self.errors_count += 1
         token = self.call_of(pending.request_id)
         try:
+            self._failures.failed(pending, error, self.now)
             if self._audit is not None:
                 self._audit.failed(pending, error)
             cast(Asker, pending.owner).failed(pending, error)

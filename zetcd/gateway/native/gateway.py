@@ -121,7 +121,9 @@ class NativeGateway(Gateway):
         self._options = options
         self._sessions: dict[bytes, Session] = {}
         slow_requests = SlowRequests(options.slow_request_seconds)
-        self._replies = NativeReplies(self._sessions, slow_requests, options.audit)
+        self._replies = NativeReplies(
+            self._sessions, slow_requests, options.audit, options.failures
+        )
         super().__init__(Service(options, self._replies), slow_requests)
         self._watch = WatchRouter(options, self._replies)
         self.service.limits.watches = self._watches
@@ -456,6 +458,17 @@ class NativeGateway(Gateway):
         )
         if session is not None:
             self._dismiss(session, "watch is overloaded")
+
+    def set_address(self, routing_id: bytes, address: str) -> None:
+        """Note where the client of a new session is."""
+        session = self._sessions.get(routing_id)
+        if session is not None:
+            session.address = address
+
+    def connection_closed(self, routing_id: bytes) -> None:
+        """End the session of a connection that is gone: another one could claim its routing id."""
+        self._farewells.pop(routing_id, None)
+        self._drop(routing_id)
 
     def withdraw_keys(self, keys: set[bytes]) -> None:
         """End the sessions of clients with these public keys."""

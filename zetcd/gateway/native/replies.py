@@ -10,6 +10,7 @@ import msgspec
 from zetcd.errors import ZetcdError
 from zetcd.gateway.audit.audit import Audit
 from zetcd.gateway.audit.slow_requests import SlowRequests
+from zetcd.gateway.auth.failure_log import FailureLog
 from zetcd.gateway.native.session import Session
 from zetcd.gateway.pending import Pending
 from zetcd.messages.auth import AuthenticateResponse
@@ -56,11 +57,13 @@ class NativeReplies:
         sessions: dict[bytes, Session],
         slow: SlowRequests | None = None,
         audit: Audit | None = None,
+        failures: FailureLog | None = None,
     ) -> None:
         """Start without frames; ``sessions`` is the gateway's table, by routing id."""
         self._sessions = sessions
         self._slow = slow or SlowRequests()
         self._audit = audit
+        self._failures = failures or FailureLog()
         #: Of the turn; monotonic seconds.
         self.now = 0.0
         #: (routing id, frame), in the order in which they must leave.
@@ -149,6 +152,7 @@ class NativeReplies:
             routing_id = self._close(pending)
             self.errors_count += 1
             self.frames.append((routing_id, error_frame(pending.request_id, error)))
+            self._failures.failed(pending, error, self.now)
             if self._audit is not None:
                 self._audit.failed(pending, error)
             if self.now - pending.started > self._slow.seconds_max:

@@ -1,4 +1,4 @@
-"""Responsible for what the gateway remembers of one connected client."""
+"""What the gateway remembers of one connected client."""
 
 from __future__ import annotations
 
@@ -27,6 +27,7 @@ class Session:
     """
 
     __slots__ = (
+        "address",
         "caller",
         "client",
         "held",
@@ -60,8 +61,10 @@ class Session:
         self.session_id = session_id
         #: What the client calls itself; for logs only.
         self.client = client
-        #: Whose key encrypts the connection; None = it is in clear.
+        #: Whose key encrypts the connection; None = it is unencrypted.
         self.owner = owner
+        #: Of the client, without a port; empty = not known.
+        self.address = ""
         self.is_open = True
         #: Of who has logged in; empty: nobody.
         self.token = ""

@@ -5,6 +5,7 @@ How it works
     that all processes share. `figures` measures their resources, and `activity` whether they work.
     `stop_signals` catches SIGTERM and SIGINT.
     `service_notify` tells systemd that a node is ready.
+    `workers` runs bcrypt on several cores.
     `core_files` keeps the memory of a crashed process off the disk.
 
 Not implemented

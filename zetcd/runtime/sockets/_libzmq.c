@@ -11,8 +11,8 @@
 #include <poll.h>
 #include <string.h>
 
-enum { ZMQ_DONTWAIT = 1, ZMQ_SNDMORE = 2, ZMQ_FD = 14, ZMQ_EVENTS = 15, ZMQ_POLLIN = 1 };
-enum { PARTS_MAX = 3, SOCKETS_MAX = 16 };
+enum { ZMQ_DONTWAIT = 1, ZMQ_SNDMORE = 2, ZMQ_FD = 14, ZMQ_EVENTS = 15, ZMQ_POLLIN = 1, ZMQ_SRCFD = 2 };
+enum { PARTS_MAX = 3, SOCKETS_MAX = 16, NO_KIND = -1 };
 
 typedef union {
     unsigned char bytes[64];
@@ -27,6 +27,8 @@ static struct {
     void *(*msg_data)(zmq_msg_t *);
     size_t (*msg_size)(const zmq_msg_t *);
     int (*msg_more)(const zmq_msg_t *);
+    int (*msg_get)(const zmq_msg_t *, int);
+    const char *(*msg_gets)(const zmq_msg_t *, const char *);
     int (*msg_recv)(zmq_msg_t *, void *, int);
     int (*msg_send)(zmq_msg_t *, void *, int);
 } zmq;
@@ -75,8 +77,15 @@ static int append_new(PyObject *list, PyObject *item) {
     return result;
 }
 
+/* Appends the descriptor and the peer's address of a frame's connection. */
+static int append_origin(PyObject *parts, const zmq_msg_t *frame) {
+    const char *address = zmq.msg_gets(frame, "Peer-Address");
+    if (append_new(parts, PyBytes_FromFormat("%d", zmq.msg_get(frame, ZMQ_SRCFD))) < 0) return -1;
+    return append_new(parts, PyBytes_FromString(address ? address : ""));
+}
+
 /* Appends one message. Returns 1, or 0 if there is none. libzmq has all frames of a message, or none. */
-static int read_message(void *handle, zmq_msg_t *frame, PyObject *messages) {
+static int read_message(void *handle, zmq_msg_t *frame, PyObject *messages, int kind) {
     PyObject *parts = NULL; /* belongs to messages */
     do {
         while (zmq.msg_recv(frame, handle, ZMQ_DONTWAIT) < 0) {
@@ -89,16 +98,19 @@ static int read_message(void *handle, zmq_msg_t *frame, PyObject *messages) {
             if (append_new(parts, PyBytes_FromStringAndSize(zmq.msg_data(frame), size)) < 0) return -1;
         }
     } while (zmq.msg_more(frame));
+    if (kind != NO_KIND && PyList_GET_SIZE(parts) == 2 && zmq.msg_size(frame) > 2 &&
+        ((unsigned char *)zmq.msg_data(frame))[2] == kind && append_origin(parts, frame) < 0)
+        return -1;
     return 1;
 }
 
-static PyObject *read_messages(void *handle, Py_ssize_t limit) {
+static PyObject *read_messages(void *handle, Py_ssize_t limit, int kind) {
     PyObject *messages = PyList_New(0);
     if (messages == NULL || limit <= 0) return messages;
     zmq_msg_t frame;
     zmq.msg_init(&frame);
     int result = 1;
-    while (result > 0 && PyList_GET_SIZE(messages) < limit) result = read_message(handle, &frame, messages);
+    while (result > 0 && PyList_GET_SIZE(messages) < limit) result = read_message(handle, &frame, messages, kind);
     zmq.msg_close(&frame);
     if (result < 0) Py_CLEAR(messages);
     return messages;
@@ -109,7 +121,16 @@ static PyObject *call_receive(PyObject *Py_UNUSED(module), PyObject *arguments) 
     Py_ssize_t limit;
     void *handle;
     if (!PyArg_ParseTuple(arguments, "On", &socket, &limit) || handle_of(socket, &handle) < 0) return NULL;
-    return read_messages(handle, limit);
+    return read_messages(handle, limit, NO_KIND);
+}
+
+static PyObject *call_receive_routed(PyObject *Py_UNUSED(module), PyObject *arguments) {
+    PyObject *socket;
+    Py_ssize_t limit;
+    int kind;
+    void *handle;
+    if (!PyArg_ParseTuple(arguments, "Oni", &socket, &limit, &kind) || handle_of(socket, &handle) < 0) return NULL;
+    return read_messages(handle, limit, kind);
 }
 
 /* --- waiting ------------------------------------------------------------------------------------------------ */
@@ -163,7 +184,7 @@ static PyObject *call_wait(PyObject *Py_UNUSED(module), PyObject *arguments) {
         void *handle;
         int is_due = !are_empty || watched.descriptors[at].revents != 0;
         if (handle_of(PyList_GET_ITEM(inlets, at), &handle) < 0 ||
-            append_new(read, read_messages(handle, is_due ? limit : 0)) < 0)
+            append_new(read, read_messages(handle, is_due ? limit : 0, NO_KIND)) < 0)
             Py_CLEAR(read);
     }
     return read;
@@ -227,7 +248,8 @@ static int find_libzmq(void) {
     void *library = dlopen(PyBytes_AS_STRING(path), RTLD_LAZY | RTLD_NOLOAD);
     Py_DECREF(path);
     if (library && FOUND(getsockopt) && FOUND(msg_init) && FOUND(msg_init_size) && FOUND(msg_close) &&
-        FOUND(msg_data) && FOUND(msg_size) && FOUND(msg_more) && FOUND(msg_recv) && FOUND(msg_send))
+        FOUND(msg_data) && FOUND(msg_size) && FOUND(msg_more) && FOUND(msg_recv) && FOUND(msg_send) &&
+        FOUND(msg_get) && FOUND(msg_gets))
         return 0;
     PyErr_SetString(PyExc_ImportError, "pyzmq does not show the functions of its libzmq");
     return -1;
@@ -235,6 +257,7 @@ static int find_libzmq(void) {
 
 static PyMethodDef methods[] = {
     {"receive", call_receive, METH_VARARGS, NULL},
+    {"receive_routed", call_receive_routed, METH_VARARGS, NULL},
     {"wait", call_wait, METH_VARARGS, NULL},
     {"send", call_send, METH_VARARGS, NULL},
     {"send_routed", call_send_routed, METH_VARARGS, NULL},

@@ -28,6 +28,7 @@ else:
     _chosen = EXTENSION or pyzmq_calls
 
 receive: Final = _chosen.receive
+receive_routed: Final = _chosen.receive_routed
 wait: Final = _chosen.wait
 send: Final = _chosen.send
 send_routed: Final = _chosen.send_routed

@@ -42,6 +42,33 @@ def receive(socket: Socket, limit: int) -> list[Parts]:
     return messages
 
 
+def receive_routed(socket: Socket, limit: int, kind: int) -> list[Parts]:
+    """Receive from a ROUTER as `receive` does, and say where some messages are from.
+
+    A message of a routing id and one frame whose third byte is ``kind`` gets two more parts: see `origin_of`.
+    """
+    messages: list[Parts] = []
+    while len(messages) < limit and has_input(socket):
+        frame = socket.recv(_NOBLOCK, False)
+        parts = [frame.bytes]
+        while frame.more:
+            frame = socket.recv(_NOBLOCK, False)
+            if len(parts) < PARTS_MAX:
+                parts.append(frame.bytes)
+        if len(parts) == 2 and len(parts[1]) > 2 and parts[1][2] == kind:
+            parts += origin_of(frame)
+        messages.append(parts)
+    return messages
+
+
+def origin_of(frame: zmq.Frame) -> Parts:
+    """Return the file descriptor of a frame's connection in digits, and the peer address; -1 and empty: none."""
+    try:
+        return [b"%d" % int(frame.get(zmq.SRCFD)), str(frame.get("Peer-Address")).encode()]
+    except zmq.ZMQError:
+        return [b"-1", b""]
+
+
 def wait(
     inlets: list[Socket], others: list[Socket], limit: int, milliseconds: int, _are_empty: bool
 ) -> list[list[Parts]]:

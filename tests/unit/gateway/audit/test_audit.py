@@ -5,10 +5,14 @@ from __future__ import annotations
 import json
 from typing import Any
 
+import pytest
+
 from tests.unit.gateway.auth.test_guard import ENABLE, SCENE, GuardedStage
 from tests.unit.gateway.auth.test_limits import watch
-from zetcd.errors import AuthFailed, PermissionDenied, Timeout
-from zetcd.gateway.audit.audit import WAITING_BYTES_MAX, Audit
+from zetcd.errors import AuthFailed, CannotAudit, PermissionDenied, Timeout
+from zetcd.gateway.audit.audit import Audit
+from zetcd.gateway.audit.backlog import BURST_SECONDS, STALLED_SECONDS, WAITING_BYTES_MAX, Backlog
+from zetcd.gateway.audit.lines import FIELD_BYTES_MAX, ITEMS_MAX
 from zetcd.gateway.pending import INSIDE, Pending
 from zetcd.messages.auth import AuthDisableRequest, AuthenticateRequest, Caller
 from zetcd.messages.base import Message
@@ -20,7 +24,9 @@ from zetcd.messages.kv import (
     RangeRequest,
     RangeResponse,
     ResponseHeader,
+    TxnRequest,
 )
+from zetcd.messages.lease import LeaseKeepAliveRequest
 from zetcd.messages.limits import Limit, LimitSetRequest
 from zetcd.messages.watch import WatchCreateRequest
 
@@ -33,9 +39,15 @@ class Certificate:
     common_name = "cn"
 
 
-def audit_with(read_share: float = 1.0, random: float = 0.0) -> Audit:
-    audit = Audit("m", read_share=read_share, random=lambda: random, wall_seconds=lambda: 1.5)
-    audit.origin_of = lambda number: ("grpc", f"there:{number}")
+def audit_with(read_share: float = 1.0, random: float = 0.0, **backlog) -> Audit:
+    audit = Audit(
+        "m",
+        read_share=read_share,
+        random=lambda: random,
+        wall_seconds=lambda: 1.5,
+        backlog=Backlog(**backlog),
+    )
+    audit.origin_of = lambda number, _: ("grpc", f"there:{number}")
     return audit
 
 
@@ -136,21 +148,88 @@ def test_one_batch_is_on_its_way_at_a_time() -> None:
     assert first is not None
     audit.answered(pending_of(PUT), PutResponse(HEADER))
     assert audit.take(200.0) is None
-    assert audit.unwritten() == first
-    audit.written()
-    assert audit.unwritten() is None
+    assert audit.backlog.unwritten() == first
+    audit.backlog.written()
+    assert audit.backlog.unwritten() is None
     assert audit.take(100.1) is None
     assert audit.take(200.0) is not None
 
 
-def test_what_nobody_writes_is_lost_and_log_ins_last() -> None:
+LONG_PUT = PutRequest(b"\x01" * FIELD_BYTES_MAX)
+#: That many of their lines fill the room of a class.
+FLOOD = WAITING_BYTES_MAX // (4 * FIELD_BYTES_MAX)
+
+
+def test_changes_that_nobody_writes_are_lost_and_administrative_ones_have_their_own_room() -> None:
     audit = audit_with()
-    large = pending_of(PutRequest(b"k" * (WAITING_BYTES_MAX // 2)))
-    for _ in range(3):
-        audit.answered(large, PutResponse(HEADER))
-    assert audit.lost_count == 1
+    for _ in range(FLOOD):
+        audit.answered(pending_of(LONG_PUT), PutResponse(HEADER))
+    lost_count = audit.backlog.lost_count
+    assert lost_count > 0
+    audit.answered(pending_of(AuthDisableRequest()), PutResponse(HEADER))
     audit.failed(pending_of(AuthenticateRequest("al", "secret")), AuthFailed())
-    assert audit.lost_count == 1
-    assert [each["request"] for each in lines(audit)] == ["Put", "Put", "Authenticate"]
-    audit.answered(large, PutResponse(HEADER))
-    assert audit.lost_count == 1
+    assert [each["request"] for each in lines(audit)[-2:]] == ["AuthDisable", "Authenticate"]
+    audit.answered(pending_of(LONG_PUT), PutResponse(HEADER))
+    assert audit.backlog.lost_count == lost_count
+
+
+def test_no_flood_of_refusals_and_reads_displaces_a_change() -> None:
+    audit = audit_with()
+    read = pending_of(RangeRequest(LONG_PUT.key))
+    for _ in range(FLOOD):
+        audit.failed(read, PermissionDenied())
+        audit.answered(read, RangeResponse(HEADER))
+        audit.cancelled(pending_of(LONG_PUT))
+    audit.answered(pending_of(PUT), PutResponse(HEADER))
+    proposed = pending_of(PUT)
+    proposed.is_proposed = True
+    audit.failed(proposed, Timeout())
+    found = [(each["key"], each["result"]) for each in lines(audit)[-2:]]
+    assert found == [("a", "ok"), ("a", Timeout.code.name)]
+
+
+def test_long_names_and_long_refused_transactions_are_cut() -> None:
+    audit = audit_with()
+    audit.failed(pending_of(AuthenticateRequest("\x01" * 1_500_000, "")), AuthFailed())
+    audit.failed(pending_of(TxnRequest((), (PUT,) * 100, ())), PermissionDenied())
+    login, txn = lines(audit)
+    assert login["name"] == r"\x01" * FIELD_BYTES_MAX + r"\...(1500000 bytes)"
+    assert (len(txn["operations"]), txn["has_more_operations"]) == (ITEMS_MAX, True)
+
+
+def test_refusals_above_their_rate_are_counted_in_one_line() -> None:
+    audit = audit_with(refusal_bytes_per_second=10)
+    for _ in range(1000):
+        audit.failed(pending_of(GET), PermissionDenied())
+    *refusals, omitted = lines(audit)
+    assert 0 < len(refusals) < 10 * BURST_SECONDS // 100
+    assert (omitted["request"], omitted["count"]) == ("OmittedRefusals", 1000 - len(refusals))
+    assert lines(audit, now=200.0) == []
+    audit.failed(pending_of(GET), PermissionDenied())
+    assert [each["request"] for each in lines(audit, now=200.0)] == ["Range"]
+
+
+def test_required_lines_are_kept_and_requests_are_refused_until_they_are_written() -> None:
+    audit = audit_with(read_share=0, is_required=True)
+    for _ in range(FLOOD):
+        audit.answered(pending_of(LONG_PUT), PutResponse(HEADER))
+    assert audit.backlog.is_blocked
+    batch = audit.take(1.0)
+    assert batch.count == FLOOD
+    audit.backlog.written(has_failed=True)
+    assert audit.take(2.0) == batch
+    assert audit.backlog.is_blocked
+    with pytest.raises(CannotAudit):
+        audit.admit(PUT)
+    audit.admit(GET)
+    audit.admit(LeaseKeepAliveRequest(1))
+    audit.backlog.written()
+    assert not audit.backlog.is_blocked
+
+
+def test_required_lines_that_are_never_confirmed_block_requests() -> None:
+    audit = audit_with(is_required=True)
+    assert audit.take(1.0).count == 0
+    assert not audit.backlog.is_blocked
+    audit.take(1.0 + STALLED_SECONDS)
+    assert audit.backlog.is_blocked

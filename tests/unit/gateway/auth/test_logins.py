@@ -13,7 +13,7 @@ from zetcd.errors import (
     RequestTooManyRequests,
     ZetcdError,
 )
-from zetcd.gateway.auth.logins import Logins
+from zetcd.gateway.auth.logins import LOGIN_SECONDS_MAX, Logins
 from zetcd.gateway.pending import Pending
 from zetcd.messages.auth import (
     AuthenticateRequest,
@@ -177,3 +177,14 @@ def test_a_new_password_actor_is_asked_for_all_who_still_wait() -> None:
     stage.logins.checked(PasswordChecked(2, is_right=True))
     stage.logins.checked(PasswordChecked(2, is_right=True))
     assert len(stage.answers.responses) == 1
+
+
+@pytest.mark.parametrize(("client_seconds", "seconds"), [(None, LOGIN_SECONDS_MAX), (30, 30)])
+def test_a_login_waits_for_its_turn_longer_than_other_requests(client_seconds, seconds) -> None:
+    stage = LoginStage()
+    pending = stage.begin(AuthenticateRequest("al", "x" * 1_000_000))
+    pending.client_deadline = client_seconds and stage.now + client_seconds
+    stage.logins.authenticate(pending)
+    (question,) = stage.logins.take()
+    assert pending.deadline == question.deadline == stage.now + seconds
+    assert question.password == "x" * 72

@@ -7,7 +7,7 @@ import sys
 import pytest
 import zmq
 
-from zetcd.runtime.sockets.calls import receive, send, send_routed, wait
+from zetcd.runtime.sockets.calls import receive, receive_routed, send, send_routed, wait
 
 
 @pytest.mark.parametrize("size", [0, 1, 33, 34, 3_000_000])
@@ -62,3 +62,20 @@ def test_calls_leave_no_objects_behind(pair):
         send(sender, b"head", b"body")
         assert wait([inbox], [], 5, 0, False) == [[[b"headbody"]]]
     assert sys.getallocatedblocks() - before < 5_000
+
+
+def test_a_router_says_where_messages_of_one_kind_are_from():
+    with (
+        zmq.Context() as context,
+        context.socket(zmq.ROUTER) as router,
+        context.socket(zmq.DEALER) as dealer,
+    ):
+        dealer.connect(f"tcp://127.0.0.1:{router.bind_to_random_port('tcp://127.0.0.1')}")
+        for message in ([b"..k"], [b"..x"], [b""], [b"", b"..k"]):
+            dealer.send_multipart(message)
+        messages = []
+        while len(messages) < 4 and router.poll(60_000):
+            messages += receive_routed(router, 5, ord("k"))
+    assert [len(each) for each in messages] == [4, 2, 2, 3]
+    assert int(messages[0][2]) > 2
+    assert messages[0][3] == b"127.0.0.1"

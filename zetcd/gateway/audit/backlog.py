@@ -1,0 +1,140 @@
+"""Holds the audit lines of one gateway until the audit actor has written them, one batch at a time.
+
+Each class of lines has room of its own, so no flood of refusals or reads displaces a line about a change.
+Refusals also have a rate, or anyone who can connect could rotate the whole history away.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Final
+
+from zetcd.messages.node import AuditLines
+
+#: Bytes of lines of one class that may wait.
+WAITING_BYTES_MAX: Final = 4 * 1024 * 1024
+#: The rate of refusals may be saved up for this long.
+BURST_SECONDS: Final = 256
+#: A batch that is unconfirmed for this long counts as not written.
+STALLED_SECONDS: Final = 5.0
+#: A batch is sent when it is this large, or this old.
+_BATCH_BYTES: Final = 256 * 1024
+_BATCH_SECONDS: Final = 0.2
+_RETRY_SECONDS: Final = 0.5
+
+
+class LineClass(IntEnum):
+    """Lines that share room."""
+
+    #: Changes of users, roles, limits, members and alarms.
+    ADMIN_CHANGE = 0
+    #: Other changes, and writes whose outcome is unknown.
+    CHANGE = 1
+    #: Successful logins, watches and reads.
+    ACCESS = 2
+    #: Refused logins and administrative requests.
+    VITAL_REFUSAL = 3
+    REFUSAL = 4
+
+
+_REFUSALS: Final = (LineClass.VITAL_REFUSAL, LineClass.REFUSAL)
+
+
+class Backlog:
+    """Lines that are not written yet."""
+
+    def __init__(self, *, refusal_bytes_per_second: int = 0, is_required: bool = False) -> None:
+        """Start empty.
+
+        Args:
+            refusal_bytes_per_second: for each class of refusals; 0 = no limit.
+            is_required: drop nothing but refusals. The caller admits no request while `is_blocked`.
+        """
+        self._rate = refusal_bytes_per_second
+        self._is_required = is_required
+        self._lines: list[bytes] = []
+        self._bytes = [0] * len(LineClass)
+        self._credit = [float(self._rate * BURST_SECONDS)] * len(LineClass)
+        self._now = 0.0
+        self._due_at = 0.0
+        #: Sent, and not confirmed.
+        self._sent: AuditLines | None = None
+        self._sent_at = 0.0
+        self._retry_at = float("inf")
+        self._has_failed = False
+        #: An empty batch finds out whether the file can be written, before a request does.
+        self._must_probe = is_required
+        #: Lines are required, and cannot be written now.
+        self.is_blocked = False
+        #: Lines that were dropped for want of room.
+        self.lost_count = 0
+        #: Refusals above their rate.
+        self.omitted_count = 0
+
+    def reserve(self, kind: LineClass) -> bool:
+        """Return whether a line may be added; if not, count it."""
+        is_refusal = kind in _REFUSALS
+        if is_refusal and self._rate and self._credit[kind] <= 0:
+            self.omitted_count += 1
+            return False
+        if self._bytes[kind] >= WAITING_BYTES_MAX and (is_refusal or not self._is_required):
+            self.lost_count += 1
+            return False
+        return True
+
+    def add(self, kind: LineClass, line: bytes) -> None:
+        """Add a line for which `reserve` has returned True."""
+        self._lines.append(line)
+        self._bytes[kind] += len(line) + 1
+        if kind in _REFUSALS:
+            self._credit[kind] -= len(line) + 1
+        elif self._is_required and self._bytes[kind] >= WAITING_BYTES_MAX:
+            self.is_blocked = True
+
+    def take(self, now: float, *, is_last: bool = False) -> AuditLines | None:
+        """Return the next batch, if one is due; ``is_last``: all that there is."""
+        self._pass_time(now)
+        if self._sent is not None and not is_last:
+            if now < self._retry_at:
+                return None
+            self._retry_at = float("inf")
+            return self._sent
+        is_due = is_last or now >= self._due_at or sum(self._bytes) >= _BATCH_BYTES
+        refused = self._sent if self._retry_at < float("inf") else None
+        if not is_due or not (self._lines or self._must_probe or refused is not None):
+            return None
+        count, lines = len(self._lines), b"\n".join([*self._lines, b""])
+        if refused is not None:
+            count, lines = refused.count + count, refused.lines + lines
+        self._sent, self._sent_at, self._due_at = (
+            AuditLines(count, lines),
+            now,
+            now + _BATCH_SECONDS,
+        )
+        self._lines, self._bytes, self._must_probe = [], [0] * len(LineClass), False
+        self._retry_at = float("inf")
+        return self._sent
+
+    def _pass_time(self, now: float) -> None:
+        for kind in _REFUSALS:
+            earned = self._credit[kind] + (now - self._now) * self._rate
+            self._credit[kind] = min(earned, float(self._rate * BURST_SECONDS))
+        self._now = now
+        if self._is_required:
+            is_stalled = self._sent is not None and now - self._sent_at >= STALLED_SECONDS
+            is_full = max(self._bytes[: LineClass.VITAL_REFUSAL]) >= WAITING_BYTES_MAX
+            self.is_blocked = self._has_failed or is_stalled or is_full
+
+    def written(self, *, has_failed: bool = False) -> None:
+        """Take the answer to the batch; required lines that were not written are sent again."""
+        self._has_failed = has_failed and self._is_required
+        if self._has_failed:
+            self._retry_at = self._now + _RETRY_SECONDS
+        else:
+            self._sent, self._retry_at = None, float("inf")
+        self._pass_time(self._now)
+
+    def unwritten(self) -> AuditLines | None:
+        """Return the batch that nobody has confirmed, for a new audit actor."""
+        self._retry_at = float("inf")
+        return self._sent

@@ -1,0 +1,68 @@
+"""Logs wrong passwords and invalid tokens, with user and address, at a limited rate."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from zetcd.errors import AuthFailed, InvalidAuthToken, ZetcdError
+from zetcd.gateway.pending import Credentials, Pending
+from zetcd.messages.auth import AuthenticateRequest
+from zetcd.messages.request_text import escaped
+from zetcd.telemetry.complaints import Complaints
+
+
+def no_origin(_request_id: int, _credentials: Credentials) -> tuple[str, str]:
+    """Return that protocol and address are not known."""
+    return "", ""
+
+
+def no_user(_token: str) -> str:
+    """Return that a token's user is not known."""
+    return ""
+
+
+class FailureLog:
+    """The failed authentications of one gateway."""
+
+    def __init__(self) -> None:
+        """Start without knowing any client."""
+        #: Returns the protocol of a request and the address of its client; empty = not known.
+        self.origin_of: Callable[[int, Credentials], tuple[str, str]] = no_origin
+        #: Returns whose token it was, if it was ever valid here.
+        self.user_of: Callable[[str], str] = no_user
+        # Separate, so that tokens that expire together do not hide wrong passwords.
+        self._passwords = Complaints()
+        self._tokens = Complaints()
+
+    def host_of(self, pending: Pending) -> str:
+        """Return the address of a request's client, without the port."""
+        return _host(*self.origin_of(pending.request_id, pending.credentials))
+
+    def failed(self, pending: Pending, error: ZetcdError, now: float) -> None:
+        """Log a request's error, if it is a failed authentication."""
+        request = pending.request
+        if type(error) is AuthFailed and type(request) is AuthenticateRequest:
+            protocol, address = self.origin_of(pending.request_id, pending.credentials)
+            user = escaped(request.name.encode())
+            whose = f"{user} {_host(protocol, address)}"
+            self._passwords.tell(
+                "failed to authenticate", error.text, now, whose, user=user, remote_addr=address
+            )
+        else:
+            self.refused(pending.request_id, pending.credentials, error, now)
+
+    def refused(self, call: int, credentials: Credentials, error: ZetcdError, now: float) -> None:
+        """Log a call's error, if its token is invalid. The token itself is never logged."""
+        if type(error) is InvalidAuthToken:
+            protocol, address = self.origin_of(call, credentials)
+            user = escaped(self.user_of(credentials.token).encode())
+            whose = f"{user} {_host(protocol, address)}"
+            reason = error.detail or error.text
+            self._tokens.tell(
+                "invalid auth token", reason, now, whose, user=user, remote_addr=address
+            )
+
+
+def _host(protocol: str, address: str) -> str:
+    # ZeroMQ reports no port.
+    return address if protocol == "native" else address.rpartition(":")[0]

@@ -1,0 +1,83 @@
+"""Tracks which connection each routing id of the native port belongs to, and when that connection closes.
+
+ZeroMQ lets a peer claim any routing id that is free, and reports no message when a connection closes. Its monitor
+does report the file descriptor, before the routing id becomes free. So a session can end before another
+connection gets its requests' answers or its events.
+"""
+
+from __future__ import annotations
+
+import struct
+import uuid
+from collections.abc import Callable
+from typing import Final
+
+import zmq
+
+from zetcd.runtime.sockets.calls import receive
+
+_EVENT: Final = struct.Struct("=HI")
+_DISCONNECTED: Final = int(zmq.EVENT_DISCONNECTED)
+#: Events of one read. Each stands for a connection that the I/O thread has dealt with, which is slower.
+_EVENTS_MAX: Final = 1_024
+
+
+class Connections:
+    """The connections of one ROUTER socket that have sent a HELLO."""
+
+    def __init__(
+        self,
+        context: zmq.Context[zmq.Socket[bytes]],
+        socket: zmq.Socket[bytes],
+        on_handshake_failure: Callable[[int], None] | None,
+    ) -> None:
+        """Monitor ``socket``; ``on_handshake_failure`` gets ZeroMQ's number of the reason."""
+        self._socket = socket
+        self._on_handshake_failure = on_handshake_failure
+        endpoint = f"inproc://native-connections-{uuid.uuid4()}"
+        socket.monitor(endpoint, zmq.EVENT_DISCONNECTED | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL)
+        #: The socket to poll for events.
+        self.inbox = context.socket(zmq.PAIR)
+        # With a limit, the thread of all connections would wait for this process to read.
+        self.inbox.setsockopt(zmq.RCVHWM, 0)
+        self.inbox.connect(endpoint)
+        self._by_descriptor: dict[int, set[bytes]] = {}
+        #: By routing id, the mark that the messages of an encrypted connection carry.
+        self.marks: dict[bytes, str] = {}
+        #: Routing ids whose connection has closed, and whether all its messages have been read.
+        self.closing: dict[bytes, bool] = {}
+
+    def follow(self, *, is_drained: bool) -> None:
+        """Read the events: after each read of the socket, and before `greeted` for its messages.
+
+        Args:
+            is_drained: that read has left the socket empty.
+        """
+        if is_drained and self.closing:
+            self.closing = dict.fromkeys(self.closing, True)
+        while events := receive(self.inbox, _EVENTS_MAX):
+            for event in events:
+                kind, value = _EVENT.unpack(event[0])
+                if kind == _DISCONNECTED:
+                    for routing_id in self._by_descriptor.pop(value, ()):
+                        self.closing.setdefault(routing_id, False)
+                elif self._on_handshake_failure is not None:
+                    self._on_handshake_failure(value)
+
+    def greeted(self, routing_id: bytes, descriptor: int) -> None:
+        """Note the connection of a HELLO."""
+        self._by_descriptor.setdefault(descriptor, set()).add(routing_id)
+
+    def take_closed(self) -> list[bytes]:
+        """Return the routing ids whose connection has closed and has no message left, once."""
+        closed = [routing_id for routing_id, is_read in self.closing.items() if is_read]
+        for routing_id in closed:
+            del self.closing[routing_id]
+            self.marks.pop(routing_id, None)
+        return closed
+
+    def close(self) -> None:
+        """Stop monitoring; must come before the monitored socket is closed."""
+        # First, or the thread of all connections would wait for a reader of the events.
+        self._socket.disable_monitor()
+        self.inbox.close(0)

@@ -1,0 +1,56 @@
+"""Runs computations that release the interpreter's lock on several cores; the caller waits for all of them."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Final, TypeVar
+
+T = TypeVar("T")
+
+#: Workers at most, unless a setting asks for more.
+_WORKERS_MAX: Final = 8
+
+
+def usable_cores(cgroups: str = "/sys/fs/cgroup", own: str = "/proc/self/cgroup") -> int:
+    """Return how many cores may be kept busy.
+
+    Under a CPU quota one core is left free: a group that uses up its quota is paused, raft included.
+    """
+    cores = min(len(os.sched_getaffinity(0)), _WORKERS_MAX)
+    lines = _text(Path(own)).splitlines()
+    group = Path(next((each[4:] for each in lines if each.startswith("0::/")), ""))
+    quotas = [_text(Path(cgroups, each, "cpu.max")).split() for each in (group, *group.parents)]
+    quotas.append([_text(Path(cgroups, f"cpu/cpu.cfs_{each}_us")) for each in ("quota", "period")])
+    for quota in quotas:
+        if len(quota) == 2 and all(each.isdigit() for each in quota):
+            cores = min(cores, int(quota[0]) // int(quota[1]) - 1)
+    return max(1, cores)
+
+
+def _text(path: Path) -> str:
+    try:
+        return path.read_text().strip()
+    except OSError:
+        return ""
+
+
+class Workers:
+    """A number of threads that share nothing with their caller."""
+
+    def __init__(self, count: int) -> None:
+        """Start threads when they are first needed."""
+        self.count = count
+        self._pool = ThreadPoolExecutor(count)
+
+    def run(self, jobs: Sequence[Callable[[], T]]) -> list[T]:
+        """Return the results of the jobs, in their order."""
+        if len(jobs) == 1:
+            return [jobs[0]()]
+        return [each.result() for each in [self._pool.submit(job) for job in jobs]]
+
+    def close(self) -> None:
+        """End the threads."""
+        self._pool.shutdown()
