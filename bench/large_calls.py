@@ -1,0 +1,187 @@
+"""The calls of `python -m bench large_store`, over gRPC. Responses are not decoded unless their content is needed."""
+
+from __future__ import annotations
+
+import queue
+from collections import deque
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Final, NamedTuple, Self
+
+import grpc
+from google.protobuf.message import Message
+
+from bench.systems.lone_member import TXN_OPS_MAX
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+
+_PREFIX: Final = b"/events/"
+_END: Final = b"/events0"
+_VALUE: Final = b"v" * 50
+#: Has all keys of a leased store.
+_LEASE: Final = 7
+_PATIENCE_SECONDS: Final = 1_800
+
+
+class Api:
+    """One connection."""
+
+    def __init__(self, address: str) -> None:
+        options = [("grpc.max_receive_message_length", -1), ("grpc.use_local_subchannel_pool", 1)]
+        self.channel = grpc.insecure_channel(address, [*options, ("grpc.enable_http_proxy", 0)])
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.channel.close()
+
+    def call(self, method: str, request: Message) -> bytes:
+        """Make a unary call."""
+        stub = self.channel.unary_unary(f"/etcdserverpb.{method}")
+        return bytes(stub(request.SerializeToString(), timeout=_PATIENCE_SECONDS))
+
+    def stream(self, method: str, requests: Iterator[bytes]) -> Iterator[bytes]:
+        """Make a call with streams."""
+        stub = self.channel.stream_stream(f"/etcdserverpb.{method}")
+        return iter(stub(requests, timeout=_PATIENCE_SECONDS))
+
+    def put_one(self) -> None:
+        """Put a small key."""
+        self.call("KV/Put", pb.PutRequest(key=b"/other", value=b"v"))
+
+    def read_one(self) -> int:
+        """Read a small key serializably; return the revision."""
+        body = self.call("KV/Range", pb.RangeRequest(key=b"/other", serializable=True))
+        return pb.RangeResponse.FromString(body).header.revision
+
+    def grant(self, lease: int) -> None:
+        """Grant a lease that outlives the benchmark."""
+        self.call("Lease/LeaseGrant", pb.LeaseGrantRequest(ID=lease, TTL=1_000_000))
+
+    def keep_alive(self, lease: int) -> None:
+        """Renew a lease."""
+        request = pb.LeaseKeepAliveRequest(ID=lease).SerializeToString()
+        deque(self.stream("Lease/LeaseKeepAlive", iter([request])), maxlen=0)
+
+
+def fill(api: Api, keys: int, *, is_leased: bool) -> None:
+    """Put the keys."""
+    lease = _LEASE if is_leased else 0
+    if lease:
+        api.grant(lease)
+    for first in range(0, keys, TXN_OPS_MAX):
+        request = pb.TxnRequest()
+        for number in range(first, min(keys, first + TXN_OPS_MAX)):
+            put = request.success.add().request_put
+            put.key, put.value, put.lease = b"%s%09d" % (_PREFIX, number), _VALUE, lease
+        api.call("KV/Txn", request)
+
+
+class Call(NamedTuple):
+    """One row of the benchmark."""
+
+    name: str
+    #: Is given the number of keys.
+    make: Callable[[Api, int], object]
+    changes_store: bool = False
+    needs_lease: bool = False
+
+
+def _unary(method: str, request: Message) -> Callable[[Api, int], object]:
+    return lambda api, _: api.call(method, request)
+
+
+def _watched(change: Callable[[Api, int], object], api: Api, keys: int, *, prev_kv: bool) -> None:
+    """Make a change, and wait until a watcher has an event for each key."""
+    create = pb.WatchCreateRequest(key=_PREFIX, range_end=_END, prev_kv=prev_kv)
+    requests: queue.Queue[bytes] = queue.Queue()
+    requests.put(pb.WatchRequest(create_request=create).SerializeToString())
+    responses = api.stream("Watch/Watch", iter(requests.get, b""))
+    try:
+        next(responses)
+        try:
+            change(api, keys)
+        except grpc.RpcError as error:
+            # The server's own time limit: the change is made all the same.
+            if error.code() is not grpc.StatusCode.UNAVAILABLE:
+                raise
+        while keys > 0:
+            keys -= len(pb.WatchResponse.FromString(next(responses)).events)
+    finally:
+        requests.put(b"")
+
+
+def _until_empty(change: Callable[[Api, int], object], api: Api, keys: int) -> None:
+    """Make a change that deletes all keys, and wait for that also if the server has given the call up."""
+    try:
+        change(api, keys)
+    except grpc.RpcError as error:
+        if error.code() is not grpc.StatusCode.UNAVAILABLE:
+            raise
+        request = pb.RangeRequest(key=_PREFIX, range_end=_END, limit=1, keys_only=True)
+        for _ in range(_PATIENCE_SECONDS // 5):
+            try:
+                if not pb.RangeResponse.FromString(api.call("KV/Range", request)).count:
+                    return
+            except grpc.RpcError as again:
+                if "timed out" not in (again.details() or ""):
+                    raise
+        raise
+
+
+def _delete_and_compact(api: Api, keys: int) -> None:
+    _until_empty(_DELETE, api, keys)
+    api.call("KV/Compact", pb.CompactionRequest(revision=api.read_one(), physical=True))
+
+
+def _snapshot(api: Api, _: int) -> None:
+    deque(api.stream("Maintenance/Snapshot", iter([b""])), maxlen=0)
+
+
+def _range(**fields: object) -> pb.RangeRequest:
+    return pb.RangeRequest(key=_PREFIX, range_end=_END, **fields)  # type: ignore[arg-type]
+
+
+def _txn(*, writes: bool) -> pb.TxnRequest:
+    """Return a transaction that compares every value, and reads the newest key."""
+    compare = pb.Compare(key=_PREFIX, range_end=_END, target="VALUE", value=_VALUE)
+    newest = pb.RequestOp(request_range=_range(sort_target="MOD", sort_order="DESCEND", limit=1))
+    put = pb.RequestOp(request_put=pb.PutRequest(key=b"/txn"))
+    return pb.TxnRequest(compare=[compare], success=[put, newest] if writes else [newest])
+
+
+_DELETE: Final = _unary("KV/DeleteRange", pb.DeleteRangeRequest(key=_PREFIX, range_end=_END))
+_DELETE_PREV: Final = _unary(
+    "KV/DeleteRange", pb.DeleteRangeRequest(key=_PREFIX, range_end=_END, prev_kv=True)
+)
+_REVOKE: Final = _unary("Lease/LeaseRevoke", pb.LeaseRevokeRequest(ID=_LEASE))
+
+CALLS: Final = (
+    Call("count", _unary("KV/Range", _range(count_only=True))),
+    Call("first", _unary("KV/Range", _range(limit=1))),
+    Call("last", _unary("KV/Range", _range(sort_order="DESCEND", limit=1))),
+    Call("filtered", _unary("KV/Range", _range(min_mod_revision=1 << 40))),
+    Call("sorted", _unary("KV/Range", _range(sort_target="VALUE", sort_order="ASCEND", limit=9))),
+    Call("keys", _unary("KV/Range", _range(keys_only=True))),
+    Call("all", _unary("KV/Range", _range())),
+    Call("read-txn", _unary("KV/Txn", _txn(writes=False))),
+    Call("write-txn", _unary("KV/Txn", _txn(writes=True))),
+    Call("hash", _unary("Maintenance/HashKV", pb.HashKVRequest())),
+    Call("snapshot", _snapshot),
+    Call("defragment", _unary("Maintenance/Defragment", pb.DefragmentRequest())),
+    Call("delete", partial(_until_empty, _DELETE), changes_store=True),
+    Call("delete-prev-kv", partial(_until_empty, _DELETE_PREV), changes_store=True),
+    Call("delete-watched", partial(_watched, _DELETE, prev_kv=False), changes_store=True),
+    Call("delete-compact", _delete_and_compact, changes_store=True),
+    *(
+        Call(name, make, changes_store=True, needs_lease=True)
+        for name, make in (
+            (
+                "lease-keys",
+                _unary("Lease/LeaseTimeToLive", pb.LeaseTimeToLiveRequest(ID=_LEASE, keys=True)),
+            ),
+            ("revoke", partial(_until_empty, _REVOKE)),
+            ("revoke-watched-prev-kv", partial(_watched, _REVOKE, prev_kv=True)),
+        )
+    ),
+)

@@ -1,0 +1,114 @@
+"""One member of zetcd or etcd on a given data directory, with a cap on the heap of each process."""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import os
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+from typing import Final, Self
+
+import psutil
+
+#: Operations in a transaction: large ones fill a store quickly.
+TXN_OPS_MAX: Final = 1_000
+_QUOTA_BYTES: Final = 8 * 1024**3
+_PATIENCE_SECONDS: Final = 600
+
+
+class LoneMember:
+    """A context manager that leaves nothing running."""
+
+    def __init__(self, data: Path, port: int, *, etcd: Path | None, heap_bytes: int) -> None:
+        """Serve at ``port`` and use the next two; ``etcd`` is its program, None = run zetcd."""
+        self.address = f"127.0.0.1:{port}"
+        self._data = data
+        self._port = port
+        self._etcd = etcd
+        self._heap_bytes = heap_bytes
+        self._process: subprocess.Popen[bytes]
+        #: By how much the sum over processes exceeds their memory, because they share pages since the fork.
+        self._shared_bytes = 0
+
+    def _command(self) -> list[str]:
+        url, peer = f"http://{self.address}", f"http://127.0.0.1:{self._port + 1}"
+        settings = {
+            "name": "lone",
+            "data-dir": str(self._data),
+            "listen-client-urls": url,
+            "advertise-client-urls": url,
+            "listen-peer-urls": peer,
+            "initial-advertise-peer-urls": peer,
+            "initial-cluster": f"lone={peer}",
+            "quota-backend-bytes": _QUOTA_BYTES,
+            "max-txn-ops": TXN_OPS_MAX,
+        }
+        if self._etcd is not None:
+            return [str(self._etcd), *[f"--{key}={value}" for key, value in settings.items()]]
+        settings["listen-native-client-urls"] = f"tcp://127.0.0.1:{self._port + 2}"
+        lines = [
+            f"{key} = {[it] if key.endswith('urls') else it!r}" for key, it in settings.items()
+        ]
+        file = self._data.with_name(f"{self._data.name}.toml")
+        # A store that was not synced at the stop would be rebuilt from the log in each copy.
+        file.write_text("\n".join([*lines, "[supervisor]", "drain-seconds = 300"]))
+        return [sys.executable, "-m", "zetcd", "supervise", str(file)]
+
+    def __enter__(self) -> Self:
+        log = self._data.with_name(f"{self._data.name}.log")
+        capped = ["prlimit", f"--data={self._heap_bytes}", *self._command()]
+        with log.open("wb") as file:
+            self._process = subprocess.Popen(capped, stdout=file, stderr=file)
+        deadline = time.monotonic() + _PATIENCE_SECONDS
+        while self.is_running and time.monotonic() < deadline:
+            with contextlib.suppress(OSError):
+                self.check_health()
+                self._shared_bytes = self.memory_bytes() - self._proportional_bytes()
+                return self
+            time.sleep(0.1)
+        self.__exit__()
+        raise RuntimeError(f"the member did not start:\n{log.read_text()[-3000:]}")
+
+    def __exit__(self, *_: object) -> None:
+        self._process.send_signal(signal.SIGTERM)
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self._process.wait(_PATIENCE_SECONDS)
+        self._process.kill()
+        self._process.wait()
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the member has not stopped."""
+        return self._process.poll() is None
+
+    def check_health(self) -> None:
+        """Ask for `/health`; raises OSError unless the member is healthy."""
+        with contextlib.closing(http.client.HTTPConnection(self.address, timeout=30)) as connection:
+            connection.request("GET", "/health")
+            if (status := connection.getresponse().status) != http.HTTPStatus.OK:
+                raise OSError(f"/health answers {status}")
+
+    def pids(self) -> set[int]:
+        """Return the processes of the member."""
+        if not self.is_running:
+            return set()
+        children = psutil.Process(self._process.pid).children(recursive=True)
+        return {self._process.pid, *[each.pid for each in children]}
+
+    def memory_bytes(self) -> int:
+        """Return the anonymous memory of all processes."""
+        pages = 0
+        for pid in self.pids():
+            with contextlib.suppress(OSError):
+                _, resident, of_files = Path(f"/proc/{pid}/statm").read_text().split()[:3]
+                pages += int(resident) - int(of_files)
+        return pages * os.sysconf("SC_PAGE_SIZE") - self._shared_bytes
+
+    def _proportional_bytes(self) -> int:
+        """Return the same with each page counted once; the kernel visits every page for that."""
+        texts = [Path(f"/proc/{pid}/smaps_rollup").read_text() for pid in self.pids()]
+        return 1024 * sum(int(text.partition("Pss_Anon:")[2].split()[0]) for text in texts)
