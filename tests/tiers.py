@@ -19,6 +19,7 @@ STORIES = {
     "slow disks": f"{_REAL}/test_slow_disk.py::test_a_leader_with_a_slow_disk_commits_through_its_followers",
     "watches": f"{_REAL}/test_watch_lease.py::test_a_watch_from_the_past_and_one_from_now_see_the_same",
     "leases": f"{_REAL}/test_watch_lease.py::test_a_lease_expires_everywhere_and_never_early",
+    "large deletions": f"{_REAL}/test_large_requests.py::test_a_large_deletion_costs_no_process_and_no_leadership",
     "members": f"{_REAL}/test_membership.py::test_a_dead_member_is_replaced",
     "health": f"{_REAL}/test_health.py::test_the_verdict_follows_failures_down_to_a_lost_quorum_with_users_on",
     "lost disks": f"{_REAL}/test_lost_disks.py::test_an_empty_member_does_not_outvote_what_was_acknowledged",

@@ -22,6 +22,11 @@ class IntervalSet:
         self._starts: list[bytes] = []
         self._ends: list[bytes | None] = []
 
+    @property
+    def is_empty(self) -> bool:
+        """It has no range."""
+        return not self._starts
+
     def add(self, key: bytes, range_end: bytes) -> None:
         """Add the range of a request: ``range_end`` b"" = one key, a zero byte = to the end."""
         if not range_end:

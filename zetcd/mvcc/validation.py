@@ -235,8 +235,17 @@ def _check_duplicates(operations: tuple[RequestOp, ...]) -> _Writes:
         for branch in (operation.success, operation.failure)
     ]
     # The two branches of one nested transaction sit side by side in `nested`.
-    for position in range(0, len(nested), 2):
-        _merge_nested(puts, deletes, nested[position], nested[position + 1])
+    pairs = [(nested[position], nested[position + 1]) for position in range(0, len(nested), 2)]
+    # Each is compared with the deletes after it, then with all that is before it: so each key is looked up twice.
+    later = IntervalSet()
+    for first, second in pairs[::-1]:
+        _check_not_deleted(later, first, second)
+    for first, second in pairs:
+        if not (puts.isdisjoint(first[0]) and puts.isdisjoint(second[0])):
+            raise DuplicateKey
+        _check_not_deleted(deletes, first, second)
+        puts.update(first[0])
+        puts.update(second[0])
     for operation in operations:
         if isinstance(operation, PutRequest):
             if operation.key in puts or deletes.covers(operation.key):
@@ -245,18 +254,12 @@ def _check_duplicates(operations: tuple[RequestOp, ...]) -> _Writes:
     return puts, deletes
 
 
-def _merge_nested(puts: set[bytes], deletes: IntervalSet, first: _Writes, second: _Writes) -> None:
-    """Add what the two branches of a nested transaction write to what its siblings write."""
-    for branch_puts, branch_deletes in (first, second):
-        if not puts.isdisjoint(branch_puts):
-            raise DuplicateKey
-        if any(deletes.covers(key) for key in sorted(branch_puts)):
-            raise DuplicateKey
-        if any(branch_deletes.covers(key) for key in sorted(puts)):
-            raise DuplicateKey
-    for branch_puts, branch_deletes in (first, second):
-        puts |= branch_puts
-        deletes.update(branch_deletes)
+def _check_not_deleted(deletes: IntervalSet, first: _Writes, second: _Writes) -> None:
+    """Check that the two branches of a nested transaction put no key of ``deletes``; then add their own deletes."""
+    if not deletes.is_empty and any(deletes.covers(key) for key in sorted(first[0] | second[0])):
+        raise DuplicateKey
+    deletes.update(first[1])
+    deletes.update(second[1])
 
 
 _RANGE_NUMBERS: Final = (

@@ -9,6 +9,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, UnaryResponse
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import UnionDecoder, encode
+from zetcd.messages.limits import Budget
 from zetcd.messages.node import ActorRole, Origin, Proposal, ProposalBatch
 from zetcd.messages.raft import ConfChange, EntryType, LogEntry
 from zetcd.mvcc.backend import Backend
@@ -23,7 +24,8 @@ _RESPONSES = UnionDecoder(UnaryResponse | AuthResponse | ErrorBody)
 class Machine:
     """Applies one entry per call."""
 
-    def __init__(self, backend: Backend | None = None) -> None:
+    def __init__(self, backend: Backend | None = None, **applier_options: int) -> None:
+        self.applier_options = ApplierOptions(NODE_ID, **applier_options)
         self.backend: Backend = backend or MemoryBackend()
         self.options = LessorOptions(ttl_seconds_min=2, checkpoint_interval_seconds=100.0)
         initialise(self.backend, Identity(9, NODE_ID), MEMBERS)
@@ -34,7 +36,7 @@ class Machine:
         self.restart()
 
     def restart(self) -> None:
-        self.applier = Applier(self.backend, Lessor(self.options), ApplierOptions(NODE_ID))
+        self.applier = Applier(self.backend, Lessor(self.options), self.applier_options)
 
     @property
     def lessor(self) -> Lessor:
@@ -47,12 +49,13 @@ class Machine:
         callers: tuple[Caller, ...] = (),
         caller_of: bytes = b"",
         is_internal: bool = False,
+        budgets: tuple[Budget, ...] = (),
     ) -> LogEntry:
         """Return the next entry of the log."""
         self.index += 1
         origin = Origin(node, ActorRole.GATEWAY, 0, 1)
         data = encode(
-            ProposalBatch(origin, self.index, requests, callers, caller_of, is_internal=is_internal)
+            ProposalBatch(origin, self.index, requests, callers, caller_of, is_internal, budgets)
         )
         return LogEntry(EntryType.NORMAL, self.term, self.index, data)
 
@@ -66,9 +69,9 @@ class Machine:
         self.applier.check()
         return self.output
 
-    def ask(self, *requests: Proposal, callers: tuple[Caller, ...] = ()) -> list[Message]:
+    def ask(self, *requests: Proposal, **batch: object) -> list[Message]:
         """Apply one batch; return its decoded answers."""
-        output = self.apply(self.entry(*requests, callers=callers))
+        output = self.apply(self.entry(*requests, **batch))
         [due] = output.results
         return [_RESPONSES.decode(bytes(body)) for body in due.results.bodies]
 

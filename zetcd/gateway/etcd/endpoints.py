@@ -303,6 +303,14 @@ class Endpoints:
             if pending is not None and not cast(RangeRequest, pending.request).serializable:
                 self._replies.fail(pending, NoLeader())
 
+    def apply_became_busy(self) -> None:
+        """Let the probes pass that wait behind a long entry, as later ones do."""
+        for request_id in list(self._waiting):
+            pending = self._replies.find(request_id)
+            if pending is not None and not cast(RangeRequest, pending.request).serializable:
+                self._replies.close(pending)
+                self._resume(pending, None)
+
     def close(self, token: int) -> None:
         """Forget a request whose client is gone."""
         self._scrapes.pop(token, None)

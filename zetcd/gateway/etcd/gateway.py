@@ -74,6 +74,7 @@ from zetcd.messages.cluster import AlarmType, HealthRequest, StatusRequest
 from zetcd.messages.kv import RangeRequest
 from zetcd.messages.node import (
     ActorRole,
+    ApplyBusy,
     Figure,
     FiguresRequest,
     LeaderInfo,
@@ -474,6 +475,8 @@ class EtcdGateway(Gateway):
             if type(message) is LeaderInfo:
                 self._on_leader_info(message)
             self.service.step(message, now)
+            if type(message) is ApplyBusy and message.is_busy:
+                self._endpoints.apply_became_busy()
 
     def _deliver(self, delivery: WatchDelivery) -> None:
         try:

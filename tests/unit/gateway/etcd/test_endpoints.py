@@ -266,6 +266,19 @@ def test_a_probe_that_waits_is_answered_when_the_leader_is_lost(target: str, bod
     assert probe.answer()[2] == body
 
 
+def test_a_probe_does_not_wait_for_a_long_entry() -> None:
+    probe = Probe(Member())
+    (asked,) = probe.say(request_of("GET", "/health"))
+    probe.endpoints.handle(asked)
+    probe.member.is_apply_busy = True
+    probe.endpoints.apply_became_busy()
+    probe.listen()
+    assert probe.answer()[0] == 200
+    (asked,) = probe.say(request_of("GET", "/health"))
+    probe.endpoints.handle(asked)
+    assert [each.request.serializable for each in probe.member.reads] == [False, True]
+
+
 def test_all_that_fails_is_said() -> None:
     member = Member(on=(AlarmType.CORRUPT,))
     status, headers, body = Probe(member).ask("/readyz", None, NoLeader())

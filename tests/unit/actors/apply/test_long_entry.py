@@ -1,0 +1,84 @@
+"""The apply actor during a long entry, and with an entry that it cannot execute."""
+
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+import structlog
+
+from tests.unit.actors.memory_cluster import GATEWAY, MemoryCluster
+from tests.unit.actors.test_apply_actor import Alone
+from zetcd.actors.actor import APPLY, RAFT
+from zetcd.actors.apply.entry_mark import EntryMark
+from zetcd.errors import InvariantViolation
+from zetcd.messages.codec import encode
+from zetcd.messages.kv import DeleteRangeRequest, PutRequest
+from zetcd.messages.node import Origin, ProposalBatch, Shutdown
+from zetcd.messages.raft import EntryType, LogEntry
+from zetcd.messages.storage import ApplyState, LivenessAnswer, LivenessQuery, StorageApply
+from zetcd.mvcc.slices import SLICE_KEYS
+from zetcd.mvcc.state import load_state
+from zetcd.mvcc.view import View
+from zetcd.runtime.mailbox import MemoryMailbox
+
+KEYS = 5 * SLICE_KEYS
+
+
+@pytest.fixture
+def node(tmp_path):
+    with closing(MemoryCluster(tmp_path, "a")) as cluster:
+        Path(cluster.nodes[0].config.runtime_dir).mkdir(parents=True, exist_ok=True)
+        yield cluster.nodes[0]
+
+
+@pytest.fixture
+def deleting(node):
+    """An actor that has received a large deletion, and executes it in its next `act`."""
+    alone = Alone(node)
+    alone.apply(1, *[PutRequest(b"k%06d" % number) for number in range(KEYS)])
+    batch = ProposalBatch(Origin(1, GATEWAY.role, 0, 1), 1, (DeleteRangeRequest(b"k", b"l"),))
+    alone.raft.send(APPLY, StorageApply((LogEntry(EntryType.NORMAL, 1, 2, encode(batch)),), 2))
+    alone.actor.receive(10.0)
+    alone.raft.receive(100)
+    yield alone
+    alone.actor.close()
+
+
+def test_raft_is_answered_during_it(deleting):
+    deleting.raft.send(APPLY, LivenessQuery())
+    deleting.actor.act(10.0)
+    assert type(deleting.raft.receive(10)[0].message) is LivenessAnswer
+    with deleting.backend.read() as transaction:
+        assert View(transaction).count(b"k", b"l") == 0
+
+
+def test_a_new_raft_is_told_where_the_store_stands_after_it(deleting):
+    raft = MemoryMailbox(deleting.post, RAFT, 2)
+    raft.greet(APPLY)
+    deleting.actor.act(10.0)
+    states = [it.message for it in raft.receive(10) if type(it.message) is ApplyState]
+    assert [it.applied_index for it in states] == [2]
+
+
+def test_a_stop_discards_it_whole(deleting):
+    deleting.supervisor.send(APPLY, Shutdown())
+    deleting.actor.act(10.0)
+    assert not deleting.actor.is_running
+    with deleting.backend.read() as transaction:
+        assert load_state(transaction).consistent_index == 1
+        assert View(transaction).count(b"k", b"l") == KEYS
+
+
+def test_an_entry_that_fails_is_logged_and_marked_until_it_is_passed(node):
+    alone, mark = Alone(node), EntryMark(node.config.runtime_dir)
+    alone.apply(1, PutRequest(b"a"))
+    alone.raft.send(APPLY, StorageApply((LogEntry(EntryType.NORMAL, 1, 2, b"\x01"),), 2))
+    with structlog.testing.capture_logs() as lines, pytest.raises(InvariantViolation):
+        alone.actor.turn()
+    alone.actor.close()
+    assert (lines[-1]["index"], lines[-1]["revision_before"], mark.read()) == (2, 2, 2)
+    successor = Alone(node)
+    successor.apply(1, PutRequest(b"a"))
+    successor.apply(2, PutRequest(b"a"))
+    successor.actor.close()
+    assert mark.read() == 0

@@ -1,0 +1,35 @@
+"""Background work keeps up with writers that never pause."""
+
+from contextlib import closing
+
+from tests.unit.actors.memory_cluster import GATEWAY, MemoryCluster
+from tests.unit.actors.test_apply_actor import Alone
+from zetcd.actors.actor import APPLY
+from zetcd.messages.codec import encode
+from zetcd.messages.kv import CompactionRequest, PutRequest, TxnRequest
+from zetcd.messages.node import Origin, ProposalBatch
+from zetcd.messages.raft import EntryType, LogEntry
+from zetcd.messages.storage import StorageApply
+from zetcd.mvcc.backend import Table
+
+KEYS, ENTRIES = 2_000, 30
+
+
+def test_history_does_not_pile_up_while_entries_always_wait(tmp_path):
+    writes = TxnRequest(success=tuple(PutRequest(b"%d" % number) for number in range(KEYS)))
+    origin = Origin(1, GATEWAY.role, 0, 1)
+    entries = [
+        LogEntry(EntryType.NORMAL, 1, index, encode(ProposalBatch(origin, index, requests)))
+        for index in range(1, ENTRIES + 1)
+        for requests in [(writes, CompactionRequest(index + 1))]
+    ]
+    with closing(MemoryCluster(tmp_path, "a", "[apply]\nbatch-entries-max = 1\n")) as cluster:
+        alone, records = Alone(cluster.nodes[0]), []
+        alone.raft.send(APPLY, StorageApply(tuple(entries), ENTRIES))
+        # The clock stands still, so no slice ever becomes due by time.
+        while dict(alone.actor.facts())["applied"] != str(ENTRIES):
+            alone.actor.turn()
+            with alone.backend.read() as transaction:
+                records.append(transaction.table(Table.REV).count())
+        alone.actor.close()
+    assert max(records) <= 4 * KEYS
