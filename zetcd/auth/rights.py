@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import Protocol
 
 from zetcd.auth import checks
@@ -13,7 +13,6 @@ from zetcd.errors import AuthOldRevision, PermissionDenied, UserEmpty, UserNotFo
 from zetcd.messages.auth import AuthState, Caller, PermissionType, Role, User
 from zetcd.messages.base import Message
 from zetcd.messages.limits import Limit
-from zetcd.scalars import LeaseID
 
 
 class Records(Protocol):
@@ -114,18 +113,6 @@ class Rights:
             grants.demand_read(key, range_end)
         if kind != PermissionType.READ:
             grants.demand_write(key, range_end)
-
-    def judge_lease_list(
-        self, caller: Caller, leases: Iterable[LeaseID], keys_of_lease: KeysOfLease
-    ) -> None:
-        """Refuse a list of all leases to who may not read every key of each; raises as `judge` does."""
-        if not self.is_enabled:
-            return
-        grants = self.grants_of(caller)
-        if not grants.is_admin:
-            for lease in leases:
-                for key in keys_of_lease(lease):
-                    grants.demand_read(key)
 
     def knows(self, user: str) -> bool:
         """Whether a user can be judged without reading the records."""

@@ -19,7 +19,7 @@ RULES: Final[dict[type[Message], checks.Check]] = {
     kv.DeleteRangeRequest: checks.delete_range,
     kv.TxnRequest: checks.txn,
     kv.CompactionRequest: checks.admin,
-    # Leases. Listing them also needs what `Rights.judge_lease_list` demands.
+    # Leases. Listing them also demands every key of each; the gateway checks those as it reads them.
     lease.LeaseGrantRequest: checks.somebody,
     lease.LeaseRevokeRequest: checks.end_or_renew_lease,
     lease.LeaseKeepAliveRequest: checks.end_or_renew_lease,

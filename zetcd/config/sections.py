@@ -173,6 +173,9 @@ class GatewayConfig:
     #: The same for a request that goes through the log, such as a deletion with ``prev_kv``. Its response is built in
     #: memory as a whole.
     write_response_bytes_max: int = setting(1 * GIB, "bytes", low=1 * KIB, high=2 * GIB)
+    #: Memory of one read at a gateway. A sort that needs more takes several passes. A read-only transaction or a list
+    #: of leases with a larger response is refused.
+    read_memory_bytes_max: int = setting(256 * MIB, "bytes", low=64 * KIB, high=2 * GIB)
     #: Transactions within transactions.
     txn_depth_max: int = setting(32, "levels", low=1, high=64)
     #: Time after which an unanswered read index is requested again (etcd: 500 ms).

@@ -45,12 +45,13 @@ Files
     maintenance       status, snapshots, ...
     quota             refuses what a full store cannot take
     leader_absence    ends streams that want a leader
+    reads             the steps of each kind of read  read_queue        whose step is next
     request_kinds     the table of requests: route, authorization, limit, audit
     checks, lease_ids, pending, options
 
 Not implemented
     REDIRECT: a follower serves everything itself.
-    Bounded work for sorted ranges and read-only transactions: they are read in one step, however large.
+    Slices for checking and encoding one request: the largest nested transaction takes one turn.
 """
 
 from zetcd.config.native_urls import all_urls, urls_of

@@ -3,10 +3,13 @@
 The questions of one turn travel together. They change nothing that a repetition would spoil, so
 they are asked again until someone answers or the client's patience ends: no leader, a lost message
 and a restarted actor all look the same from here.
+
+The leader is never asked for the keys of a lease, which may be millions: this gateway reads them from its own store.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
@@ -15,8 +18,10 @@ import msgspec
 from zetcd.errors import UnknownError
 from zetcd.gateway.batching import CALLERS_MAX, AskAgain, callers_of, wants_user
 from zetcd.gateway.pending import Pending, Replies
+from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody
-from zetcd.messages.codec import encode
+from zetcd.messages.codec import decoder_of, encode
+from zetcd.messages.lease import LeaseTimeToLiveRequest, LeaseTimeToLiveResponse
 from zetcd.messages.node import LeaderAnswer, LeaderRequest
 
 #: An unanswered question is asked again.
@@ -27,6 +32,7 @@ RETRY_SECONDS: Final = 0.05
 QUESTIONS_PER_MESSAGE_MAX: Final = 1_000
 
 _BODIES: Final = msgspec.msgpack.Decoder(tuple[msgspec.Raw, ...])
+_TIME_TO_LIVE: Final = decoder_of(LeaseTimeToLiveResponse)
 #: First bytes of an encoded `ErrorBody`: an array of six, then its tag.
 _ERROR_START: Final = encode(ErrorBody(0, 0, "", 0))[:2]
 
@@ -42,8 +48,11 @@ class _Asked:
 class LeaderQuestions:
     """The questions of one gateway to the leader's lessor."""
 
-    def __init__(self, replies: Replies, ask_again: AskAgain) -> None:
-        """Start empty; ``ask_again`` as in `ProposalQueue`."""
+    def __init__(
+        self, replies: Replies, ask_again: AskAgain, read_keys: Callable[[Pending], None]
+    ) -> None:
+        """Start empty; ``ask_again`` as in `ProposalQueue`; ``read_keys`` completes an answer about a lease."""
+        self._read_keys = read_keys
         self._replies = replies
         self._ask_again = ask_again
         self._collecting: list[Pending] = []
@@ -68,7 +77,7 @@ class LeaderQuestions:
             pendings = due[start : start + count_max]
             self._last_request_id += 1
             self._asked[self._last_request_id] = _Asked(pendings, now + RESEND_SECONDS)
-            body = encode(tuple([pending.request for pending in pendings]))
+            body = encode(tuple([_without_keys(pending.request) for pending in pendings]))
             callers, caller_of = callers_of(pendings) if has_callers else ((), b"")
             requests.append(LeaderRequest(self._last_request_id, body, callers, caller_of))
         return requests
@@ -91,11 +100,21 @@ class LeaderQuestions:
             return
         for pending, body in zip(asked.pendings, bodies, strict=True):
             if memoryview(body)[:2] != _ERROR_START:
-                self._replies.answer_encoded(pending, body)
+                self._answer(pending, body)
             elif wants_user(pending, body):
                 self._ask_again(pending)
             else:
                 self._replies.fail_encoded(pending, body)
+
+    def _answer(self, pending: Pending, body: msgspec.Raw) -> None:
+        request = pending.request
+        if type(request) is LeaseTimeToLiveRequest and request.keys:
+            response = _TIME_TO_LIVE.decode(body)
+            if response.ttl >= 0:
+                pending.leader_answer = response
+                self._read_keys(pending)
+                return
+        self._replies.answer_encoded(pending, body)
 
     def ask_again(self, now: float) -> None:
         """Repeat every question at once: raft has restarted or has a new leader."""
@@ -109,3 +128,9 @@ class LeaderQuestions:
         if not self._asked:
             return float("inf")
         return min(asked.ask_at for asked in self._asked.values())
+
+
+def _without_keys(request: Message) -> Message:
+    if type(request) is LeaseTimeToLiveRequest and request.keys:
+        return LeaseTimeToLiveRequest(request.id)
+    return request

@@ -68,6 +68,7 @@ class Pending:
         "deadline",
         "is_open",
         "is_proposed",
+        "leader_answer",
         "owner",
         "parts_bytes",
         "request",
@@ -110,8 +111,10 @@ class Pending:
         self.is_open = True
         #: It may be in the log, whatever becomes of its answer.
         self.is_proposed = False
-        #: Bytes of its answer that have been sent, or collected, in parts.
+        #: Bytes of its answer that have been sent or collected in parts, or that stay encoded (`long_lists`).
         self.parts_bytes = 0
+        #: What the leader has said, if the store must add to it.
+        self.leader_answer: Message | None = None
 
 
 def begun_nothing(error: ZetcdError) -> ZetcdError:
@@ -138,6 +141,14 @@ class Replies(Protocol):
 
     def taken_bytes(self, pending: Pending) -> int:
         """Return a figure that grows as long as the client reads, be it other answers."""
+        ...
+
+    def connection_of(self, pending: Pending) -> int:
+        """Return a number for the connection of a request; 0 = it has none."""
+        ...
+
+    def unsent_bytes(self) -> int:
+        """Return what the large responses hold that are made and not yet sent."""
         ...
 
     def answer_part(self, pending: Pending, part: RangeResponse) -> bool:

@@ -1,59 +1,57 @@
-"""Responsible for reading: answers from the store, in bounded slices, big ones in parts.
+"""Answers reads from the store, in steps of bounded work.
 
 Reads come here once they may be served: serializable ones at once, linearizable ones with the index
-that must be applied first. Each turn opens one view of the store for all of them.
+that must be applied first. Each turn opens one view of the store for all of them. `reads` has the steps of each kind
+of answer, and `read_queue` decides whose step is next.
 
 Invariants
     - No view outlives a turn: its pages could not be reused meanwhile. What is not finished goes on
       in the next turn at the revision it began with.
     - A turn reads about `TURN_COST_MAX`, then the rest waits: reads never starve writes.
     - A client that does not read its answers holds up nobody else, and is read for no more.
-    - While authentication is on, each answer is judged in the transaction that it is read in, large ones again
-      when rights have changed.
+    - While authentication is on, each answer is authorized in the transaction that it is read in, large ones again
+      when permissions have changed.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final, NamedTuple, cast, get_args
+from functools import partial
+from typing import Final, cast
 
 from zetcd.apply.alarms import load_alarms
-from zetcd.apply.auth_tables import AuthTables
-from zetcd.apply.tables import load_leases
-from zetcd.errors import ZetcdError
+from zetcd.errors import Compacted, PermissionDenied, RequestTooManyRequests, ZetcdError
 from zetcd.gateway.auth import user_answers
 from zetcd.gateway.auth.guard import Guard
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import INSIDE, Pending, Replies
-from zetcd.messages.base import Message
+from zetcd.gateway.read_queue import Answer, ReadQueue
+from zetcd.gateway.reads import ranges, records
+from zetcd.gateway.reads.turn import Slices, Turn
+from zetcd.messages.auth import Caller
 from zetcd.messages.cluster import (
     AlarmMember,
     AlarmRequest,
-    AlarmResponse,
-    AlarmType,
     HashKVRequest,
 )
 from zetcd.messages.kv import (
-    KeyValue,
     RangeRequest,
     RangeResponse,
-    ResponseHeader,
     TxnRequest,
 )
-from zetcd.messages.lease import LeaseLeasesRequest, LeaseLeasesResponse
-from zetcd.messages.limits import LimitListRequest, LimitListResponse
+from zetcd.messages.lease import LeaseLeasesRequest, LeaseTimeToLiveRequest
+from zetcd.messages.limits import Budget, LimitListRequest
 from zetcd.messages.node import ApplyWait
-from zetcd.mvcc.backend import Backend, BackendSize, ReadTransaction
-from zetcd.mvcc.hash import HashKV
+from zetcd.mvcc.backend import Backend, BackendSize
+from zetcd.mvcc.budget import Meter, response_bytes
 from zetcd.mvcc.key_blocks import KeyBlocks
-from zetcd.mvcc.range import ListCounts, RangeCursor, execute_range
+from zetcd.mvcc.range import ListCounts, execute_range
 from zetcd.mvcc.recent import RecentKeys
 from zetcd.mvcc.state import load_state
-from zetcd.mvcc.txn import execute_read_txn
 from zetcd.mvcc.view import View
-from zetcd.scalars import Index, LeaseID, Revision, Term
+from zetcd.scalars import Index, Revision, Term
 
 #: Work of one turn, in keys (about 2 µs each): a few milliseconds.
 TURN_COST_MAX: Final = 4_000
@@ -61,43 +59,12 @@ TURN_COST_MAX: Final = 4_000
 _READ_COST: Final = 4
 #: Bytes that cost as much as one key.
 _BYTES_PER_COST: Final = 1_024
-#: Keys of the first chunk of a range; doubled while chunks are small, so that large values stay
-#: cheap.
-_CHUNK_KEYS_FIRST: Final = 64
-_CHUNK_KEYS_MAX: Final = 2_048
-#: A page of so many keys is one chunk, if its bytes allow it; Kubernetes asks for 500.
-_PAGE_KEYS_MAX: Final = 512
-#: Counting a key costs a fraction of reading it.
-_COUNTED_KEYS_PER_COST: Final = 16
-#: Records hashed in one slice.
-_HASH_RECORDS: Final = 1_000
-#: An answer that found the client's window full is tried again.
-_RETRY_SECONDS: Final = 0.01
+#: A read whose revision is compacted before it has sent anything begins again, up to this many times in all.
+_STARTS_MAX: Final = 3
+_EVERYTHING: Final = RangeRequest(b"\0", b"\0")
 
-
-class _Slice(NamedTuple):
-    """What one step of an answer produced."""
-
-    #: Work done, in keys.
-    cost: int
-    #: Response, or part of one; None: nothing to send yet.
-    response: Message | None = None
-    is_last: bool = False
-
-
-class _Turn:
-    """What the reads of one turn share, valid until its end; answers that take several find a fresh one."""
-
-    __slots__ = ("term", "transaction", "view")
-
-    def __init__(self) -> None:
-        self.term: Term = 0
-        self.transaction: ReadTransaction
-        self.view: View
-
-
-#: An answer in slices: each step finds a fresh view in its `_Turn`.
-_Slices = Iterator[_Slice]
+#: Returns what a read may cost.
+BudgetOf = Callable[[Pending], Budget]
 
 
 @dataclass(slots=True)
@@ -111,59 +78,37 @@ class _Wait:
     is_asked: bool = False
 
 
-@dataclass(slots=True)
-class _Answer:
-    """An answer that takes more than one step."""
-
-    pending: Pending
-    slices: _Slices
-    #: A part that the client was not ready to take.
-    part: RangeResponse | None = None
-    retry_at: float = 0.0
-    #: What the client had taken when the answer was last held back.
-    taken_bytes: int = -1
-    #: Auth revision at which its client might read this.
-    auth_revision: int = 0
-
-
 class ReadServer:
     """The reads of one gateway that may be answered, or wait for apply; see the module."""
 
-    def __init__(self, options: GatewayOptions, replies: Replies, guard: Guard) -> None:
-        """Start idle and without a store; ``guard`` judges who reads."""
+    def __init__(
+        self, options: GatewayOptions, replies: Replies, guard: Guard, budget_of: BudgetOf
+    ) -> None:
+        """Start idle and without a store; ``guard`` authorizes who reads."""
         self._backend: Backend | None = None
         self._guard = guard
+        self._budget_of = budget_of
+        self._defects = options.defects
         #: Of the turn.
         self._is_guarded = False
         self._replies = replies
-        self._fragment_bytes = options.limits.fragment_bytes
         self._stall_seconds = options.dead_after_seconds
-        self._turn = _Turn()
-        self._list_counts = ListCounts()
+        limits = options.limits
+        self._turn = Turn(limits.fragment_bytes, limits.read_memory_bytes_max)
         self._blocks = KeyBlocks()
-        self._recent = RecentKeys()
         self._ready: deque[Pending] = deque()
-        self._answers: deque[_Answer] = deque()
+        self._queue = ReadQueue(limits.read_memory_bytes_max)
         self._waits: list[_Wait] = []
         #: Figures for status.
         self.served_count = 0
         self.ranges_count = 0
-        self._starters: dict[type[Message], Callable[[Message], _Slices]] = {
-            RangeRequest: self._range,
-            TxnRequest: self._txn,
-            HashKVRequest: self._hash_kv,
-            LeaseLeasesRequest: self._leases,
-            AlarmRequest: self._alarms,
-            **dict.fromkeys(get_args(user_answers.Question), self._users_and_roles),
-            LimitListRequest: self._limits,
-        }
 
     def set_backend(self, backend: Backend | None) -> None:
         """Read from this store from now on; None: there is none, reads wait."""
         self._backend = backend
-        self._list_counts = ListCounts()
         self._blocks = KeyBlocks()
-        self._recent = RecentKeys()
+        self._turn.list_counts = ListCounts()
+        self._turn.recent = RecentKeys()
 
     # --- what may be read -------------------------------------------------------------------------
 
@@ -207,17 +152,18 @@ class ReadServer:
         for wait in self._waits:
             wait.is_asked = False
 
-    def waits_for_apply(self, pending: Pending) -> bool:
-        """Whether the read has its index and only waits for apply."""
-        return any(pending in wait.pendings for wait in self._waits)
+    def waiting_for_apply(self) -> set[Pending]:
+        """Return the reads that have their index and only wait for apply."""
+        return {pending for wait in self._waits for pending in wait.pendings}
 
     # --- reading ----------------------------------------------------------------------------------
 
     def serve(self, now: float, term: Term) -> None:
         """Read for one turn."""
         has_new_wait = any(not wait.is_asked and not wait.needs_message for wait in self._waits)
-        if self._backend is None or not (self._ready or has_new_wait or self._has_due_answer(now)):
+        if self._backend is None or not (self._ready or has_new_wait or self.wake_at() <= now):
             return
+        self._queue.wake(now, TURN_COST_MAX)
         with self._backend.read() as transaction:
             turn = self._turn
             turn.term, turn.transaction = term, transaction
@@ -242,25 +188,30 @@ class ReadServer:
                 waiting.append(wait)
         self._waits = waiting
 
-    def _has_due_answer(self, now: float) -> bool:
-        return any(answer.retry_at <= now for answer in self._answers)
-
     def _start(self, pending: Pending, now: float) -> int:
-        """Begin a read, and mostly end it; returns its cost."""
-        if self._is_guarded and not self._may_read(pending, now):
-            return _READ_COST
-        self.served_count += 1
+        """Answer a read of one key, and queue any other; returns the cost."""
         request = pending.request
-        self.ranges_count += type(request) is RangeRequest
-        if (
-            type(request) is RangeRequest
-            and not request.range_end
-            and self._replies.can_take(pending, now)
-        ):
-            return self._get(pending, request)
-        answer = _Answer(pending, self._starters[type(request)](request))
+        try:
+            if self._is_guarded and not self._may_read(pending, now):
+                return _READ_COST
+            self.served_count += 1
+            if type(request) is RangeRequest:
+                self.ranges_count += 1
+                if not request.range_end and self._replies.can_take(pending, now):
+                    return self._get(pending, request)
+        except Exception as error:
+            self._fail(pending, error)
+            return _READ_COST
+        answer = Answer(pending, self._replies.connection_of(pending))
         answer.auth_revision = self._guard.revision
-        return _READ_COST + self._step(answer, now)
+        self._queue.add(answer)
+        return 1
+
+    def _fail(self, pending: Pending, error: Exception) -> None:
+        """End a read that is refused, or in which a defect has shown."""
+        if not isinstance(error, ZetcdError):
+            error = self._defects.contain("a read", error)
+        self._replies.fail(pending, error)
 
     def _may_read(self, pending: Pending, now: float) -> bool:
         """Whether the client may read this in this turn; if not, it is told so."""
@@ -279,158 +230,144 @@ class ReadServer:
     def _get(self, pending: Pending, request: RangeRequest) -> int:
         """Answer a read of one key; by far the most frequent one."""
         turn = self._turn
-        try:
-            response = execute_range(turn.view, request, raft_term=turn.term)
-        except ZetcdError as error:
-            self._replies.fail(pending, error)
-            return _READ_COST
-        self._replies.answer(pending, response)
+        response = execute_range(turn.view, request, raft_term=turn.term)
         value_bytes = len(response.kvs[0].value) if response.kvs else 0
+        if pending.caller is not None or value_bytes >= _BYTES_PER_COST // 2:
+            Meter(self._budget_of(pending)).answer(response_bytes(response.kvs))
+        self._replies.answer(pending, response)
         return _READ_COST + value_bytes // _BYTES_PER_COST
 
     def _go_on(self, now: float, cost_max: int) -> int:
-        """Go on with the answers that are due, a slice each in turn; returns the cost."""
-        cost = blocked = 0
-        while cost < cost_max and blocked < len(self._answers):
-            answer = self._answers.popleft()
-            if answer.retry_at > now:
-                self._answers.append(answer)
-                blocked += 1
-            elif answer.pending.is_open:
-                cost += self._step(answer, now)
+        """Give the answers a step each, in turn; returns the cost."""
+        cost = 0
+        while cost < cost_max:
+            answer = self._queue.take()
+            if answer is None:
+                break
+            cost += _READ_COST
+            try:
+                if answer.pending.is_open:
+                    cost += self._step(answer, now)
+            except Exception as error:
+                self._end_or_repeat(answer, error)
+            if not answer.pending.is_open:
+                self._queue.hold(answer, 0)
         return cost
 
-    def _step(self, answer: _Answer, now: float) -> int:
+    def _end_or_repeat(self, answer: Answer, error: Exception) -> None:
+        """End a read that has raised, unless only a compaction has overtaken it."""
+        if (
+            isinstance(error, Compacted)
+            and not answer.has_sent
+            and answer.starts_count < _STARTS_MAX
+        ):
+            answer.slices = None
+            self._queue.hold(answer, 0)
+            self._queue.add(answer)
+        else:
+            self._fail(answer.pending, error)
+
+    def _step(self, answer: Answer, now: float) -> int:
         """Send or read one slice of an answer; it joins the queue again if more follows."""
         pending = answer.pending
-        cost = 1
         if self._is_guarded and answer.auth_revision != self._guard.revision:
             answer.auth_revision = self._guard.revision
             if not self._may_read(pending, now):
-                return cost
+                return 0
         if not self._replies.can_take(pending, now):
-            self._hold_back(answer, now)
-            return cost
+            self._wait_for_client(answer, now)
+            return 0
+        cost = 0
         if answer.part is None:
-            try:
-                cost, response, is_last = next(answer.slices)
-            except ZetcdError as error:
-                self._replies.fail(pending, error)
-                return cost
-            if is_last:
-                assert response is not None
-                self._replies.answer(pending, response)
-                return cost
-            # Only ranges come in parts.
-            answer.part = cast(RangeResponse | None, response)
-        if answer.part is not None:
-            if self._replies.answer_part(pending, answer.part):
-                answer.part = None
-                answer.retry_at = now
-                # Once it has begun, an answer may take as long as its client keeps reading.
-                pending.deadline = max(pending.deadline, now + self._stall_seconds)
-            else:
-                self._hold_back(answer, now)
-                return cost
-        self._answers.append(answer)
+            if self._queue.must_wait(answer, self._replies.unsent_bytes()):
+                if self._queue.is_largest_advancing:
+                    self._extend(pending, now)
+                self._queue.add_later(answer, now)
+                return 0
+            cost = self._read_slice(answer, now)
+        if pending.is_open:
+            self._send_part(answer, now)
         return cost
 
-    def _hold_back(self, answer: _Answer, now: float) -> None:
+    def _read_slice(self, answer: Answer, now: float) -> int:
+        pending, queue = answer.pending, self._queue
+        if answer.slices is None:
+            answer.starts_count += 1
+            answer.slices = self._slices_of(pending)
+        self._turn.is_memory_short = queue.is_memory_short
+        cost, response, is_last, held_bytes = next(answer.slices)
+        if is_last:
+            assert response is not None
+            self._replies.answer(pending, response)
+            return cost
+        # Only ranges come in parts.
+        answer.part = cast(RangeResponse | None, response)
+        queue.hold(answer, held_bytes)
+        if queue.is_over_limit(answer):
+            raise RequestTooManyRequests(f"other reads hold {queue.held_bytes} bytes")
+        self._extend(pending, now)
+        return cost
+
+    def _send_part(self, answer: Answer, now: float) -> None:
+        """Send the part of an answer, if it has one, and queue the answer again."""
+        pending = answer.pending
+        if answer.part is not None:
+            if not self._replies.answer_part(pending, answer.part):
+                self._wait_for_client(answer, now)
+                return
+            answer.part, answer.has_sent = None, True
+            # Once it has begun to leave, an answer may take as long as its client keeps reading.
+            pending.deadline = max(pending.deadline, now + self._stall_seconds)
+        if pending.is_open:
+            self._queue.add(answer)
+
+    def _extend(self, pending: Pending, now: float) -> None:
+        """Let a read that makes progress take longer, as long as its client waits."""
+        deadline = min(now + self._stall_seconds, pending.client_deadline or float("inf"))
+        pending.deadline = max(pending.deadline, deadline)
+
+    def _wait_for_client(self, answer: Answer, now: float) -> None:
         """Come back to an answer later; its time does not run out while its client reads other ones."""
-        answer.retry_at = now + _RETRY_SECONDS
         taken_bytes = self._replies.taken_bytes(answer.pending)
         if taken_bytes != answer.taken_bytes:
             answer.taken_bytes = taken_bytes
             answer.pending.deadline = max(answer.pending.deadline, now + self._stall_seconds)
-        self._answers.append(answer)
+        self._queue.add_later(answer, now)
 
     # --- the kinds of answer ----------------------------------------------------------------------
 
-    def _range(self, message: Message) -> _Slices:
-        request = cast(RangeRequest, message)
-        return self._range_in_chunks(request)
+    def _slices_of(self, pending: Pending) -> Slices:
+        request, turn = pending.request, self._turn
+        meter = Meter(self._budget_of(pending))
+        if isinstance(request, RangeRequest):
+            return ranges.read_range(turn, request, meter)
+        if isinstance(request, TxnRequest):
+            return ranges.read_txn(turn, pending, request, meter)
+        if isinstance(request, LeaseLeasesRequest):
+            return records.list_leases(turn, pending, meter, self._key_check(pending.caller))
+        if isinstance(request, LeaseTimeToLiveRequest):
+            return records.list_keys_of_lease(turn, pending, meter, self._key_check(pending.caller))
+        if isinstance(request, HashKVRequest):
+            return records.hash_history(turn, request)
+        if isinstance(request, AlarmRequest):
+            return records.list_alarms(turn, request)
+        if isinstance(request, LimitListRequest):
+            return records.list_limits(turn)
+        return records.answer_about_users(turn, cast(user_answers.Question, request))
 
-    def _range_in_chunks(self, request: RangeRequest) -> _Slices:
-        """Read a range in key order, a chunk at a time, at the revision of the first one."""
-        turn = self._turn
-        # What is current now stays current for the whole answer, as if it had been read at once.
-        header = ResponseHeader(turn.view.state.current_revision, turn.term)
-        cursor = RangeCursor(request, self._list_counts, self._recent)
-        keys_max = request.limit if 0 < request.limit <= _PAGE_KEYS_MAX else _CHUNK_KEYS_FIRST
-        size = 0
-        kvs: list[KeyValue] = []
-        while True:
-            chunk = cursor.next_chunk(
-                turn.view, keys_max=keys_max, bytes_max=self._fragment_bytes - size
-            )
-            chunk_bytes = sum([len(kv.key) + len(kv.value) for kv in chunk.kvs])
-            kvs.extend(chunk.kvs)
-            size += chunk_bytes
-            cost = chunk.visited
-            if chunk.is_last:
-                response = RangeResponse(header, tuple(kvs), chunk.more, chunk.count)
-                yield _Slice(cost, response, is_last=True)
-                return
-            if size >= self._fragment_bytes // 2 and request.limit != 1:
-                yield _Slice(cost, RangeResponse(header, tuple(kvs)))
-                kvs, size = [], 0
-            else:
-                yield _Slice(cost)
-            if chunk_bytes < self._fragment_bytes // 8:
-                keys_max = min(keys_max * 2, _CHUNK_KEYS_MAX)
+    def _key_check(self, caller: Caller | None) -> records.KeyCheck | None:
+        """Return what refuses the keys that a caller may not read; None: there are no such keys."""
+        if caller is None or not self._is_guarded:
+            return None
+        try:
+            self._guard.judge_read(caller, _EVERYTHING, self._turn.transaction)
+        except PermissionDenied:
+            return partial(self._check_keys, caller)
+        return None
 
-    def _txn(self, message: Message) -> _Slices:
-        """Execute a read-only transaction; all of it must see one state, so it is one step."""
-        turn = self._turn
-        response = execute_read_txn(turn.view, cast(TxnRequest, message), raft_term=turn.term)
-        cost = sum(
-            [len(each.kvs) if isinstance(each, RangeResponse) else 1 for each in response.responses]
-        )
-        yield _Slice(cost, response, is_last=True)
-
-    def _hash_kv(self, message: Message) -> _Slices:
-        """Hash the history a slice at a time."""
-        turn = self._turn
-        hash_kv = HashKV(cast(HashKVRequest, message).revision)
-        while True:
-            result = hash_kv.step(turn.transaction, records_max=_HASH_RECORDS)
-            if result is not None:
-                yield _Slice(_HASH_RECORDS, result.response(turn.term), is_last=True)
-                return
-            yield _Slice(_HASH_RECORDS)
-
-    def _leases(self, message: Message) -> _Slices:
-        """List the leases; one small record each, so that one step is enough."""
-        turn = self._turn
-        leases = list_leases(turn.transaction)
-        header = ResponseHeader(turn.view.state.current_revision, turn.term)
-        response = LeaseLeasesResponse(header, leases)
-        yield _Slice(len(leases), response, is_last=True)
-
-    def _alarms(self, message: Message) -> _Slices:
-        """List the alarms; there are never more than two for each member."""
-        wanted = cast(AlarmRequest, message).alarm
-        turn = self._turn
-        alarms = [
-            each for each in load_alarms(turn.transaction) if wanted in (AlarmType.NONE, each.alarm)
-        ]
-        header = ResponseHeader(turn.view.state.current_revision, turn.term)
-        yield _Slice(1, AlarmResponse(header, tuple(alarms)), is_last=True)
-
-    def _users_and_roles(self, message: Message) -> _Slices:
-        """Answer what is asked about users and roles, of which there are few."""
-        turn = self._turn
-        records = AuthTables(turn.transaction)
-        header = ResponseHeader(turn.view.state.current_revision, turn.term)
-        question = cast(user_answers.Question, message)
-        yield _Slice(1, user_answers.answer(records, question, header), is_last=True)
-
-    def _limits(self, _message: Message) -> _Slices:
-        """List the limits, of which there are few, and what is used of them."""
-        turn = self._turn
-        header = ResponseHeader(turn.view.state.current_revision, turn.term)
-        uses = user_answers.limits_in_use(turn.transaction)
-        yield _Slice(len(uses), LimitListResponse(header, uses), is_last=True)
+    def _check_keys(self, caller: Caller, keys: list[bytes]) -> None:
+        for key in keys:
+            self._guard.judge_read(caller, RangeRequest(key), self._turn.transaction)
 
     def alarms(self) -> tuple[AlarmMember, ...]:
         """Return the alarms that are on in the store as it is here."""
@@ -461,14 +398,4 @@ class ReadServer:
         """Return when `serve` has something to do, infinity = never without input."""
         if self._backend is None:
             return float("inf")
-        if self._ready:
-            return 0.0
-        if not self._answers:
-            return float("inf")
-        return min(answer.retry_at for answer in self._answers)
-
-
-def list_leases(transaction: ReadTransaction) -> tuple[LeaseID, ...]:
-    """Return the ids of all leases, sorted by granted TTL, then id."""
-    leases = [(lease.granted_ttl, lease.id) for lease in load_leases(transaction)]
-    return tuple([lease_id for _, lease_id in sorted(leases)])
+        return 0.0 if self._ready else self._queue.wake_at()

@@ -45,6 +45,7 @@ from zetcd.errors import (
 )
 from zetcd.gateway import checks
 from zetcd.gateway.auth.admission import Admission
+from zetcd.gateway.auth.budgets import Budgets
 from zetcd.gateway.auth.guard import Doubt
 from zetcd.gateway.auth.logins import Logins
 from zetcd.gateway.batching import ProposalQueue
@@ -162,10 +163,11 @@ class Service:
         self.identity = self.admission.identity
         self.guard = self.admission.guard
         self.limits = self.admission.limits
+        self.budgets = Budgets(options.limits)
         ask_again = self.admission.ask_again
         self._proposals = ProposalQueue(options, replies, ask_again, awaits_leader=awaits_leader)
-        self._questions = LeaderQuestions(replies, ask_again)
-        self._reads = ReadServer(options, replies, self.guard)
+        self._questions = LeaderQuestions(replies, ask_again, self._rounds.add)
+        self._reads = ReadServer(options, replies, self.guard, self.budgets.of_read)
         self._quota = Quota(options, self._reads)
         self._maintenance = Maintenance(options, replies, self._reads)
         self._changes = MemberChanges(options, replies)
@@ -635,16 +637,17 @@ class Service:
     def _expire(self, now: float) -> None:
         """Answer every request whose time is up."""
         earliest = float("inf")
+        behind = self._reads.waiting_for_apply()
         for pending in list(self._replies.waiting()):
             if pending.deadline <= now:
-                self._replies.fail(pending, self._timeout_of(pending))
+                self._replies.fail(pending, self._timeout_of(pending, pending in behind))
             else:
                 earliest = min(earliest, pending.deadline)
         self._next_expiry = max(earliest, now + EXPIRY_GRAIN_SECONDS)
         self._proposals.forget_expired(now)
         self._maintenance.forget_expired()
 
-    def _timeout_of(self, pending: Pending) -> ZetcdError:
+    def _timeout_of(self, pending: Pending, waits_for_apply: bool) -> ZetcdError:
         """Return etcd's text for a request that took too long; SAFE if it was not proposed."""
         error: ZetcdError = Timeout()
         kind = type(pending.request)
@@ -657,7 +660,7 @@ class Service:
                 return Unhealthy()
             if _is_for_log(pending.request):
                 return WaitedForLeader()
-        if self._reads.waits_for_apply(pending):
+        if waits_for_apply:
             error = TimeoutWaitAppliedIndex()
         elif self._leader_lost_at >= pending.started:
             error = TimeoutDueToLeaderFail()

@@ -18,7 +18,6 @@ def test_nothing_is_judged_while_authentication_is_off() -> None:
     assert not off.is_enabled
     off.judge(by(""), PutRequest(b"bar"), keys_of_lease)
     off.judge_range(by(""), BOTH, b"bar")
-    off.judge_lease_list(by(""), (1, 2), keys_of_lease)
 
 
 def test_who_has_not_logged_in_may_only_log_in() -> None:
@@ -56,14 +55,6 @@ def test_reading_and_writing_are_judged_apart() -> None:
     for kind, key in ((WRITE, b"/r/1"), (READ, b"/w/1"), (BOTH, b"/r/1"), (BOTH, b"/w/1")):
         with pytest.raises(PermissionDenied):
             judge(by("bo"), kind, key)
-
-
-def test_a_list_of_leases_names_keys_of_others() -> None:
-    judge = rights().judge_lease_list
-    judge(by("al"), (2, 3), keys_of_lease)
-    judge(by("adm"), (1, 2, 3), keys_of_lease)
-    with pytest.raises(PermissionDenied):
-        judge(by("al"), (1, 2, 3), keys_of_lease)
 
 
 def test_a_change_counts_from_the_next_refresh_on() -> None:

@@ -12,7 +12,17 @@ from pathlib import Path
 from typing import Final, Generic, TypeVar
 
 import zetcd
-from zetcd.actors.actor import APPLY, AUDIT, PASSWORD, RAFT, SNAPSHOT, SUPERVISOR, WATCH, Actor
+from zetcd.actors.actor import (
+    APPLY,
+    AUDIT,
+    MESSAGES_PER_TURN_MAX,
+    PASSWORD,
+    RAFT,
+    SNAPSHOT,
+    SUPERVISOR,
+    WATCH,
+    Actor,
+)
 from zetcd.actors.defect_log import logged_defects
 from zetcd.actors.gateway.audit_feed import AuditFeed, audit_of
 from zetcd.actors.gateway.tokens import tokens_of
@@ -92,6 +102,11 @@ INBOX: Final = UnionDecoder(_Inbox)
 _STORE_RETRY_SECONDS: Final = 0.05
 #: Share of the time given for draining that requests may still use.
 _DRAIN_SHARE: Final = 0.5
+#: One message of watch may hold thousands of responses, or megabytes.
+_MESSAGES_AT_ONCE: Final = 4
+#: Responses of watch after which a turn takes no further message, and the bytes that count as one.
+_DELIVERED_WORK_MAX: Final = 2_000
+_DELIVERED_BYTES_PER_WORK: Final = 2_048
 
 G = TypeVar("G", bound=Gateway)
 
@@ -163,12 +178,23 @@ class GatewayActor(Actor, Generic[G]):
         self._is_published = False
         self._serves_clients = False
         self._stop_at = float("inf")
+        self.messages_per_turn_max = _MESSAGES_AT_ONCE
+        #: Of the turn.
+        self._delivered_work = 0
 
     def origin_of(self, request_id: int, credentials: Credentials) -> tuple[str, str]:
         """Return the protocol of an open request and the address of its client; empty = not known."""
         raise NotImplementedError
 
     # --- messages of the node ---------------------------------------------------------------------
+
+    def receive(self, now: float) -> None:
+        """Take messages a few at a time, until the events among them fill the turn."""
+        self._delivered_work = 0
+        for _ in range(MESSAGES_PER_TURN_MAX // _MESSAGES_AT_ONCE):
+            super().receive(now)
+            if not self.mailbox.has_more or self._delivered_work >= _DELIVERED_WORK_MAX:
+                return
 
     def neighbour_started(self, neighbour: Address) -> None:
         """Resync with a new incarnation."""
@@ -189,7 +215,10 @@ class GatewayActor(Actor, Generic[G]):
             self._open_store(now)
             return
         self._core.step_node(message, now)
-        if type(message) is MemberTable:
+        if type(message) is WatchDelivery:
+            for _, body in message.bodies:
+                self._delivered_work += 1 + len(body) // _DELIVERED_BYTES_PER_WORK
+        elif type(message) is MemberTable:
             self._on_members(message, now)
 
     def _on_members(self, table: MemberTable, now: float) -> None:

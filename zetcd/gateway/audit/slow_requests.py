@@ -109,7 +109,14 @@ def _described(pending: Pending, seconds: float, response: Message | None) -> Sl
         text=request_text(request),
         request_bytes=len(encode(request)),
         request_count=request_count,
-        response_bytes=pending.parts_bytes + (0 if response is None else len(encode(response))),
+        response_bytes=pending.parts_bytes + _encoded_bytes(pending, response),
         response_count=getattr(response, "count", 0) or getattr(response, "deleted", 0),
         is_read=is_read,
     )
+
+
+def _encoded_bytes(pending: Pending, response: Message | None) -> int:
+    """Return what a response adds to ``parts_bytes``; that is all of a large one, which is not encoded again."""
+    if response is None or (pending.parts_bytes and type(pending.request) is not RangeRequest):
+        return 0
+    return len(encode(response))

@@ -5,5 +5,6 @@ Files
     failure_log                            logs wrong passwords and invalid tokens
     guard, admission                       permissions
     limits, limit_accounts, written_bytes  limits of users and prefixes
+    budgets                                what one request may cost
     user_answers                           answers about users and roles
 """

@@ -16,7 +16,6 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from zetcd.apply.auth_tables import AuthTables
-from zetcd.apply.tables import load_leases
 from zetcd.auth import Rights
 from zetcd.errors import InvalidAuthToken, Timeout, UserEmpty, ZetcdError
 from zetcd.gateway.auth.identity import ANONYMOUS, Identity
@@ -24,13 +23,7 @@ from zetcd.gateway.pending import Credentials, begun_nothing
 from zetcd.gateway.request_kinds import Authorized, kinds_with
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
-from zetcd.messages.lease import (
-    LeaseLeasesRequest,
-)
 from zetcd.mvcc.backend import Backend, ReadTransaction
-from zetcd.mvcc.lease_key import places_of_lease
-from zetcd.mvcc.store import keys_of_lease
-from zetcd.mvcc.view import View
 from zetcd.scalars import LeaseID
 
 #: Takes who makes a request, or why he may not.
@@ -237,10 +230,3 @@ class Guard:
         """
         assert self._rights is not None
         self._rights.judge(caller, request, _no_keys)
-        if type(request) is LeaseLeasesRequest:
-            view = View(transaction)
-            self._rights.judge_lease_list(
-                caller,
-                [lease.id for lease in load_leases(transaction)],
-                lambda lease: keys_of_lease(view, places_of_lease(transaction, lease)),
-            )

@@ -6,7 +6,6 @@ from collections import Counter
 from typing import Final
 
 from zetcd.apply.auth_tables import AuthTables
-from zetcd.apply.tables import load_leases
 from zetcd.auth import ROOT, Records, holder_of
 from zetcd.errors import RoleNotFound, UserNotFound
 from zetcd.messages.auth import (
@@ -59,14 +58,11 @@ def answer(records: Records, question: Question, header: ResponseHeader) -> Mess
     return RoleGetResponse(header, permissions)
 
 
-def limits_in_use(transaction: ReadTransaction) -> tuple[LimitUse, ...]:
-    """Return all limits, and what is used of them."""
+def limits_in_use(transaction: ReadTransaction, owned: Counter[str]) -> tuple[LimitUse, ...]:
+    """Return all limits, and what is used of them; ``owned`` has the number of leases of each user."""
     tables = AuthTables(transaction)
     stored, nothing = tables.uses(), StoredUse()
     limits = list(tables.limits())
-    owned: Counter[str] = Counter()
-    if any(each.leases for each in limits):
-        owned.update([lease.owner for lease in load_leases(transaction)])
     found = []
     for limit in limits:
         use = stored.get(holder_of(limit), nothing)

@@ -46,10 +46,11 @@ Files
     call_transport  gRPC and JSON, answered alike   snapshots             a saved file as a stream
     debug           what is below ``/debug``        figures               metrics of this gateway
     auth_messages   translates messages about users and roles
+    large_responses translates long lists in slices
     proto           etcd's protobuf messages
 
 Not implemented
-    Hash is the hash of the history, as HashKV. RangeStream does not sort.
+    Hash is the hash of the history, as HashKV. RangeStream takes no sort order, as in etcd.
     Errors that etcd does not have use zetcd's own texts.
 """
 

@@ -40,9 +40,9 @@ from zetcd.gateway.etcd.figures import (
 )
 from zetcd.gateway.etcd.json_paths import bindings
 from zetcd.gateway.etcd.keep_alives import KeepAlives
+from zetcd.gateway.etcd.large_responses import LargeResponses
 from zetcd.gateway.etcd.local_answers import LOCAL_ANSWERS, LocalCall
 from zetcd.gateway.etcd.methods import etcd_methods
-from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.ranges import RangeAsker, RangeStreamAsker
 from zetcd.gateway.etcd.recipes import Recipes
 from zetcd.gateway.etcd.replies import Asker, EtcdReplies
@@ -65,9 +65,16 @@ from zetcd.gateway.transport.grpc import (
     Transport,
     TransportOptions,
     Writable,
+    connection_of,
+)
+from zetcd.gateway.transport.http import (
+    HTTP_TOKENS,
+    HttpEvent,
+    HttpOptions,
+    HttpRequest,
+    HttpTransport,
 )
 from zetcd.gateway.transport.http import Answer as HttpAnswer
-from zetcd.gateway.transport.http import HttpEvent, HttpOptions, HttpRequest, HttpTransport
 from zetcd.messages.auth import AuthStatusRequest, Caller
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmType, HealthRequest, StatusRequest
@@ -140,8 +147,8 @@ class EtcdGateway(Gateway):
         self._responses = Responses(options.cluster_id, options.node_id)
         slow_requests = SlowRequests(options.slow_request_seconds)
         self._replies = EtcdReplies(self._calls, slow_requests, options.audit, options.failures)
-        self._replies.on_defect = self._fail_call
-        self._replies.call_of = self.call_of
+        self._outbox = self._replies.outbox
+        self._connect_replies()
         super().__init__(Service(options, self._replies, awaits_leader=True), slow_requests)
         self._endpoints = Endpoints(
             self.http,
@@ -150,7 +157,6 @@ class EtcdGateway(Gateway):
             server_version=options.server_version,
             storage_version=STORAGE_VERSION,
         )
-        self._outbox = Outbox(self._calls)
         self._watch = WatchCalls(
             self._outbox,
             self._responses,
@@ -169,10 +175,11 @@ class EtcdGateway(Gateway):
         )
         self._ranges = RangeAsker(transport, outbox, self._responses, self._submit)
         range_streams = RangeStreamAsker(outbox, self._responses)
+        large = LargeResponses(transport, outbox, self._responses)
         self._unary: dict[Method, Unary] = {
             methods[path]: unary
             for path, unary in unary_methods(
-                transport, self._responses, self._ranges, range_streams
+                transport, self._responses, self._ranges, range_streams, large
             ).items()
         }
         self._recipe_starters = {methods[path]: starter for path, starter in RECIPES.items()}
@@ -192,6 +199,19 @@ class EtcdGateway(Gateway):
         self.calls_count = 0
         self._client_versions = ClientVersions()
         self._handlers = self._handlers_of_calls()
+
+    def _connect_replies(self) -> None:
+        """Let replies and outbox find calls, and end them."""
+        self._replies.call_of = self.call_of
+        self._replies.connection_of_call = self._connection_of
+        self._replies.on_defect = self._outbox.on_defect = self._fail_call
+        self._outbox.on_overflow = self._end_call
+
+    def _connection_of(self, token: int) -> int:
+        """Return a number for the connection of a call, of either transport; 0 = it has none."""
+        if token < HTTP_TOKENS:
+            return connection_of(token)
+        return -self.http.connection_of(token)
 
     def _handlers_of_calls(self) -> dict[type[HttpEvent], Callable[[HttpEvent], None]]:
         """Return who takes which event of the connections."""
@@ -543,6 +563,9 @@ class EtcdGateway(Gateway):
         self._recipes.advance(now)
         self._endpoints.advance(now)
         service.advance(now)
+        watch.end_turn()
+        for token in self._outbox.advance(now):
+            self._on_writable(token)
         ready = EtcdReady(service.to_raft, service.to_apply, watch.to_watch, self._to_supervisor)
         self._to_supervisor = []
         service.to_raft, service.to_apply, watch.to_watch = [], [], []
@@ -558,6 +581,8 @@ class EtcdGateway(Gateway):
 
     def wake_at(self) -> float:
         """Return when `ready` has something to do, even without input."""
+        if self._outbox.has_jobs:
+            return 0.0
         return min(
             self.service.wake_at(),
             self.service.leader_absence.due_at,

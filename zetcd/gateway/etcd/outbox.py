@@ -1,39 +1,77 @@
-"""Responsible for messages that a client is not ready to take: they wait here, in order.
+"""Keeps, in order, the messages that a client is not ready to take, and those that are not yet translated.
 
-The transport refuses what finds no room on a stream. A producer of messages must not make many more
-than the transport takes (watch has credit, ranges ask first), so what waits here is little.
+The transport refuses what finds no room on a stream. A message that takes long to translate is a *job*: it advances
+in short steps, in turn with the jobs of other calls, and only while its client reads.
+
+Each producer bounds what one call has here: watch by credit, ranges by asking first. What all calls have together is
+bounded by ending those that have not read for the longest time.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterator
+from typing import Final
 
+from zetcd.errors import ClientTooSlow, ZetcdError
 from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.transport.grpc import OK, Sent, Status
 
+#: Yields bytes to send, and the work that it has done, in about microseconds.
+Job = Iterator[bytes | int]
 
-@dataclass(slots=True)
+#: Work of all jobs in one turn.
+TURN_WORK_MAX: Final = 5_000
+#: Bytes that may wait on all streams together.
+STREAM_BYTES_MAX: Final = 256 * 1024 * 1024
+#: While large responses hold more, one whose client takes nothing for this time is given up.
+ANSWER_BYTES_MAX: Final = 128 * 1024 * 1024
+STALL_SECONDS: Final = 3.0
+#: What a job takes beside the bytes that it translates.
+_JOB_BYTES: Final = 512
+
+
 class _Waiting:
     """What a call still has to send."""
 
-    messages: deque[bytes] = field(default_factory=deque)
-    #: They are parts of one message whose length was announced.
-    are_parts: bool = False
-    #: How the call ends after them; None: it goes on.
-    status: Status | None = None
+    def __init__(self, now: float, *, are_parts: bool, is_answer: bool) -> None:
+        #: Messages and jobs, each with the bytes that it holds.
+        self.items: deque[tuple[bytes | Job, int]] = deque()
+        self.size = 0
+        #: They are parts of one message whose length was announced.
+        self.are_parts = are_parts
+        #: It is one large response.
+        self.is_answer = is_answer
+        #: How the call ends after them; None: it goes on.
+        self.status: Status | None = None
+        #: When something last left, or a job last had a step.
+        self.moved_at = now
+
+
+def _raise(_token: int, error: Exception) -> None:
+    raise error
 
 
 class Outbox:
     """Sends on streams, and keeps what finds no room.
 
-    Invariant: what waits for a call leaves before anything newer of that call.
+    Invariants:
+        - What waits for a call leaves before anything newer of that call.
+        - ``_due`` has the calls whose first item is a job.
     """
 
-    def __init__(self, transport: CallTransport) -> None:
+    def __init__(self, transport: CallTransport, stream_bytes_max: int = STREAM_BYTES_MAX) -> None:
         """Keep nothing yet."""
         self._transport = transport
+        self._stream_bytes_max = stream_bytes_max
         self._waiting: dict[int, _Waiting] = {}
+        self._due: dict[int, _Waiting] = {}
+        self._now = 0.0
+        self.stream_bytes = 0
+        self.answer_bytes = 0
+        #: Set by the gateway: each ends a call, whatever owns it, and has it forgotten here.
+        self.on_defect: Callable[[int, Exception], None] = _raise
+        self.on_overflow: Callable[[int, ZetcdError], None] = _raise
 
     def is_full(self, token: int) -> bool:
         """Whether something of this call waits."""
@@ -41,19 +79,44 @@ class Outbox:
 
     def send(self, token: int, message: bytes) -> None:
         """Send a message, now or later."""
-        waiting = self._waiting.get(token)
-        if waiting is not None:
-            waiting.messages.append(message)
-        elif self._transport.send(token, message) is Sent.FULL:
-            self._waiting[token] = _Waiting(deque((message,)))
+        if token in self._waiting or self._transport.send(token, message) is Sent.FULL:
+            self._keep(self._waiting_of(token, False, False), message, len(message))
 
     def send_part(self, token: int, part: bytes) -> None:
-        """Send the next octets of a message that was announced, now or later."""
+        """Send the next bytes of a message that was announced, now or later."""
+        if token in self._waiting or self._transport.send_part(token, part) is Sent.FULL:
+            self._keep(self._waiting_of(token, True, False), part, len(part))
+
+    def send_later(self, token: int, job: Job, size: int) -> None:
+        """Send the messages of a job that holds ``size`` bytes."""
+        self._keep_job(token, self._waiting_of(token, False, False), job, size)
+
+    def answer_later(self, token: int, job: Job, size: int) -> None:
+        """Send the parts of the only message of a call; the job announces it, and finishes the call."""
+        self._keep_job(token, self._waiting_of(token, True, True), job, size)
+
+    def _waiting_of(self, token: int, are_parts: bool, is_answer: bool) -> _Waiting:
         waiting = self._waiting.get(token)
-        if waiting is not None:
-            waiting.messages.append(part)
-        elif self._transport.send_part(token, part) is Sent.FULL:
-            self._waiting[token] = _Waiting(deque((part,)), are_parts=True)
+        if waiting is None:
+            waiting = _Waiting(self._now, are_parts=are_parts, is_answer=is_answer)
+            self._waiting[token] = waiting
+        return waiting
+
+    def _keep_job(self, token: int, waiting: _Waiting, job: Job, size: int) -> None:
+        if not waiting.items:
+            self._due[token] = waiting
+        self._keep(waiting, job, size + _JOB_BYTES)
+
+    def _keep(self, waiting: _Waiting, item: bytes | Job, size: int) -> None:
+        waiting.items.append((item, size))
+        self._count(waiting, size)
+
+    def _count(self, waiting: _Waiting, size: int) -> None:
+        waiting.size += size
+        if waiting.is_answer:
+            self.answer_bytes += size
+        else:
+            self.stream_bytes += size
 
     def finish(self, token: int, status: Status = OK) -> None:
         """End a call after what waits."""
@@ -69,10 +132,16 @@ class Outbox:
         if waiting is None:
             return True
         send = self._transport.send_part if waiting.are_parts else self._transport.send
-        while waiting.messages:
-            if send(token, waiting.messages[0]) is Sent.FULL:
+        while waiting.items:
+            item, size = waiting.items[0]
+            if not isinstance(item, bytes):
+                self._due[token] = waiting
                 return False
-            waiting.messages.popleft()
+            if send(token, item) is Sent.FULL:
+                return False
+            waiting.moved_at = self._now
+            waiting.items.popleft()
+            self._count(waiting, -size)
         del self._waiting[token]
         if waiting.status is not None:
             self._transport.finish(token, waiting.status)
@@ -80,9 +149,70 @@ class Outbox:
 
     def forget(self, token: int) -> None:
         """Drop what waits for a call that is over."""
-        self._waiting.pop(token, None)
+        waiting = self._waiting.pop(token, None)
+        if waiting is not None:
+            self._count(waiting, -waiting.size)
+            self._due.pop(token, None)
+
+    # --- once per turn ----------------------------------------------------------------------------
+
+    def advance(self, now: float) -> list[int]:
+        """Let jobs work for one turn; returns the calls of which nothing waits any more."""
+        self._now = now
+        emptied: list[int] = []
+        work = 0
+        while self._due and work < TURN_WORK_MAX:
+            token = next(iter(self._due))
+            try:
+                work += self._step(self._due.pop(token))
+                if self.go_on(token):
+                    emptied.append(token)
+            except Exception as error:
+                self.on_defect(token, error)
+        if self.stream_bytes > self._stream_bytes_max or self.answer_bytes > ANSWER_BYTES_MAX:
+            self._shed(now)
+        return emptied
+
+    def _step(self, waiting: _Waiting) -> int:
+        """Advance the first job of a call by one step; returns its work."""
+        job, size = waiting.items[0]
+        assert not isinstance(job, bytes)
+        result = next(job, None)
+        waiting.moved_at = self._now
+        if result is None:
+            waiting.items.popleft()
+            self._count(waiting, -size)
+        elif isinstance(result, bytes):
+            waiting.items.appendleft((result, len(result)))
+            self._count(waiting, len(result))
+            return 2 + len(result) // 1_000
+        else:
+            return 1 + result
+        return 1
+
+    def _shed(self, now: float) -> None:
+        """End the calls that have not read for the longest time, until a quarter is free again."""
+        is_over = self.stream_bytes > self._stream_bytes_max
+        for moved_at, token in sorted([(each.moved_at, t) for t, each in self._waiting.items()]):
+            waiting = self._waiting.get(token)
+            if waiting is None:
+                continue
+            if waiting.is_answer:
+                limit = ANSWER_BYTES_MAX
+                must_end = self.answer_bytes > limit and now - moved_at > STALL_SECONDS
+            else:
+                limit = self._stream_bytes_max
+                must_end = is_over and self.stream_bytes > limit * 3 // 4
+            if must_end:
+                detail = f"{waiting.size} bytes wait for this call, and {limit} may wait for all"
+                self.on_overflow(token, ClientTooSlow(detail))
+
+    @property
+    def has_jobs(self) -> bool:
+        """Whether `advance` has something to do."""
+        return bool(self._due)
 
     @property
     def waiting_count(self) -> int:
-        """Calls whose client is not reading."""
+        """Calls of which something waits."""
         return len(self._waiting)

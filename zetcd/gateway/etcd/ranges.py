@@ -18,21 +18,23 @@ import msgspec
 
 from zetcd.errors import Code, ZetcdError
 from zetcd.gateway.etcd.call_transport import CallTransport
+from zetcd.gateway.etcd.large_responses import MESSAGE_BYTES_MAX, too_large
 from zetcd.gateway.etcd.outbox import Outbox
-from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.etcd.responses import Responses, key_value
+from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import status_of
 from zetcd.gateway.pending import Credentials, Pending
 from zetcd.gateway.transport.grpc import Status
 from zetcd.messages.base import Message
-from zetcd.messages.kv import RangeRequest, RangeResponse
+from zetcd.messages.kv import RangeRequest, RangeResponse, SortOrder, SortTarget
+from zetcd.mvcc.range_order import is_filtered
+from zetcd.varint import varint
 
 #: Bytes of an answer that is collected; a larger one is read twice.
 KEPT_BYTES_MAX: Final = 4 * 1024 * 1024
 #: Bytes of all answers that are collected at the same time; beyond it, further ones are read twice, too.
 ALL_KEPT_BYTES_MAX: Final = 16 * KEPT_BYTES_MAX
-#: Largest message that etcd's clients take (Go: math.MaxInt32).
-_MESSAGE_BYTES_MAX: Final = 2**31 - 1
+#: Tag of the only field of a RangeStreamResponse.
+_RANGE_RESPONSE_TAG: Final = b"\x0a"
 
 _CHANGED: Final = Status(Code.INTERNAL, "zetcd: a list changed while it was sent")
 
@@ -99,9 +101,8 @@ class RangeAsker:
             self._transport.answer(token, b"".join((header, *collected.pieces, end)))
             return
         total = len(header) + collected.size + len(end)
-        if total > _MESSAGE_BYTES_MAX:
-            text = f"trying to send message larger than max ({total} vs. {_MESSAGE_BYTES_MAX})"
-            self._transport.finish(token, Status(Code.RESOURCE_EXHAUSTED, text))
+        if total > MESSAGE_BYTES_MAX:
+            self._transport.finish(token, too_large(total))
             return
         self.read_twice_count += 1
         self._transport.begin_message(token, total)
@@ -172,36 +173,23 @@ class RangeStreamAsker:
         """Send a part, if the client reads."""
         if self._outbox.is_full(pending.request_id):
             return False
-        chunk = pb.RangeResponse(kvs=[key_value(kv) for kv in part.kvs])
-        message = pb.RangeStreamResponse(range_response=chunk)
-        self._outbox.send(pending.request_id, message.SerializeToString())
+        self._send(pending.request_id, self._responses.kvs(part.kvs))
         return True
 
     def answered(self, pending: Pending, response: Message) -> None:
         """Send the last part."""
-        response = cast(RangeResponse, response)
-        chunk = pb.RangeResponse(
-            header=self._responses.header_message(response.header),
-            kvs=[key_value(kv) for kv in response.kvs],
-            more=response.more,
-            count=response.count,
-        )
-        message = pb.RangeStreamResponse(range_response=chunk)
-        self._outbox.send(pending.request_id, message.SerializeToString())
+        self._send(pending.request_id, self._responses.range(cast(RangeResponse, response)))
         self._outbox.finish(pending.request_id)
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
         """End the call."""
         self._outbox.finish(pending.request_id, status_of(error))
 
+    def _send(self, token: int, fields: bytes) -> None:
+        self._outbox.send(token, _RANGE_RESPONSE_TAG + varint(len(fields)) + fields)
+
 
 def can_stream(request: RangeRequest) -> bool:
-    """Whether RangeStream serves the request: in key order, and not filtered by revisions."""
-    return not (
-        request.sort_order
-        or request.sort_target
-        or request.min_mod_revision
-        or request.max_mod_revision
-        or request.min_create_revision
-        or request.max_create_revision
-    )
+    """Whether RangeStream serves the request, as in etcd: it asks for no order, or for that of the keys."""
+    is_by_key = request.sort_order is SortOrder.ASCEND and request.sort_target is SortTarget.KEY
+    return (is_by_key or request.sort_order is SortOrder.NONE) and not is_filtered(request)

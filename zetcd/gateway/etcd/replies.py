@@ -16,12 +16,14 @@ from zetcd.gateway.audit.audit import Audit
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.auth.failure_log import FailureLog
 from zetcd.gateway.etcd.call_transport import CallTransport
+from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.statuses import error_of_body
 from zetcd.gateway.pending import Pending
+from zetcd.gateway.reads.long_lists import LARGE_BYTES, large_response
 from zetcd.messages.base import Message
 from zetcd.messages.client import UnaryResponse
 from zetcd.messages.codec import UnionDecoder
-from zetcd.messages.kv import RangeRequest, RangeResponse
+from zetcd.messages.kv import DeleteRangeRequest, RangeRequest, RangeResponse, TxnRequest
 
 _decode_response: Final = UnionDecoder(UnaryResponse).decode
 
@@ -70,10 +72,13 @@ class EtcdReplies:
         #: Of the turn; monotonic seconds.
         self.now = 0.0
         self._transport = transport
+        self.outbox = Outbox(transport)
         self._open: dict[int, Pending] = {}
         self._last_inner_id = 0
         #: Set by the gateway: returns the token of the call that a request belongs to, 0 = of none.
         self.call_of: Callable[[int], int] = _same
+        #: Set by the gateway: returns a number for the connection of a call.
+        self.connection_of_call: Callable[[int], int] = _same
         #: Set by the gateway: ends the call whose asker has raised.
         self.on_defect: Callable[[int, Exception], None] = _raise
         #: Figures for status.
@@ -127,14 +132,35 @@ class EtcdReplies:
 
     def answer_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
         """End the request with a response that another actor encoded."""
-        if pending.is_open:
+        if not pending.is_open:
+            return
+        if (
+            len(body) >= LARGE_BYTES
+            and pending.request_id >= 0
+            and type(pending.request) in (TxnRequest, DeleteRangeRequest)
+        ):
+            pending.parts_bytes = len(body)
+            self.answer(pending, large_response(body))
+        else:
             self.answer(pending, _decode_response(body))
+
+    def connection_of(self, pending: Pending) -> int:
+        """Return a number for the connection of a request; 0 = it has none."""
+        return self.connection_of_call(self.call_of(pending.request_id))
+
+    def unsent_bytes(self) -> int:
+        """Return what the large responses hold that are made and not yet sent."""
+        return self.outbox.answer_bytes
 
     def can_take(self, pending: Pending, now: float) -> bool:
         """Whether the client reads its answers, so that one that may be big can be made for it."""
         token, request = pending.request_id, pending.request
         is_small = type(request) is RangeRequest and not request.range_end
-        return token < 0 or self._transport.takes_answer(token, now, is_small=is_small)
+        if token < 0:
+            return True
+        return self._transport.takes_answer(token, now, is_small=is_small) and (
+            is_small or not self.outbox.is_full(token)
+        )
 
     def taken_bytes(self, pending: Pending) -> int:
         """Return a figure that grows as long as the client reads, be it other answers."""

@@ -16,6 +16,7 @@ from zetcd.errors import NotImplementedYet, ZetcdError
 from zetcd.gateway.etcd import election, lock, requests, snapshots
 from zetcd.gateway.etcd.auth_messages import AUTH_REQUESTS
 from zetcd.gateway.etcd.call_transport import CallTransport
+from zetcd.gateway.etcd.large_responses import LargeResponses
 from zetcd.gateway.etcd.methods import HEALTH_PATH
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.proto import v3election_pb2, v3lock_pb2
@@ -44,14 +45,20 @@ class Unary:
 class UnaryAsker:
     """Answers calls with one message; the request id of its requests is the call's token."""
 
-    def __init__(self, transport: CallTransport, encode: Callable[..., bytes]) -> None:
-        """Answer with what ``encode`` makes of a response."""
+    def __init__(
+        self, transport: CallTransport, encode: Callable[..., bytes], large: LargeResponses
+    ) -> None:
+        """Answer with what ``encode`` makes of a response, unless it is a large one."""
+        self._large = large
         self._transport = transport
         self._encode = encode
 
     def answered(self, pending: Pending, response: Message) -> None:
         """Send the response."""
-        self._transport.answer(pending.request_id, self._encode(response))
+        if pending.parts_bytes:
+            self._large.send(pending.request_id, response, pending.parts_bytes)
+        else:
+            self._transport.answer(pending.request_id, self._encode(response))
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:
         """Never called: only ranges come in parts."""
@@ -75,17 +82,21 @@ def _reader(kind: type[P], translate: Callable[[P], Message]) -> Callable[[bytes
 def _streamable_range(message: pb.RangeRequest) -> RangeRequest:
     request = requests.range_request(message)
     if not can_stream(request):
-        raise NotImplementedYet("RangeStream neither sorts nor filters by revision")
+        raise NotImplementedYet("RangeStream has no sort order and no revision filter; use Range")
     return request
 
 
 def unary_methods(
-    transport: CallTransport, responses: Responses, ranges: Asker, range_streams: Asker
+    transport: CallTransport,
+    responses: Responses,
+    ranges: Asker,
+    range_streams: Asker,
+    large: LargeResponses,
 ) -> dict[str, Unary]:
     """Return the methods that are one request, by path."""
-    usual = UnaryAsker(transport, responses.encode)
-    put = UnaryAsker(transport, responses.put)
-    hashes = UnaryAsker(transport, responses.hash)
+    usual = UnaryAsker(transport, responses.encode, large)
+    put = UnaryAsker(transport, responses.put, large)
+    hashes = UnaryAsker(transport, responses.hash, large)
     read = _reader
     tables = {
         "KV": {

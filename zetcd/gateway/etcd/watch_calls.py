@@ -22,7 +22,7 @@ from google.protobuf.message import DecodeError
 from zetcd.errors import Code, RequestTooManyRequests, TooManyWatches, ZetcdError
 from zetcd.gateway.auth.guard import Verdict
 from zetcd.gateway.auth.identity import ANONYMOUS
-from zetcd.gateway.etcd.outbox import Outbox
+from zetcd.gateway.etcd.outbox import TURN_WORK_MAX, Outbox
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.requests import watch_create_request
 from zetcd.gateway.etcd.responses import Responses
@@ -31,6 +31,7 @@ from zetcd.gateway.etcd.watch_responses import WatchBody, WatchResponses, decode
 from zetcd.gateway.gateway import ToWatch
 from zetcd.gateway.native.watch_streams import WHOLE_STREAM, WatchStream
 from zetcd.gateway.pending import Credentials
+from zetcd.gateway.reads.long_lists import LARGE_BYTES
 from zetcd.gateway.transport.grpc import Status
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
@@ -333,7 +334,7 @@ class WatchCalls:
         if call is None:
             self._deliver_inside(delivery)
             return
-        outbox, stream = self._outbox, call.stream
+        outbox, stream, encoder = self._outbox, call.stream, self._encoder
         for _, encoded in delivery.bodies:
             body = decode_body(encoded)
             if body.canceled and body.watch_id == WHOLE_STREAM and not body.created:
@@ -348,7 +349,10 @@ class WatchCalls:
                 if body.canceled:
                     call.revoked.discard(body.watch_id)
                 continue
-            outbox.send(call.token, self._encoder.encode(body))
+            if len(encoded) < LARGE_BYTES and encoder.work < TURN_WORK_MAX:
+                outbox.send(call.token, encoder.encode(body))
+            else:
+                outbox.send_later(call.token, encoder.encode_in_steps(body), len(encoded))
             if call.must_judge and body.created:
                 # Before its first events, which may follow at once.
                 self._judge_watcher(call, body.watch_id)
@@ -359,6 +363,10 @@ class WatchCalls:
             self._hear(call)
         if not outbox.is_full(call.token):
             self._grant_again(call)
+
+    def end_turn(self) -> None:
+        """Let the next turn translate small responses at once again."""
+        self._encoder.work = 0
 
     def _deliver_inside(self, delivery: WatchDelivery) -> None:
         for _, encoded in delivery.bodies:

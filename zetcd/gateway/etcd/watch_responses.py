@@ -6,6 +6,7 @@ translated events are kept by the bytes they came as.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 import msgspec
@@ -13,6 +14,7 @@ import msgspec
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.responses import Responses, event
 from zetcd.gateway.native.watch_streams import WatchOutline
+from zetcd.gateway.reads.long_lists import slices_of
 from zetcd.messages.codec import decoder_of
 from zetcd.messages.kv import Event
 from zetcd.messages.watch import WatchResponse
@@ -21,6 +23,8 @@ from zetcd.varint import varint
 #: Bytes of translated events that are kept; what is larger alone is not kept.
 _KEPT_BYTES_MAX: Final = 4 * 1024 * 1024
 _KEPT_COUNT_MAX: Final = 1024
+
+_EVENT_WORK: Final = 5
 
 _WATCH_ID_TAG: Final = b"\x10"
 _FRAGMENT: Final = b"\x38\x01"
@@ -48,11 +52,27 @@ class WatchResponses:
         self._responses = responses
         self._kept: dict[bytes, bytes] = {}
         self._kept_bytes = 0
+        #: Work of translating so far, in about microseconds; its reader resets it.
+        self.work = 0
 
     def encode(self, body: WatchBody) -> bytes:
         """Return the WatchResponse of the etcd API."""
+        return self._with_events(body, self._events(bytes(body.events)))
+
+    def encode_in_steps(self, body: WatchBody) -> Iterator[bytes | int]:
+        """Yield the work of each slice of events, then the WatchResponse: a job of the outbox."""
+        pieces = [self._with_events(body, b"")]
+        for each in slices_of(body.events):
+            before = self.work
+            pieces.append(self._events(each))
+            work, self.work = self.work - before, before
+            yield work + min(len(each) // 64, 500)
+        message = b"".join(pieces)
+        pieces.clear()
+        yield message
+
+    def _with_events(self, body: WatchBody, events: bytes) -> bytes:
         header = self._responses.header(body.header)
-        events = self._events(bytes(body.events))
         watch_id = body.watch_id
         if body.created or body.canceled or watch_id < 0:
             rest = pb.WatchResponse(
@@ -73,8 +93,9 @@ class WatchResponses:
             return b""
         encoded = self._kept.get(raw)
         if encoded is None:
-            rest = pb.WatchResponse(events=[event(each) for each in _decode_events(raw)])
-            encoded = rest.SerializeToString()
+            events = [event(each) for each in _decode_events(raw)]
+            encoded = pb.WatchResponse(events=events).SerializeToString()
+            self.work += _EVENT_WORK * len(events) + len(raw) // 500
             self._keep(raw, encoded)
         return encoded
 

@@ -13,11 +13,12 @@ from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.auth.failure_log import FailureLog
 from zetcd.gateway.native.session import Session
 from zetcd.gateway.pending import Pending
+from zetcd.gateway.reads.long_lists import LARGE_BYTES, large_response
 from zetcd.messages.auth import AuthenticateResponse
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, FrameType, GoAway, UnaryResponse, pack_frame
 from zetcd.messages.codec import UnionDecoder, encode
-from zetcd.messages.kv import RangeResponse
+from zetcd.messages.kv import DeleteRangeRequest, RangeResponse, TxnRequest
 
 #: Bytes of answers that a client may have unread before it is read for no more; confirmed by its PONG.
 STREAM_WINDOW_BYTES: Final = 4 * 1024 * 1024
@@ -96,21 +97,48 @@ class NativeReplies:
         """End the request with a response; who logs in with it is the session's user from now on."""
         if type(response) is AuthenticateResponse:
             cast(Session, pending.owner).token = response.token
-        self.answer_encoded(pending, encode(response))
+        if pending.is_open:
+            self._send(pending, encode(response))
+            self._note(pending, response)
 
     def answer_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
         """End the request with an encoded response."""
-        if pending.is_open:
-            routing_id = self._close(pending)
-            # bytes + Raw copies the body once, straight behind the header.
-            frame = pack_frame(_RES, pending.request_id, body)
-            self.frames.append((routing_id, frame))
-            if self._audit is not None:
-                self._audit.answered_encoded(pending, body)
-            if len(frame) >= _COUNTED_BYTES_MIN:
-                self._count(cast(Session, pending.owner), len(frame))
-            if self.now - pending.started > self._slow.seconds_max:
-                self._slow.note(pending, self.now, _decode_response(body))
+        if not pending.is_open:
+            return
+        self._send(pending, body)
+        is_slow = self.now - pending.started > self._slow.seconds_max
+        if self._audit is None and not is_slow:
+            return
+        if len(body) >= LARGE_BYTES and type(pending.request) in (TxnRequest, DeleteRangeRequest):
+            pending.parts_bytes = len(body)
+            self._note(pending, large_response(body))
+        elif is_slow:
+            self._note(pending, _decode_response(body))
+        elif self._audit is not None:
+            self._audit.answered_encoded(pending, body)
+
+    def _send(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
+        routing_id = self._close(pending)
+        # bytes + Raw copies the body once, straight behind the header.
+        frame = pack_frame(_RES, pending.request_id, body)
+        self.frames.append((routing_id, frame))
+        if len(frame) >= _COUNTED_BYTES_MIN:
+            self._count(cast(Session, pending.owner), len(frame))
+
+    def _note(self, pending: Pending, response: Message) -> None:
+        """Tell the audit log, and the log of slow requests."""
+        if self._audit is not None:
+            self._audit.answered(pending, response)
+        if self.now - pending.started > self._slow.seconds_max:
+            self._slow.note(pending, self.now, response)
+
+    def connection_of(self, pending: Pending) -> int:
+        """Return the id of the request's session."""
+        return cast(Session, pending.owner).session_id
+
+    def unsent_bytes(self) -> int:
+        """Return 0: a response leaves as one frame, and each session has a window."""
+        return 0
 
     def can_take(self, pending: Pending, now: float = 0.0) -> bool:
         """Whether the client reads its answers, so that one that may be big can be made for it."""

@@ -1,0 +1,149 @@
+"""Translates large responses into protobuf, a slice at a time; see `zetcd.gateway.reads.long_lists`.
+
+A gRPC message, and each message within it, begins with its length. So a response is translated twice: first only to
+measure it, then piece by piece as its client reads. The gateway never holds its protobuf as a whole.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterator
+from typing import Final
+
+from zetcd.errors import Code
+from zetcd.gateway.etcd.call_transport import CallTransport
+from zetcd.gateway.etcd.outbox import Job, Outbox
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.gateway.etcd.responses import Responses, encoded_kvs, key_value
+from zetcd.gateway.reads.long_lists import slices_of
+from zetcd.gateway.transport.grpc import Status
+from zetcd.messages.base import Message
+from zetcd.messages.codec import decoder_of
+from zetcd.messages.kv import DeleteRangeResponse, KeyValue, PutResponse, RangeResponse, TxnResponse
+from zetcd.messages.lease import LeaseLeasesResponse, LeaseTimeToLiveResponse
+from zetcd.varint import varint
+
+#: Largest message that etcd's clients take (Go: math.MaxInt32).
+MESSAGE_BYTES_MAX: Final = 2**31 - 1
+#: Smaller pieces are joined.
+_PART_BYTES: Final = 16 * 1024
+#: Tags of ``TxnResponse.responses``, of ``DeleteRangeResponse.prev_kvs``, and of the choices of a ``ResponseOp``.
+_RESPONSES_TAG: Final = b"\x1a"
+_PREV_KVS_TAG: Final = b"\x1a"
+_OPERATION_TAGS: Final[dict[type[Message], bytes]] = {
+    RangeResponse: b"\x0a",
+    PutResponse: b"\x12",
+    DeleteRangeResponse: b"\x1a",
+    TxnResponse: b"\x22",
+}
+
+_decode_kvs: Final = decoder_of(tuple[KeyValue, ...]).decode
+_decode_keys: Final = decoder_of(tuple[bytes, ...]).decode
+_decode_ids: Final = decoder_of(tuple[int, ...]).decode
+
+
+def too_large(size: int) -> Status:
+    """Return how a call ends whose response no client would take, as grpc-go words it."""
+    text = f"trying to send message larger than max ({size} vs. {MESSAGE_BYTES_MAX})"
+    return Status(Code.RESOURCE_EXHAUSTED, text)
+
+
+class LargeResponses:
+    """Sends the large responses of one gateway."""
+
+    def __init__(self, transport: CallTransport, outbox: Outbox, responses: Responses) -> None:
+        """Send through ``outbox``."""
+        self._transport = transport
+        self._outbox = outbox
+        self._responses = responses
+
+    def send(self, token: int, response: Message, size: int) -> None:
+        """Answer a call with a response that holds ``size`` bytes."""
+        self._outbox.answer_later(token, self._job(token, response), size)
+
+    def _job(self, token: int, response: Message) -> Job:
+        header = self._responses.header(response.header)  # type: ignore[attr-defined]
+        sizes: dict[int, int] = {}
+        size = len(header) + (yield from _measure(response, sizes))
+        if size > MESSAGE_BYTES_MAX:
+            self._outbox.finish(token, too_large(size))
+            return
+        self._transport.begin_message(token, size)
+        part = bytearray(header)
+        for piece in _pieces(response, sizes):
+            part += piece
+            yield _cost_of(piece)
+            if len(part) >= _PART_BYTES:
+                yield bytes(part)
+                part.clear()
+        if part:
+            yield bytes(part)
+        self._outbox.finish(token)
+
+
+def _cost_of(piece: bytes) -> int:
+    """Return about the microseconds that a piece has taken; a slice has 512 items at most."""
+    return 10 + min(len(piece) // 8, 2_000) + len(piece) // 1_000
+
+
+def _measure(response: Message, sizes: dict[int, int]) -> Generator[int, None, int]:
+    """Return the size of a response without its header; note that of each one within it."""
+    size = 0
+    for piece in _own_fields(response):
+        size += len(piece)
+        yield _cost_of(piece)
+    for inner in response.responses if isinstance(response, TxnResponse) else ():
+        sizes[id(inner)] = inner_size = yield from _measure(inner, sizes)
+        size += len(_opening(inner, inner_size)) + inner_size
+    return size
+
+
+def _pieces(response: Message, sizes: dict[int, int]) -> Iterator[bytes]:
+    yield from _own_fields(response)
+    for inner in response.responses if isinstance(response, TxnResponse) else ():
+        yield _opening(inner, sizes[id(inner)])
+        yield from _pieces(inner, sizes)
+
+
+def _opening(
+    response: RangeResponse | PutResponse | DeleteRangeResponse | TxnResponse, size: int
+) -> bytes:
+    """Return what precedes the fields of an operation's response, its header included."""
+    # etcd sets the revision of the outermost transaction only.
+    revision = 0 if isinstance(response, TxnResponse) else response.header.revision
+    header = pb.PutResponse(header=pb.ResponseHeader(revision=revision)).SerializeToString()
+    choice = _OPERATION_TAGS[type(response)] + varint(len(header) + size) + header
+    return _RESPONSES_TAG + varint(len(choice) + size) + choice
+
+
+def _own_fields(response: Message) -> Iterator[bytes]:
+    """Yield the fields of a response, but for its header and the responses within it."""
+    if isinstance(response, RangeResponse):
+        for each in slices_of(response.kvs):
+            yield encoded_kvs(_decode_kvs(each))
+        yield pb.RangeResponse(more=response.more, count=response.count).SerializeToString()
+    elif isinstance(response, DeleteRangeResponse):
+        yield pb.DeleteRangeResponse(deleted=response.deleted).SerializeToString()
+        for each in slices_of(response.prev_kvs):
+            yield b"".join([_PREV_KVS_TAG + encoded_kvs((kv,))[1:] for kv in _decode_kvs(each)])
+    elif isinstance(response, PutResponse):
+        if response.prev_kv is not None:
+            yield pb.PutResponse(prev_kv=key_value(response.prev_kv)).SerializeToString()
+    elif isinstance(response, TxnResponse):
+        yield pb.TxnResponse(succeeded=response.succeeded).SerializeToString()
+    else:
+        yield from _fields_about_leases(response)
+
+
+def _fields_about_leases(response: Message) -> Iterator[bytes]:
+    if isinstance(response, LeaseLeasesResponse):
+        for each in slices_of(response.leases):
+            leases = [pb.LeaseStatus(ID=lease) for lease in _decode_ids(each)]
+            yield pb.LeaseLeasesResponse(leases=leases).SerializeToString()
+        return
+    assert isinstance(response, LeaseTimeToLiveResponse)
+    times = pb.LeaseTimeToLiveResponse(
+        ID=response.id, TTL=response.ttl, grantedTTL=response.granted_ttl
+    )
+    yield times.SerializeToString()
+    for each in slices_of(response.keys):
+        yield pb.LeaseTimeToLiveResponse(keys=_decode_keys(each)).SerializeToString()

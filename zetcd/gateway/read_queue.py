@@ -1,0 +1,140 @@
+"""Decides whose answer is read next: connections take turns, and so do the answers of each.
+
+It also keeps the memory of all answers together bounded. From half of the memory of one read on, memory is *short*:
+only the answer that holds most goes on growing, and the others wait for it.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Final
+
+from zetcd.gateway.pending import Pending
+from zetcd.gateway.reads.turn import Slices
+from zetcd.messages.kv import RangeResponse
+
+#: An answer that cannot go on is tried again after this time.
+RETRY_SECONDS: Final = 0.01
+#: An answer that holds less is never made to wait for memory.
+_SMALL_BYTES: Final = 32 * 1024
+
+
+class Answer:
+    """A read on its way, step by step."""
+
+    def __init__(self, pending: Pending, connection: int) -> None:
+        """Start before the first step."""
+        self.pending = pending
+        self.connection = connection
+        #: None: it begins, or begins again, with the next step.
+        self.slices: Slices | None = None
+        #: A part that the client was not ready to take.
+        self.part: RangeResponse | None = None
+        self.has_sent = False
+        self.starts_count = 0
+        self.held_bytes = 0
+        #: When it is tried again; 0 = it does not wait.
+        self.retry_at = 0.0
+        #: What the client had taken when the answer was last held back.
+        self.taken_bytes = -1
+        #: Auth revision at which its client might read this.
+        self.auth_revision = 0
+
+
+class ReadQueue:
+    """The answers of one gateway that have a further step.
+
+    Invariant: ``_order`` has each key of ``_lanes`` once, and no lane is empty.
+    """
+
+    def __init__(self, memory_bytes_max: int) -> None:
+        """Start empty; one answer may hold ``memory_bytes_max``."""
+        self._memory_bytes_max = memory_bytes_max
+        self._lanes: dict[int, deque[Answer]] = {}
+        self._order: deque[int] = deque()
+        #: Ascending by `Answer.retry_at`.
+        self._waiting: deque[Answer] = deque()
+        self._holders: dict[Answer, None] = {}
+        self._largest: Answer | None = None
+        self.held_bytes = 0
+
+    def add(self, answer: Answer) -> None:
+        """Let an answer have its next step when its turn comes."""
+        answer.retry_at = 0.0
+        lane = self._lanes.get(answer.connection)
+        if lane is None:
+            lane = self._lanes[answer.connection] = deque()
+            self._order.append(answer.connection)
+        lane.append(answer)
+
+    def add_later(self, answer: Answer, now: float) -> None:
+        """Let an answer wait a moment."""
+        answer.retry_at = now + RETRY_SECONDS
+        self._waiting.append(answer)
+
+    def wake(self, now: float, answers_max: int) -> None:
+        """Queue answers that have waited long enough."""
+        while self._waiting and answers_max and self._waiting[0].retry_at <= now:
+            self.add(self._waiting.popleft())
+            answers_max -= 1
+
+    def take(self) -> Answer | None:
+        """Return the next answer; the caller adds it again, or ends it."""
+        if not self._order:
+            return None
+        connection = self._order.popleft()
+        lane = self._lanes[connection]
+        answer = lane.popleft()
+        if lane:
+            self._order.append(connection)
+        else:
+            del self._lanes[connection]
+        return answer
+
+    def wake_at(self) -> float:
+        """Return when an answer can have a step, infinity = there is none."""
+        if self._order:
+            return 0.0
+        return self._waiting[0].retry_at if self._waiting else float("inf")
+
+    # --- memory -----------------------------------------------------------------------------------
+
+    def hold(self, answer: Answer, size: int) -> None:
+        """Note what an answer holds now; 0 when it ends."""
+        before, answer.held_bytes = answer.held_bytes, size
+        self.held_bytes += size - before
+        if size > _SMALL_BYTES:
+            self._holders[answer] = None
+            if self._largest is None or size > self._largest.held_bytes:
+                self._largest = answer
+        elif before > _SMALL_BYTES:
+            del self._holders[answer]
+            if answer is self._largest:
+                self._largest = max(self._holders, key=_held_by) if self._holders else None
+
+    @property
+    def is_memory_short(self) -> bool:
+        """Whether answers should send what they can."""
+        return self.held_bytes > self._memory_bytes_max // 2
+
+    def must_wait(self, answer: Answer, unsent_bytes: int) -> bool:
+        """Whether an answer may not grow now; ``unsent_bytes`` are those of finished answers."""
+        if answer.held_bytes <= _SMALL_BYTES:
+            return False
+        if unsent_bytes > self._memory_bytes_max // 2:
+            return True
+        return self.is_memory_short and answer is not self._largest
+
+    @property
+    def is_largest_advancing(self) -> bool:
+        """Whether those that wait for memory wait for work, and not for a client."""
+        return self._largest is not None and not self._largest.retry_at
+
+    def is_over_limit(self, answer: Answer) -> bool:
+        """Whether an answer must be refused: so many have begun at once that waiting does not help."""
+        is_too_much = self.held_bytes > 2 * self._memory_bytes_max
+        return is_too_much and answer.held_bytes > _SMALL_BYTES and answer is not self._largest
+
+
+def _held_by(answer: Answer) -> int:
+    return answer.held_bytes

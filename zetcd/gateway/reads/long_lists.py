@@ -1,0 +1,167 @@
+"""Long lists of responses, kept as MessagePack and handled in slices.
+
+A million keys as objects take hundreds of megabytes, and seconds to make or to encode. So in a *large response* such a
+list is a `msgspec.Raw`, in the field where a tuple would be. The native protocol sends it as it is, and the etcd API
+translates it slice by slice. `Pending.parts_bytes` marks a large response: it is the size of the encoded lists.
+
+This module is not compiled, because the fields do not have their declared types.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterator, Sequence
+from typing import Final, Generic, TypeVar, cast
+
+import msgpack  # type: ignore[import-untyped]
+import msgspec
+
+from zetcd.errors import LimitReached
+from zetcd.messages.base import Message
+from zetcd.messages.codec import encode
+from zetcd.messages.kv import (
+    DeleteRangeResponse,
+    KeyValue,
+    PutResponse,
+    RangeResponse,
+    ResponseHeader,
+    ResponseOp,
+    TxnResponse,
+)
+
+#: Bytes from which a response is large.
+LARGE_BYTES: Final = 32 * 1024
+#: Items of one slice, and the bytes after which it ends.
+_SLICE_ITEMS: Final = 512
+_SLICE_BYTES: Final = 256 * 1024
+
+#: The head of an array, in its longest form.
+_ARRAY: Final = struct.Struct(">BI")
+_ARRAY_MARK: Final = 0xDD
+_EMPTY: Final = msgspec.Raw(b"\x90")
+
+T = TypeVar("T")
+
+
+class ResponseSize:
+    """The bytes of all lists of one response."""
+
+    def __init__(self, bytes_max: int) -> None:
+        """Start empty."""
+        self._bytes_max = bytes_max
+        self.bytes = 0
+        #: Those of them that are encoded.
+        self.encoded_bytes = 0
+
+    def add(self, size: int) -> None:
+        """Count further bytes.
+
+        Raises:
+            LimitReached: they are too many to be held.
+        """
+        self.bytes += size
+        if self.bytes > self._bytes_max:
+            raise LimitReached(
+                f"the response has at least {self.bytes} bytes, and a gateway holds at most {self._bytes_max} for one "
+                f"read ([gateway] read-memory-bytes-max); ask for less at a time, or use a plain range"
+            )
+
+
+class LongList(Generic[T]):
+    """Collects a list: as objects while its response is small, then encoded."""
+
+    def __init__(self, size: ResponseSize) -> None:
+        """Start empty; ``size`` is shared by the lists of the response."""
+        self._size = size
+        self._items: list[T] = []
+        self._encoded = bytearray(_ARRAY.size)
+        self._count = 0
+
+    def extend(self, items: Sequence[T], size: int) -> None:
+        """Append items of about ``size`` bytes; raises as `ResponseSize.add`."""
+        self._size.add(size)
+        self._items += items
+        if self._size.bytes >= LARGE_BYTES and self._items:
+            count = len(self._items)
+            head_bytes = 1 if count < 16 else 3 if count < 1 << 16 else _ARRAY.size
+            encoded = memoryview(encode(self._items))[head_bytes:]
+            self._encoded += encoded
+            self._size.encoded_bytes += len(encoded)
+            self._count += count
+            self._items = []
+
+    def field(self) -> tuple[T, ...]:
+        """Return the list for the field of a response."""
+        if not self._count:
+            return tuple(self._items)
+        _ARRAY.pack_into(self._encoded, 0, _ARRAY_MARK, self._count)
+        return cast(tuple[T, ...], msgspec.Raw(self._encoded))
+
+
+class _Source:
+    """A file without a copy of its content."""
+
+    def __init__(self, content: memoryview) -> None:
+        self._content = content
+
+    def read(self, size: int) -> bytes:
+        """Return the next bytes."""
+        piece, self._content = self._content[:size], self._content[size:]
+        return bytes(piece)
+
+
+def slices_of(field: object) -> Iterator[bytes]:
+    """Yield the list in a field, encoded or not, as short encoded lists."""
+    content = memoryview(field if isinstance(field, msgspec.Raw) else encode(field))
+    if len(content) <= LARGE_BYTES:
+        yield bytes(content)
+        return
+    unpacker = msgpack.Unpacker(_Source(content), read_size=LARGE_BYTES, max_buffer_size=0)
+    left, skip, tell = unpacker.read_array_header(), unpacker.skip, unpacker.tell
+    while left:
+        start, count = tell(), 0
+        while count < min(left, _SLICE_ITEMS) and tell() - start < _SLICE_BYTES:
+            skip()
+            count += 1
+        left -= count
+        yield _ARRAY.pack(_ARRAY_MARK, count) + content[start : tell()]
+
+
+class _Range(Message, frozen=True, tag=RangeResponse.__struct_config__.tag):
+    header: ResponseHeader
+    kvs: msgspec.Raw = _EMPTY
+    more: bool = False
+    count: int = 0
+
+
+class _DeleteRange(Message, frozen=True, tag=DeleteRangeResponse.__struct_config__.tag):
+    header: ResponseHeader
+    deleted: int = 0
+    prev_kvs: msgspec.Raw = _EMPTY
+
+
+class _Txn(Message, frozen=True, tag=TxnResponse.__struct_config__.tag):
+    header: ResponseHeader
+    succeeded: bool = False
+    responses: tuple[_Range | _DeleteRange | _Txn | PutResponse, ...] = ()
+
+
+_decode_outline: Final = msgspec.msgpack.Decoder(_DeleteRange | _Txn).decode
+
+
+def large_response(body: bytes | msgspec.Raw) -> ResponseOp:
+    """Return apply's response to a transaction or a deletion, without decoding its lists of keys."""
+    return _response_of(_decode_outline(body))
+
+
+def _response_of(outline: _Range | _DeleteRange | _Txn | PutResponse) -> ResponseOp:
+    if isinstance(outline, _Range):
+        kvs = cast(tuple[KeyValue, ...], outline.kvs)
+        return RangeResponse(outline.header, kvs, outline.more, outline.count)
+    if isinstance(outline, _DeleteRange):
+        kvs = cast(tuple[KeyValue, ...], outline.prev_kvs)
+        return DeleteRangeResponse(outline.header, outline.deleted, kvs)
+    if isinstance(outline, _Txn):
+        responses = tuple([_response_of(each) for each in outline.responses])
+        return TxnResponse(outline.header, outline.succeeded, responses)
+    return outline

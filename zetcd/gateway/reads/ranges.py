@@ -1,0 +1,197 @@
+"""Reads ranges and read-only transactions in steps, each at the revision of its first step.
+
+A range leaves in parts as it is read. The response to a transaction is one message in both protocols, so it is
+collected, within the memory of one read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from zetcd.errors import Compacted, FutureRev
+from zetcd.gateway.pending import Pending
+from zetcd.gateway.reads.long_lists import LongList, ResponseSize
+from zetcd.gateway.reads.turn import Slice, Slices, Turn
+from zetcd.messages.kv import (
+    Compare,
+    CompareResult,
+    CompareTarget,
+    KeyValue,
+    RangeRequest,
+    RangeResponse,
+    ResponseHeader,
+    TxnRequest,
+    TxnResponse,
+)
+from zetcd.mvcc.budget import Meter, response_bytes
+from zetcd.mvcc.range import RangeChunk, RangeCursor, execute_range
+from zetcd.mvcc.reading import BYTES_PER_WORK
+from zetcd.scalars import Revision
+
+#: Keys of the first chunk of a range; doubled while chunks are small, so that large values stay cheap.
+_CHUNK_KEYS_FIRST: Final = 64
+_CHUNK_KEYS_MAX: Final = 1_024
+#: A page of this many keys is one chunk, if its bytes allow it; Kubernetes asks for 500.
+_PAGE_KEYS_MAX: Final = 512
+#: What a key takes as an object, beside its bytes.
+_KEY_OBJECT_BYTES: Final = 200
+#: Work after which a transaction ends its step.
+_TXN_STEP_COST: Final = 500
+
+
+class _Chunks:
+    """The chunks of one range, counted towards a budget."""
+
+    def __init__(self, turn: Turn, request: RangeRequest, meter: Meter) -> None:
+        self._turn = turn
+        self._meter = meter
+        self.cursor = RangeCursor(
+            request, turn.list_counts, turn.recent, sort_bytes_max=turn.memory_bytes_max
+        )
+        self._keys_max = request.limit if 0 < request.limit <= _PAGE_KEYS_MAX else _CHUNK_KEYS_FIRST
+        self._counted_keys = 0
+
+    def take(self, bytes_max: int) -> tuple[RangeChunk, int]:
+        """Return the next chunk and its bytes."""
+        turn, cursor = self._turn, self.cursor
+        chunk = cursor.next_chunk(turn.view, keys_max=self._keys_max, bytes_max=bytes_max)
+        self._meter.visit(max(0, cursor.live_count - self._counted_keys))
+        self._counted_keys = max(self._counted_keys, cursor.live_count)
+        size = response_bytes(chunk.kvs)
+        if size < turn.fragment_bytes // 8:
+            self._keys_max = min(self._keys_max * 2, _CHUNK_KEYS_MAX)
+        return chunk, size
+
+
+def read_range(turn: Turn, request: RangeRequest, meter: Meter) -> Slices:
+    """Read a range, and send it in parts if it is large."""
+    header = turn.header()
+    chunks = _Chunks(turn, request, meter)
+    kvs: list[KeyValue] = []
+    size = 0
+    while True:
+        chunk, chunk_bytes = chunks.take(turn.fragment_bytes - size)
+        meter.answer(chunk_bytes)
+        kvs += chunk.kvs
+        size += chunk_bytes
+        if chunk.is_last:
+            yield Slice(
+                chunk.visited, RangeResponse(header, tuple(kvs), chunk.more, chunk.count), True
+            )
+            return
+        part = None
+        is_enough = size >= turn.fragment_bytes // 2 or len(kvs) >= 4 * _CHUNK_KEYS_MAX
+        # A single key is never a part: locks and elections take none.
+        if kvs and request.limit != 1 and (is_enough or turn.is_memory_short):
+            part = RangeResponse(header, tuple(kvs))
+            kvs, size = [], 0
+        held = chunks.cursor.held_bytes + size + _KEY_OBJECT_BYTES * len(kvs)
+        yield Slice(chunk.visited, part, False, held)
+
+
+def read_txn(turn: Turn, pending: Pending, request: TxnRequest, meter: Meter) -> Slices:
+    """Execute a transaction of compares and ranges; many small ones of them share a step."""
+    cost = 0
+    for step in _TxnReading(turn, request, meter).steps(pending):
+        cost += step.cost
+        if step.is_last or cost >= _TXN_STEP_COST:
+            yield step._replace(cost=cost)
+            cost = 0
+
+
+class _TxnReading:
+    """One read-only transaction."""
+
+    def __init__(self, turn: Turn, request: TxnRequest, meter: Meter) -> None:
+        self._turn = turn
+        self._request = request
+        self._meter = meter
+        self._header = turn.header()
+        self._size = ResponseSize(turn.memory_bytes_max)
+
+    def steps(self, pending: Pending) -> Iterator[Slice]:
+        """Compare, then read the ranges of the chosen branch."""
+        succeeded = True
+        for compare in self._request.compare:
+            succeeded = yield from self._holds(compare)
+            if not succeeded:
+                break
+        branch = self._request.success if succeeded else self._request.failure
+        ranges = [self._pinned(each) for each in branch if isinstance(each, RangeRequest)]
+        assert len(ranges) == len(branch), "a write in a read-only transaction"
+        responses: list[RangeResponse] = []
+        for each in ranges:
+            responses.append((yield from self._range(each)))  # noqa: PERF401 - no yield in a comprehension
+        pending.parts_bytes = self._size.encoded_bytes
+        yield Slice(1, TxnResponse(self._header, succeeded, tuple(responses)), True)
+
+    def _pinned(self, request: RangeRequest) -> RangeRequest:
+        """Return a range that names its revision; raises if that cannot be read."""
+        revision: Revision = request.revision or self._header.revision
+        if revision < 0:
+            # As in etcd, though a range that stands alone reads the current revision then.
+            raise Compacted
+        if revision > self._header.revision:
+            raise FutureRev
+        self._turn.view.resolve_revision(revision)
+        return replace(request, revision=revision)
+
+    def _holds(self, compare: Compare) -> Generator[Slice, None, bool]:
+        """Return whether a condition holds for its key, or for every key of its range."""
+        is_of_values = compare.target is CompareTarget.VALUE
+        request = RangeRequest(
+            compare.key, compare.range_end, 0, self._header.revision, keys_only=not is_of_values
+        )
+        chunks = _Chunks(self._turn, request, self._meter)
+        while True:
+            chunk, _ = chunks.take(self._turn.fragment_bytes)
+            holds = all(_is_true(compare, _field_of(kv, compare.target)) for kv in chunk.kvs)
+            yield Slice(chunk.visited + len(chunk.kvs) // 2)
+            if not holds or (chunk.is_last and chunk.count):
+                return holds
+            if chunk.is_last:
+                # A missing key has no value to compare; every other field of it is 0.
+                return not is_of_values and _is_true(compare, 0)
+
+    def _range(self, request: RangeRequest) -> Generator[Slice, None, RangeResponse]:
+        kvs: LongList[KeyValue] = LongList(self._size)
+        header = ResponseHeader(self._header.revision, 0)
+        if not request.range_end:
+            one = execute_range(self._turn.view, request)
+            size = response_bytes(one.kvs)
+            self._meter.visit(len(one.kvs))
+            self._meter.answer(size)
+            kvs.extend(one.kvs, size)
+            yield Slice(4 + size // BYTES_PER_WORK, held_bytes=self._size.bytes)
+            return RangeResponse(header, kvs.field(), one.more, one.count)
+        chunks = _Chunks(self._turn, request, self._meter)
+        while True:
+            chunk, size = chunks.take(self._turn.fragment_bytes)
+            self._meter.answer(size)
+            kvs.extend(chunk.kvs, size)
+            yield Slice(chunk.visited, held_bytes=self._size.bytes + chunks.cursor.held_bytes)
+            if chunk.is_last:
+                return RangeResponse(header, kvs.field(), chunk.more, chunk.count)
+
+
+def _field_of(kv: KeyValue, target: CompareTarget) -> int | bytes:
+    if target is CompareTarget.MOD:
+        return kv.mod_revision
+    if target is CompareTarget.CREATE:
+        return kv.create_revision
+    if target is CompareTarget.VERSION:
+        return kv.version
+    return kv.value if target is CompareTarget.VALUE else kv.lease
+
+
+def _is_true(compare: Compare, actual: int | bytes) -> bool:
+    if compare.result is CompareResult.EQUAL:
+        return actual == compare.operand
+    if compare.result is CompareResult.NOT_EQUAL:
+        return actual != compare.operand
+    if compare.result is CompareResult.LESS:
+        return actual < compare.operand  # type: ignore[operator]
+    return actual > compare.operand  # type: ignore[operator]

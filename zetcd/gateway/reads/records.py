@@ -1,0 +1,171 @@
+"""Reads what is not a range: hashes, leases and their keys, alarms, users, roles and limits.
+
+Only keys have a history. A list of leases, or of the keys of one, that takes several steps has everything that existed
+throughout; what came or went meanwhile may be in it or not.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections import Counter
+from collections.abc import Callable, Iterator
+from itertools import islice
+from typing import Final
+
+from msgspec.structs import replace
+
+from zetcd.apply.alarms import load_alarms
+from zetcd.apply.auth_tables import AuthTables
+from zetcd.apply.tables import load_lease
+from zetcd.gateway.auth import user_answers
+from zetcd.gateway.pending import Pending
+from zetcd.gateway.reads.long_lists import LongList, ResponseSize
+from zetcd.gateway.reads.turn import Slice, Slices, Turn
+from zetcd.lease import Lease
+from zetcd.messages.cluster import AlarmRequest, AlarmResponse, AlarmType, HashKVRequest
+from zetcd.messages.lease import LeaseLeasesResponse, LeaseTimeToLiveResponse
+from zetcd.messages.limits import LimitListResponse
+from zetcd.mvcc.backend import Table
+from zetcd.mvcc.budget import Meter
+from zetcd.mvcc.hash import HashKV
+from zetcd.mvcc.index_key import PLAIN_BYTES_MAX
+from zetcd.mvcc.key_scan import LONG_KEYS_MAX
+from zetcd.mvcc.lease_key import pack_lease, unpack_lease
+from zetcd.mvcc.reading import Reading
+from zetcd.mvcc.sorter import Sorter
+from zetcd.scalars import LeaseID
+
+#: Records, leases or keys of one step.
+STEP_RECORDS: Final = 1_000
+#: Sorts a lease by its granted TTL, then by its id, which is shifted so that it has no sign.
+_LEASE_ORDER: Final = struct.Struct(">QQ")
+_ID_SHIFT: Final = 2**63
+_ID_BYTES: Final = 9
+
+#: Raises unless the caller may read these keys; None stands for a caller who may read all.
+KeyCheck = Callable[[list[bytes]], None]
+
+
+def hash_history(turn: Turn, request: HashKVRequest) -> Slices:
+    """Hash the history."""
+    hash_kv = HashKV(request.revision)
+    while (result := hash_kv.step(turn.transaction, records_max=STEP_RECORDS)) is None:
+        yield Slice(2 * STEP_RECORDS)
+    yield Slice(STEP_RECORDS, result.response(turn.term), True)
+
+
+def _lease_batches(turn: Turn) -> Iterator[list[Lease]]:
+    """Yield all leases; each batch is read in the transaction of its step."""
+    start = b""
+    while True:
+        stored = turn.transaction.table(Table.LEASE).scan(start, None)
+        keys = [key for key, _ in islice(stored, STEP_RECORDS)]
+        leases = [load_lease(turn.transaction, unpack_lease(key)) for key in keys]
+        yield [lease for lease in leases if lease is not None]
+        if len(keys) < STEP_RECORDS:
+            return
+        start = keys[-1] + b"\0"
+
+
+def _key_batches(turn: Turn, lease: LeaseID) -> Iterator[tuple[list[bytes], int]]:
+    """Yield the keys of a lease, and what each batch has cost; a full batch costs a whole step."""
+    start = b""
+    while True:
+        table = turn.transaction.table(Table.LEASE_KEYS)
+        places = table.values_from(pack_lease(lease), start, STEP_RECORDS)
+        is_last, cost = len(places) < STEP_RECORDS, 1 + len(places)
+        if any(len(place) > PLAIN_BYTES_MAX for place in places):
+            is_last, cost = len(places) <= LONG_KEYS_MAX, STEP_RECORDS
+            places = places[:LONG_KEYS_MAX]
+        yield sorted([turn.view.whole_key(place) for place in places]), cost
+        if is_last:
+            return
+        start = places[-1] + b"\0"
+
+
+def list_leases(turn: Turn, pending: Pending, meter: Meter, check: KeyCheck | None) -> Slices:
+    """List the leases by granted TTL, then id, to a caller who may read the keys of all of them."""
+    header = turn.header()
+    if check is not None:
+        yield from _check_keys_of_leases(turn, meter, check)
+    reading = Reading()
+
+    def records() -> Iterator[list[bytes]]:
+        for leases in _lease_batches(turn):
+            reading.work += 2 * len(leases)
+            yield [_LEASE_ORDER.pack(each.granted_ttl, each.id + _ID_SHIFT) for each in leases]
+
+    sorter = Sorter(records, reading, turn.memory_bytes_max)
+    size = ResponseSize(turn.memory_bytes_max)
+    ids: LongList[LeaseID] = LongList(size)
+    while not sorter.is_done:
+        taken = [_LEASE_ORDER.unpack(each)[1] - _ID_SHIFT for each in sorter.take(STEP_RECORDS)]
+        meter.answer(_ID_BYTES * len(taken))
+        ids.extend(taken, _ID_BYTES * len(taken))
+        if reading.work >= STEP_RECORDS:
+            yield Slice(reading.work, held_bytes=reading.held_bytes + size.bytes)
+            reading.work = 0
+    pending.parts_bytes = size.encoded_bytes
+    yield Slice(reading.work, LeaseLeasesResponse(header, ids.field()), True)
+
+
+def _check_keys_of_leases(turn: Turn, meter: Meter, check: KeyCheck) -> Slices:
+    cost = 0
+    for leases in _lease_batches(turn):
+        for lease in leases:
+            for keys, batch_cost in _key_batches(turn, lease.id):
+                meter.visit(len(keys))
+                check(keys)
+                cost += 4 + batch_cost
+                if cost >= STEP_RECORDS:
+                    yield Slice(cost)
+                    cost = 0
+
+
+def list_keys_of_lease(
+    turn: Turn, pending: Pending, meter: Meter, check: KeyCheck | None
+) -> Slices:
+    """Add the keys of a lease to what the leader has said of its time."""
+    answer = pending.leader_answer
+    assert isinstance(answer, LeaseTimeToLiveResponse)
+    size = ResponseSize(turn.memory_bytes_max)
+    listed: LongList[bytes] = LongList(size)
+    for keys, cost in _key_batches(turn, answer.id):
+        if load_lease(turn.transaction, answer.id) is None:
+            yield Slice(cost, LeaseTimeToLiveResponse(turn.header(), answer.id, -1), True)
+            return
+        if check is not None:
+            check(keys)
+        keys_bytes = sum(map(len, keys)) + 2 * len(keys)
+        meter.visit(len(keys))
+        meter.answer(keys_bytes)
+        listed.extend(keys, keys_bytes)
+        if cost >= STEP_RECORDS:
+            yield Slice(cost, held_bytes=size.bytes)
+    pending.parts_bytes = size.encoded_bytes
+    yield Slice(STEP_RECORDS // 10, replace(answer, keys=listed.field()), True)
+
+
+def list_alarms(turn: Turn, request: AlarmRequest) -> Slices:
+    """List the alarms; there are never more than two for each member."""
+    alarms = load_alarms(turn.transaction)
+    wanted = [each for each in alarms if request.alarm in (AlarmType.NONE, each.alarm)]
+    yield Slice(1, AlarmResponse(turn.header(), tuple(wanted)), True)
+
+
+def answer_about_users(turn: Turn, question: user_answers.Question) -> Slices:
+    """Answer what is asked about users and roles; only administrators make them, or list them all."""
+    response = user_answers.answer(AuthTables(turn.transaction), question, turn.header())
+    yield Slice(STEP_RECORDS // 10, response, True)
+
+
+def list_limits(turn: Turn) -> Slices:
+    """List the limits, of which there are 1,000 at most, and what is used of them."""
+    users = {each.user for each in AuthTables(turn.transaction).limits() if each.leases}
+    owned: Counter[str] = Counter()
+    if users:
+        for leases in _lease_batches(turn):
+            owned.update([lease.owner for lease in leases if lease.owner in users])
+            yield Slice(1 + 2 * len(leases))
+    uses = user_answers.limits_in_use(turn.transaction, owned)
+    yield Slice(len(uses), LimitListResponse(turn.header(), uses), True)
