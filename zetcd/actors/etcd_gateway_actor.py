@@ -46,6 +46,8 @@ _FAREWELL_SECONDS: Final = 0.05
 _PING_INTERVAL_MIN: Final = 300.0
 #: Bytes of one HTTP connection that are parsed in a turn: JSON costs more than protobuf.
 _HTTP_READ_BYTES_MAX: Final = 16 * 1024
+#: Commas and braces of a compare and two operations with all their fields.
+_JSON_VALUES_PER_OP: Final = 40
 #: A pipe of the node that was full is tried again.
 _FLUSH_INTERVAL_SECONDS: Final = 0.005
 
@@ -273,6 +275,10 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     http = HttpOptions(
         message_bytes_max=message_bytes,
         process_body_bytes_max=max(HttpOptions().process_body_bytes_max, 4 * message_bytes),
+        json_list_items_max=max(HttpOptions().json_list_items_max, options.txn_ops_max),
+        json_values_max=max(
+            HttpOptions().json_values_max, _JSON_VALUES_PER_OP * options.txn_ops_max
+        ),
         host_whitelist=config.host_whitelist,
         cors=config.cors,
         own_hosts=tuple(urlsplit(url).hostname or "" for url in config.advertise_client_urls),

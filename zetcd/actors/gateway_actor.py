@@ -26,6 +26,9 @@ from zetcd.telemetry import log as telemetry
 
 #: Frames of clients handled in one turn.
 CLIENT_FRAMES_PER_TURN_MAX: Final = 512
+#: A turn takes no further frames after this many bytes; it takes them this many at a time.
+_CLIENT_BYTES_PER_TURN_MAX: Final = 1024 * 1024
+_FRAMES_AT_ONCE: Final = 16
 
 
 class NativeGatewayActor(GatewayActor[NativeGateway]):
@@ -59,18 +62,28 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
 
     def advance(self, now: float) -> None:
         """Take clients' frames, then send everything that follows."""
-        core = self._core
-        for routing_id in self._socket.take_closed():
-            core.connection_closed(routing_id)
-        frames = self._socket.receive(CLIENT_FRAMES_PER_TURN_MAX if self._serves_clients else 0)
-        self._has_more_frames = len(frames) == CLIENT_FRAMES_PER_TURN_MAX or self._socket.has_closed
-        for routing_id, frame, owner, address in frames:
-            core.step_client(routing_id, frame, now, owner)
-            if address:
-                core.set_address(routing_id, address)
+        self._take_frames(now)
         if self._keys is not None:
             self._follow(self._keys, now)
         super().advance(now)
+
+    def _take_frames(self, now: float) -> None:
+        """Take frames a few at a time, until their number or their bytes fill the turn."""
+        core, limit = self._core, _FRAMES_AT_ONCE if self._serves_clients else 0
+        for routing_id in self._socket.take_closed():
+            core.connection_closed(routing_id)
+        size = 0
+        for _ in range(CLIENT_FRAMES_PER_TURN_MAX // _FRAMES_AT_ONCE):
+            frames = self._socket.receive(limit)
+            for routing_id, frame, owner, address in frames:
+                size += 0 if frame is None else len(frame)
+                core.step_client(routing_id, frame, now, owner)
+                if address:
+                    core.set_address(routing_id, address)
+            has_closed = self._socket.has_closed
+            self._has_more_frames = len(frames) == _FRAMES_AT_ONCE or has_closed
+            if has_closed or not self._has_more_frames or size >= _CLIENT_BYTES_PER_TURN_MAX:
+                return
 
     def _follow(self, keys: NativeKeys, now: float) -> None:
         """Do what changed files of keys ask for."""
@@ -82,7 +95,7 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
 
     def _begin_anew(self, now: float) -> None:
         """End like a member that stops, to be started again: ZeroMQ takes a new key for new sockets only."""
-        telemetry.get_logger().info("the key of this member has changed: clients connect anew")
+        telemetry.get_logger().info("the key of this member has changed: clients connect again")
         self.exit_code = ExitCode.RESTORE
         self.shut_down(Shutdown(self._config.supervisor.drain_seconds), now)
 

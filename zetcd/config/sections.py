@@ -154,6 +154,8 @@ class GatewayConfig:
     session_requests_max: int = setting(4096, "requests", low=1, high=1_000_000)
     #: Watches of one session.
     session_watches_max: int = setting(10_000, "watches", low=1, high=1_000_000)
+    #: Watches of all sessions of one gateway, about 1.5 kB each.
+    watches_max: int = setting(1_000_000, "watches", low=1, high=100_000_000)
     #: Bytes of one frame from a client. It must hold a request of ``max-request-bytes``.
     frame_bytes_max: int = setting(2 * MIB, "bytes", low=4 * KIB, high=64 * MIB)
     #: Longest time for a request; 0 = 5 s + 2 x election-timeout, as in etcd.

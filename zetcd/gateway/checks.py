@@ -10,7 +10,14 @@ from collections.abc import Callable
 from typing import Final, cast, get_args
 
 from zetcd.apply.alarms import check_alarm
-from zetcd.errors import InvalidArgument, LeaseTTLTooLarge, NotCapable
+from zetcd.errors import (
+    InvalidArgument,
+    LeaseTTLTooLarge,
+    LimitReached,
+    NotCapable,
+    RequestTooLarge,
+    ZetcdError,
+)
 from zetcd.messages.auth import AuthChange
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import HashKVRequest
@@ -50,6 +57,21 @@ LEASE_COST_BYTES: Final = 64
 _AUTH_CHANGES: Final = frozenset(get_args(AuthChange))
 #: Longest TTL in seconds, as in etcd.
 LEASE_TTL_MAX: Final = 9_000_000_000
+
+
+def check_size(body_bytes: int, bytes_max: int) -> None:
+    """Check the size of a request.
+
+    Raises:
+        RequestTooLarge: as in etcd.
+    """
+    if body_bytes > bytes_max:
+        raise RequestTooLarge(f"{body_bytes} bytes, at most {bytes_max} are allowed")
+
+
+def too_many_watches(count: int) -> ZetcdError:
+    """Return the refusal of a watch at a gateway that has all it may have."""
+    return LimitReached(f"{count} watches are open at this gateway, which is [gateway] watches-max")
 
 
 def _check_revision(field: str, revision: int) -> None:

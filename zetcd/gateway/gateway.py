@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.service import Service
 from zetcd.messages.base import Message
@@ -14,6 +16,8 @@ from zetcd.messages.node import (
 )
 
 ToWatch = WatchForward | WatchRegister | WatchSessionClosed
+#: After a change of permissions a turn authorizes this many watchers again, and those that have events.
+AUTHORIZED_WATCHERS_MAX: Final = 1_000
 
 
 class Gateway:

@@ -31,7 +31,6 @@ from zetcd.errors import (
     InvariantViolation,
     NoLeader,
     NotSupportedForLearner,
-    RequestTooLarge,
     RequestTooManyRequests,
     Stopped,
     Timeout,
@@ -235,9 +234,7 @@ class Service:
         if self.is_draining:
             raise begun_nothing(Stopped("the member is stopping"))
         if pending.body_bytes > self._options.request_bytes_max:
-            raise RequestTooLarge(
-                f"{pending.body_bytes} bytes, at most {self._options.request_bytes_max} are allowed"
-            )
+            checks.check_size(pending.body_bytes, self._options.request_bytes_max)
         if self.audit is not None and self.audit.backlog.is_blocked:
             self.audit.admit(pending.request)
         if self.limits.is_active and not self.limits.admit(pending):

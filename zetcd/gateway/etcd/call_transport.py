@@ -24,7 +24,7 @@ class CallTransport(Protocol):
         ...
 
     def begin_message(self, token: int, length: int) -> Sent:
-        """Begin a message of ``length`` octets; each part of it is protobuf by itself."""
+        """Begin a message of ``length`` bytes, which come by `send_part`."""
         ...
 
     def send_part(self, token: int, part: bytes) -> Sent:

@@ -28,6 +28,7 @@ from zetcd.errors import (
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.auth.guard import Verdict
 from zetcd.gateway.auth.identity import ANONYMOUS
+from zetcd.gateway.checks import check_size
 from zetcd.gateway.etcd.call_transport import SplitTransport
 from zetcd.gateway.etcd.debug import this_process, vars_answer
 from zetcd.gateway.etcd.endpoints import Endpoints, endpoints
@@ -46,6 +47,7 @@ from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.etcd.ranges import RangeAsker, RangeStreamAsker
 from zetcd.gateway.etcd.recipes import Recipes
 from zetcd.gateway.etcd.replies import Asker, EtcdReplies
+from zetcd.gateway.etcd.requests import read_large_txn
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import malformed, status_of
 from zetcd.gateway.etcd.unary import COUNTED_AS, RECIPES, Unary, unary_methods
@@ -78,6 +80,7 @@ from zetcd.gateway.transport.http import Answer as HttpAnswer
 from zetcd.messages.auth import AuthStatusRequest, Caller
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmType, HealthRequest, StatusRequest
+from zetcd.messages.codec import encode
 from zetcd.messages.kv import RangeRequest
 from zetcd.messages.node import (
     ActorRole,
@@ -94,6 +97,9 @@ from zetcd.version import STORAGE_VERSION
 
 #: gRPC clients' metadata that asks for a member with a leader.
 _HAS_LEADER: Final = "hasleader"
+_TXN_PATH: Final = "/etcdserverpb.KV/Txn"
+#: A smaller message has too few operations to take long.
+_LARGE_CALL_BYTES: Final = 16 * 1024
 #: How long a request for metrics waits for the supervisor.
 _FIGURES_SECONDS: Final = 2.0
 #: What a gRPC message may hold beside the request (etcd).
@@ -142,7 +148,9 @@ class EtcdGateway(Gateway):
         methods = etcd_methods(handling_clock)
         self.transport = Transport(methods.values(), limits or transport_options(options))
         http = http or HttpOptions(message_bytes_max=message_bytes_max(options))
-        self.http = HttpTransport(bindings(methods), endpoints(has_debug=http.has_debug), http)
+        self.http = HttpTransport(
+            bindings(methods), endpoints(has_debug=http.has_debug), http, options.defects
+        )
         self._calls = SplitTransport(self.transport, self.http)
         self._responses = Responses(options.cluster_id, options.node_id)
         slow_requests = SlowRequests(options.slow_request_seconds)
@@ -165,13 +173,14 @@ class EtcdGateway(Gateway):
             incarnation=options.incarnation,
             watches_max=options.limits.session_watches_max,
         )
+        self._watch.all_watches_max = options.limits.watches_max
         self.service.limits.watches = self._watch.watches
         transport, outbox = self._calls, self._outbox
         self._keep_alives = KeepAlives(
             transport, outbox, self._replies, self._responses, self._submit
         )
         self._recipes = Recipes(
-            transport, outbox, self._replies, self._watch, self._submit, judge=self._judge
+            transport, outbox, self._replies, self._watch, self._submit_step, judge=self._judge
         )
         self._ranges = RangeAsker(transport, outbox, self._responses, self._submit)
         range_streams = RangeStreamAsker(outbox, self._responses)
@@ -257,6 +266,7 @@ class EtcdGateway(Gateway):
                 self._begin_unary(call, unary)
             elif method in self._recipe_starters:
                 self._refuse_without_leader(call.head)
+                self._check_room(max(self._replies.pending_count, self._recipes.count))
                 if self.service.limits.is_active:
                     self._admit_recipe(call)
                 recipe = self._recipe_starters[method](call.message, self._responses)
@@ -299,12 +309,29 @@ class EtcdGateway(Gateway):
             self._calls.finish(call.token, status_of(error))
 
     def _begin_unary(self, call: Call, unary: Unary) -> None:
-        request = unary.read(call.message)
+        if len(call.message) > _LARGE_CALL_BYTES and call.head.method.path == _TXN_PATH:
+            request = self._read_large_txn(call.message)
+        else:
+            request = unary.read(call.message)
         if not self._info.leader or self._info.is_learner:
             self._refuse_without_leader(call.head, request)
-        if self._replies.pending_count >= self._options.limits.pending_requests_max:
-            raise RequestTooManyRequests(f"{self._replies.pending_count} requests wait")
+        self._check_room(self._replies.pending_count)
         self._submit(call.token, request, unary.asker, call.head, len(call.message), call.deadline)
+
+    def _check_room(self, waiting_count: int) -> None:
+        if waiting_count >= self._options.limits.pending_requests_max:
+            raise RequestTooManyRequests(f"{waiting_count} requests wait")
+
+    def _read_large_txn(self, message: bytes) -> Message:
+        """Translate a transaction that may have a million operations, unless it is certain to be refused."""
+        check_size(len(message), self._options.request_bytes_max)
+        return read_large_txn(message, self._options.txn_ops_max)
+
+    def _submit_step(
+        self, request_id: int, request: Message, asker: Asker, credentials: Credentials
+    ) -> None:
+        """Submit a request that the gateway has made for a call; it has the limits of any other."""
+        self._submit(request_id, request, asker, credentials, len(encode(request)))
 
     def _refuse_without_leader(self, head: Head, request: Message | None = None) -> None:
         """Refuse what this member cannot serve now.
@@ -581,7 +608,7 @@ class EtcdGateway(Gateway):
 
     def wake_at(self) -> float:
         """Return when `ready` has something to do, even without input."""
-        if self._outbox.has_jobs:
+        if self._outbox.has_jobs or self._watch.has_unauthorized:
             return 0.0
         return min(
             self.service.wake_at(),

@@ -6,6 +6,7 @@ streams, so that ten thousand leases cost a few messages.
 
 from __future__ import annotations
 
+from collections import deque
 from dataclasses import dataclass, field
 from typing import Final, Protocol, cast
 
@@ -27,6 +28,10 @@ from zetcd.messages.lease import LeaseKeepAliveResponse
 
 #: Requests of one stream without an answer, beyond which it is not read from.
 _WAITING_MAX: Final = 4096
+#: The same for all streams, so that other requests find room; each stream may always have one.
+ALL_WAITING_MAX: Final = 8192
+#: Each answer lets this many follow, so that a held stream catches up over several turns.
+_READ_AT_ONCE_MAX: Final = 2
 
 
 class Submit(Protocol):
@@ -52,6 +57,9 @@ class _KeepAliveCall:
     credentials: Credentials
     #: Request ids without an answer.
     waiting: dict[int, None] = field(default_factory=dict)
+    #: Messages that came while it was held; the transport bounds them.
+    unread: deque[bytes] = field(default_factory=deque)
+    is_reading: bool = False
     is_half_closed: bool = False
     is_held: bool = False
 
@@ -83,18 +91,40 @@ class KeepAlives:
     def message(self, token: int, message: bytes) -> None:
         """Take a request."""
         call = self._calls.get(token)
-        if call is None:
+        if call is not None:
+            call.unread.append(message)
+            self._read_on(call)
+
+    def _read_on(self, call: _KeepAliveCall) -> None:
+        """Submit what has come, as long as the answers find their way; hold the stream otherwise."""
+        if call.is_reading:
             return
+        call.is_reading = True
+        for _ in range(_READ_AT_ONCE_MAX):
+            if not call.unread or call.token not in self._calls or self._is_too_much(call):
+                break
+            self._take(call, call.unread.popleft())
+        call.is_reading = False
+        must_hold = bool(call.unread) or self._is_too_much(call)
+        if must_hold != call.is_held:
+            call.is_held = must_hold
+            (self._transport.hold if must_hold else self._transport.release)(call.token)
+
+    def _is_too_much(self, call: _KeepAliveCall) -> bool:
+        if self._outbox.is_full(call.token) or len(call.waiting) >= _WAITING_MAX:
+            return True
+        return bool(call.waiting) and len(self._by_request) >= ALL_WAITING_MAX
+
+    def _take(self, call: _KeepAliveCall, message: bytes) -> None:
         try:
             request = lease_keep_alive_request(pb.LeaseKeepAliveRequest.FromString(message))
         except DecodeError as error:
-            self.end(token, malformed(error))
+            self.end(call.token, malformed(error))
             return
         request_id = self._replies.inner_id()
         call.waiting[request_id] = None
         self._by_request[request_id] = call
         self._submit(request_id, request, self, call.credentials, len(message))
-        self._hold_or_release(call)
 
     def half_closed(self, token: int) -> None:
         """Note that no more requests come; the stream ends with the last answer."""
@@ -128,20 +158,10 @@ class KeepAlives:
         """Note that the client reads again."""
         call = self._calls.get(token)
         if call is not None:
-            self._hold_or_release(call)
-
-    def _hold_or_release(self, call: _KeepAliveCall) -> None:
-        """Read on only while the answers find their way."""
-        is_too_much = len(call.waiting) >= _WAITING_MAX or self._outbox.is_full(call.token)
-        if is_too_much and not call.is_held:
-            call.is_held = True
-            self._transport.hold(call.token)
-        elif call.is_held and not is_too_much:
-            call.is_held = False
-            self._transport.release(call.token)
+            self._read_on(call)
 
     def _end_if_done(self, call: _KeepAliveCall) -> None:
-        if call.is_half_closed and not call.waiting:
+        if call.is_half_closed and not call.waiting and not call.unread:
             self.end(call.token, OK)
 
     # --- answers ------------------------------------------------------------------------------------
@@ -154,7 +174,7 @@ class KeepAlives:
         del call.waiting[pending.request_id]
         encoded = self._responses.lease_keep_alive(cast(LeaseKeepAliveResponse, response))
         self._outbox.send(call.token, encoded)
-        self._hold_or_release(call)
+        self._read_on(call)
         self._end_if_done(call)
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:

@@ -17,6 +17,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator
 from dataclasses import dataclass, field
 from functools import partial
+from heapq import heappop, heappush
 from typing import Final, cast
 
 from zetcd.errors import Compacted, WatchCanceled, ZetcdError
@@ -40,6 +41,9 @@ _decode_events: Final = decoder_of(tuple[Event, ...]).decode
 _RENEW_SHARE: Final = 1 / 3
 #: Renewed again after this long if nobody answered.
 _RENEW_RETRY_SECONDS: Final = 1.0
+_RENEWALS_PER_TURN_MAX: Final = 1_000
+#: TTLs that are remembered; a lock that is taken at once never asks for its one.
+_TTLS_MAX: Final = 50_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,6 +125,8 @@ class Recipes:
         self._runs: dict[int, _Run] = {}
         self._by_request: dict[int, _Run] = {}
         self._by_session: dict[int, _Run] = {}
+        #: A heap of when a lease is to be renewed, and for which call; those of ended calls stay until then.
+        self._due: list[tuple[float, int]] = []
 
     def start(
         self,
@@ -160,6 +166,9 @@ class Recipes:
             self._outbox.finish(run.token, status_of(failure))
             self._stop(run)
             return
+        if run.context.lease != run.renewed:
+            run.renewed = run.context.lease
+            self._renew_at(run, 0.0)
         if isinstance(step, Await):
             run.awaits = step
             self._listen(run)
@@ -280,25 +289,25 @@ class Recipes:
 
     def advance(self, now: float) -> None:
         """Renew the leases that are due."""
-        for run in list(self._runs.values()):
-            lease = run.context.lease
-            if lease != run.renewed:
-                run.renewed, run.renew_at = lease, now
-            if lease and now >= run.renew_at:
-                run.renew_at = self._renewals.due_of(lease, now)
-                request_id = self._replies.inner_id()
-                renewal = LeaseKeepAliveRequest(lease)
-                self._submit(request_id, renewal, self._renewals, run.credentials)
+        for _ in range(_RENEWALS_PER_TURN_MAX):
+            if self.wake_at() > now:
+                return
+            due_at, token = heappop(self._due)
+            run = self._runs.get(token)
+            if run is not None and run.renewed and run.renew_at == due_at:
+                self._renew_at(run, self._renewals.due_of(run.renewed, now))
+                renewal = LeaseKeepAliveRequest(run.renewed)
+                self._submit(self._replies.inner_id(), renewal, self._renewals, run.credentials)
+
+    def _renew_at(self, run: _Run, due_at: float) -> None:
+        run.renew_at = due_at
+        if len(self._due) > 2 * len(self._runs) + _RENEWALS_PER_TURN_MAX:
+            self._due = sorted([each for each in self._due if each[1] in self._runs])
+        heappush(self._due, (due_at, run.token))
 
     def wake_at(self) -> float:
         """Return when `advance` has something to do."""
-        if not self._runs:
-            return float("inf")
-        return min(self._due_of(run) for run in self._runs.values())
-
-    @staticmethod
-    def _due_of(run: _Run) -> float:
-        return 0.0 if run.context.lease != run.renewed else run.renew_at
+        return self._due[0][0] if self._due else float("inf")
 
     @property
     def count(self) -> int:
@@ -320,6 +329,8 @@ class _Renewals:
     def answered(self, pending: Pending, response: Message) -> None:
         """Remember the TTL."""
         response = cast(LeaseKeepAliveResponse, response)
+        if len(self._ttls) >= _TTLS_MAX:
+            self._ttls.clear()
         if response.ttl > 0:
             self._ttls[response.id] = response.ttl
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final, TypeVar
 
-from zetcd.errors import InvalidArgument, InvalidSortOption, KeyNotFound
+from zetcd.errors import EmptyKey, InvalidArgument, InvalidSortOption, KeyNotFound, TooManyOps
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.cluster import (
     AlarmAction,
@@ -174,6 +174,37 @@ def txn_request(message: pb.TxnRequest) -> TxnRequest:
         tuple([_operation(each) for each in message.success]),
         tuple([_operation(each) for each in message.failure]),
     )
+
+
+def read_large_txn(octets: bytes, ops_max: int) -> TxnRequest:
+    """Return a large transaction; what is wrong with a part of it is raised before the rest is translated.
+
+    Raises:
+        DecodeError: it is not protobuf.
+        ZetcdError: as `txn_request`, or as `zetcd.mvcc.validation.check_txn` for lengths and empty keys.
+    """
+    return _checked_txn(pb.TxnRequest.FromString(octets), ops_max)
+
+
+def _checked_txn(message: pb.TxnRequest, budget: int) -> TxnRequest:
+    longest = max(len(message.compare), len(message.success), len(message.failure))
+    if longest > budget:
+        raise TooManyOps
+    compares = tuple([_compare(each) for each in message.compare])
+    if not all(each.key for each in compares):
+        raise EmptyKey
+    success = [_checked_operation(each, budget - longest) for each in message.success]
+    failure = [_checked_operation(each, budget - longest) for each in message.failure]
+    return TxnRequest(compares, tuple(success), tuple(failure))
+
+
+def _checked_operation(message: pb.RequestOp, budget: int) -> RequestOp:
+    if message.HasField("request_txn"):
+        return _checked_txn(message.request_txn, budget)
+    operation = _operation(message)
+    if not isinstance(operation, TxnRequest) and not operation.key:
+        raise EmptyKey
+    return operation
 
 
 def _compare(message: pb.Compare) -> Compare:

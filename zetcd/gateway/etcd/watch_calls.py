@@ -11,6 +11,7 @@ Invariants
 
 from __future__ import annotations
 
+import sys
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
@@ -22,13 +23,14 @@ from google.protobuf.message import DecodeError
 from zetcd.errors import Code, RequestTooManyRequests, TooManyWatches, ZetcdError
 from zetcd.gateway.auth.guard import Verdict
 from zetcd.gateway.auth.identity import ANONYMOUS
+from zetcd.gateway.checks import too_many_watches
 from zetcd.gateway.etcd.outbox import TURN_WORK_MAX, Outbox
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.requests import watch_create_request
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import malformed, reason_text, status_of
 from zetcd.gateway.etcd.watch_responses import WatchBody, WatchResponses, decode_body
-from zetcd.gateway.gateway import ToWatch
+from zetcd.gateway.gateway import AUTHORIZED_WATCHERS_MAX, ToWatch
 from zetcd.gateway.native.watch_streams import WHOLE_STREAM, WatchStream
 from zetcd.gateway.pending import Credentials
 from zetcd.gateway.reads.long_lists import LARGE_BYTES
@@ -135,6 +137,11 @@ class WatchCalls:
         self._calls: dict[int, _WatchCall] = {}
         self._by_session: dict[int, _WatchCall] = {}
         self._listeners: dict[int, Listener] = {}
+        #: Calls whose watchers were not authorized since permissions have changed; they get no event before.
+        self._unauthorized: dict[int, _WatchCall] = {}
+        #: Watchers of all calls that there may be, and at least as many as there are.
+        self.all_watches_max = sys.maxsize
+        self._watches_bound = 0
         self.to_watch: list[ToWatch] = []
         #: Figures for status.
         self.delivered_count = 0
@@ -206,9 +213,14 @@ class WatchCalls:
     def _create(self, call: _WatchCall, message: pb.WatchCreateRequest) -> None:
         call.is_undecided = True
         request = watch_create_request(message, STREAM)
+        if self._watches_bound >= self.all_watches_max:
+            self._watches_bound = self.watchers_count
         if call.stream.watchers_count >= self._watches_max:
             self._decided(call, request, TooManyWatches())
+        elif self._watches_bound >= self.all_watches_max:
+            self._decided(call, request, too_many_watches(self._watches_bound))
         else:
+            self._watches_bound += 1
             self._judge(call.credentials, request, partial(self._decided, call, request))
 
     def _decided(
@@ -221,6 +233,8 @@ class WatchCalls:
             call.refusal = reason_text(verdict)
             self._tell_refusal(call)
         else:
+            if self._unauthorized.pop(call.token, None) is not None:
+                self._judge_watchers(call)
             call.caller = verdict
             call.is_undecided = False
             self._begin(call, request)
@@ -261,10 +275,23 @@ class WatchCalls:
 
     def rights_changed(self) -> None:
         """Cancel what clients may not watch any more."""
-        for call in list(self._calls.values()):
-            self._judge_watchers(call)
+        self._unauthorized = dict(self._calls)
+        self._authorize_some()
         for session_id, listener in list(self._listeners.items()):
             listener.broken(session_id)
+
+    def _authorize_some(self) -> None:
+        count = 0
+        while self._unauthorized and count < AUTHORIZED_WATCHERS_MAX:
+            token, call = self._unauthorized.popitem()
+            if token in self._calls:
+                count += 1 + call.stream.watchers_count
+                self._judge_watchers(call)
+
+    @property
+    def has_unauthorized(self) -> bool:
+        """Whether `end_turn` has something to do."""
+        return bool(self._unauthorized)
 
     def _judge_watchers(self, call: _WatchCall) -> None:
         call.must_judge = bool(call.stream.creating)
@@ -334,6 +361,8 @@ class WatchCalls:
         if call is None:
             self._deliver_inside(delivery)
             return
+        if self._unauthorized and self._unauthorized.pop(call.token, None) is not None:
+            self._judge_watchers(call)
         outbox, stream, encoder = self._outbox, call.stream, self._encoder
         for _, encoded in delivery.bodies:
             body = decode_body(encoded)
@@ -365,7 +394,9 @@ class WatchCalls:
             self._grant_again(call)
 
     def end_turn(self) -> None:
-        """Let the next turn translate small responses at once again."""
+        """Authorize further watchers, and let the next turn translate small responses at once again."""
+        if self._unauthorized:
+            self._authorize_some()
         self._encoder.work = 0
 
     def _deliver_inside(self, delivery: WatchDelivery) -> None:

@@ -31,7 +31,7 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.gateway.audit.slow_requests import SlowRequests
-from zetcd.gateway.gateway import Gateway, ToWatch
+from zetcd.gateway.gateway import AUTHORIZED_WATCHERS_MAX, Gateway, ToWatch
 from zetcd.gateway.native.replies import NativeReplies, error_frame, goaway_frame
 from zetcd.gateway.native.session import Session
 from zetcd.gateway.native.watch_router import WatchRouter
@@ -132,6 +132,8 @@ class NativeGateway(Gateway):
         self._blocked: dict[bytes, float] = {}
         #: GOAWAYs that the pipe did not take, and until when to try.
         self._farewells: dict[bytes, tuple[bytes, float]] = {}
+        #: Sessions whose watchers were not authorized since permissions have changed; they get no event before.
+        self._unauthorized: dict[int, Session] = {}
         self._liveness_at = now
         #: Figures for status.
         self.frames_count = 0
@@ -349,6 +351,7 @@ class NativeGateway(Gateway):
             if isinstance(verdict, ZetcdError):
                 self._watch.end_stream(session, stream_id)
                 raise verdict
+            self._authorize_first(session.session_id, session.last_seen)
             session.caller = verdict
             self._ask_watch(session, stream_id, request)
         except ZetcdError as error:
@@ -381,14 +384,30 @@ class NativeGateway(Gateway):
         """End the watch streams whose client may not go on with all their watchers."""
         if not self.service.identity.is_enabled:
             return
-        for session in list(self._sessions.values()):
-            for stream in list(session.streams.values()):
-                for request in stream.requests:
-                    refusal = self.service.guard.refusal_of(session.caller, session, request, now)
-                    if refusal is not None:
-                        self._watch.end_stream(session, stream.stream_id)
-                        self._replies.send(session, error_frame(stream.stream_id, refusal))
-                        break
+        sessions = self._sessions.values()
+        self._unauthorized = {each.session_id: each for each in sessions if each.streams}
+        self._authorize_some(now)
+
+    def _authorize_some(self, now: float) -> None:
+        count = 0
+        while self._unauthorized and count < AUTHORIZED_WATCHERS_MAX:
+            session = self._unauthorized.popitem()[1]
+            count += 1 + session.watchers_count
+            self._authorize(session, now)
+
+    def _authorize_first(self, session_id: int, now: float) -> None:
+        session = self._unauthorized.pop(session_id, None)
+        if session is not None:
+            self._authorize(session, now)
+
+    def _authorize(self, session: Session, now: float) -> None:
+        for stream in list(session.streams.values()):
+            for request in stream.requests:
+                refusal = self.service.guard.refusal_of(session.caller, session, request, now)
+                if refusal is not None:
+                    self._watch.end_stream(session, stream.stream_id)
+                    self._replies.send(session, error_frame(stream.stream_id, refusal))
+                    break
 
     def _watches(self) -> Iterator[tuple[str, bytes]]:
         for session in self._sessions.values():
@@ -483,6 +502,7 @@ class NativeGateway(Gateway):
         self._replies.now = now
         if type(message) is WatchDelivery:
             self.look_at_rights(now)
+            self._authorize_first(message.session_id, now)
             self._watch.deliver(message)
         else:
             self.service.step(message, now)
@@ -516,6 +536,8 @@ class NativeGateway(Gateway):
             self._end_leaderless_streams()
         if service.guard.has_changed:
             self.look_at_rights(now)
+        elif self._unauthorized:
+            self._authorize_some(now)
         service.advance(now)
         frames = self._replies.take()
         if self._blocked:
@@ -572,7 +594,7 @@ class NativeGateway(Gateway):
 
     def wake_at(self) -> float:
         """Return when `ready` has something to do, even without input."""
-        due_at = self.service.leader_absence.due_at
+        due_at = 0.0 if self._unauthorized else self.service.leader_absence.due_at
         wake_at = min(self._liveness_at, due_at, self.service.wake_at())
         if self._blocked:
             wake_at = min(wake_at, *self._blocked.values())

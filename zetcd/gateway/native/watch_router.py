@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from zetcd.errors import BadFrame, TooManyWatches, ZetcdError
-from zetcd.gateway.checks import check_request
+from zetcd.gateway.checks import check_request, too_many_watches
 from zetcd.gateway.gateway import ToWatch
 from zetcd.gateway.native.replies import NativeReplies
 from zetcd.gateway.native.session import Session
@@ -33,6 +33,9 @@ class WatchRouter:
     def __init__(self, options: GatewayOptions, replies: NativeReplies) -> None:
         """Start without streams."""
         self._watchers_max = options.limits.session_watches_max
+        #: Watchers of all sessions that there may be, and at least as many as there are.
+        self._all_watches_max = options.limits.watches_max
+        self._watches_bound = 0
         self._replies = replies
         #: By session id: every session that is open.
         self._sessions: dict[int, Session] = {}
@@ -76,6 +79,11 @@ class WatchRouter:
         if isinstance(request, WatchCreateRequest):
             if session.watchers_count >= self._watchers_max:
                 raise TooManyWatches(f"{session.watchers_count} watchers are open")
+            if self._watches_bound >= self._all_watches_max:
+                self._watches_bound = self.watchers_count
+                if self._watches_bound >= self._all_watches_max:
+                    raise too_many_watches(self._watches_bound)
+            self._watches_bound += 1
             if stream is None:
                 stream = session.streams[request.stream_id] = WatchStream(request.stream_id)
             stream.creating.append(request)

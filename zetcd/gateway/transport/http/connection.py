@@ -5,10 +5,12 @@ State only: `reading` and `writing` are the functions that change it.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections import deque
+from collections.abc import Iterator, Mapping
 
 import h11
 
+from zetcd.defects import Defects
 from zetcd.gateway.transport.grpc import Event
 from zetcd.gateway.transport.grpc.timers import TimerWheel
 from zetcd.gateway.transport.http.binding import Binding
@@ -18,6 +20,8 @@ from zetcd.gateway.transport.http.frames import FrameReader
 from zetcd.gateway.transport.http.options import HttpOptions, Surface
 
 HttpEvent = Event | HttpRequest
+#: Translates JSON in steps, and yields the work of each: see `backlog`.
+Job = Iterator[int]
 
 
 class HttpShared:
@@ -36,6 +40,12 @@ class HttpShared:
         self.events: list[HttpEvent] = []
         #: Connections that may have something to write.
         self.dirty: dict[int, HttpConnection] = {}
+        #: Connections whose backlog can go on, and the work that this turn has done beside them.
+        self.busy: dict[int, HttpConnection] = {}
+        self.turn_work = 0
+        #: Bytes of the messages whose JSON is being collected.
+        self.collecting_bytes = 0
+        self.defects = Defects()
         #: Requests that the application was told of, and the connection of each.
         self.open: dict[int, HttpConnection] = {}
         self.last_token = HTTP_TOKENS
@@ -85,6 +95,11 @@ class HttpConnection:
         self.is_reading = False
         self.output: list[bytes] = []
         self.output_bytes = 0
+        #: The jobs of the exchange, each with the bytes that it holds.
+        self.backlog: deque[tuple[Job, int]] = deque()
+        self.backlog_bytes = 0
+        #: The first job holds memory that others wait for, and writes nothing yet.
+        self.is_collecting = False
         #: Octets that went to the socket.
         self.sent_bytes = 0
         #: The socket takes nothing at the moment; since when.
@@ -133,6 +148,17 @@ class HttpConnection:
         self.sent_bytes += self.output_bytes
         self.output_bytes = 0
         return octets
+
+    def drop_backlog(self) -> None:
+        """Forget the jobs of an exchange that is over."""
+        self.backlog.clear()
+        self.shared.queued_bytes -= self.backlog_bytes
+        self.backlog_bytes = 0
+
+    @property
+    def queued_bytes(self) -> int:
+        """What waits for the client, translated or not."""
+        return self.output_bytes + self.backlog_bytes
 
     def close(self) -> None:
         """Close the socket after what is queued."""

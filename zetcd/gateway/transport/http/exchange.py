@@ -9,6 +9,7 @@ from urllib.parse import parse_qsl, unquote
 
 from zetcd.gateway.transport.http.binding import Binding
 from zetcd.gateway.transport.http.json_stream import JsonSplitter
+from zetcd.gateway.transport.http.json_writer import JsonWriter
 
 #: Tokens of calls over HTTP/1.1 are larger than those of any call over gRPC.
 HTTP_TOKENS: Final = 1 << 62
@@ -122,9 +123,10 @@ class Exchange:
     has_begun: bool = False
     #: Octets that `send_part` still owes to the message that was begun.
     part_left: int = 0
-    #: Name of the list that is being written in parts; empty: none.
-    open_list: str = ""
-    is_first_field: bool = True
+    #: Translates that message.
+    writer: JsonWriter | None = None
+    #: The application has ended the call; the end waits in the backlog.
+    is_finished: bool = False
     #: The application was told FULL and waits for `Writable`.
     wants_room: bool = False
     #: Point in time after which nobody waits for the end of the call; None: never.

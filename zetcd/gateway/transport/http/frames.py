@@ -52,10 +52,10 @@ class Control(NamedTuple):
 # --- out -------------------------------------------------------------------------------------------
 
 
-def frame(opcode: int, payload: bytes) -> bytes:
-    """Return a whole message, or a control frame, of a server."""
+def frame(opcode: int, payload: bytes, *, is_final: bool = True) -> bytes:
+    """Return a whole message, a fragment of one, or a control frame, of a server."""
     size = len(payload)
-    first = bytes((_FINAL | opcode,))
+    first = bytes((_FINAL | opcode if is_final else opcode,))
     if size <= _CONTROL_BYTES_MAX:
         return first + bytes((size,)) + payload
     if size < 1 << 16:

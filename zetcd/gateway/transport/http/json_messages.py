@@ -17,13 +17,17 @@ import base64
 import binascii
 import json
 import re
+from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from decimal import Decimal, InvalidOperation
 from functools import cache
-from typing import Final, NoReturn, TypeVar, cast
+from typing import Final, Generic, NoReturn, TypeVar, cast
 
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.message import Message as ProtoMessage
+
+from zetcd.errors import TooManyOps
+from zetcd.gateway.transport.http.options import HttpOptions
 
 P = TypeVar("P", bound=ProtoMessage)
 
@@ -32,6 +36,11 @@ JsonValue = None | bool | int | Decimal | str | list["JsonValue"] | dict[str, "J
 
 #: Messages within messages; transactions nest, everything else is flat.
 DEPTH_MAX: Final = 100
+
+#: Work of one step of a `JsonReader`, and of one message in it, as `backlog` counts it.
+_STEP_WORK: Final = 2_000
+_MESSAGE_WORK: Final = 6
+_USUAL: Final = HttpOptions()
 
 #: A number of JSON, which may stand in quotation marks.
 _NUMBER: Final = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?")
@@ -83,17 +92,94 @@ def _writer(field: FieldDescriptor) -> Callable[[object], JsonValue]:
 # --- in --------------------------------------------------------------------------------------------
 
 
-def read_json(octets: bytes, kind: type[P]) -> P:
+def read_json(octets: bytes, kind: type[P], options: HttpOptions = _USUAL) -> P:
     """Return the message of ``kind`` that a text begins with; an empty one is an empty message.
 
     As in etcd, what follows the first value is not looked at.
 
     Raises:
-        BadJson: it is no JSON, or not of such a message.
+        BadJson: it is no JSON, not of such a message, or beyond a limit of ``options``.
     """
-    message = kind()
-    _fill(message, _parse(octets), "", 0)
-    return message
+    reader = JsonReader(octets, kind, options)
+    while not reader.is_done:
+        reader.step()
+    return reader.message
+
+
+class JsonReader(Generic[P]):
+    """Reads a message as `read_json` does, in steps."""
+
+    def __init__(self, octets: bytes, kind: type[P], options: HttpOptions) -> None:
+        """Parse the text; raises as `read_json`."""
+        if len(octets) > options.json_values_max:
+            count = octets.count(b"{") + octets.count(b"[") + octets.count(b",")
+            if count > options.json_values_max:
+                raise BadJson(
+                    f"the message has {count} objects, lists and commas, at most {options.json_values_max} are allowed"
+                )
+        self.message = kind()
+        self._items_max = options.json_list_items_max
+        #: Messages that are not filled yet: each with its JSON, its path and its depth.
+        self._left: deque[tuple[ProtoMessage, JsonValue, str, int]] = deque()
+        self._left.append((self.message, _parse(octets), "", 0))
+
+    @property
+    def is_done(self) -> bool:
+        """Whether the message is complete."""
+        return not self._left
+
+    def step(self) -> int:
+        """Fill some of the messages within it, and return the work; raises as `read_json`."""
+        work = 0
+        while self._left and work < _STEP_WORK:
+            before = len(self._left)
+            self._fill(*self._left.popleft())
+            work += _MESSAGE_WORK + 1 + len(self._left) - before
+        return work
+
+    def _fill(self, message: ProtoMessage, value: JsonValue, path: str, depth: int) -> None:
+        if not isinstance(value, dict):
+            raise _unfit(path or "the message", value, "an object")
+        if depth > DEPTH_MAX:
+            raise BadJson(f"{path}: nested too deep")
+        fields = _fields(message.DESCRIPTOR)
+        seen: dict[str, str] = {}
+        for name, given in value.items():
+            field = fields.get(name)
+            if field is None or given is None:
+                continue
+            oneof = field.containing_oneof
+            slot = field.name if oneof is None else oneof.name
+            if slot in seen:
+                raise BadJson(f"{path}{name}: only one of it and {seen[slot]} can be set")
+            seen[slot] = name
+            if field.is_repeated:
+                self._set_list(message, field, given, f"{path}{name}", depth)
+            elif field.type == FieldDescriptor.TYPE_MESSAGE:
+                inner = getattr(message, field.name)
+                # An empty object is a message that is there.
+                inner.SetInParent()
+                self._fill(inner, given, f"{path}{name}.", depth + 1)
+            elif (scalar := _scalar(field, given, f"{path}{name}")) is not None:
+                setattr(message, field.name, scalar)
+
+    def _set_list(
+        self, message: ProtoMessage, field: FieldDescriptor, value: JsonValue, path: str, depth: int
+    ) -> None:
+        if not isinstance(value, list):
+            raise _unfit(path, value, "a list")
+        has_messages = field.type == FieldDescriptor.TYPE_MESSAGE
+        if len(value) > self._items_max:
+            # Of all requests only a transaction has lists of messages.
+            too_long = f"{path}: has {len(value)} items, at most {self._items_max} are allowed"
+            raise BadJson(TooManyOps.text if has_messages else too_long)
+        target = getattr(message, field.name)
+        for position, each in enumerate(value):
+            where = f"{path}[{position}]"
+            if has_messages:
+                self._left.append((target.add(), each, f"{where}.", depth + 1))
+            elif (scalar := _scalar(field, each, where)) is not None:
+                target.append(scalar)
 
 
 def _parse(octets: bytes) -> JsonValue:
@@ -141,51 +227,6 @@ def _fields(descriptor: Descriptor) -> Mapping[str, FieldDescriptor]:
     """Return the fields of a message by each of their names."""
     by_name = {field.json_name: field for field in descriptor.fields}
     return by_name | {field.name: field for field in descriptor.fields}
-
-
-def _fill(message: ProtoMessage, value: JsonValue, path: str, depth: int) -> None:
-    if not isinstance(value, dict):
-        raise _unfit(path or "the message", value, "an object")
-    if depth > DEPTH_MAX:
-        raise BadJson(f"{path}: nested too deep")
-    fields = _fields(message.DESCRIPTOR)
-    seen: dict[str, str] = {}
-    for name, given in value.items():
-        field = fields.get(name)
-        if field is None or given is None:
-            continue
-        oneof = field.containing_oneof
-        slot = field.name if oneof is None else oneof.name
-        if slot in seen:
-            raise BadJson(f"{path}{name}: only one of it and {seen[slot]} can be set")
-        seen[slot] = name
-        _set(message, field, given, f"{path}{name}", depth)
-
-
-def _set(
-    message: ProtoMessage, field: FieldDescriptor, value: JsonValue, path: str, depth: int
-) -> None:
-    if field.is_repeated:
-        if not isinstance(value, list):
-            raise _unfit(path, value, "a list")
-        target = getattr(message, field.name)
-        for position, each in enumerate(value):
-            where = f"{path}[{position}]"
-            if field.type == FieldDescriptor.TYPE_MESSAGE:
-                _fill(target.add(), each, f"{where}.", depth + 1)
-            else:
-                scalar = _scalar(field, each, where)
-                if scalar is not None:
-                    target.append(scalar)
-    elif field.type == FieldDescriptor.TYPE_MESSAGE:
-        inner = getattr(message, field.name)
-        # An empty object is a message that is there.
-        inner.SetInParent()
-        _fill(inner, value, f"{path}.", depth + 1)
-    else:
-        scalar = _scalar(field, value, path)
-        if scalar is not None:
-            setattr(message, field.name, scalar)
 
 
 def _scalar(field: FieldDescriptor, value: JsonValue, path: str) -> bool | int | str | bytes | None:

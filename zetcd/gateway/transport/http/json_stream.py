@@ -12,6 +12,7 @@ from zetcd.gateway.transport.http.json_messages import BadJson
 
 #: What decides where an object ends.
 _MARK: Final = re.compile(rb'["{}\\]')
+_CONTENT: Final = re.compile(rb"[^ \t\r\n]")
 _WHITE_SPACE: Final = b" \t\r\n"
 
 
@@ -70,8 +71,8 @@ class JsonSplitter:
         """Return where the first object ends; None: not yet."""
         buffer = self._buffer
         if not self._depth:
-            stripped = buffer.lstrip(_WHITE_SPACE)
-            del buffer[: len(buffer) - len(stripped)]
+            first = _CONTENT.search(buffer)
+            del buffer[: len(buffer) if first is None else first.start()]
             if not buffer:
                 return None
             if buffer[0] != ord("{"):

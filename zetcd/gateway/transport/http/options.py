@@ -55,6 +55,11 @@ class HttpOptions:
     #: Bytes of messages that a client may send on while nobody takes them (streams of keep-alives).
     held_bytes_max: int = 256 * KIB
 
+    #: Items of one list of a JSON message; no less than ``max-txn-ops``.
+    json_list_items_max: int = 1_024
+    #: Objects, lists and commas of one JSON message. They are counted before it is parsed.
+    json_values_max: int = 250_000
+
     # --- what goes out
 
     #: Bytes that wait on one connection; beyond it `send` says FULL until half of them are gone.

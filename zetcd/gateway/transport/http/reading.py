@@ -22,6 +22,7 @@ from zetcd.gateway.transport.grpc import (
     StreamMessage,
 )
 from zetcd.gateway.transport.grpc.head import parse_timeout
+from zetcd.gateway.transport.http import backlog
 from zetcd.gateway.transport.http.access import (
     cors_headers,
     host_of,
@@ -30,7 +31,7 @@ from zetcd.gateway.transport.http.access import (
     is_own_page,
     refused_host,
 )
-from zetcd.gateway.transport.http.connection import HttpConnection
+from zetcd.gateway.transport.http.connection import HttpConnection, Job
 from zetcd.gateway.transport.http.events import HttpRequest
 from zetcd.gateway.transport.http.exchange import (
     Answer,
@@ -51,7 +52,7 @@ from zetcd.gateway.transport.http.frames import (
     WebSocketFault,
     frame,
 )
-from zetcd.gateway.transport.http.json_messages import BadJson, read_json
+from zetcd.gateway.transport.http.json_messages import BadJson, JsonReader, read_json
 from zetcd.gateway.transport.http.json_stream import JsonSplitter
 from zetcd.gateway.transport.http.options import Surface
 from zetcd.gateway.transport.http.web_socket import bearer_of, is_upgrade, refusal, switch
@@ -72,6 +73,8 @@ _GATEWAY_NAME: Final = GATEWAY_PREFIX.removesuffix("/")
 _BETA_PREFIX: Final = "/v3beta/"
 #: Bytes of a body that nobody wants which are waited for.
 _UNWANTED_BYTES_MAX: Final = 64 * 1024
+#: A larger body is parsed in turn with other work.
+_SMALL_BODY_BYTES: Final = 32 * 1024
 #: Headers whose rest of the name is a call's metadata (grpc-gateway).
 _METADATA_PREFIX: Final = "grpc-metadata-"
 #: etcd's words.
@@ -107,6 +110,8 @@ def read_on(connection: HttpConnection) -> None:
             pass
     except h11.RemoteProtocolError as error:
         _give_up(connection, error.error_status_hint, str(error))
+    except Exception as error:
+        fail(connection, error)
     finally:
         connection.is_reading = False
     if not connection.is_closed:
@@ -175,9 +180,17 @@ def lose(connection: HttpConnection) -> None:
     if exchange is not None:
         _close_call(connection, exchange, Ending.LOST)
         drop_body(connection, exchange)
+    connection.drop_backlog()
     connection.exchange = None
     connection.is_closed = True
     connection.take_output()
+
+
+def fail(connection: HttpConnection, error: Exception) -> None:
+    """Close a connection in which a defect has shown."""
+    connection.shared.defects.contain("an HTTP request", error)
+    lose(connection)
+    connection.close()
 
 
 def expire(connection: HttpConnection, exchange: Exchange) -> None:
@@ -342,7 +355,7 @@ def _take_messages(
 def _take_message(connection: HttpConnection, exchange: Exchange, text: bytes) -> None:
     shared, binding = connection.shared, exchange.binding
     assert binding is not None
-    message = read_json(text, binding.request).SerializeToString()
+    message = read_json(text, binding.request, shared.options).SerializeToString()
     if len(message) > shared.options.message_bytes_max:
         raise BadJson(f"a message of more than {shared.options.message_bytes_max} bytes")
     binding.method.figures.messages_received += 1
@@ -406,13 +419,30 @@ def _end(connection: HttpConnection) -> None:
 
 def _call(connection: HttpConnection, exchange: Exchange) -> None:
     """Begin a call whose only message is there."""
+    job = _read_call(connection, exchange)
+    if next(job, None) is not None:
+        backlog.add(connection, job, 0)
+
+
+def _read_call(connection: HttpConnection, exchange: Exchange) -> Job:
+    """Read the message of a call; most need no second step."""
     shared, binding = connection.shared, exchange.binding
     assert binding is not None
+    if len(exchange.body) > _SMALL_BODY_BYTES:
+        # One large body in a turn is enough.
+        yield 1
     try:
-        message = read_json(bytes(exchange.body), binding.request).SerializeToString()
+        reader = JsonReader(bytes(exchange.body), binding.request, shared.options)
+        work = reader.step() + len(exchange.body) // 256
+        while not reader.is_done or work > backlog.TURN_WORK_MAX // 2:
+            yield work
+            work = reader.step()
     except BadJson as error:
         respond(connection, exchange, call_error(Status(Code.INVALID_ARGUMENT, str(error))))
+        if exchange.body_bytes > _SMALL_BODY_BYTES:
+            yield backlog.TURN_WORK_MAX
         return
+    message = reader.message.SerializeToString()
     limit = shared.options.message_bytes_max
     if len(message) > limit:
         text = f"grpc: received message larger than max ({len(message)} vs. {limit})"

@@ -7,21 +7,31 @@ serves calls need not know how they came. Tokens here are above `HTTP_TOKENS`.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
+from typing import Final
 
+from zetcd.defects import Defects
 from zetcd.gateway.transport.grpc import OK, Output, Sent, Status, Writable
+from zetcd.gateway.transport.http import backlog
 from zetcd.gateway.transport.http.binding import Binding
 from zetcd.gateway.transport.http.connection import HttpConnection, HttpEvent, HttpShared
 from zetcd.gateway.transport.http.exchange import Answer, Exchange
+from zetcd.gateway.transport.http.json_writer import STEP_BYTES
 from zetcd.gateway.transport.http.options import HttpOptions, Surface
-from zetcd.gateway.transport.http.reading import expire, lose, read_on, receive, release
+from zetcd.gateway.transport.http.reading import expire, fail, lose, read_on, receive, release
 from zetcd.gateway.transport.http.writing import (
     answer_call,
+    answer_in_steps,
     begin_parts,
     finish_call,
+    line_in_steps,
+    part_in_steps,
     respond,
     send_line,
-    send_part,
 )
+
+#: What a job takes beside its message.
+_JOB_BYTES: Final = 512
 
 
 class HttpTransport:
@@ -37,10 +47,12 @@ class HttpTransport:
         bindings: Mapping[str, Binding],
         endpoints: Mapping[Surface, frozenset[str]],
         options: HttpOptions | None = None,
+        defects: Defects | None = None,
     ) -> None:
         """Serve calls by path, and let the application serve the ``endpoints``."""
         self.options = options or HttpOptions()
         self._shared = HttpShared(self.options, bindings, endpoints)
+        self._shared.defects = defects or Defects()
         self._connections: dict[int, HttpConnection] = {}
         self._last_number = 0
         #: Figures for status and metrics.
@@ -115,6 +127,7 @@ class HttpTransport:
         if connection is not None:
             connection.is_paused = False
             self._shared.dirty[number] = connection
+            backlog.wake(connection)
 
     def drain(self, now: float, grace_seconds: float) -> None:
         """Let every answer be the last one of its connection; close those that wait for nothing."""
@@ -148,36 +161,63 @@ class HttpTransport:
 
     def answer(self, token: int, message: bytes) -> None:
         """Answer a call with one message and OK; dropped if the call is over."""
-        found = self._find(token)
-        if found is not None:
+        found = self._unfinished(token)
+        if found is None:
+            return
+        if self._is_quick(found[0], message):
             answer_call(*found, message)
             read_on(found[0])
+        else:
+            found[1].is_finished = True
+            backlog.add(found[0], answer_in_steps(*found, message), len(message))
 
     def finish(self, token: int, status: Status = OK) -> None:
         """End a call, after what was sent; dropped if the call is over."""
-        found = self._find(token)
-        if found is not None:
+        found = self._unfinished(token)
+        if found is None:
+            return
+        if found[0].backlog:
+            found[1].is_finished = True
+            backlog.add(found[0], backlog.once(partial(finish_call, *found, status)), 0)
+        else:
             finish_call(*found, status)
             read_on(found[0])
 
     def send(self, token: int, message: bytes) -> Sent:
         """Send one of several messages."""
-        found = self._find(token)
+        found = self._unfinished(token)
         if found is None:
             return Sent.GONE
-        return Sent.FULL if self._is_full(*found) else send_line(*found, message)
+        if self._is_full(*found):
+            return Sent.FULL
+        if self._is_quick(found[0], message):
+            send_line(*found, message)
+        else:
+            backlog.add(found[0], line_in_steps(*found, message), len(message) + _JOB_BYTES)
+        return Sent.TAKEN
 
     def begin_message(self, token: int, length: int) -> Sent:
-        """Begin a message of ``length`` octets that come by `send_part`."""
-        found = self._find(token)
-        return Sent.GONE if found is None else begin_parts(*found, length)
-
-    def send_part(self, token: int, part: bytes) -> Sent:
-        """Send the next fields of the message begun."""
-        found = self._find(token)
+        """Begin the only message of a call: ``length`` bytes that come by `send_part`."""
+        found = self._unfinished(token)
         if found is None:
             return Sent.GONE
-        return Sent.FULL if self._is_full(*found) else send_part(*found, part)
+        begin_parts(*found, length)
+        return Sent.TAKEN
+
+    def send_part(self, token: int, part: bytes) -> Sent:
+        """Send the next bytes of the message begun."""
+        found = self._unfinished(token)
+        if found is None:
+            return Sent.GONE
+        if self._is_full(*found):
+            return Sent.FULL
+        backlog.add(found[0], part_in_steps(*found, part), len(part) + _JOB_BYTES)
+        return Sent.TAKEN
+
+    def _is_quick(self, connection: HttpConnection, message: bytes) -> bool:
+        """Whether a message is translated at once."""
+        has_time = self._shared.turn_work < backlog.TURN_WORK_MAX
+        return has_time and len(message) <= STEP_BYTES and not connection.backlog
 
     def send_headers(self, token: int) -> None:
         """Do nothing: an answer without a message has no status yet."""
@@ -197,7 +237,7 @@ class HttpTransport:
     def queued_bytes(self, token: int) -> int:
         """Return the octets that wait for the client; 0 if the call is over."""
         found = self._find(token)
-        return 0 if found is None else found[0].output_bytes
+        return 0 if found is None else found[0].queued_bytes
 
     def takes_answer(self, token: int, now: float, *, is_small: bool = False) -> bool:
         """Say yes: a connection has one request at a time."""
@@ -213,11 +253,12 @@ class HttpTransport:
     @property
     def has_output(self) -> bool:
         """Whether `take_output` may return something."""
-        return bool(self._shared.dirty)
+        return bool(self._shared.dirty or self._shared.busy)
 
     def take_output(self) -> list[Output]:
         """Return what must be written, one piece for each connection."""
         shared = self._shared
+        backlog.work(shared, _after_jobs)
         self._shed()
         dirty, shared.dirty = shared.dirty, {}
         outputs: list[Output] = []
@@ -289,8 +330,12 @@ class HttpTransport:
             return None
         return connection, connection.exchange
 
+    def _unfinished(self, token: int) -> tuple[HttpConnection, Exchange] | None:
+        found = self._find(token)
+        return None if found is None or found[1].is_finished else found
+
     def _is_full(self, connection: HttpConnection, exchange: Exchange) -> bool:
-        if connection.output_bytes <= self.options.queue_bytes_max:
+        if connection.queued_bytes <= self.options.queue_bytes_max:
             return False
         exchange.wants_room = True
         return True
@@ -298,13 +343,21 @@ class HttpTransport:
     def _tell_room(self, connection: HttpConnection) -> None:
         """Say that there is room again, to a call that was told FULL."""
         exchange = connection.exchange
-        if exchange is not None and exchange.wants_room:
+        has_room = connection.queued_bytes <= self.options.queue_bytes_max
+        if exchange is not None and exchange.wants_room and has_room:
             exchange.wants_room = False
             self._shared.events.append(Writable(exchange.token))
 
     def _shed(self) -> None:
         """Close the connection with the most queued bytes, until the total is within the limit."""
         while self._shared.queued_bytes > self.options.process_queue_bytes_max:
-            largest = max(self._connections.values(), key=lambda each: each.output_bytes)
+            largest = max(self._connections.values(), key=lambda each: each.queued_bytes)
             lose(largest)
             largest.close()
+
+
+def _after_jobs(connection: HttpConnection, error: Exception | None) -> None:
+    if error is None:
+        read_on(connection)
+    else:
+        fail(connection, error)

@@ -2,26 +2,35 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from http import HTTPStatus
 from typing import Final
 
 import h11
 import msgspec
-from google.protobuf.message import DecodeError
 
 from zetcd.errors import Code
-from zetcd.gateway.transport.grpc import Sent, Status
-from zetcd.gateway.transport.http.connection import HttpConnection
+from zetcd.gateway.transport.grpc import Status
+from zetcd.gateway.transport.http.backlog import work_of
+from zetcd.gateway.transport.http.connection import HttpConnection, Job
 from zetcd.gateway.transport.http.errors import error_body, http_status, stream_error
 from zetcd.gateway.transport.http.exchange import Answer, Exchange, Request
-from zetcd.gateway.transport.http.frames import NORMAL, TEXT_FRAME, close_frame, frame
-from zetcd.gateway.transport.http.json_messages import field_json, to_json
+from zetcd.gateway.transport.http.frames import CONTINUATION, NORMAL, TEXT_FRAME, close_frame, frame
+from zetcd.gateway.transport.http.json_messages import to_json
+from zetcd.gateway.transport.http.json_writer import STEP_BYTES, JsonWriter
 
 JSON: Final = "application/json"
 TEXT: Final = "text/plain; charset=utf-8"
 NO_SNIFF: Final = (("X-Content-Type-Options", "nosniff"),)
 #: What Go writes for characters that mean something to HTML.
 _HTML: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&#34;", "'": "&#39;"})
+#: The JSON of a message up to this size is collected and sent at once: with its length, or as one chunk or frame.
+#: Some clients take each chunk of a watch for one response.
+_WHOLE_BYTES_MAX: Final = 16 * 1024 * 1024
+#: Messages that are collected at the same time; a larger one than the second figure waits for room.
+_COLLECTING_BYTES_MAX: Final = 32 * 1024 * 1024
+_SMALL_BYTES_MAX: Final = 256 * 1024
+_WAITING_WORK: Final = 20
 _REASONS: Final = {each.value: each.phrase for each in HTTPStatus} | {499: "Client Closed Request"}
 
 
@@ -115,6 +124,7 @@ def forget(connection: HttpConnection, exchange: Exchange) -> None:
     shared = connection.shared
     shared.open.pop(exchange.token, None)
     drop_body(connection, exchange)
+    connection.drop_backlog()
     exchange.is_open = False
     connection.exchange = None
 
@@ -137,29 +147,41 @@ def count_end(exchange: Exchange, code: Code) -> None:
 
 
 def answer_call(connection: HttpConnection, exchange: Exchange, message: bytes) -> None:
-    """Send the only message of a call."""
-    binding = exchange.binding
-    assert binding is not None
-    if binding.method.server_streams:
+    """Send the only message of a call, which is small."""
+    assert exchange.binding is not None
+    if exchange.binding.method.server_streams:
         send_line(connection, exchange, message)
         finish_call(connection, exchange, Status(Code.OK))
-        return
-    binding.method.figures.messages_sent += 1
+    else:
+        _respond_with(connection, exchange, _text_of(connection, exchange, message))
+
+
+def send_line(connection: HttpConnection, exchange: Exchange, message: bytes) -> None:
+    """Send one of several messages, which is small."""
+    text = _text_of(connection, exchange, message)
+    _begin_line(connection, exchange)
+    _write_line(connection, b'{"result":' + text + b"}")
+
+
+def _text_of(connection: HttpConnection, exchange: Exchange, message: bytes) -> bytes:
+    assert exchange.binding is not None
+    text = msgspec.json.encode(to_json(exchange.binding.response.FromString(message)))
+    connection.shared.turn_work += work_of(text)
+    return text
+
+
+def _respond_with(connection: HttpConnection, exchange: Exchange, text: bytes) -> None:
+    assert exchange.binding is not None
+    exchange.binding.method.figures.messages_sent += 1
     count_end(exchange, Code.OK)
-    body = msgspec.json.encode(to_json(binding.response.FromString(message)))
-    respond(connection, exchange, Answer(200, JSON, body))
+    respond(connection, exchange, Answer(200, JSON, text))
 
 
-def send_line(connection: HttpConnection, exchange: Exchange, message: bytes) -> Sent:
-    """Send one of several messages."""
-    binding = exchange.binding
-    assert binding is not None
+def _begin_line(connection: HttpConnection, exchange: Exchange) -> None:
+    assert exchange.binding is not None
     if not exchange.has_begun:
         begin_answer(connection, exchange, Answer(200, JSON, b""))
-    binding.method.figures.messages_sent += 1
-    fields = to_json(binding.response.FromString(message))
-    _write_line(connection, msgspec.json.encode({"result": fields}))
-    return Sent.TAKEN
+    exchange.binding.method.figures.messages_sent += 1
 
 
 def _write_line(connection: HttpConnection, text: bytes) -> None:
@@ -193,58 +215,101 @@ def finish_call(connection: HttpConnection, exchange: Exchange, status: Status) 
         respond(connection, exchange, call_error(status))
 
 
-# --- a list in parts ---------------------------------------------------------------------------------
+# --- messages that take several steps ----------------------------------------------------------------
 
 
-def begin_parts(connection: HttpConnection, exchange: Exchange, length: int) -> Sent:
-    """Begin a message that comes in parts, each of which is protobuf of the same message."""
+def answer_in_steps(connection: HttpConnection, exchange: Exchange, message: bytes) -> Job:
+    """Send the only message of a call."""
+    assert exchange.binding is not None
+    if exchange.binding.method.server_streams:
+        yield from line_in_steps(connection, exchange, message)
+    elif len(message) > _WHOLE_BYTES_MAX:
+        begin_parts(connection, exchange, len(message))
+        yield from part_in_steps(connection, exchange, message)
+    else:
+        pieces = [b"{"]
+        yield from _collect(connection, exchange, message, pieces)
+        _respond_with(connection, exchange, b"".join(pieces))
+        return
+    finish_call(connection, exchange, Status(Code.OK))
+
+
+def line_in_steps(connection: HttpConnection, exchange: Exchange, message: bytes) -> Job:
+    """Send one of several messages."""
+    assert exchange.binding is not None
+    opening = b'{"result":{'
+    if len(message) <= _WHOLE_BYTES_MAX:
+        pieces = [opening]
+        yield from _collect(connection, exchange, message, pieces)
+        _begin_line(connection, exchange)
+        _write_line(connection, b"".join([*pieces, b"}"]))
+        yield len(message) // 256
+        return
+    _begin_line(connection, exchange)
+    _write_piece(connection, opening, TEXT_FRAME)
+    exchange.part_left = len(message)
+    exchange.writer = JsonWriter(exchange.binding.response, len(message))
+    yield from part_in_steps(connection, exchange, message)
+    if connection.frames is not None:
+        connection.write(frame(CONTINUATION, b"}"))
+    else:
+        _write_piece(connection, b"}\n")
+
+
+def _collect(
+    connection: HttpConnection, exchange: Exchange, message: bytes, pieces: list[bytes]
+) -> Job:
+    """Append the JSON of a message to ``pieces``, once there is room for it."""
+    assert exchange.binding is not None
+    shared = connection.shared
+    while len(message) > _SMALL_BYTES_MAX and shared.collecting_bytes > _COLLECTING_BYTES_MAX:
+        yield _WAITING_WORK
+    shared.collecting_bytes += len(message)
+    connection.is_collecting = True
+    try:
+        for text in _texts(JsonWriter(exchange.binding.response, len(message)), message):
+            pieces.append(text)
+            yield work_of(text)
+    finally:
+        shared.collecting_bytes -= len(message)
+        connection.is_collecting = False
+
+
+def _texts(writer: JsonWriter, part: bytes) -> Iterator[bytes]:
+    view = memoryview(part)
+    for at in range(0, len(part) or 1, STEP_BYTES):
+        yield writer.feed(view[at : at + STEP_BYTES])
+
+
+def begin_parts(connection: HttpConnection, exchange: Exchange, length: int) -> None:
+    """Begin the only message of a call, whose protobuf comes in parts."""
     assert exchange.binding is not None
     exchange.part_left = length
-    exchange.binding.method.figures.messages_sent += 1
-    begin_answer(connection, exchange, Answer(200, JSON, b""))
-    connection.write(connection.machine.send(h11.Data(data=b"{")))
-    return Sent.TAKEN
+    exchange.writer = JsonWriter(exchange.binding.response, length)
+    _begin_line(connection, exchange)
+    _write_piece(connection, b"{")
 
 
-def send_part(connection: HttpConnection, exchange: Exchange, part: bytes) -> Sent:
-    """Send the fields of a part; a list goes on where the last part left it."""
-    assert exchange.binding is not None
+def part_in_steps(connection: HttpConnection, exchange: Exchange, part: bytes) -> Job:
+    """Send the next bytes of the message that was begun."""
+    assert exchange.writer is not None
     assert len(part) <= exchange.part_left, "more parts than were announced"
+    for text in _texts(exchange.writer, part):
+        if text:
+            _write_piece(connection, text)
+        yield work_of(text)
     exchange.part_left -= len(part)
-    try:
-        message = exchange.binding.response.FromString(part)
-    except DecodeError:
-        raise AssertionError("a part that ends within a field") from None
-    pieces: list[bytes] = []
-    for field, value in message.ListFields():
-        if field.is_repeated:
-            encoded = msgspec.json.encode(field_json(field, value))[1:-1]
-            if exchange.open_list == field.name:
-                pieces += (b",", encoded)
-                continue
-            pieces += (_separator(exchange), msgspec.json.encode(field.name), b":[", encoded)
-            exchange.open_list = field.name
-        else:
-            encoded = msgspec.json.encode(field_json(field, value))
-            pieces += (_separator(exchange), msgspec.json.encode(field.name), b":", encoded)
-    if pieces:
-        connection.write(connection.machine.send(h11.Data(data=b"".join(pieces))))
-    return Sent.TAKEN
 
 
-def _separator(exchange: Exchange) -> bytes:
-    """Return what stands between the last field and the next one."""
-    closing = b"]" if exchange.open_list else b""
-    exchange.open_list = ""
-    comma = b"" if exchange.is_first_field else b","
-    exchange.is_first_field = False
-    return closing + comma
+def _write_piece(connection: HttpConnection, text: bytes, opcode: int = CONTINUATION) -> None:
+    if connection.frames is not None:
+        connection.write(frame(opcode, text, is_final=False))
+    else:
+        connection.write(connection.machine.send(h11.Data(data=text)))
 
 
 def _finish_parts(connection: HttpConnection, exchange: Exchange, *, is_good: bool) -> None:
     if not is_good or exchange.part_left:
         abort(connection, exchange)
-        return
-    end = b"]}" if exchange.open_list else b"}"
-    connection.write(connection.machine.send(h11.Data(data=end)))
-    end_answer(connection, exchange)
+    else:
+        end_answer(connection, exchange)

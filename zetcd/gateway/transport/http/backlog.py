@@ -1,0 +1,77 @@
+"""Spreads the translation of JSON over turns: what takes long waits with its connection, as a job.
+
+Connections take turns, and a turn does about `TURN_WORK_MAX`. Nothing is translated for a client that does not read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Final
+
+from zetcd.gateway.transport.http.connection import HttpConnection, HttpShared, Job
+
+#: Work of one turn, in fields of JSON, each about a microsecond and a half.
+TURN_WORK_MAX: Final = 4_000
+#: A connection with this much output is translated for no further in this turn.
+_OUTPUT_BYTES_MAX: Final = 256 * 1024
+
+
+def work_of(text: bytes) -> int:
+    """Return what a piece of JSON has cost."""
+    return 1 + text.count(b":") + len(text) // 256
+
+
+def once(action: Callable[[], object]) -> Iterator[int]:
+    """Return a job of one short step."""
+    action()
+    yield 1
+
+
+def add(connection: HttpConnection, job: Job, size: int) -> None:
+    """Run a job that holds ``size`` bytes after those that wait."""
+    connection.backlog.append((job, size))
+    connection.backlog_bytes += size
+    connection.shared.queued_bytes += size
+    wake(connection)
+
+
+def wake(connection: HttpConnection) -> None:
+    """Let the jobs of a connection go on, if it has any."""
+    if connection.backlog:
+        connection.shared.busy[connection.number] = connection
+
+
+def work(shared: HttpShared, after: Callable[[HttpConnection, Exception | None], None]) -> None:
+    """Run jobs for one turn; ``after`` hears of each connection whose jobs have ended, or raised."""
+    full: list[HttpConnection] = []
+    done = 0
+    while shared.busy and done < TURN_WORK_MAX:
+        connection = shared.busy.pop(next(iter(shared.busy)))
+        if not connection.backlog or (connection.is_paused and not connection.is_collecting):
+            continue
+        try:
+            done += _step(connection)
+        except Exception as error:
+            after(connection, error)
+            continue
+        if not connection.backlog:
+            after(connection, None)
+        elif connection.output_bytes >= _OUTPUT_BYTES_MAX:
+            full.append(connection)
+        else:
+            wake(connection)
+    for connection in full:
+        wake(connection)
+    shared.turn_work = 0
+
+
+def _step(connection: HttpConnection) -> int:
+    first = connection.backlog[0]
+    done = next(first[0], None)
+    # A job that ends the exchange has emptied the backlog.
+    if done is None and connection.backlog and connection.backlog[0] is first:
+        connection.backlog.popleft()
+        connection.backlog_bytes -= first[1]
+        connection.shared.queued_bytes -= first[1]
+        connection.shared.dirty[connection.number] = connection
+    return done or 1
