@@ -179,7 +179,10 @@ def test_a_range_stream_has_its_header_in_the_last_message_only(
     assert not any(part.HasField("header") or part.count for part in parts[:-1])
     assert parts[-1].header.revision > 0
     assert parts[-1].count == big_list[0]
-    by_revision = pb.RangeRequest(key=b"a", sort_target=pb.RangeRequest.MOD)
+    by_revision = pb.RangeRequest(key=b"kv/big/0001", sort_target=pb.RangeRequest.CREATE)
+    (only,) = client.stream("KV.RangeStream", by_revision, pb.RangeStreamResponse)
+    assert only.range_response.count == 1
+    by_revision.sort_order = pb.RangeRequest.ASCEND
     code, _ = refusal(
         lambda: list(client.stream("KV.RangeStream", by_revision, pb.RangeStreamResponse))
     )

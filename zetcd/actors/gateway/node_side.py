@@ -106,7 +106,7 @@ _DRAIN_SHARE: Final = 0.5
 _MESSAGES_AT_ONCE: Final = 4
 #: Responses of watch after which a turn takes no further message, and the bytes that count as one.
 _DELIVERED_WORK_MAX: Final = 2_000
-_DELIVERED_BYTES_PER_WORK: Final = 2_048
+_DELIVERED_BYTES_PER_WORK: Final = 1_024
 
 G = TypeVar("G", bound=Gateway)
 

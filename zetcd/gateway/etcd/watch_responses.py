@@ -66,7 +66,7 @@ class WatchResponses:
             before = self.work
             pieces.append(self._events(each))
             work, self.work = self.work - before, before
-            yield work + min(len(each) // 64, 500)
+            yield work + min(len(each) // 64, 300) + len(each) // 300
         message = b"".join(pieces)
         pieces.clear()
         yield message

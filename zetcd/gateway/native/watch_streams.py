@@ -4,7 +4,8 @@ The watch actor does the watching; the gateway passes requests one way and bodie
 reads only the outline of a body (which watcher, up to which revision), never the events.
 
 Invariants
-    - ``next_revision`` of a watcher is the first one of which the client may not have everything.
+    - ``next_revision`` of a watcher, raised by the progress of its stream, is the first one of which the client may
+      not have everything.
     - The credit here is exactly what the client has granted and not yet used up.
 """
 
@@ -55,6 +56,8 @@ class Watcher:
     is_mid_revision: bool = False
     #: The client asked to remove it and has no answer yet.
     is_canceling: bool = False
+    #: The stream's ``progress_count`` when it was created; later progress concerns it too.
+    progress_count: int = 0
 
 
 @dataclass(slots=True)
@@ -69,6 +72,15 @@ class WatchStream:
     watchers: dict[WatchID, Watcher] = field(default_factory=dict)
     #: Creations without an answer, oldest first; watch answers them in this order.
     creating: deque[WatchCreateRequest] = field(default_factory=deque)
+
+    #: Responses about the progress of the whole stream, and the revision of the last one.
+    progress_count: int = 0
+    progress_revision: Revision = 0
+
+    def _next_revision(self, watcher: Watcher) -> Revision:
+        if watcher.progress_count == self.progress_count:
+            return watcher.next_revision
+        return max(watcher.next_revision, self.progress_revision + 1)
 
     def watched_keys(self) -> list[bytes]:
         """Return the first key of each watcher, those that are being created included."""
@@ -85,8 +97,8 @@ class WatchStream:
         if outline.canceled:
             return 0 if self.watchers.pop(outline.watch_id, None) is None else 1
         if outline.watch_id == WHOLE_STREAM:
-            for watcher in self.watchers.values():
-                _advance(watcher, outline)
+            self.progress_count += 1
+            self.progress_revision = outline.header.revision
         else:
             known = self.watchers.get(outline.watch_id)
             if known is not None:
@@ -102,7 +114,9 @@ class WatchStream:
         first = (
             request.start_revision if request.start_revision > 0 else outline.header.revision + 1
         )
-        self.watchers[outline.watch_id] = Watcher(request, first)
+        self.watchers[outline.watch_id] = Watcher(
+            request, first, progress_count=self.progress_count
+        )
         return 0
 
     def resume(self, session_id: int) -> list[WatchRegister | WatchForward]:
@@ -114,7 +128,7 @@ class WatchStream:
             self.credit_messages,
             self.credit_bytes,
             tuple(
-                WatchResume(watcher.request, watch_id, watcher.next_revision)
+                WatchResume(watcher.request, watch_id, self._next_revision(watcher))
                 for watch_id, watcher in self.watchers.items()
             ),
         )

@@ -11,7 +11,7 @@ from typing import Final
 from zetcd.gateway.transport.http.connection import HttpConnection, HttpShared, Job
 
 #: Work of one turn, in fields of JSON, each about a microsecond and a half.
-TURN_WORK_MAX: Final = 4_000
+TURN_WORK_MAX: Final = 3_000
 #: A connection with this much output is translated for no further in this turn.
 _OUTPUT_BYTES_MAX: Final = 256 * 1024
 
