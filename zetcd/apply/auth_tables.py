@@ -17,6 +17,7 @@ from typing import Final
 from msgspec import msgpack
 from msgspec.structs import astuple
 
+from zetcd.auth import has_budget
 from zetcd.messages.auth import AuthState, Role, User
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.limits import Holder, Limit, StoredUse
@@ -52,8 +53,10 @@ _KINDS: Final = {
 
 
 def encode_limit(limit: Limit) -> bytes:
-    """Return the record of a limit. Without a write rate, every version stores the same bytes."""
-    return encode(limit) if limit.write_rate else msgpack.encode(astuple(limit)[:-1])
+    """Return the record of a limit: the same bytes in every version that knows all its numbers."""
+    if has_budget(limit):
+        return encode(limit)
+    return msgpack.encode(astuple(limit)[: 8 if limit.write_rate else 7])
 
 
 def record_name(key: bytes) -> str:

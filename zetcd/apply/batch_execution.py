@@ -87,7 +87,13 @@ from zetcd.messages.lease import (
     LeaseRevokeRequest,
     LeaseRevokeResponse,
 )
-from zetcd.messages.limits import Budget, ExtendedLimitSetRequest, LimitSetRequest, LimitSetResponse
+from zetcd.messages.limits import (
+    Budget,
+    BudgetLimitSetRequest,
+    ExtendedLimitSetRequest,
+    LimitSetRequest,
+    LimitSetResponse,
+)
 from zetcd.messages.node import Proposal
 from zetcd.mvcc.backend import Table, WriteTransaction
 from zetcd.mvcc.budget import Meter
@@ -463,7 +469,8 @@ class BatchExecution:
         """Go by changed users, roles and limits from the next request on."""
         tables.mark_schema(self._transaction)
         self._rights.refresh(stored)
-        self._limits.changed(stored, is_extended=type(request) is ExtendedLimitSetRequest)
+        is_extended = type(request) in (ExtendedLimitSetRequest, BudgetLimitSetRequest)
+        self._limits.changed(stored, is_extended=is_extended)
         self._writer.usage = self._limits.usage
         by = self._caller.user if before.is_enabled and not self.is_internal else ""
         self._output.auth_changes.append(AuthChanging(request, by))
@@ -524,5 +531,6 @@ _HANDLERS: Final[dict[type[Message], Callable[[BatchExecution, Proposal], bytes]
     AlarmRequest: BatchExecution._alarm,
     LimitSetRequest: BatchExecution._limit_set,
     ExtendedLimitSetRequest: BatchExecution._limit_set,
+    BudgetLimitSetRequest: BatchExecution._limit_set,
     **dict.fromkeys(_AUTH_RESPONSES, BatchExecution._auth_change),
 }

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
-from zetcd.auth import is_extended
+from zetcd.auth import has_budget, is_extended
 from zetcd.errors import DataDirMismatch
 from zetcd.lease import Lease
 from zetcd.messages.base import Message
@@ -21,7 +21,7 @@ from zetcd.mvcc.lease_key import pack_lease, unpack_lease
 from zetcd.scalars import Index, LeaseID, NodeID
 
 #: Newest version of the tables; a store with a later one is refused.
-SCHEMA_VERSION: Final = 4
+SCHEMA_VERSION: Final = 5
 #: Of a store that every program may open.
 _OPEN_SCHEMA_VERSION: Final = 1
 #: Authentication is on, or there are limits: version 0.1.0 refuses the store, as everybody could do everything there.
@@ -30,6 +30,8 @@ _GUARDED_SCHEMA_VERSION: Final = 2
 _ENCRYPTED_SCHEMA_VERSION: Final = 3
 #: There is a write rate, or a limit on the keys or bytes of a user. Earlier programs would not keep it.
 _EXTENDED_LIMITS_SCHEMA_VERSION: Final = 4
+#: A user has a budget, or a limit on connections. Version 0.2.0 would ignore it.
+_BUDGETS_SCHEMA_VERSION: Final = 5
 
 _CONF_STATE_KEY: Final = b"conf_state"
 #: Key of META that says whose store it is.
@@ -154,7 +156,9 @@ def mark_schema(transaction: WriteTransaction) -> None:
     if stored is not None:
         users = AuthTables(transaction)
         version = _OPEN_SCHEMA_VERSION
-        if any(is_extended(each) for each in users.limits()):
+        if any(has_budget(each) for each in users.limits()):
+            version = _BUDGETS_SCHEMA_VERSION
+        elif any(is_extended(each) for each in users.limits()):
             version = _EXTENDED_LIMITS_SCHEMA_VERSION
         elif load_encryption_keys(transaction):
             version = _ENCRYPTED_SCHEMA_VERSION

@@ -34,6 +34,7 @@ from zetcd.auth.digest import digest
 from zetcd.auth.grants import ROOT, Grants
 from zetcd.auth.limits import (
     check_limit,
+    has_budget,
     holder_of,
     is_extended,
     limit_of,
@@ -55,6 +56,7 @@ __all__ = [
     "check_limit",
     "check_name",
     "digest",
+    "has_budget",
     "holder_of",
     "is_extended",
     "limit_of",

@@ -7,6 +7,7 @@ from typing import Final
 import google_crc32c
 import msgspec
 
+from zetcd.auth.limits import has_budget
 from zetcd.auth.rights import Records
 
 _encode: Final = msgspec.msgpack.Encoder().encode
@@ -29,4 +30,7 @@ def digest(records: Records) -> int:
         crc = google_crc32c.extend(crc, _encode((limit.user, limit.prefix, numbers)))
         if limit.write_rate:
             crc = google_crc32c.extend(crc, _encode(limit.write_rate))
+        if has_budget(limit):
+            budget = (limit.request_keys, limit.response_bytes, limit.connections)
+            crc = google_crc32c.extend(crc, _encode(budget))
     return crc

@@ -1,6 +1,6 @@
 """Responsible for what sets and removes limits of users and prefixes, and for what is wrong with one.
 
-Users and prefixes have the same limits, except that a prefix has no leases.
+Users and prefixes have the same limits, except that a prefix has no leases, connections or budget.
 Keys have no owner. The keys of a user are those that the user's roles may write.
 """
 
@@ -14,7 +14,13 @@ from zetcd.auth.grants import Grants
 from zetcd.auth.rights import Records
 from zetcd.auth.users import WritableRecords, step
 from zetcd.errors import InvalidArgument, UserNotFound
-from zetcd.messages.limits import ExtendedLimitSetRequest, Holder, Limit, LimitSetRequest
+from zetcd.messages.limits import (
+    BudgetLimitSetRequest,
+    ExtendedLimitSetRequest,
+    Holder,
+    Limit,
+    LimitSetRequest,
+)
 
 #: Limits at most: every member has all of them in memory.
 LIMITS_MAX: Final = 1_000
@@ -23,7 +29,13 @@ PREFIX_BYTES_MAX: Final = 470
 #: Highest number of a limit: sums of them fit into 64 bits.
 NUMBER_MAX: Final = 2**62
 
-_NUMBERS: Final = ("keys", "leases", "requests", "stored_bytes", "watches", "write_rate")
+_USER_NUMBERS: Final = ("leases", "request_keys", "response_bytes", "connections")
+_NUMBERS: Final = ("keys", "requests", "stored_bytes", "watches", "write_rate", *_USER_NUMBERS)
+
+
+def has_budget(limit: Limit) -> bool:
+    """Whether a limit needs version 3 of the log."""
+    return bool(limit.request_keys or limit.response_bytes or limit.connections)
 
 
 def is_extended(limit: Limit) -> bool:
@@ -37,9 +49,12 @@ def limit_of(request: LimitSetRequest) -> Limit:
     Raises:
         InvalidArgument: an earlier member proposed keys or bytes for a user.
     """
-    if type(request) is ExtendedLimitSetRequest:
+    if type(request) is BudgetLimitSetRequest:
         return request.limit
-    limit = replace(request.limit, write_rate=0)
+    limit = replace(request.limit, request_keys=0, response_bytes=0, connections=0)
+    if type(request) is ExtendedLimitSetRequest:
+        return limit
+    limit = replace(limit, write_rate=0)
     if is_extended(limit):
         raise InvalidArgument("the member that was asked cannot limit the keys or bytes of a user")
     return limit
@@ -102,6 +117,6 @@ def check_limit(limit: Limit) -> bool:
     for name, number in numbers.items():
         if not 0 <= number <= NUMBER_MAX:
             raise InvalidArgument(field=name, value=number, limit=f"in 0..{NUMBER_MAX}")
-    if limit.prefix and limit.leases:
-        raise InvalidArgument(field="leases", value=limit.leases, limit="given for a user")
+        if number and limit.prefix and name in _USER_NUMBERS:
+            raise InvalidArgument(field=name, value=number, limit="given for a user")
     return not any(numbers.values())

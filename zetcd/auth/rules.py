@@ -65,5 +65,6 @@ RULES: Final[dict[type[Message], checks.Check]] = {
     # Limits.
     limits.LimitSetRequest: checks.admin,
     limits.ExtendedLimitSetRequest: checks.admin,
+    limits.BudgetLimitSetRequest: checks.admin,
     limits.LimitListRequest: checks.admin,
 }

@@ -14,7 +14,7 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.messages.auth import AuthDisableRequest, AuthEnableRequest, AuthQuestion
-from zetcd.messages.client import WRITE_RATE
+from zetcd.messages.client import BUDGETS, WRITE_RATE
 from zetcd.messages.cluster import (
     AlarmRequest,
     HashKVRequest,
@@ -100,8 +100,12 @@ class Call:
         self.is_retried = type(request) is not MoveLeaderRequest
         #: A member without this feature would ignore a part of the request; "" = none is needed.
         self.feature = ""
-        if type(request) is LimitSetRequest and request.limit.write_rate:
-            self.feature = WRITE_RATE
+        if type(request) is LimitSetRequest:
+            limit = request.limit
+            if limit.request_keys or limit.response_bytes or limit.connections:
+                self.feature = BUDGETS
+            elif limit.write_rate:
+                self.feature = WRITE_RATE
         self.request_id = 0
         self.is_sent = False
         self.sent_at = 0.0

@@ -260,6 +260,9 @@ def _limits(response: LimitListResponse, origin: Origin) -> list[str]:
             ("Keys", limit.keys, use.keys),
             ("Bytes", limit.stored_bytes, use.stored_bytes),
             ("WriteRate", limit.write_rate, None),
+            ("RequestKeys", limit.request_keys, None),
+            ("ResponseBytes", limit.response_bytes, None),
+            ("Connections", limit.connections, None),
         ):
             if allowed:
                 lines.append(_line(name, allowed))

@@ -325,6 +325,9 @@ def _limits(response: LimitListResponse, origin: Origin) -> Fields:
             keys=limit.keys,
             bytes=limit.stored_bytes,
             write_rate=limit.write_rate,
+            request_keys=limit.request_keys,
+            response_bytes=limit.response_bytes,
+            connections=limit.connections,
         )
         used: Fields = {"leases": use.leases} if limit.leases else {}
         if limit.keys or limit.stored_bytes:

@@ -1,4 +1,4 @@
-"""Responsible for the commands about limits of users and prefixes, and for how a limit looks."""
+"""The commands that set, remove and list the limits of users and prefixes."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from zetcd.messages.limits import (
 )
 
 _UNITS: Final = {"": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40}
-_SIZES: Final = ("bytes", "write-rate")
+_SIZES: Final = ("bytes", "write-rate", "response-bytes")
 
 
 @click.group("limit", cls=CtlGroup, short_help="Limit related commands")
@@ -64,6 +64,9 @@ def _number(flag: str, text: str | None) -> int:
 @click.option("--keys", metavar="N", help="keys below the prefix, or that the user may write")
 @click.option("--bytes", metavar="SIZE", help="bytes of these keys and their newest values")
 @click.option("--write-rate", metavar="SIZE", help="written bytes a second, at each gateway")
+@click.option("--request-keys", metavar="N", help="keys that one request of a user may visit")
+@click.option("--response-bytes", metavar="SIZE", help="keys and values in one response to a user")
+@click.option("--connections", metavar="N", help="open connections of a user, at each gateway")
 @click.pass_obj
 def set_limit(cli: Cli, /, arguments: tuple[bytes, ...], **flags: str | None) -> None:
     """Limit a user or a prefix; what is not given has no limit."""
@@ -73,6 +76,7 @@ def set_limit(cli: Cli, /, arguments: tuple[bytes, ...], **flags: str | None) ->
     if not any(numbers.values()):
         raise bad_arguments(
             "limit set command requires --requests, --watches, --leases, --keys, --bytes or --write-rate"
+            "; or --request-keys, --response-bytes or --connections"
         )
     wanted = Limit(
         place.user,
@@ -83,6 +87,9 @@ def set_limit(cli: Cli, /, arguments: tuple[bytes, ...], **flags: str | None) ->
         numbers["keys"],
         numbers["bytes"],
         numbers["write_rate"],
+        numbers["request_keys"],
+        numbers["response_bytes"],
+        numbers["connections"],
     )
     response = cli.client.call(LimitSetRequest(wanted), LimitSetResponse)
     cli.show(AuthChanged(b"Limit of %s set" % _title(place), response.header))

@@ -181,6 +181,9 @@ LIMIT_COLUMNS: Final = (
     "keys",
     "bytes",
     "written bytes a second",
+    "keys a request",
+    "bytes a response",
+    "connections",
 )
 
 
@@ -199,6 +202,9 @@ def limit_rows(response: LimitListResponse) -> list[tuple[str, ...]]:
                 f"{least}{use.keys} of {limit.keys}" if limit.keys else "",
                 f"{least}{use.stored_bytes} of {limit.stored_bytes}" if limit.stored_bytes else "",
                 str(limit.write_rate or ""),
+                str(limit.request_keys or ""),
+                str(limit.response_bytes or ""),
+                str(limit.connections or ""),
             )
         )
     return rows

@@ -40,7 +40,7 @@ def render(what: Printable, _origin: Origin, _is_hex: bool) -> bytes:
     if isinstance(what, HashList):
         return draw(HASH_COLUMNS, hash_rows(what))
     if isinstance(what, LimitListResponse):
-        return draw(LIMIT_COLUMNS, limit_rows(what))
+        return _draw_limits(limit_rows(what))
     if isinstance(what, HealthList):
         rows = [
             (each.endpoint, lower(each.is_healthy), duration_text(each.took_seconds), each.error)
@@ -48,6 +48,12 @@ def render(what: Printable, _origin: Origin, _is_hex: bool) -> bytes:
         ]
         return draw(HEALTH_COLUMNS, rows)
     raise unsupported("table")
+
+
+def _draw_limits(rows: Sequence[Sequence[str]]) -> bytes:
+    """Return the table of limits; it has the last three columns only if one of them is used."""
+    end = len(LIMIT_COLUMNS) if any(any(row[-3:]) for row in rows) else -3
+    return draw(LIMIT_COLUMNS[:end], [row[:end] for row in rows])
 
 
 def draw(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> bytes:

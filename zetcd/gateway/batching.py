@@ -32,6 +32,8 @@ from zetcd.gateway.pending import Pending, Replies, begun_nothing
 from zetcd.keys.encryption import LOG
 from zetcd.messages.auth import Caller
 from zetcd.messages.codec import encode
+from zetcd.messages.kv import PutRequest
+from zetcd.messages.limits import Budget
 from zetcd.messages.node import (
     ApplyResults,
     Proposal,
@@ -73,6 +75,14 @@ def callers_of(pendings: Sequence[Pending]) -> tuple[tuple[Caller, ...], bytes]:
         [numbers.setdefault(pending.caller or _NOBODY, len(numbers)) for pending in pendings]
     )
     return tuple(numbers), caller_of
+
+
+def _needs_budgets(requests: tuple[Proposal, ...]) -> bool:
+    """Whether a request of a batch reads anything: a plain put does not."""
+    for request in requests:
+        if type(request) is not PutRequest or request.prev_kv or request.ignore_value:
+            return True
+    return False
 
 
 @dataclass(slots=True)
@@ -125,6 +135,8 @@ class ProposalQueue:
         self._again_at = 0.0
         self._last_batch_id = 0
         self._term: Term = 0
+        #: Returns the budget of a user's request; None: some member would ignore budgets, so entries have none.
+        self.budget_of: Callable[[str], Budget] | None = None
         #: Figures for status.
         self.batches_count = 0
         self.requests_count = 0
@@ -216,10 +228,11 @@ class ProposalQueue:
         # canonical: no unknown trailing fields, no nesting that this member could decode and
         # another one could not.
         requests = cast(tuple[Proposal, ...], tuple([pending.request for pending in pendings]))
-        batch = ProposalBatch(self._origin, batch_id, requests)
-        if has_callers:
-            callers, caller_of = callers_of(pendings)
-            batch = ProposalBatch(self._origin, batch_id, requests, callers, caller_of)
+        callers, caller_of = callers_of(pendings) if has_callers else ((), b"")
+        budgets: tuple[Budget, ...] = ()
+        if self.budget_of is not None and _needs_budgets(requests):
+            budgets = tuple([self.budget_of(each.user) for each in callers or (_NOBODY,)])
+        batch = ProposalBatch(self._origin, batch_id, requests, callers, caller_of, budgets=budgets)
         data = encode(batch)
         if self._encryption_keys is not None:
             data = self._encryption_keys.encrypt(data, LOG)

@@ -18,6 +18,7 @@ from zetcd.errors import (
     RequestTooLarge,
     ZetcdError,
 )
+from zetcd.membership.versions import older_than
 from zetcd.messages.auth import AuthChange
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import HashKVRequest
@@ -35,7 +36,7 @@ from zetcd.messages.lease import (
     LeaseRevokeRequest,
     LeaseTimeToLiveRequest,
 )
-from zetcd.messages.limits import ExtendedLimitSetRequest, LimitSetRequest
+from zetcd.messages.limits import BudgetLimitSetRequest, ExtendedLimitSetRequest, LimitSetRequest
 from zetcd.messages.node import MemberTable
 from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest, WatchCredit
 from zetcd.mvcc.validation import (
@@ -49,6 +50,7 @@ from zetcd.mvcc.validation import (
     is_serializable,
     newest_revision,
 )
+from zetcd.version import LOG_VERSION_BUDGETS
 
 #: Bytes a put costs the quota beside its key and value, as in etcd.
 PUT_COST_BYTES: Final = 256
@@ -179,6 +181,9 @@ def check_versions(request: Message, table: MemberTable) -> None:
     elif type(request) is ExtendedLimitSetRequest:
         earlier = table.outdated
         lacking = "write rate, and no limit on the keys or bytes of a user"
+    elif type(request) is BudgetLimitSetRequest:
+        earlier = older_than(LOG_VERSION_BUDGETS, table.versions)
+        lacking = "limit on the connections of a user, or on the cost of one request"
     else:
         return
     if earlier:

@@ -134,8 +134,9 @@ KINDS: Final[Mapping[type[Message], RequestKind]] = {
     **dict.fromkeys(get_args(auth.AuthChange), _ADMIN_CHANGE),
 
     limits.LimitSetRequest: _ADMIN_CHANGE,
-    # No client sends it: a gateway proposes it in place of the one above.
+    # No client sends these two: a gateway proposes them in place of the one above.
     limits.ExtendedLimitSetRequest: _ADMIN_CHANGE,
+    limits.BudgetLimitSetRequest: _ADMIN_CHANGE,
     limits.LimitListRequest: _ADMIN_READ,
 }
 # fmt: on

@@ -25,7 +25,7 @@ from typing import Final, cast, get_args
 
 from msgspec.structs import replace
 
-from zetcd.auth import is_extended
+from zetcd.auth import has_budget, is_extended
 from zetcd.errors import (
     CannotEncrypt,
     InvariantViolation,
@@ -44,7 +44,6 @@ from zetcd.errors import (
 )
 from zetcd.gateway import checks
 from zetcd.gateway.auth.admission import Admission
-from zetcd.gateway.auth.budgets import Budgets
 from zetcd.gateway.auth.guard import Doubt
 from zetcd.gateway.auth.logins import Logins
 from zetcd.gateway.batching import ProposalQueue
@@ -91,7 +90,7 @@ from zetcd.messages.lease import (
     LeaseGrantRequest,
     LeaseLeasesRequest,
 )
-from zetcd.messages.limits import ExtendedLimitSetRequest, LimitSetRequest
+from zetcd.messages.limits import BudgetLimitSetRequest, ExtendedLimitSetRequest, LimitSetRequest
 from zetcd.messages.node import (
     ActorRole,
     ApplyBusy,
@@ -128,6 +127,7 @@ from zetcd.messages.node import (
 from zetcd.metrics import figure
 from zetcd.mvcc.backend import Backend
 from zetcd.scalars import Revision
+from zetcd.version import LOG_VERSION_BUDGETS
 
 #: Timeouts are looked for no more often than this: a scan costs a look at every waiting request.
 EXPIRY_GRAIN_SECONDS: Final = 0.02
@@ -162,11 +162,10 @@ class Service:
         self.identity = self.admission.identity
         self.guard = self.admission.guard
         self.limits = self.admission.limits
-        self.budgets = Budgets(options.limits)
         ask_again = self.admission.ask_again
         self._proposals = ProposalQueue(options, replies, ask_again, awaits_leader=awaits_leader)
         self._questions = LeaderQuestions(replies, ask_again, self._rounds.add)
-        self._reads = ReadServer(options, replies, self.guard, self.budgets.of_read)
+        self._reads = ReadServer(options, replies, self.guard, self.limits.budgets.of_read)
         self._quota = Quota(options, self._reads)
         self._maintenance = Maintenance(options, replies, self._reads)
         self._changes = MemberChanges(options, replies)
@@ -312,7 +311,10 @@ class Service:
         limit = cast(LimitSetRequest, pending.request).limit
         # Version 2 of the log also has the better rule for the first count: see `Use.skips_compacted`.
         is_upgraded = bool(self._members.members) and not self._members.outdated
-        if is_extended(limit) or (is_upgraded and (limit.keys or limit.stored_bytes)):
+        if has_budget(limit):
+            pending.request = BudgetLimitSetRequest(limit)
+            checks.check_versions(pending.request, self._members)
+        elif is_extended(limit) or (is_upgraded and (limit.keys or limit.stored_bytes)):
             pending.request = ExtendedLimitSetRequest(limit)
         self._propose(pending)
 
@@ -447,6 +449,8 @@ class Service:
             self._on_leader_info(message, now)
         elif type(message) is MemberTable:
             self._members = message
+            has_budgets = message.log_version >= LOG_VERSION_BUDGETS
+            self._proposals.budget_of = self.limits.budgets.of_write if has_budgets else None
         elif type(message) is MemberChanged:
             self._changes.changed(message, self._info.term)
         elif type(message) is ChangeMemberRefused:

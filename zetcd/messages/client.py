@@ -96,6 +96,8 @@ WATCH_CREDIT_INITIAL: Final = (1024, 4 * 1024 * 1024)
 NEED_LEADER: Final = "need-leader"
 #: Feature of a server that knows ``write_rate`` of `zetcd.messages.limits.Limit`.
 WRITE_RATE: Final = "write-rate"
+#: Feature of a server that also knows its ``request_keys``, ``response_bytes`` and ``connections``.
+BUDGETS: Final = "budgets"
 
 
 class FrameType(IntEnum):
@@ -277,6 +279,7 @@ UnaryResponse = (
 WatchRequest = WatchCreateRequest | WatchCancelRequest | WatchProgressRequest | WatchCloseRequest
 
 __all__ = [
+    "BUDGETS",
     "HEADER_BYTES",
     "MAGIC",
     "MAJOR",

@@ -29,6 +29,11 @@ class Limit(Message, frozen=True):
     stored_bytes: int = 0
     #: Bytes that puts may write a second, at each gateway.
     write_rate: int = 0
+    #: Of a user: the `Budget` of each request, if that is lower than the member's.
+    request_keys: int = 0
+    response_bytes: int = 0
+    #: Of a user: open at the same time, at each gateway.
+    connections: int = 0
 
 
 class Budget(Message, frozen=True):
@@ -74,6 +79,10 @@ class ExtendedLimitSetRequest(LimitSetRequest, frozen=True, tag=9):
     Once all members have that version, every limit on keys or bytes is proposed so.
     An earlier member stops at this tag. It would execute a `LimitSetRequest` with another result.
     """
+
+
+class BudgetLimitSetRequest(LimitSetRequest, frozen=True, tag=19):
+    """What a gateway proposes for a limit that needs version 3 of the log; see `zetcd.auth.has_budget`."""
 
 
 class LimitSetResponse(Message, frozen=True, tag=71):

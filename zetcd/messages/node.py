@@ -31,7 +31,12 @@ from zetcd.messages.lease import (
     LeaseGrantRequest,
     LeaseRevokeRequest,
 )
-from zetcd.messages.limits import Budget, ExtendedLimitSetRequest, LimitSetRequest
+from zetcd.messages.limits import (
+    Budget,
+    BudgetLimitSetRequest,
+    ExtendedLimitSetRequest,
+    LimitSetRequest,
+)
 from zetcd.messages.raft import ConfChange, EntryType, Greeting
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit
 from zetcd.scalars import Index, NodeID, RequestID, Revision, Term, WatchID
@@ -182,6 +187,7 @@ Proposal = (
     | PutTTLRequest
     | LimitSetRequest
     | ExtendedLimitSetRequest
+    | BudgetLimitSetRequest
 )
 
 

@@ -1245,6 +1245,12 @@ struct zetcd_limit {
     int64_t stored_bytes;
     /** Bytes that puts may write a second, at each gateway. */
     int64_t write_rate;
+    /** Keys that one request of the user may visit; not for a prefix. */
+    int64_t request_keys;
+    /** Bytes of keys and values in one response to the user; not for a prefix. */
+    int64_t response_bytes;
+    /** Open connections of the user, at each gateway; not for a prefix. */
+    int64_t connections;
 };
 
 /** Sets the limit of a user or a prefix, in place of an earlier one. See 5.9. */

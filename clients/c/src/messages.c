@@ -657,8 +657,11 @@ static const message_field fields_limit[] = {
     FIELD(zetcd_limit, keys, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
     FIELD(zetcd_limit, stored_bytes, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
     FIELD(zetcd_limit, write_rate, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_limit, request_keys, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_limit, response_bytes, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_limit, connections, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
 };
-const message_type type_limit = {"Limit", 0, sizeof(zetcd_limit), fields_limit, 8};
+const message_type type_limit = {"Limit", 0, sizeof(zetcd_limit), fields_limit, 11};
 
 static const message_field fields_limit_use[] = {
     FIELD(zetcd_limit_use, limit, REQUIRED, KIND_MESSAGE, SHAPE_ONE, &type_limit),

@@ -157,6 +157,12 @@ parts! {
         stored_bytes: i64 = 0,
         /// Bytes that puts may write a second, at each gateway.
         write_rate: i64 = 0,
+        /// Keys that one request of the user may visit; not for a prefix.
+        request_keys: i64 = 0,
+        /// Bytes of keys and values in one response to the user; not for a prefix.
+        response_bytes: i64 = 0,
+        /// Open connections of the user, at each gateway; not for a prefix.
+        connections: i64 = 0,
     }
 
     /// A limit, and how much of it is used.

@@ -22,7 +22,7 @@ from zetcd.messages.auth import (
     UserRevokeRoleRequest,
 )
 from zetcd.messages.base import Message
-from zetcd.messages.limits import ExtendedLimitSetRequest, LimitSetRequest
+from zetcd.messages.limits import BudgetLimitSetRequest, ExtendedLimitSetRequest, LimitSetRequest
 from zetcd.messages.request_text import request_text
 
 _WORDS: Final[dict[type[Message], str]] = {
@@ -39,6 +39,7 @@ _WORDS: Final[dict[type[Message], str]] = {
     RoleRevokePermissionRequest: "revoked a permission on range",
     LimitSetRequest: "changed a limit",
     ExtendedLimitSetRequest: "changed a limit",
+    BudgetLimitSetRequest: "changed a limit",
 }
 
 

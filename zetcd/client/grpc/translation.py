@@ -52,6 +52,7 @@ from zetcd.http2.codes import Status
 from zetcd.messages.auth import AuthenticateResponse
 from zetcd.messages.base import Message
 from zetcd.messages.client import (
+    BUDGETS,
     HEADER_BYTES,
     NEED_LEADER,
     WRITE_RATE,
@@ -358,7 +359,7 @@ class Translation:
         welcome = Welcome(
             minor=0,
             # `_request` refuses every limit, and says why.
-            features=(NEED_LEADER, WRITE_RATE),
+            features=(NEED_LEADER, WRITE_RATE, BUDGETS),
             cluster_id=cast(int, ids.get(1, 0)),
             member_id=cast(int, ids.get(2, 0)),
             member_name="",

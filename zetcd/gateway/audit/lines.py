@@ -58,7 +58,7 @@ from zetcd.messages.lease import (
     LeaseRevokeRequest,
     LeaseTimeToLiveRequest,
 )
-from zetcd.messages.limits import ExtendedLimitSetRequest, Limit, LimitSetRequest
+from zetcd.messages.limits import Limit, LimitSetRequest
 from zetcd.messages.watch import WatchCreateRequest
 from zetcd.mvcc.validation import is_read_only
 
@@ -111,6 +111,9 @@ _SHOWN: Final[Mapping[type[Message], tuple[str, ...]]] = {
         "keys:keys_max",
         "stored_bytes:bytes_max",
         "write_rate:write_rate_max",
+        "request_keys:request_keys_max",
+        "response_bytes:response_bytes_max",
+        "connections:connections_max",
     ),
 }
 _FIELDS: Final = {
@@ -161,7 +164,7 @@ def described(
 
     With ``is_brief``, only the first operations of a transaction are shown.
     """
-    if type(request) is ExtendedLimitSetRequest:
+    if isinstance(request, LimitSetRequest):
         request = LimitSetRequest(request.limit)
     line: dict[str, object] = {"request": type(request).__name__.removesuffix("Request")}
     if type(request) is TxnRequest:

@@ -15,6 +15,7 @@ from functools import partial
 
 from zetcd.errors import UserEmpty, ZetcdError
 from zetcd.gateway import checks
+from zetcd.gateway.auth.budgets import Budgets
 from zetcd.gateway.auth.guard import Doubt, Guard, Verdict
 from zetcd.gateway.auth.identity import Identity
 from zetcd.gateway.auth.limits import Limits
@@ -54,7 +55,7 @@ class Admission:
         self._go_on = go_on
         self.identity = Identity(options.tokens, options.wall_seconds)
         self.guard = Guard(self.identity, self._confirm)
-        self.limits = Limits(self.identity, self.guard, replies)
+        self.limits = Limits(self.identity, self.guard, replies, Budgets(options.limits))
         options.failures.user_of = self.identity.user_of
         if options.audit is not None:
             options.audit.user_of = self.identity.user_of
@@ -74,13 +75,14 @@ class Admission:
         then: Verdict,
         *,
         call: int = 0,
+        connection: int = 0,
     ) -> None:
         """Tell ``then`` who wants to watch, or why he may not, and the audit log too."""
         audit = self._options.audit
         if audit is not None:
             then = partial(audit.judged, (call, credentials, request), then)
         if self.limits.is_active and type(request) is WatchCreateRequest:
-            then = partial(self._limit_watch, request, now, then)
+            then = partial(self._limit_watch, (request, connection), now, then)
         if self.identity.is_enabled:
             then = partial(self._log_refusal, call, credentials, now, then)
         self.guard.ask(credentials, request, now, then)
@@ -98,12 +100,16 @@ class Admission:
         then(verdict)
 
     def _limit_watch(
-        self, request: WatchCreateRequest, now: float, then: Verdict, verdict: Caller | ZetcdError
+        self,
+        asked: tuple[WatchCreateRequest, int],
+        now: float,
+        then: Verdict,
+        verdict: Caller | ZetcdError,
     ) -> None:
-        """Refuse a watch that its client may create, if it is one too many."""
+        """Refuse a watch that its client may create, if it, or its connection, is one too many."""
         refusal = None
         if isinstance(verdict, Caller):
-            refusal = self.limits.refusal_of_watch(verdict.user, request, now)
+            refusal = self.limits.refusal_of_watch(verdict.user, asked[0], now, asked[1])
         then(verdict if refusal is None else refusal)
 
     def ask_again(self, pending: Pending) -> None:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
-from zetcd.errors import RateLimited, ZetcdError
+from zetcd.errors import LimitReached, RateLimited, ZetcdError
 from zetcd.messages.limits import Limit
 from zetcd.mvcc.usage import holder_text
+from zetcd.scalars import LeaseID
 
 #: The shortest and the longest delay of a refusal.
 REFUSAL_SECONDS: Final = 0.1
@@ -15,6 +17,8 @@ REFUSAL_SECONDS_MAX: Final = 1.0
 BURST_REQUESTS: Final = 100
 #: The bytes of this time may be written at once.
 BURST_WRITE_SECONDS: Final = 1.0
+#: A lease may be renewed once in this time for free; the shortest TTL needs a renewal about twice as seldom.
+RENEWAL_SECONDS: Final = 0.25
 #: The fractions of its multiples lie evenly between 0 and 1.
 _GOLDEN_RATIO: Final = 1.618033988749895
 
@@ -68,9 +72,18 @@ class Rate:
 
 
 class Account:
-    """The rates and the watches of one limit."""
+    """The rates, watches and connections of one limit."""
 
-    __slots__ = ("limit", "requests", "watches_count", "whose", "writes")
+    __slots__ = (
+        "_connections",
+        "_renewed",
+        "_renewed_until",
+        "limit",
+        "requests",
+        "watches_count",
+        "whose",
+        "writes",
+    )
 
     def __init__(self, limit: Limit) -> None:
         """Start with nothing used."""
@@ -89,3 +102,33 @@ class Account:
             self.writes = Rate(limit.write_rate, BURST_WRITE_SECONDS, what)
         #: At least as many as there are.
         self.watches_count = 0
+        #: On which the user has asked something; some may be closed.
+        self._connections: set[int] = set()
+        self._renewed: set[LeaseID] = set()
+        self._renewed_until = 0.0
+
+    def refusal_of_connection(
+        self, number: int, is_open: Callable[[int], bool]
+    ) -> ZetcdError | None:
+        """Return why the user may not use a connection; None: it counts from now on. 0 is no connection."""
+        allowed = self.limit.connections
+        if not allowed or not number or number in self._connections:
+            return None
+        if len(self._connections) >= allowed:
+            self._connections = {each for each in self._connections if is_open(each)}
+        if len(self._connections) >= allowed:
+            return LimitReached(
+                f"{len(self._connections)} of {allowed} connections {self.whose} are open at this gateway; "
+                f"close some first"
+            )
+        self._connections.add(number)
+        return None
+
+    def is_first_renewal(self, lease: LeaseID, now: float) -> bool:
+        """Note a renewal; return whether the lease had none in this period of `RENEWAL_SECONDS`."""
+        if now >= self._renewed_until:
+            self._renewed.clear()
+            self._renewed_until = now + RENEWAL_SECONDS
+        is_first = lease not in self._renewed
+        self._renewed.add(lease)
+        return is_first

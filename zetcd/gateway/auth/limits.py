@@ -1,4 +1,4 @@
-"""Responsible for the limits that each gateway keeps for itself: requests, written bytes and watches.
+"""Enforces the limits that each gateway keeps for itself: requests, written bytes, watches and connections.
 
 Each user and each prefix with a limit has an account that fills steadily. A request takes one from every account that
 it concerns; what is left over is kept for a short burst. If an account is empty, the request is refused and the answer
@@ -10,10 +10,11 @@ each for another time: many such clients would otherwise come back all at once.
 
 A request takes from the account of a prefix only if its user may make it. So no team uses up the limit of another.
 
-    counted        requests that name keys, locks and elections, new leases, new watches, questions such as Status
-    not counted    log-ins, what renews a lease, what ends an own lease, and what only administrators may ask
+`request_kinds` says which limits a request counts towards. A request for administrators counts if another user makes
+it, although it is refused. A renewal is free if its lease exists and was not renewed a moment ago: a user who has used
+up the requests must not lose a lease, and one who renews in a loop must not take the leader's time.
 
-A request for administrators counts if another user makes it, although it is refused.
+A connection counts for a user from the first request that the user makes on it until it closes.
 
 Watches are only counted when their limit seems to be reached: until then it is enough to know how many were created.
 """
@@ -22,11 +23,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from heapq import heappop, heappush
-from typing import Final, cast
+from typing import Final
 
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.apply.tables import load_lease
 from zetcd.errors import LimitReached, ZetcdError
+from zetcd.gateway.auth.budgets import Budgets
 from zetcd.gateway.auth.guard import Guard
 from zetcd.gateway.auth.identity import Identity
 from zetcd.gateway.auth.limit_accounts import Account, Rate
@@ -34,7 +36,6 @@ from zetcd.gateway.auth.written_bytes import Payment, WrittenBytes, has_copy
 from zetcd.gateway.checks import check_request
 from zetcd.gateway.pending import Credentials, Pending, Replies
 from zetcd.gateway.request_kinds import KINDS, Counted, kinds_with
-from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
 from zetcd.messages.kv import (
     DeleteRangeRequest,
@@ -44,8 +45,10 @@ from zetcd.messages.kv import (
     TxnRequest,
 )
 from zetcd.messages.lease import (
+    LeaseKeepAliveRequest,
     LeaseRevokeRequest,
 )
+from zetcd.messages.limits import Budget, Limit
 from zetcd.messages.watch import WatchCreateRequest
 from zetcd.mvcc.backend import Backend
 from zetcd.mvcc.prefix_map import PrefixMap
@@ -54,10 +57,12 @@ from zetcd.mvcc.prefix_map import PrefixMap
 REFUSED_BYTES_MAX: Final = 16 * 1024 * 1024
 #: A refused request counts as at least this many bytes. So at most 4,096 wait, which leaves room for other users.
 REFUSED_BYTES_MIN: Final = 4096
-#: Watches are counted at most this often.
+#: Watches are counted at most this often, and the pause grows with their number.
 COUNT_SECONDS: Final = 0.02
+_COUNT_SECONDS_PER_WATCH: Final = 0.000_02
 _COUNTED_FOR_USER: Final = kinds_with(Counted.USER)
-_NEVER_COUNTED: Final = kinds_with(Counted.LOGIN, Counted.RENEWAL)
+_NEVER_COUNTED: Final = kinds_with(Counted.LOGIN)
+_RENEWALS: Final = kinds_with(Counted.RENEWAL)
 
 #: Yields user and first key of each watch.
 Watches = Callable[[], Iterable[tuple[str, bytes]]]
@@ -69,10 +74,16 @@ def _no_watches() -> Iterable[tuple[str, bytes]]:
     return ()
 
 
+def _is_never_open(_connection: int) -> bool:
+    return False
+
+
 class Limits:
     """The limits that one gateway keeps; see the module."""
 
-    def __init__(self, identity: Identity, guard: Guard, replies: Replies) -> None:
+    def __init__(
+        self, identity: Identity, guard: Guard, replies: Replies, budgets: Budgets
+    ) -> None:
         """Start without limits, as without a store."""
         self._identity = identity
         self._guard = guard
@@ -81,6 +92,7 @@ class Limits:
         #: The one look that each request costs while there is no limit.
         self.is_active = False
         self.written = WrittenBytes()
+        self.budgets = budgets
         self._users: dict[str, Account] = {}
         self._prefixes: PrefixMap[Account] = PrefixMap({})
         #: A heap: when each leaves, its number, the request and the rate that was used up.
@@ -88,6 +100,7 @@ class Limits:
         self._refused_bytes = 0
         #: Set by who knows them.
         self.watches: Watches = _no_watches
+        self.is_connected: Callable[[int], bool] = _is_never_open
         self._count_at = float("-inf")
         #: Figure for /metrics.
         self.refused_count = 0
@@ -103,11 +116,13 @@ class Limits:
         if self._backend is None:
             return
         with self._backend.read() as transaction:
-            limits = [
-                each
-                for each in AuthTables(transaction).limits()
-                if each.requests or each.watches or each.write_rate
-            ]
+            stored = list(AuthTables(transaction).limits())
+        self.budgets.of_users = {
+            each.user: Budget(each.request_keys, each.response_bytes)
+            for each in stored
+            if each.request_keys or each.response_bytes
+        }
+        limits = [each for each in stored if _has_account(each)]
         known = {account.limit: account for account in self._accounts()}
         accounts = [known.get(limit) or Account(limit) for limit in limits]
         self._users = {each.limit.user: each for each in accounts if each.limit.user}
@@ -115,7 +130,8 @@ class Limits:
             {each.limit.prefix: each for each in accounts if each.limit.prefix}
         )
         self._count_at = float("-inf")
-        self._count_watches(0.0)
+        if any(each.watches for each in limits):
+            self._count_watches(0.0)
         self.is_active = bool(accounts)
 
     def _accounts(self) -> list[Account]:
@@ -124,16 +140,31 @@ class Limits:
     # --- requests ---------------------------------------------------------------------------------
 
     def admit(self, pending: Pending) -> bool:
-        """Whether a request may go on; if not, it is answered a little later."""
-        if pending.request_id < 0:
+        """Whether a request may go on; if not, it is answered a little later.
+
+        Raises:
+            LimitReached: its connection is one too many.
+        """
+        request, now = pending.request, pending.started
+        connection = self._replies.connection_of(pending)
+        if pending.request_id < 0 and not (connection and type(request) in _RENEWALS):
             # A step of something that was counted when it began.
             return True
-        now = pending.started
-        accounts = self._accounts_of(pending.credentials, pending.request, now)
+        accounts = self._accounts_of(pending.credentials, request, now)
+        self._admit_connection(accounts, connection)
+        if accounts and self._is_free_for(accounts[0], request, now):
+            return True
         refused = self._take(_one_request(accounts), now)
         if refused is not None:
             self._refuse_later(pending, refused[0], refused[1])
         return refused is None
+
+    def _admit_connection(self, accounts: list[Account], connection: int) -> None:
+        for account in accounts:
+            refusal = account.refusal_of_connection(connection, self.is_connected)
+            if refusal is not None:
+                self.refused_count += 1
+                raise refusal
 
     def admit_write(self, pending: Pending) -> bool:
         """Whether a valid and allowed request may be proposed; if not, it is answered a little later."""
@@ -165,13 +196,16 @@ class Limits:
         self._refused_bytes += size
         empty.refusals_count += 1
 
-    def admit_call(self, credentials: Credentials, request: Message, now: float) -> None:
+    def admit_call(
+        self, credentials: Credentials, request: Message, now: float, connection: int = 0
+    ) -> None:
         """Let a call pass that consists of several requests, as a lock does; it counts as ``request``.
 
         Raises:
-            RateLimited: it is one too many.
+            RateLimited, LimitReached: it, or its connection, is one too many.
         """
         accounts = self._accounts_of(credentials, request, now)
+        self._admit_connection(accounts, connection)
         # Its steps pay for their bytes.
         writes = [(rate, 0) for rate, _prefix, _size in self._payments(accounts, request)]
         refused = self._take(_one_request(accounts) + writes, now)
@@ -205,25 +239,35 @@ class Limits:
             return []
         if keys is None:
             own = self._users.get(caller.user)
-            return [] if own is None or self._is_free(caller, request) else [own]
+            is_for_admins = KINDS[type(request)].counted is Counted.UNLESS_ADMIN
+            if own is None or (is_for_admins and self._guard.seems_allowed(caller, request)):
+                return []
+            return [own]
         is_allowed = self._guard.seems_allowed(caller, request)
         return self._concerned(caller.user, keys if is_allowed else ())
 
-    def _is_free(self, caller: Caller, request: Message) -> bool:
-        """Whether a request that ends a lease, or one for administrators, counts for no limit.
+    def _is_free_for(self, own: Account, request: Message, now: float) -> bool:
+        """Whether a request about a lease takes nothing from its user's requests.
 
         Raises:
             InvalidArgument: the id of the lease has more than 64 bits.
         """
-        if KINDS[type(request)].counted is Counted.UNLESS_ADMIN:
-            return self._guard.seems_allowed(caller, request)
+        if own.requests is None or not isinstance(
+            request, (LeaseKeepAliveRequest, LeaseRevokeRequest)
+        ):
+            return False
         check_request(request)
-        # The grant of an own lease was counted. Other ids can be tried without end, and each is an entry of the log.
         if self._backend is None:
             return True
         with self._backend.read() as transaction:
-            lease = load_lease(transaction, cast(LeaseRevokeRequest, request).id)
-        return lease is not None and lease.owner == caller.user
+            lease = load_lease(transaction, request.id)
+        # Ids without a lease can be tried without end.
+        if lease is None:
+            return False
+        if KINDS[type(request)].counted is Counted.RENEWAL:
+            return own.is_first_renewal(request.id, now)
+        # The grant of an own lease was counted.
+        return lease.owner == own.limit.user
 
     def _payments(self, accounts: list[Account], request: Message) -> list[Payment]:
         """Return what a request takes from the write rates of these accounts."""
@@ -254,9 +298,13 @@ class Limits:
     # --- watches ----------------------------------------------------------------------------------
 
     def refusal_of_watch(
-        self, user: str, request: WatchCreateRequest, now: float
+        self, user: str, request: WatchCreateRequest, now: float, connection: int = 0
     ) -> ZetcdError | None:
         """Return why a watch may not be created; None: it may, and is counted."""
+        try:
+            self._admit_connection(self._concerned(user, ()), connection)
+        except LimitReached as refusal:
+            return refusal
         accounts = [each for each in self._concerned(user, (request.key,)) if each.limit.watches]
         if any(each.watches_count >= each.limit.watches for each in accounts):
             self._count_watches(now)
@@ -282,8 +330,13 @@ class Limits:
         for account in self._accounts():
             account.watches_count = 0
         for user, key in self.watches():
+            self._count_at += _COUNT_SECONDS_PER_WATCH
             for account in self._concerned(user, (key,)):
                 account.watches_count += 1
+
+
+def _has_account(limit: Limit) -> bool:
+    return bool(limit.requests or limit.watches or limit.write_rate or limit.connections)
 
 
 def _one_request(accounts: list[Account]) -> list[_Charge]:

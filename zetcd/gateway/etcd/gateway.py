@@ -12,7 +12,7 @@ Invariants
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple, cast
 
@@ -156,7 +156,6 @@ class EtcdGateway(Gateway):
         slow_requests = SlowRequests(options.slow_request_seconds)
         self._replies = EtcdReplies(self._calls, slow_requests, options.audit, options.failures)
         self._outbox = self._replies.outbox
-        self._connect_replies()
         super().__init__(Service(options, self._replies, awaits_leader=True), slow_requests)
         self._endpoints = Endpoints(
             self.http,
@@ -173,8 +172,6 @@ class EtcdGateway(Gateway):
             incarnation=options.incarnation,
             watches_max=options.limits.session_watches_max,
         )
-        self._watch.all_watches_max = options.limits.watches_max
-        self.service.limits.watches = self._watch.watches
         transport, outbox = self._calls, self._outbox
         self._keep_alives = KeepAlives(
             transport, outbox, self._replies, self._responses, self._submit
@@ -183,14 +180,7 @@ class EtcdGateway(Gateway):
             transport, outbox, self._replies, self._watch, self._submit_step, judge=self._judge
         )
         self._ranges = RangeAsker(transport, outbox, self._responses, self._submit)
-        range_streams = RangeStreamAsker(outbox, self._responses)
-        large = LargeResponses(transport, outbox, self._responses)
-        self._unary: dict[Method, Unary] = {
-            methods[path]: unary
-            for path, unary in unary_methods(
-                transport, self._responses, self._ranges, range_streams, large
-            ).items()
-        }
+        self._unary = self._unary_by_method(methods)
         self._recipe_starters = {methods[path]: starter for path, starter in RECIPES.items()}
         self._counted_as = {methods[path]: COUNTED_AS[path] for path in RECIPES}
         self._local = {methods[path]: answer for path, answer in LOCAL_ANSWERS.items()}
@@ -208,9 +198,19 @@ class EtcdGateway(Gateway):
         self.calls_count = 0
         self._client_versions = ClientVersions()
         self._handlers = self._handlers_of_calls()
+        self._connect_parts()
 
-    def _connect_replies(self) -> None:
-        """Let replies and outbox find calls, and end them."""
+    def _unary_by_method(self, methods: Mapping[str, Method]) -> dict[Method, Unary]:
+        range_streams = RangeStreamAsker(self._outbox, self._responses)
+        large = LargeResponses(self._calls, self._outbox, self._responses)
+        by_path = unary_methods(self._calls, self._responses, self._ranges, range_streams, large)
+        return {methods[path]: unary for path, unary in by_path.items()}
+
+    def _connect_parts(self) -> None:
+        """Let limits, replies and outbox find calls, and end them."""
+        self._watch.all_watches_max = self._options.limits.watches_max
+        self.service.limits.watches = self._watch.watches
+        self.service.limits.is_connected = self._is_connected
         self._replies.call_of = self.call_of
         self._replies.connection_of_call = self._connection_of
         self._replies.on_defect = self._outbox.on_defect = self._fail_call
@@ -221,6 +221,11 @@ class EtcdGateway(Gateway):
         if token < HTTP_TOKENS:
             return connection_of(token)
         return -self.http.connection_of(token)
+
+    def _is_connected(self, number: int) -> bool:
+        return (
+            self.transport.is_connected(number) if number > 0 else self.http.is_connected(-number)
+        )
 
     def _handlers_of_calls(self) -> dict[type[HttpEvent], Callable[[HttpEvent], None]]:
         """Return who takes which event of the connections."""
@@ -288,7 +293,9 @@ class EtcdGateway(Gateway):
         """Count a call of several steps towards limits; raises if it is one too many."""
         counted = self._counted_as[call.head.method](call.message)
         try:
-            self.service.limits.admit_call(call.head, counted, self._now)
+            self.service.limits.admit_call(
+                call.head, counted, self._now, self._connection_of(call.token)
+            )
         except ZetcdError as error:
             if self.service.audit is not None:
                 asked = (call.token, call.head, counted)
@@ -384,7 +391,10 @@ class EtcdGateway(Gateway):
         return self._keep_alives.call_of(request_id) or self._recipes.call_of(request_id)
 
     def _judge(self, credentials: Credentials, request: Message, then: Verdict) -> None:
-        self.service.admission.judge(credentials, request, self._now, then, call=self._speaking)
+        call = self._speaking
+        self.service.admission.judge(
+            credentials, request, self._now, then, call=call, connection=self._connection_of(call)
+        )
 
     def _refusal_of(
         self, caller: Caller, credentials: Credentials, request: Message

@@ -42,6 +42,7 @@ from zetcd.keys.curve import KeyOwner
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
 from zetcd.messages.client import (
+    BUDGETS,
     HEADER_BYTES,
     MAGIC,
     NEED_LEADER,
@@ -68,7 +69,7 @@ from zetcd.metrics import figure
 #: Minor versions this server speaks.
 MINORS: Final = (0,)
 #: Features both sides may rely on if both name them.
-FEATURES: Final = ("partial-range", NEED_LEADER, WRITE_RATE)
+FEATURES: Final = ("partial-range", NEED_LEADER, WRITE_RATE, BUDGETS)
 #: How often silent sessions are looked for, as a share of the ping interval.
 _LIVENESS_SHARE: Final = 0.25
 #: Frames kept for a client whose pipe is full are tried again.
@@ -127,6 +128,7 @@ class NativeGateway(Gateway):
         super().__init__(Service(options, self._replies), slow_requests)
         self._watch = WatchRouter(options, self._replies)
         self.service.limits.watches = self._watches
+        self.service.limits.is_connected = self._watch.has_session
         self._last_session = options.incarnation << 32
         #: Sessions with frames that their pipe did not take, and when to try again.
         self._blocked: dict[bytes, float] = {}
@@ -328,7 +330,7 @@ class NativeGateway(Gateway):
             ):
                 session.held = deque()
                 then = partial(self._watch_judged, session, stream_id, request)
-                service.admission.judge(session, request, now, then)
+                service.admission.judge(session, request, now, then, connection=session.session_id)
                 return
             self._ask_watch(session, stream_id, cast(WatchRequest, request))
         except ZetcdError as error:

@@ -47,6 +47,10 @@ class WatchRouter:
         """Let the session open streams."""
         self._sessions[session.session_id] = session
 
+    def has_session(self, session_id: int) -> bool:
+        """Return whether a session is open."""
+        return session_id in self._sessions
+
     def session_closed(self, session: Session) -> None:
         """Forget the session's streams, here and in watch."""
         del self._sessions[session.session_id]

@@ -131,6 +131,10 @@ class Transport:
             self._check_control_backlog(connection)
         return None
 
+    def is_connected(self, number: int) -> bool:
+        """Return whether a connection is open."""
+        return number in self._connections
+
     def lost(self, number: int) -> None:
         """Forget a connection whose socket is gone; its calls end."""
         connection = self._connections.pop(number, None)

@@ -105,6 +105,10 @@ class HttpTransport:
             receive(connection, octets)
         return None
 
+    def is_connected(self, number: int) -> bool:
+        """Return whether a connection is open."""
+        return number in self._connections
+
     def lost(self, number: int) -> None:
         """Forget a connection whose socket is gone; its call ends."""
         connection = self._connections.pop(number, None)
