@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from traceback import walk_tb
 
-from zetcd.errors import InternalError
+from zetcd.errors import UnknownError
 
 #: Writes what failed, and why, to the log.
 Report = Callable[[str, Exception], None]
@@ -44,7 +44,7 @@ class Defects:
         #: Repetitions included.
         self.count = 0
 
-    def contain(self, what: str, error: Exception) -> InternalError:
+    def contain(self, what: str, error: Exception) -> UnknownError:
         """Note that ``what`` failed, and return the error for its client; raises ``error`` if it is fatal."""
         if self._is_fatal(error):
             raise error
@@ -54,4 +54,4 @@ class Defects:
         if defect not in self._reported:
             self._reported.add(defect)
             self._report(what, error)
-        return InternalError(f"{what} failed with {type(error).__name__}; see the member's log")
+        return UnknownError(f"{what} failed with {type(error).__name__}; see the member's log")

@@ -707,9 +707,15 @@ type Limit struct {
 	StoredBytes int64
 	// Bytes that puts may write a second, at each gateway.
 	WriteRate int64
+	// Keys that one request of the user may visit; not for a prefix.
+	RequestKeys int64
+	// Bytes of keys and values in one response to the user; not for a prefix.
+	ResponseBytes int64
+	// Open connections of the user, at each gateway; not for a prefix.
+	Connections int64
 }
 
-func (*Limit) layout() layout { return layout{0, 0, 8} }
+func (*Limit) layout() layout { return layout{0, 0, 11} }
 
 func (m *Limit) walk(c *coder) {
 	c.text(&m.User)
@@ -720,6 +726,9 @@ func (m *Limit) walk(c *coder) {
 	c.int(&m.Keys)
 	c.int(&m.StoredBytes)
 	c.int(&m.WriteRate)
+	c.int(&m.RequestKeys)
+	c.int(&m.ResponseBytes)
+	c.int(&m.Connections)
 }
 
 // LimitListRequest: asks for all limits.

@@ -33,13 +33,13 @@ def test_a_defect_is_logged_once_whatever_its_text_and_another_one_too():
     ]
     assert len(json.dumps(lines[0]["error"])) < 500
     assert defects.count == 6
-    assert (failure.code, failure.retry) == (Code.INTERNAL, RetryClass.AMBIGUOUS)
+    assert (failure.code, failure.retry) == (Code.UNKNOWN, RetryClass.AMBIGUOUS)
 
 
 def test_damage_of_the_store_still_ends_the_actor_so_that_the_store_is_rebuilt():
     with pytest.raises(lmdb.CorruptedError):
         logged_defects().contain("a call", lmdb.CorruptedError())
-    assert logged_defects().contain("a call", lmdb.BadValsizeError()).code is Code.INTERNAL
+    assert logged_defects().contain("a call", lmdb.BadValsizeError()).code is Code.UNKNOWN
 
 
 def test_by_default_nothing_is_contained():

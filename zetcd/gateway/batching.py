@@ -79,7 +79,7 @@ def callers_of(pendings: Sequence[Pending]) -> tuple[tuple[Caller, ...], bytes]:
 
 def _needs_budgets(requests: tuple[Proposal, ...]) -> bool:
     """Whether a request of a batch reads anything: a plain put does not."""
-    for request in requests:
+    for request in requests:  # noqa: SIM110 - a generator would cost every put more
         if type(request) is not PutRequest or request.prev_kv or request.ignore_value:
             return True
     return False

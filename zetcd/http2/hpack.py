@@ -162,7 +162,7 @@ def _integer(block: bytes, position: int, prefix: int) -> tuple[int, int]:
         if octet < 0x80:
             return value, position
         shift += 7
-    raise _fault("an integer of too many octets")
+    raise _fault("an integer of too many bytes")
 
 
 def _string(block: bytes, position: int) -> tuple[bytes, int]:

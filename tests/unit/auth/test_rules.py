@@ -116,6 +116,7 @@ SHAPES: Final[list[tuple[_Make, str]]] = [
     (lambda _k, _e: auth.RoleRevokePermissionRequest("r", b"b"), "+"),
     (lambda _k, _e: limits.LimitSetRequest(limits.Limit("both", requests=1)), "+"),
     (lambda _k, _e: limits.ExtendedLimitSetRequest(limits.Limit("both", keys=1)), "+"),
+    (lambda _k, _e: limits.BudgetLimitSetRequest(limits.Limit("both", connections=1)), "+"),
     (lambda _k, _e: limits.LimitListRequest(), "+"),
 ]
 

@@ -226,7 +226,10 @@ def test_enabling_gives_root_the_role_that_it_lacks(capsys: pytest.CaptureFixtur
         ("limit set key k", "limit set command requires user NAME or prefix KEY as its arguments"),
         (
             "limit set user u",
-            "limit set command requires --requests, --watches, --leases, --keys, --bytes or --write-rate",
+            (
+                "limit set command requires --requests, --watches, --leases, --keys, --bytes or --write-rate"
+                "; or --request-keys, --response-bytes or --connections"
+            ),
         ),
         ("limit set user u --requests 0", "--requests is '0', must be a number from 1 on"),
         ("limit set user u --leases 1KiB", "--leases is '1KiB', must be a number from 1 on"),

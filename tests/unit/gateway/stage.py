@@ -106,7 +106,7 @@ class Stage:
         self.backend = MemoryBackend()
         initialise(self.backend, Identity(77, NODE), MEMBERS)
         self.applier = Applier(self.backend, Lessor(), ApplierOptions(NODE))
-        self.gateway = NativeGateway(self.options, self.now)
+        self.gateway = self.new_gateway()
         self.gateway.service.set_backend(self.backend)
         self.sent: dict[bytes, list[bytes]] = defaultdict(list)
         self.to_raft: list[Message] = []
@@ -120,6 +120,9 @@ class Stage:
         if has_leader:
             self.step_node(LeaderInfo(TERM, NODE, Role.LEADER))
         self.turn()
+
+    def new_gateway(self):
+        return NativeGateway(self.options, self.now)
 
     # --- the clock and the loop -------------------------------------------------------------------
 

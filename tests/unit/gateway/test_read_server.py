@@ -27,6 +27,7 @@ from zetcd.messages.kv import (
     SortOrder,
     SortTarget,
     TxnRequest,
+    TxnResponse,
 )
 
 EVERYTHING = RangeRequest(b"\0", b"\0", serializable=True)
@@ -68,7 +69,7 @@ def keys_of(frames: list[tuple[FrameHeader, object]]) -> list[KeyValue]:
 
 
 @pytest.mark.parametrize(
-    "order", [SortOrder.NONE, SortOrder.DESCEND], ids=["in chunks", "sorted at once"]
+    "order", [SortOrder.NONE, SortOrder.DESCEND], ids=["ascending", "descending"]
 )
 def test_a_big_range_comes_in_parts_that_make_one_answer(order: SortOrder) -> None:
     stage = filled(100, 1_000, fragment_bytes=10_000)
@@ -275,3 +276,36 @@ def test_hashing_goes_on_over_turns() -> None:
     for _ in range(10):
         stage.turn()
     assert isinstance(stage.answer(request_id), HashKVResponse)
+
+
+SORTED = RangeRequest(b"k", b"l", 1, 0, SortOrder.DESCEND, SortTarget.MOD, serializable=True)
+
+
+def test_a_second_client_does_not_wait_behind_many_long_reads() -> None:
+    stage = filled(3_000, 1)
+    long = [stage.request(SORTED, ALICE) for _ in range(200)]
+    stage.turn()
+    page = stage.request(RangeRequest(b"k", b"l", 5, serializable=True), BOB)
+    stage.turn()
+    stage.turn()
+    assert stage.has_answer(page, BOB)
+    assert not any(stage.has_answer(each) for each in long)
+
+
+@pytest.mark.parametrize("request_", [SORTED, TxnRequest(success=(SORTED,))])
+def test_a_long_read_outlasts_the_request_timeout_and_a_compaction(request_: Message) -> None:
+    stage = filled(12_000, 1)
+    request_id = stage.request(request_)
+    stage.turn()
+    stage.request(PutRequest(b"k-newest"), BOB)
+    stage.request(CompactionRequest(12_002), BOB)
+    stage.turn(0.1)
+    stage.commit()
+    began = stage.now
+    while not stage.has_answer(request_id):
+        stage.frame(ALICE, pack_frame(FrameType.PONG, 0))
+        stage.turn(3.0)
+    assert stage.now - began > stage.options.request_timeout_seconds
+    answer = stage.answer(request_id)
+    response = answer.responses[0] if isinstance(answer, TxnResponse) else answer
+    assert [kv.key for kv in response.kvs] == [b"k-newest"]

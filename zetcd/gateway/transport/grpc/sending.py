@@ -188,7 +188,7 @@ def begin_message(connection: Connection, stream: Stream, length: int) -> Sent:
 
 def send_part(connection: Connection, stream: Stream, part: bytes) -> Sent:
     """Send the next octets of the message that was begun, if there is room."""
-    assert len(part) <= stream.part_left, "more octets than announced"
+    assert len(part) <= stream.part_left, "more bytes than announced"
     if not has_room(connection, stream):
         stream.wants_room = True
         return Sent.FULL

@@ -270,7 +270,7 @@ _URL_SAFE: Final = str.maketrans("-_", "+/")
 def _enum(field: FieldDescriptor, value: JsonValue, path: str) -> int | None:
     assert field.enum_type is not None
     if isinstance(value, str) and not _NUMBER.fullmatch(value):
-        known = field.enum_type.values_by_name.get(value)
+        known = field.enum_type.values_by_name.get(value) if value.isidentifier() else None
         return None if known is None else known.number
     return _whole(value, *_LIMITS[FieldDescriptor.TYPE_INT32], path)
 

@@ -167,3 +167,7 @@ def test_what_is_written_can_be_read() -> None:
     )
     text = json.dumps(to_json(message)).encode()
     assert read_json(text, pb.WatchResponse) == message
+
+
+def test_half_a_surrogate_pair_is_an_unknown_name_of_an_enumeration() -> None:
+    assert read_json(rb'{"sort_order": "\ud800"}', pb.RangeRequest) == pb.RangeRequest()
