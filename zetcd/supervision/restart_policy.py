@@ -97,9 +97,9 @@ OWN_PAUSE_SECONDS_MIN: Final = 1.5
 _DOUBLINGS_MAX: Final = 32
 
 _WAY_OUT: Final = (
-    "If memory ran out, give the member more and start it again. If the other members serve, replace this one: "
-    "it then gets a snapshot from after the entry. If all members stop here, restore the cluster from a backup, or "
-    "with `zetcd backup restore --to-revision` to the revision that apply has logged"
+    "If memory ran out, give the member more and start it again. If the other members serve, replace this one. "
+    "If all members stop here, restore a backup: `zetcd backup restore --to-revision` takes the revision_before "
+    "that apply has logged"
 )
 
 

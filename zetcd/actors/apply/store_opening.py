@@ -141,7 +141,7 @@ def _how_to_rejoin(config: Config, least_index: Index, damaged_count: int) -> st
     )
     return (
         f"the log begins after index {least_index}, so a checkpoint of that index or a later one is needed "
-        f"in {config.snapshot_dir()}, but {found}. This member cannot go on. To re-join: remove member "
+        f"in {config.snapshot_dir()}, but {found}. This member cannot continue. To re-join: remove member "
         f"{config.member_id():x} from the cluster, move its data directory away, and add the member "
         f"again with an empty data directory"
     )
