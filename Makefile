@@ -29,6 +29,11 @@ PYTEST ?=
 PYTHONS  ?= 3.11 3.12 3.13 3.14
 MACHINES ?= x86_64 aarch64
 RELEASE := build/release
+LOWEST := build/lowest
+# Each dependency is at work in one of these.
+LOWEST_TESTS := tests/fuzz tests/unit/{keys,telemetry,commands/etcd,runtime/tls} \
+  tests/unit/runtime/test_{client_socket,jwt_keys,native_keys}.py tests/unit/actors/test_password_actor.py \
+  tests/unit/backup/stores/test_cloud.py::test_objects_are_written_once tests/integration/test_dependencies.py
 # bench and tests of this repository on the compiled zetcd: -P keeps the sources in the current directory out.
 COMPILED := PYTHONSAFEPATH=1 PYTHONPATH="$(CURDIR)/$(RELEASE):$(CURDIR)"
 PREFER_COMPILED = $(MAKE) --no-print-directory $(RELEASE)/.stamp || { rm -rf $(RELEASE); echo "zetcd: measuring the sources"; }
@@ -54,6 +59,7 @@ test-extended: $(VENV)/.dev-stamp ## run the tests that `make test` leaves out: 
 test-rest: ## run what CI runs after `make test`
 	@$(MAKE) --no-print-directory test-extended
 	$(MAKE) --no-print-directory test-compiled
+	$(MAKE) --no-print-directory test-lowest
 
 .PHONY: test-all
 test-all: ## run everything that CI runs
@@ -89,6 +95,10 @@ test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## run those tests on the co
 	  tests/integration/etcd_api/test_{http,kv,metrics,services,watch}.py $(PYTEST)
 	$(COMPILED) ZETCD_IS_COMPILED=1 ZETCD_EXTENSION=0 exec $(BIN)/python -m pytest -o pythonpath= \
 	  tests/unit/test_compiled.py tests/unit/runtime/{sockets,test_mailbox.py} tests/integration/test_single_node.py $(PYTEST)
+
+.PHONY: test-lowest
+test-lowest: $(LOWEST)/.stamp ## run a selection of the tests with the lowest declared version of every dependency (part of `make test-all`)
+	@PYTHONPATH="$(CURDIR)" exec $(LOWEST)/bin/python -m pytest $(LOWEST_TESTS) $(PYTEST)
 
 .PHONY: clients
 clients: $(VENV)/.dev-stamp ## run clients that others have written: Go, Python, Node.js, Rust, Java (builds some, for minutes)
@@ -192,6 +202,16 @@ $(VENV)/.dev-stamp: requirements-dev.lock $(VENV)/.run-stamp
 $(VENV)/.bench-stamp: requirements-bench.lock $(VENV)/.run-stamp
 	@echo "zetcd: installing what its benchmark needs into $(VENV)"
 	$(PIP) install --require-hashes --requirement requirements-bench.lock
+	touch $@
+
+# Wheels only: old versions have none for a new Python, and do not build there. The oldest Python has them all.
+$(LOWEST)/.stamp: pyproject.toml requirements-dev.lock | $(VENV)/.run-stamp
+	@echo "zetcd: installing the lowest versions into $(LOWEST)"
+	python=$(BIN)/python
+	if python3.11 -c 'import ensurepip' 2>/dev/null; then python=python3.11; fi
+	$$python -m venv --clear $(LOWEST)
+	$(BIN)/python tools/lowest.py > $(LOWEST)/requirements.txt
+	$(LOWEST)/bin/python -m pip --disable-pip-version-check --quiet install --only-binary :all: --requirement $(LOWEST)/requirements.txt
 	touch $@
 
 $(RELEASE)/.stamp: $(VENV)/.dev-stamp $(shell find zetcd -name '*.c' -o -name '*.py' -not -name '*_pb2.py')
