@@ -1,0 +1,20 @@
+"""Simple tokens: no altered one is genuine."""
+
+from __future__ import annotations
+
+from zetcd.auth.tokens import is_genuine, make_token, read_token
+
+KEY = b"k" * 32
+
+
+def samples():
+    users = ("root", "älice", "x" * 510)
+    return [
+        make_token(KEY, user, issued_at=1, auth_revision=2, nonce=bytes(8)).encode()
+        for user in users
+    ]
+
+
+def feed(data):
+    token = read_token(data.decode("latin-1"))
+    assert (token is not None and is_genuine(token, KEY)) == (data in samples())
