@@ -29,6 +29,14 @@ OPENSSL_NAMES: Final = {
     "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256": "ECDHE-RSA-CHACHA20-POLY1305",
     "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256": "ECDHE-ECDSA-CHACHA20-POLY1305",
 }
+#: Go still knows these, so they may be named. They are ignored.
+OBSOLETE_NAMES: Final = (
+    "TLS_RSA_WITH_RC4_128_SHA",
+    "TLS_RSA_WITH_3DES_EDE_CBC_SHA",
+    "TLS_ECDHE_ECDSA_WITH_RC4_128_SHA",
+    "TLS_ECDHE_RSA_WITH_RC4_128_SHA",
+    "TLS_ECDHE_RSA_WITH_3DES_EDE_CBC_SHA",
+)
 #: Suites of TLS 1.3 may be named, and are there anyway.
 TLS13_NAMES: Final = (
     "TLS_AES_128_GCM_SHA256",
@@ -44,4 +52,5 @@ def openssl_ciphers(names: tuple[str, ...]) -> str:
 
 def unknown_suites(names: tuple[str, ...]) -> tuple[str, ...]:
     """Return the names that nobody knows."""
-    return tuple(name for name in names if name not in OPENSSL_NAMES and name not in TLS13_NAMES)
+    known = (*OPENSSL_NAMES, *OBSOLETE_NAMES, *TLS13_NAMES)
+    return tuple(name for name in names if name not in known)

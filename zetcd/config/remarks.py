@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from zetcd.config.auth_token import parse_auth_token
+from zetcd.config.cipher_suites import OBSOLETE_NAMES, openssl_ciphers
 from zetcd.config.reachability import unreachable
 from zetcd.config.rules import key_of, shown
 from zetcd.config.sections import MIB
@@ -42,9 +43,23 @@ def remarks(config: Config) -> Iterator[Problem]:
             f"at most {_REQUEST_BYTES_RECOMMENDED} is recommended",
         )
     yield from _slowed_disk(config)
+    yield from _cipher_suites(config)
     tokens = parse_auth_token(config.auth_token)
     for name in tokens.unknown if tokens else ():
         yield Problem("auth-token", name, "is not a token option, and is ignored", "remove it")
+
+
+def _cipher_suites(config: Config) -> Iterator[Problem]:
+    for name in config.cipher_suites:
+        if name in OBSOLETE_NAMES:
+            yield Problem("cipher-suites", name, "is obsolete, and is ignored", "remove it")
+    if config.cipher_suites and not openssl_ciphers(config.cipher_suites):
+        yield Problem(
+            "cipher-suites",
+            shown(config.cipher_suites),
+            "has no usable suite of TLS 1.2, so the default ones are offered",
+            'name one, or replace the setting by tls-min-version = "TLS1.3"',
+        )
 
 
 def _slowed_disk(config: Config) -> Iterator[Problem]:

@@ -11,7 +11,7 @@ from typing import Final
 from zetcd.commands.etcd.flags import ACCEPTED, LISTS, Flag, Kind
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.values import Value, parse, seconds_of_nanoseconds
-from zetcd.commands.etcd.yaml_text import load_yaml
+from zetcd.commands.etcd.yaml_text import go_scalar, load_yaml
 
 #: The maps of TLS, and the beginning of the flags that say the same.
 _SECURITY: Final = {"client-transport-security": "", "peer-transport-security": "peer-"}
@@ -114,6 +114,8 @@ def _set(settings: Settings, name: str, key: str, value: object) -> None:
 
 def _value(flag: Flag, key: str, value: object) -> Value:
     """Return a value of YAML as the flag's; the type must be the one that etcd's decoder wants."""
+    if isinstance(value, str) and flag.kind not in (Kind.STRING, *LISTS):
+        value = go_scalar(value)
     if isinstance(value, bool):
         if flag.kind is not Kind.BOOL:
             raise _mismatch(key, "bool", flag)

@@ -20,7 +20,7 @@ GATES: Final = {
     "LeaseCheckpointPersist": "",  # always on
     "PriorityRequest": "requests have no priorities",
     "SetMemberLocalAddr": "the operating system chooses the address that a member connects from",
-    "StopGRPCServiceOnDefrag": "a member goes on serving while it defragments",
+    "StopGRPCServiceOnDefrag": "a member continues to serve while it defragments",
     "TxnModeWriteWithSharedBuffer": "",  # about bbolt, and no difference to clients
 }
 

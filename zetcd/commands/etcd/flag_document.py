@@ -36,7 +36,8 @@ def document() -> str:
 
 
 def _flags() -> Iterator[str]:
-    yield "## Refused\n\nThe member does not start (exit code 1).\n"
+    yield "## Refused\n\nThe member does not start (exit code 1)."
+    yield "A member that has data needs no discovery: it warns of those flags, and starts.\n"
     yield from _table("Why", _by_note(Treatment.REFUSED))
     yield "\n## Ignored, with a warning\n"
     yield from _table("Why", _by_note(Treatment.IGNORED))

@@ -227,7 +227,11 @@ def _security(table: _Table) -> None:
     for name in ("cn", "hostname"):
         table.acted(f"peer-cert-allowed-{name}", _STRINGS, key=f"{_PEER}allowed-{name}")
     table.acted("self-signed-cert-validity", _UINT, "1", note="years")
-    table.acted("cipher-suites", _STRINGS, note="Go's names; up to TLS 1.2")
+    table.acted(
+        "cipher-suites",
+        _STRINGS,
+        note="Go's names; up to TLS 1.2. Those with RC4 and 3DES are ignored, with a warning",
+    )
     table.acted("tls-min-version", _STRING, "TLS1.2")
     table.acted("tls-max-version", _STRING)
     table.acted("cors", _STRINGS, "*")

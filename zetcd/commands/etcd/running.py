@@ -74,11 +74,14 @@ def _configure(
     try:
         settings = _gather(settings, rest, environment)
         check(settings)
-        translation = translate(settings)
-        table = translation.table
+        name = str(settings.value("name"))
+        data_dir = str(settings.value("data-dir") or f"{name}.etcd")
         if not settings.is_set("data-dir"):
-            table["data-dir"] = _default_data_dir(str(settings.value("name")))
-        if not holds_log(str(table.get("wal-dir") or f"{table['data-dir']}/wal")):
+            data_dir = _default_data_dir(name)
+        has_data = holds_log(str(settings.value("wal-dir") or f"{data_dir}/wal"))
+        translation = translate(settings, has_data=has_data)
+        table = translation.table | {"data-dir": data_dir}
+        if not has_data:
             check_initial_cluster(settings)
         # etcd has no such flag.
         table["encryption-key-file"] = environment.get(KEY_FILE_VARIABLE, "")

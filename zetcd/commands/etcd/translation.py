@@ -38,6 +38,15 @@ _ZERO_IS_DEFAULT: Final = (
 _ZERO_IS_A_MISTAKE: Final = ("max-request-bytes", "max-txn-ops", "self-signed-cert-validity")
 #: Flags that an empty text does not leave at their default.
 _EMPTY_IS_MEANT: Final = ("auth-token",)
+#: Flags that etcd uses only to found a cluster.
+_DISCOVERY: Final = (
+    "discovery",
+    "discovery-endpoints",
+    "discovery-proxy",
+    "discovery-srv",
+    "discovery-srv-name",
+    "discovery-token",
+)
 #: Where zetcd writes its log; systemd reads standard error.
 _OUTPUTS: Final = {"default": "stderr", "systemd/journal": "stderr"}
 #: Always said, because etcd's default is not zetcd's.
@@ -59,16 +68,19 @@ class Translation:
     warnings: tuple[str, ...]
 
 
-def translate(settings: Settings) -> Translation:
-    """Return the configuration of what was set.
+def translate(settings: Settings, *, has_data: bool = False) -> Translation:
+    """Return the configuration of what was set; a member that ``has_data`` knows the other members.
 
     Raises:
         LauncherError: something was asked for that would be dangerous to ignore.
     """
     values = settings.values()
-    _refuse(values)
+    needless = [name for name in _DISCOVERY if has_data and values.get(name)]
+    _refuse({name: value for name, value in values.items() if name not in needless})
     name = str(settings.value("name"))
-    changed: list[str] = []
+    changed = [
+        f"--{each} is ignored: this member has data, and knows the others" for each in needless
+    ]
     table: Table = {
         "data-dir": f"{name}.etcd",
         **{each: list(urls_of(settings, each)) for each in _ALWAYS},

@@ -111,3 +111,20 @@ def test_unknown_keys_are_warned_of() -> None:
 def test_what_a_file_may_not_say(text: str, why: str) -> None:
     with pytest.raises(LauncherError, match=why):
         read(text)
+
+
+@pytest.mark.parametrize(
+    ("key", "text", "value"),
+    [
+        ("name", "12:30", "12:30"),
+        ("name", "=", "="),
+        ("name", "!secret n1", "n1"),
+        ("name", "n", "n"),
+        ("pre-vote", "n", False),
+        ("pre-vote", "Y", True),
+        ("snapshot-count", "0o17", 15),
+        ("snapshot-count", "1.5e4", 15_000),
+    ],
+)
+def test_scalars_that_go_and_pyyaml_read_differently(key, text, value):
+    assert read(f"{key}: {text}").given == {key: value}

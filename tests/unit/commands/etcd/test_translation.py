@@ -11,6 +11,7 @@ from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.translation import translate
 from zetcd.commands.etcd.values import default_of
 from zetcd.config import Config, TransportSecurity, config_from_table
+from zetcd.config.remarks import remarks
 
 
 def settings_of(*arguments: str) -> Settings:
@@ -230,3 +231,20 @@ def test_a_flag_and_its_deprecated_name_exclude_each_other() -> None:
 def test_names_of_certificates_come_from_a_file_only() -> None:
     settings = read_config_file("f", "client-transport-security: {allowed-cn: [a]}")
     assert translate(settings).table["client-transport-security"] == {"allowed-cn": ["a"]}
+
+
+def test_a_member_with_data_ignores_discovery_with_a_warning() -> None:
+    (warning,) = translate(settings_of("--discovery-srv=example.invalid"), has_data=True).warnings
+    assert warning.startswith("--discovery-srv is ignored")
+
+
+def test_an_obsolete_cipher_suite_is_ignored_with_a_warning() -> None:
+    old, usable = "TLS_RSA_WITH_3DES_EDE_CBC_SHA", "TLS_RSA_WITH_AES_128_GCM_SHA256"
+
+    def said(names: str) -> list[str]:
+        found = remarks(config_of(f"--cipher-suites={names}"))
+        return [str(each) for each in found if each.key == "cipher-suites"]
+
+    (warning,) = said(f"{old},{usable}")
+    assert old in warning
+    assert "the default ones are offered" in said(old)[-1]
