@@ -17,6 +17,7 @@ from typing import Final
 import structlog
 
 from zetcd.actors.actor import SUPERVISOR, Actor
+from zetcd.actors.defect_log import logged_defects
 from zetcd.actors.event_loop import run_on_event_loop
 from zetcd.actors.run import ActorSetting
 from zetcd.config import Config
@@ -106,4 +107,4 @@ def _on_loop_failure(_loop: asyncio.AbstractEventLoop, context: dict[str, object
 
 def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     """Read the certificates and bind the peer port."""
-    return PeerTlsActor(setting, PeerRelay(setting.config)), ()
+    return PeerTlsActor(setting, PeerRelay(setting.config, logged_defects())), ()

@@ -24,6 +24,7 @@ from zetcd.messages.cluster import (
 from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.lease import LeaseRevokeResponse, LeaseTimeToLiveResponse
 from zetcd.messages.limits import LimitListResponse
+from zetcd.messages.request_text import printable
 
 
 class Origin(NamedTuple):
@@ -195,7 +196,7 @@ def limit_rows(response: LimitListResponse) -> list[tuple[str, ...]]:
         prefix = limit.prefix.decode("utf-8", "backslashreplace")
         rows.append(
             (
-                f"user {limit.user}" if limit.user else f"prefix {prefix}",
+                printable(f"user {limit.user}" if limit.user else f"prefix {prefix}"),
                 str(limit.requests or ""),
                 str(limit.watches or ""),
                 f"{use.leases} of {limit.leases}" if limit.leases else "",
@@ -270,9 +271,9 @@ def _member_row(member: Member) -> tuple[str, ...]:
     return (
         f"{member.id:x}",
         "started" if member.name else "unstarted",
-        member.name,
-        ",".join(member.peer_urls),
-        ",".join(member.client_urls),
+        printable(member.name),
+        printable(",".join(member.peer_urls)),
+        printable(",".join(member.client_urls)),
         lower(member.is_learner),
     )
 

@@ -56,6 +56,7 @@ from zetcd.messages.lease import (
     LeaseLeasesResponse,
 )
 from zetcd.messages.limits import LimitListResponse
+from zetcd.messages.request_text import printable
 from zetcd.messages.watch import WatchResponse
 
 
@@ -206,12 +207,17 @@ def _auth_status(response: AuthStatusResponse, _is_hex: bool) -> list[bytes]:
     ]
 
 
+def _names(*lines: str) -> list[bytes]:
+    """Return lines with names of users and roles; ``--write-out json`` has them unescaped."""
+    return [printable(each).encode() for each in lines]
+
+
 def _user(user: UserRoles, _is_hex: bool) -> list[bytes]:
-    return [f"User: {user.name}".encode(), " ".join(("Roles:", *user.response.roles)).encode()]
+    return _names(f"User: {user.name}", " ".join(("Roles:", *user.response.roles)))
 
 
 def _role(role: RolePermissions, _is_hex: bool) -> list[bytes]:
-    lines = [f"Role {role.name}".encode()]
+    lines = _names(f"Role {role.name}")
     for title, kind in ((b"KV Read:", PermissionType.READ), (b"KV Write:", PermissionType.WRITE)):
         lines.append(title)
         lines += [
@@ -268,12 +274,12 @@ _WRITERS: Final = cast(
         PutTTLResponse: _put,
         RangeResponse: _range,
         Revoked: _revoked,
-        RoleListResponse: lambda response, _is_hex: [each.encode() for each in response.roles],
+        RoleListResponse: lambda response, _is_hex: _names(*response.roles),
         RolePermissions: _role,
         StatusList: _statuses,
         TimeToLive: _time_to_live,
         TxnResponse: _txn,
-        UserListResponse: lambda response, _is_hex: [each.encode() for each in response.users],
+        UserListResponse: lambda response, _is_hex: _names(*response.users),
         UserRoles: _user,
         WatchResponse: _watch,
     },

@@ -13,7 +13,7 @@ _MENDS: Final = {
 }
 
 
-def mend_of(error: OSError | ValueError, otherwise: str = "mend it, or name another file") -> str:
+def mend_of(error: OSError | ValueError, otherwise: str = "fix it, or name another file") -> str:
     """Return what to do, or ``otherwise`` if the error says nothing that helps."""
     number = error.errno if isinstance(error, OSError) else None
     if number == errno.EACCES:

@@ -1,4 +1,4 @@
-"""Responsible for showing a request in a log, as etcd shows it: keys, and never the value of one.
+"""Shows a request in a log, as etcd shows it: keys, and never the value of one.
 
     >>> from zetcd.messages.kv import PutRequest
     >>> request_text(PutRequest(b"a", b"secret", lease=7))
@@ -89,6 +89,8 @@ def _field(name: str, value: object) -> Iterator[str]:
         yield ">"
     elif isinstance(value, bytes):
         yield f"value_size:{len(value)}" if name == "value" else f'{name}:"{escaped(value)}"'
+    elif isinstance(value, str):
+        yield f"{name}:{printable(value[:_TEXT_MAX])}"
     elif isinstance(value, IntEnum):
         yield f"{name}:{value.name}"
     else:
@@ -97,13 +99,24 @@ def _field(name: str, value: object) -> Iterator[str]:
 
 def _inner(value: object) -> Iterator[str]:
     if not isinstance(value, Message):
-        yield str(value)
+        yield printable(str(value)[:_TEXT_MAX])
     elif type(value).__name__.endswith("Request"):
         yield f"request_{operation_name(value)}:<"
         yield from _fields(value)
         yield ">"
     else:
         yield from _fields(value)
+
+
+def printable(text: str) -> str:
+    r"""Return text in which no character controls a terminal or begins a line.
+
+    >>> print(printable("ä\x1b[2J"))
+    ä\x1b[2J
+    """
+    if text.isprintable():
+        return text
+    return "".join([each if each.isprintable() else ascii(each)[1:-1] for each in text])
 
 
 def escaped(octets: bytes) -> str:

@@ -35,7 +35,7 @@ _ANSWERS_PER_TURN_MAX: Final = 64
 _LOOK_SECONDS: Final = 1.0
 _VERSION: Final = b"1.0"
 _REASONS: Final = {
-    int(zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH): "it speaks clear text",
+    int(zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH): "it does not encrypt",
     int(zmq.PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC): "it expects another key of this member",
 }
 _REFUSED: Final = "a client was refused"
@@ -107,7 +107,7 @@ def _naming(setting: str) -> Iterator[None]:
 
 
 def native_keys(config: Config) -> NativeKeys | None:
-    """Return the keys of the native port; None: it speaks clear text, or there is none.
+    """Return the keys of the native port; None: it does not encrypt, or there is none.
 
     Raises:
         ConfigError: a file cannot be used.

@@ -1,4 +1,4 @@
-"""Responsible for the one structured log of a process; the only place where logging is set up.
+"""The one structured log of a process; the only place where logging is set up.
 
 Each line is one event with ``node``, ``actor`` and ``term``, as JSON or as text for people. A line
 is written with a single system call, so that lines of several actors on one stderr stay whole.
@@ -22,6 +22,7 @@ import structlog
 from structlog.typing import EventDict, FilteringBoundLogger, Processor, WrappedLogger
 
 from zetcd.config import Config
+from zetcd.messages.request_text import printable
 from zetcd.scalars import Term
 from zetcd.telemetry import zap as telemetry_zap
 from zetcd.telemetry.etcd_lines import Line
@@ -32,6 +33,8 @@ _LEVELS: Final = {
     "warn": logging.WARNING,
     "error": logging.ERROR,
 }
+#: Fields of several lines, which the program itself has made.
+_TRACEBACKS: Final = ("exception", "traceback")
 #: Outputs that are not files.
 _STREAMS: Final = ("stderr", "default", "stdout")
 #: Permission of a log file: it names keys and addresses.
@@ -239,7 +242,15 @@ def _processors(log_format: str, *, is_terminal: bool) -> list[Processor]:
     renderer = structlog.dev.ConsoleRenderer(
         colors=is_terminal, timestamp_key="ts", exception_formatter=structlog.dev.plain_traceback
     )
-    return [*shared, renderer]
+    return [*shared, _escape_texts, renderer]
+
+
+def _escape_texts(_logger: WrappedLogger, _method: str, event: EventDict) -> EventDict:
+    """Keep what clients have sent from controlling the terminal; other values are shown by their repr."""
+    return {
+        key: printable(value) if isinstance(value, str) and key not in _TRACEBACKS else value
+        for key, value in event.items()
+    }
 
 
 def _zap_processors(log_format: str) -> list[Processor]:

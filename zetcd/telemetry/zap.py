@@ -16,6 +16,7 @@ from structlog.processors import CallsiteParameter, CallsiteParameterAdder
 from structlog.typing import EventDict, Processor, WrappedLogger
 
 from zetcd.errors import MemberRemoved
+from zetcd.messages.request_text import printable
 
 #: Keys that have a place of their own in a line.
 _PLACED: Final = ("ts", "level", "event", "pathname", "lineno", "node")
@@ -36,14 +37,20 @@ def call_site() -> Processor:
 def render_json(_logger: WrappedLogger, _method: str, event: EventDict) -> str:
     """Return one line of JSON, keys in zap's order."""
     head, fields = _parts(event)
-    return json.dumps({**head, **fields}, default=str, ensure_ascii=False, separators=(",", ":"))
+    return _json({**head, **fields}, (",", ":"))
+
+
+def _json(fields: EventDict, separators: tuple[str, str]) -> str:
+    """Return JSON in UTF-8, as zap does; escaped if a character could control a terminal."""
+    text = json.dumps(fields, default=str, ensure_ascii=False, separators=separators)
+    return text if text.isprintable() else json.dumps(fields, default=str, separators=separators)
 
 
 def render_console(_logger: WrappedLogger, _method: str, event: EventDict) -> str:
     """Return one line for people, with tabs, as zap's console encoder."""
     head, fields = _parts(event)
-    line = "\t".join((head["ts"], head["level"], head["caller"], head["msg"]))
-    return f"{line}\t{json.dumps(fields, default=str, ensure_ascii=False)}" if fields else line
+    line = "\t".join((head["ts"], head["level"], head["caller"], printable(head["msg"])))
+    return f"{line}\t{_json(fields, (', ', ': '))}" if fields else line
 
 
 def _parts(event: EventDict) -> tuple[dict[str, str], EventDict]:

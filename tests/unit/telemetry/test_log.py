@@ -153,3 +153,14 @@ def test_a_logger_of_an_earlier_set_up_never_writes_into_somebody_elses_file(pat
     telemetry.configure_process(outputs=(str(path),))
     log.info("second")
     assert [line["event"] for line in lines_of(path)] == ["first", "second"]
+
+
+@pytest.mark.parametrize("logger", ["native", "zap"])
+@pytest.mark.parametrize("log_format", ["json", "console"])
+def test_no_text_of_a_client_controls_a_terminal_or_begins_a_line(path, logger, log_format):
+    hostile = "al\x1b[2J\x9b2J\x7f\u202e\nnext"
+    telemetry.configure_process(outputs=(str(path),), logger=logger, log_format=log_format)
+    telemetry.get_logger().info(hostile, by=hostile, names=[hostile])
+    line = path.read_text().removesuffix("\n")
+    assert line.replace("\t", "").isprintable()
+    assert line.count("next") == 3

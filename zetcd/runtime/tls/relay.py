@@ -27,6 +27,7 @@ from typing import Final, cast
 from zetcd.config import Config
 from zetcd.config.tree import PeerTunnel
 from zetcd.config.urls import is_secure
+from zetcd.defects import Defects
 from zetcd.messages.node import Figure
 from zetcd.name_lookup import socket_address
 from zetcd.runtime.client_listeners import bind_listeners, shown_address
@@ -109,8 +110,8 @@ def _read_credentials(config: Config) -> _Credentials:
 class PeerRelay:
     """All connections with TLS between this member and others."""
 
-    def __init__(self, config: Config) -> None:
-        """Read the certificates and bind the peer port.
+    def __init__(self, config: Config, defects: Defects | None = None) -> None:
+        """Read the certificates and bind the peer port; ``defects`` gets the unexpected errors of connections.
 
         Raises:
             OSError: a certificate cannot be used.
@@ -118,6 +119,7 @@ class PeerRelay:
         """
         assert config.peer_tunnel is not None
         self._config = config
+        self._defects = defects or Defects()
         self._security = config.peer_transport_security
         self._tunnel: PeerTunnel = config.peer_tunnel
         self._files = WatchedFiles(files_of(self._security))
@@ -153,7 +155,7 @@ class PeerRelay:
         return self._credentials.expiry
 
     async def serve(self) -> None:
-        """Carry until cancelled; a defect anywhere here is raised."""
+        """Carry until cancelled; a defect outside of a connection is raised."""
         for listener in self._listeners:
             listener.socket.listen(_BACKLOG)
         async with asyncio.TaskGroup() as group:
@@ -199,8 +201,20 @@ class PeerRelay:
                 self._complain("cannot accept connections of peers", error)
                 await asyncio.sleep(_ACCEPT_PAUSE_SECONDS)
                 continue
-            carry = self._carry_in(accepted) if is_inbound else self._carry_out(accepted)
+            carry = self._carry(accepted, is_inbound=is_inbound)
             group.create_task(carry).add_done_callback(partial(carried, accepted=accepted))
+
+    async def _carry(self, accepted: socket.socket, *, is_inbound: bool) -> None:
+        """Check and join one connection; an unexpected error ends only that one."""
+        end = PipedEnd()
+        try:
+            await (self._carry_in if is_inbound else self._carry_out)(accepted, end)
+        except Exception as error:  # noqa: BLE001 - see zetcd.defects
+            self._defects.contain("a peer connection", error)
+            if end in self._ends:
+                end.transport.abort()
+            else:
+                accepted.close()
 
     def _complain(self, event: str, error: BaseException | str, **figures: str) -> None:
         """Log a trouble, unless the same has been said just now."""
@@ -221,7 +235,7 @@ class PeerRelay:
 
     # --- from other members -----------------------------------------------------------------------
 
-    async def _carry_in(self, accepted: socket.socket) -> None:
+    async def _carry_in(self, accepted: socket.socket, end: PipedEnd) -> None:
         try:
             peer = accepted.getpeername()
             _keep_alive(accepted)
@@ -229,7 +243,6 @@ class PeerRelay:
             # It is gone already.
             accepted.close()
             return
-        end = PipedEnd()
         try:
             channel = await self._welcome(accepted, end, _plain(peer[0]))
         except (_Refused, OSError, ValueError) as error:
@@ -288,8 +301,7 @@ class PeerRelay:
 
     # --- to other members -------------------------------------------------------------------------
 
-    async def _carry_out(self, accepted: socket.socket) -> None:
-        near = PipedEnd()
+    async def _carry_out(self, accepted: socket.socket, near: PipedEnd) -> None:
         try:
             await asyncio.get_running_loop().connect_accepted_socket(lambda: near, accepted)
         except OSError:
