@@ -269,6 +269,7 @@ class ApplyActor(Actor):
         self._long = LongEntry(applier, EntryMark(config.runtime_dir), keys)
         #: Messages that came during a pause and must wait for the end of its transaction.
         self._deferred: list[tuple[Address, Message]] = []
+        self._defers_raft = False
         self._alarm_log = AlarmLog(config, backend, applier.alarms.listed())
         backend.observe_commits(self._figures.commit_seconds.observe)
         self._size = backend.size()
@@ -336,8 +337,8 @@ class ApplyActor(Actor):
             return
         if self._entries and not self._maintenance.holds_writers_back:
             now = self._apply(now)
-            if self.is_draining:
-                # Told to stop during the transaction.
+            if self.is_draining or self.exit_code is not ExitCode.OK:
+                # A message that came during the transaction has ended the actor.
                 return
         if self._waits:
             self._answer_waits()
@@ -419,7 +420,9 @@ class ApplyActor(Actor):
         try:
             self._execute(now)
         except Interrupted:
+            # The applier is ahead of the store now, and must execute nothing more.
             self._entries.clear()
+            self._deferred = [each for each in self._deferred if type(each[1]) is Shutdown]
         except Exception as error:
             self._long.failed(error)
             raise
@@ -431,7 +434,7 @@ class ApplyActor(Actor):
             now = self.clock.now()
         self._long.ended()
         if self._deferred:
-            deferred, self._deferred = self._deferred, []
+            deferred, self._deferred, self._defers_raft = self._deferred, [], False
             for sender, message in deferred:
                 self.dispatch(sender, message, now)
         return now
@@ -458,12 +461,14 @@ class ApplyActor(Actor):
         return now
 
     def _take_in_pause(self, sender: Address, message: Message, now: float) -> None:
-        # What a new raft sends must not overtake its `Hello`.
-        if type(message) in _TAKEN_IN_PAUSE and not any(it[0] == RAFT for it in self._deferred):
+        if type(message) in _TAKEN_IN_PAUSE and not self._defers_raft:
             self.handle(sender, message, now)
         else:
             self._deferred.append((sender, message))
             self.is_draining = self.is_draining or type(message) is Shutdown
+            # Both change which entries follow, so nothing of raft may overtake them.
+            if sender == RAFT and type(message) in (Hello, SnapshotLoad):
+                self._defers_raft = True
 
     def _execute(self, now: float) -> None:
         """Execute a bounded number of entries as one transaction, then tell everybody."""
@@ -488,7 +493,7 @@ class ApplyActor(Actor):
         self._figures.applied(output.counts, seconds, is_slow=seconds > expected)
         if seconds > expected:
             say_slow_apply(wanted, output, seconds, expected)
-        self._maintenance.did_batch(output.counts)
+        self._maintenance.did_batch(output.counts, size)
         if self._is_watched and (output.counts.events or output.compactions):
             self._send_events(output.revisions)
         for due in output.results:

@@ -108,14 +108,14 @@ class Maintenance:
         """A task is too far behind: `advance` must come before the next batch."""
         return self.compaction_pace.is_behind or self.copy_pace.is_behind
 
-    def did_batch(self, counts: ApplyCounts) -> None:
-        """Note the changes that writers have made."""
+    def did_batch(self, counts: ApplyCounts, size: int) -> None:
+        """Note the changes that writers have made with ``size`` bytes of entries."""
         changes = counts.events - max(0, counts.deletes - _DELETES_OWED_MAX)
         if self._applier.is_compacting:
-            self.compaction_pace.did_batch(changes)
+            self.compaction_pace.did_batch(changes, size)
         if self._backend.is_defragmenting:
             # Each change has a record and an entry in the index.
-            self.copy_pace.did_batch(2 * changes)
+            self.copy_pace.did_batch(2 * changes, size)
 
     def advance(self, now: float) -> None:
         """Do one slice of each task that is due."""

@@ -16,6 +16,8 @@ SLICE_SECONDS: Final = 0.001
 _MADE_UP_SECONDS: Final = 0.02
 #: Things by which a task may be behind the writers before they wait for it: some tens of milliseconds of work.
 OWED_MAX: Final = 4_096
+#: Fewer, if they are so large that writers would be ahead by more than this.
+_OWED_BYTES_MAX: Final = 4 * 1024 * 1024
 
 
 class Pace:
@@ -35,20 +37,26 @@ class Pace:
         self.due = 0.0
         #: Things that the task must handle to get ahead of the writers.
         self._owed = 0
+        self._owed_max = OWED_MAX
         self._rest_until = float("inf")
 
-    def did_batch(self, things: int) -> None:
-        """Note that writers have added so many things while the task runs. It handles twice as many, and so ends."""
+    def did_batch(self, things: int, size: int = 0) -> None:
+        """Note that writers have added so many things while the task runs. It handles twice as many, and so ends.
+
+        They have ``size`` bytes together.
+        """
         self._owed += 2 * things
+        if things:
+            self._owed_max = min(OWED_MAX, 2 * things * _OWED_BYTES_MAX // max(size, 1))
 
     @property
     def is_behind(self) -> bool:
         """The writers are too far ahead, and must wait."""
-        return self._owed > OWED_MAX
+        return self._owed > self._owed_max
 
     def wake_at(self) -> float:
         """Return when the next slice is done: at once while writers wait for it."""
-        return 0.0 if self._owed > OWED_MAX else self.due
+        return 0.0 if self.is_behind else self.due
 
     def hurry_from(self, time: float) -> None:
         """Note that a client waits: from ``time`` on the task does not rest."""

@@ -60,7 +60,9 @@ def test_a_new_raft_is_told_where_the_store_stands_after_it(deleting):
     assert [it.applied_index for it in states] == [2]
 
 
-def test_a_stop_discards_it_whole(deleting):
+def test_a_stop_discards_it_whole_and_executes_nothing_more(deleting):
+    raft = MemoryMailbox(deleting.post, RAFT, 2)
+    deleting.post.deliver(raft, APPLY, 2, StorageApply((LogEntry(EntryType.NORMAL, 1, 2, b""),), 2))
     deleting.supervisor.send(APPLY, Shutdown())
     deleting.actor.act(10.0)
     assert not deleting.actor.is_running

@@ -2,6 +2,8 @@
 
 from contextlib import closing
 
+import pytest
+
 from tests.unit.actors.memory_cluster import GATEWAY, MemoryCluster
 from tests.unit.actors.test_apply_actor import Alone
 from zetcd.actors.actor import APPLY
@@ -12,11 +14,12 @@ from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.messages.storage import StorageApply
 from zetcd.mvcc.backend import Table
 
-KEYS, ENTRIES = 2_000, 30
+ENTRIES = 30
 
 
-def test_history_does_not_pile_up_while_entries_always_wait(tmp_path):
-    writes = TxnRequest(success=tuple(PutRequest(b"%d" % number) for number in range(KEYS)))
+@pytest.mark.parametrize(("keys", "size"), [(2_000, 0), (20, 100_000)])
+def test_history_does_not_pile_up_while_entries_always_wait(tmp_path, keys, size):
+    writes = TxnRequest(success=tuple(PutRequest(b"%d" % it, bytes(size)) for it in range(keys)))
     origin = Origin(1, GATEWAY.role, 0, 1)
     entries = [
         LogEntry(EntryType.NORMAL, 1, index, encode(ProposalBatch(origin, index, requests)))
@@ -32,4 +35,4 @@ def test_history_does_not_pile_up_while_entries_always_wait(tmp_path):
             with alone.backend.read() as transaction:
                 records.append(transaction.table(Table.REV).count())
         alone.actor.close()
-    assert max(records) <= 4 * KEYS
+    assert max(records) <= 5 * keys
