@@ -10,7 +10,7 @@ from structlog.testing import capture_logs
 from zetcd.actors.apply.auth_log import _WORDS, say_auth_changes
 from zetcd.apply.output import AuthChanging
 from zetcd.messages.auth import AuthChange, AuthEnableRequest, UserAddRequest
-from zetcd.messages.limits import ExtendedLimitSetRequest, LimitSetRequest
+from zetcd.messages.limits import BudgetLimitSetRequest, ExtendedLimitSetRequest, LimitSetRequest
 
 
 def test_who_did_what() -> None:
@@ -27,4 +27,9 @@ def test_who_did_what() -> None:
 
 
 def test_every_change_has_its_words() -> None:
-    assert set(_WORDS) == {*get_args(AuthChange), LimitSetRequest, ExtendedLimitSetRequest}
+    assert set(_WORDS) == {
+        *get_args(AuthChange),
+        LimitSetRequest,
+        ExtendedLimitSetRequest,
+        BudgetLimitSetRequest,
+    }
