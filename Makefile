@@ -14,6 +14,7 @@ NODES  ?= 3
 BASE_PORT ?=
 SEED   ?=
 COUNT  ?=
+STEPS  ?=
 ROW    ?=
 ROUNDS ?=
 UPGRADE ?=
@@ -140,6 +141,10 @@ mutants: $(VENV)/.dev-stamp ## plant known bugs in copies of the code: simulator
 robustness: $(VENV)/.dev-stamp ## inject faults into real clusters and check every promise (ROW=3 ROUNDS=5 MATCH=text JSON=1 KEEP=1)
 	@exec $(BIN)/python -m tests.robustness $(if $(ROW),--row $(ROW)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 	  $(if $(SEED),--seed $(SEED)) $(if $(MATCH),--match "$(MATCH)") $(if $(JSON),--json) $(if $(KEEP),--keep)
+
+.PHONY: life
+life: $(VENV)/.dev-stamp ## run real clusters through random tasks and accidents (SEED=n replays one, COUNT=n from there, STEPS=20)
+	@exec $(BIN)/python -m tests.life --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,20)) $(if $(STEPS),--steps $(STEPS))
 
 .PHONY: protocol
 protocol: $(VENV)/.dev-stamp ## play the protocol's dialogues to every client, or to one (DRIVER="node driver.js" MATCH=watch CLUSTER=1)

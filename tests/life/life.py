@@ -1,0 +1,97 @@
+"""One life of a cluster: it is founded, steps are drawn from a seed, and every promise is checked after each."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from random import Random
+from typing import Final
+
+from tests.life import checks
+from tests.life.record import PREFIX, Writers
+from tests.life.steps import STEPS
+from tests.life.world import PASSWORDS, World
+from zetcd.client import Client
+from zetcd.errors import UserEmpty
+from zetcd.messages.auth import PermissionType
+from zetcd.messages.limits import Limit, LimitSetRequest, LimitSetResponse
+
+STEP_COUNT: Final = 5
+#: Possible only after certain other steps, so they are preferred then.
+_RARE: Final = ("upgrade", "return_former")
+
+
+def live(
+    seed: int,
+    directory: Path,
+    tell: Callable[[str], None],
+    count: int = STEP_COUNT,
+    first: Sequence[str] = (),
+) -> None:
+    """Run a life of ``count`` steps, which begins with those named in ``first``; raises if a promise is broken."""
+    world = World(directory, Random(seed))
+    writers = Writers(world)
+    with contextlib.closing(world), contextlib.ExitStack() as stack:
+        _found(world)
+        writers.start()
+        stack.callback(writers.stop)
+        done: list[str] = []
+        for number in range(max(count, len(first))):
+            _check(world, writers)
+            done.append(first[number] if number < len(first) else _draw(world, done))
+            tell(done[-1])
+            STEPS[done[-1]].run(world, writers)
+        _check(world, writers)
+        tell("last checks")
+        checks.check_rules(world)
+        checks.check_archive(world, writers)
+        writers.stop()
+        world.stop_archiver()
+        assert [each.stop() for each in world.members] == [0] * len(world.members)
+        checks.check_disks(world)
+        tell(f"{len(writers.record.acknowledged)} writes")
+
+
+def _draw(world: World, done: list[str]) -> str:
+    possible = [name for name, step in STEPS.items() if step.is_possible(world)]
+    weights = [1 if name in done else 30 if name in _RARE else 6 for name in possible]
+    return world.rng.choices(possible, weights)[0]
+
+
+def _check(world: World, writers: Writers) -> None:
+    world.keep_archiving()
+    checks.check_verdict(world, writers)
+    checks.check_members(world, writers)
+
+
+def _found(world: World) -> None:
+    for member in world.members:
+        world.configure(member, world.members, "new")
+    world.start(*world.members)
+
+    def is_set_up() -> bool:
+        # Only the native protocol has limits. A log-in is demanded once the last request has been executed.
+        with contextlib.suppress(UserEmpty), Client(world.members[0].endpoint) as client:
+            _set_up(client)
+        return True
+
+    world.wait(is_set_up, "users and limits are made")
+
+
+def _set_up(client: Client) -> None:
+    """Make users and limits. What an attempt with an unknown outcome has done is not repeated."""
+    if "app" not in client.role_list().roles:
+        client.role_add("app")
+    client.role_grant_permission("app", PermissionType.READWRITE, PREFIX, b"app0")
+    for user, password in PASSWORDS.items():
+        if user not in client.user_list().users:
+            client.user_add(user, password)
+        client.user_grant_role(user, user)
+    client.put(checks.FULL + b"first", b"")
+    for limit in (
+        Limit("app", keys=100_000, write_rate=1 << 24),
+        Limit(prefix=checks.FULL, keys=1),
+    ):
+        client.call(LimitSetRequest(limit), LimitSetResponse)
+    client.auth_enable()

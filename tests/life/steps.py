@@ -1,0 +1,272 @@
+"""An operator's tasks, and accidents. Each begins and ends with all members running."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from tests.compatibility import released
+from tests.compatibility.record import RELEASES
+from tests.integration.cluster import Node
+from tests.life.checks import PREVIOUS_RELEASE, check_archive, check_members, check_verdict
+from tests.life.record import Writers
+from tests.life.world import Member, World, initial_cluster
+from tests.peer_security import member_certificate, replace_certificate
+from zetcd.client import Client
+from zetcd.errors import ExitCode
+
+# --- tasks ------------------------------------------------------------------------------------------
+
+
+def replace(world: World, writers: Writers) -> None:
+    member = world.rng.choice(world.members)
+    member.kill()
+    check_verdict(world, writers)
+    command = (world.up, "member", "replace", member.name)
+    world.wait(lambda: world.zetcdctl(*command, "--no-wait") is not None, "a learner is added")
+    member.wipe()
+    world.configure(member, world.members, "existing")
+    member.start()
+    world.zetcdctl(*command)
+
+
+def grow(world: World, _writers: Writers) -> None:
+    member = world.new_machine()
+
+    def add(client: Client) -> int:
+        return (
+            _id_of(client, member)
+            or client.member_add([member.peer_url], is_learner=True).member.id
+        )
+
+    def promote(client: Client) -> None:
+        if any(each.is_learner for each in client.member_list().members):
+            client.member_promote(added)
+
+    added = world.ask(add)
+    world.configure(member, [*world.members, member], "existing")
+    world.start(member)
+    world.ask(promote)
+    world.members.append(member)
+
+
+def shrink(world: World, writers: Writers) -> None:
+    """Remove a member, which may be the leader or be down; then have three at least."""
+    member = world.rng.choice(world.members)
+    if world.rng.random() < 0.5:
+        member.kill()
+    world.members.remove(member)
+
+    def remove(client: Client) -> None:
+        if member_id := _id_of(client, member):
+            client.member_remove(member_id)
+
+    world.ask(remove)
+    if member.is_running:
+        assert member.wait_exit(member.processes()) == ExitCode.REMOVED
+    world.former.append(member)
+    check_verdict(world, writers)
+    _grow_to_three(world, writers)
+
+
+def restore_snapshot(world: World, writers: Writers) -> None:
+    file = world.directory / "saved.db"
+
+    def save(client: Client) -> None:
+        with file.open("wb") as written:
+            client.save_snapshot(written.write)
+
+    world.ask(save)
+    revision = int(world.run("zetcdutl", "snapshot", "status", file).split(", ")[1])
+    writers.wait_writes()
+    check_archive(world, writers)
+    _restore(world, writers, revision, "zetcdutl", "snapshot", "restore", file)
+
+
+def restore_archive(world: World, writers: Writers) -> None:
+    revision = check_archive(world, writers)
+    writers.wait_writes()
+    source = ("--from", world.archive, "--identity", world.archive_key, "--to-revision", revision)
+    _restore(world, writers, revision, "zetcd", "backup", "restore", *source)
+
+
+def _restore(world: World, writers: Writers, revision: int, *command: str | Path | int) -> None:
+    """Restore on the founders' machines with the same ids; other members keep their old data."""
+    with writers.stopped():
+        world.stop_archiver()
+        for member in world.members:
+            member.kill()
+        world.former = [each for each in world.former + world.members if each not in world.founders]
+        world.members = list(world.founders)
+        for member in world.members:
+            member.wipe()
+            world.configure(member, world.members, "new")
+            own = ["--name", member.name, "--initial-advertise-peer-urls", member.peer_url]
+            own += ["--initial-cluster", initial_cluster(world.members)]
+            own += ["--initial-cluster-token", "etcd-cluster"]
+            world.run(str(command[0]), *command[1:], "--data-dir", member.data_dir, *own)
+        world.start(*world.members)
+        assert _revision(world) == revision
+        writers.record.go_back(revision)
+
+
+def force(world: World, writers: Writers) -> None:
+    """Continue with one member, which was cut off before the last writes of the others."""
+    check_archive(world, writers)
+    survivor = world.rng.choice(world.members)
+    seen = _revision(world, survivor)
+    survivor.kill()
+    writers.wait_writes()
+    with writers.stopped():
+        world.stop_archiver()
+        for member in world.up:
+            member.kill()
+            world.former.append(member)
+        world.members = [survivor]
+        world.run("zetcdutl", "force-new-cluster", "--data-dir", survivor.data_dir)
+        world.start(survivor)
+        revision = _revision(world)
+        assert revision >= seen, f"{survivor.name} had revision {seen}, and has {revision}"
+        writers.record.go_back(revision)
+    _grow_to_three(world, writers)
+
+
+def rotate_keys(world: World, _writers: Writers) -> None:
+    """Renew the certificate, and change the key of the disks."""
+    replace_certificate(world.certificate, member_certificate(world.authority, "renewed"))
+    world.add_disk_key()
+    for member in world.rng.sample(world.members, len(world.members)):
+        world.restart(member)
+
+
+def roll_back(world: World, writers: Writers) -> None:
+    """Put the previous release on some members, or on all."""
+    sources = world.directory / PREVIOUS_RELEASE
+    sources.mkdir(exist_ok=True)
+    environment = released.unpack(sources, RELEASES[PREVIOUS_RELEASE])
+    for member in world.rng.sample(world.members, world.rng.randint(1, len(world.members))):
+        member.environment = environment
+        world.restart(member)
+        writers.wait_writes(1)
+
+
+def upgrade(world: World, writers: Writers) -> None:
+    for member in world.members:
+        if member.is_rolled_back:
+            member.environment = {}
+            world.restart(member)
+            writers.wait_writes(1)
+
+
+# --- accidents --------------------------------------------------------------------------------------
+
+
+def lose_disk(world: World, _writers: Writers) -> None:
+    """The member starts again with the settings that it had, however old they are."""
+    member = world.rng.choice(world.members)
+    member.kill()
+    member.wipe()
+    world.start(member)
+
+
+def return_former(world: World, writers: Writers) -> None:
+    """A former member starts with its old data, and is there while the leader is lost."""
+    former = world.rng.choice(world.former)
+    former.start()
+    world.wait(lambda: _has_spoken(former), f"{former.name} runs")
+    leader = _leader(world)
+    leader.kill()
+    writers.wait_writes()
+    world.start(leader)
+    check_members(world, writers)
+    former.kill()
+
+
+def pause(world: World, writers: Writers) -> None:
+    member = _leader(world) if world.rng.random() < 0.5 else world.rng.choice(world.members)
+    member.set_paused(is_paused=True)
+    check_verdict(world, writers)
+    member.set_paused(is_paused=False)
+
+
+def kill(world: World, writers: Writers) -> None:
+    """Kill one member, a majority, or all."""
+    victims = world.rng.sample(world.members, world.rng.randint(1, len(world.members)))
+    for member in victims:
+        member.kill()
+    check_verdict(world, writers)
+    world.start(*victims)
+
+
+def kill_actor(world: World, _writers: Writers) -> None:
+    member = world.rng.choice(world.members)
+    actor = world.rng.choice(("raft-0", "wal-0", "apply-0", "peer-tls-0", "snapshot-0"))
+    member.wait_actor_back(actor, member.kill_actor(actor))
+
+
+# --- parts of steps ---------------------------------------------------------------------------------
+
+
+def _grow_to_three(world: World, writers: Writers) -> None:
+    while len(world.members) < 3:
+        grow(world, writers)
+
+
+def _id_of(client: Client, member: Node) -> int:
+    listed = client.member_list().members
+    return next((each.id for each in listed if member.peer_url in each.peer_urls), 0)
+
+
+def _revision(world: World, member: Member | None = None) -> int:
+    return world.ask(lambda client: client.get(b"any").header.revision, member)
+
+
+def _leader(world: World) -> Member:
+    def leaders() -> list[Member]:
+        return [
+            each for each in world.up if dict(each.actor("raft-0").facts).get("role") == "leader"
+        ]
+
+    found: list[Member] = []
+    world.wait(lambda: found.extend(leaders()) or bool(found), "a member leads")
+    return found[0]
+
+
+def _has_spoken(former: Member) -> bool:
+    """Return whether its raft runs, or it has been told to stop."""
+    assert former.process is not None
+    return former.process.poll() is not None or "term" in dict(former.actor("raft-0").facts)
+
+
+class Step(NamedTuple):
+    """One thing that may happen."""
+
+    run: Callable[[World, Writers], None]
+    is_possible: Callable[[World], bool] = lambda _world: True
+
+
+def _is_upgraded(world: World) -> bool:
+    """The manual forbids changes of the members in a mixed cluster, and old releases cannot tell histories apart."""
+    return not world.is_mixed
+
+
+STEPS: Final = {
+    "replace": Step(replace, _is_upgraded),
+    "grow": Step(grow, lambda world: _is_upgraded(world) and len(world.members) < 5),
+    "shrink": Step(shrink, _is_upgraded),
+    "restore_snapshot": Step(restore_snapshot, _is_upgraded),
+    "restore_archive": Step(restore_archive, _is_upgraded),
+    "force": Step(force, _is_upgraded),
+    "rotate_keys": Step(rotate_keys),
+    "roll_back": Step(
+        roll_back,
+        lambda world: _is_upgraded(world) and released.is_in_history(RELEASES[PREVIOUS_RELEASE]),
+    ),
+    "upgrade": Step(upgrade, lambda world: world.is_mixed),
+    "lose_disk": Step(lose_disk, _is_upgraded),
+    "return_former": Step(return_former, lambda world: _is_upgraded(world) and bool(world.former)),
+    "pause": Step(pause),
+    "kill": Step(kill),
+    "kill_actor": Step(kill_actor),
+}

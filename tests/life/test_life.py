@@ -1,0 +1,29 @@
+"""Two lives of a cluster, and proof that the record notices what it is for. `make life` runs more."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.life.life import live
+from tests.life.record import Record, value_of
+
+
+@pytest.mark.integration
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("number", [1, 2])
+def test_a_life_keeps_every_promise(number: int, tmp_path: Path) -> None:
+    live(number, tmp_path, print)
+
+
+def test_the_record_notices_lost_moved_and_undone_writes() -> None:
+    record = Record()
+    record.acknowledged, record.unknown = {b"a": 2, b"b": 3}, {b"c"}
+    a, b, c = ({key: (value_of(key), at)} for key, at in ((b"a", 2), (b"b", 3), (b"c", 4)))
+    assert not record.lost_in(a | b, 3)
+    assert not record.strangers_in(a | b | c)
+    assert record.lost_in(a, 3) == ["b'b' of revision 3 is lost"]
+    assert record.lost_in(a | {b"b": (value_of(b"b"), 4)}, 3) == ["b'b' of revision 3 is at 4"]
+    record.go_back(2)
+    assert record.strangers_in(a | b) == ["b'b' is of another history"]

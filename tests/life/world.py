@@ -1,0 +1,260 @@
+"""The machines of one cluster's life: members with TLS, users and encrypted disks, and the archiver."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+from random import Random
+from typing import Final, TypeVar
+
+import psutil
+
+from tests.certificates import Authority
+from tests.integration.cluster import Node, wait_until
+from tests.peer_security import member_certificate, peer_security
+from tests.ports import free_ports
+from zetcd.client import Client, ClientOptions
+from zetcd.client.web import TlsOptions
+from zetcd.errors import ZetcdError
+from zetcd.runtime.files.runtime_directory import remove_runtime_dir
+
+PASSWORDS: Final = {"root": "password of root", "app": "password of app"}
+#: Only a life that is stuck waits this long.
+PATIENCE_SECONDS: Final = 120.0
+#: Small, so that a short life has checkpoints, released segments and snapshots between members.
+_SETTINGS: Final = """
+bcrypt-cost = 4
+max-request-bytes = 131072
+snapshot-count = 100
+snapshot-catchup-entries = 20
+[wal]
+segment-bytes = 262144
+batch-bytes-max = 262144
+[gateway]
+batch-bytes-max = 65536
+[raft]
+append-bytes-max = 65536
+[snapshot]
+log-bytes-min = 0
+"""
+
+Result = TypeVar("Result")
+
+
+class Member(Node):
+    """One machine, with the version of zetcd that is installed on it."""
+
+    def __init__(self, name: str, directory: Path) -> None:
+        super().__init__(name, directory / name, free_ports(3))
+        self.peer_scheme = "https"
+        self.client_url = f"https://127.0.0.1:{self.client_port}"
+        self.is_paused = False
+
+    @property
+    def is_up(self) -> bool:
+        return self.is_running and not self.is_paused
+
+    @property
+    def is_rolled_back(self) -> bool:
+        return bool(self.environment)
+
+    def set_paused(self, *, is_paused: bool) -> None:
+        for process in self.processes():
+            with contextlib.suppress(psutil.NoSuchProcess):
+                process.send_signal(signal.SIGSTOP if is_paused else signal.SIGCONT)
+        self.is_paused = is_paused
+
+    def wipe(self) -> None:
+        shutil.rmtree(self.data_dir, ignore_errors=True)
+
+
+class World:
+    """Everything that runs, and what is true of it."""
+
+    def __init__(self, directory: Path, rng: Random) -> None:
+        self.directory = directory
+        self.rng = rng
+        self.authority = Authority(directory / "certificates")
+        self.certificate = member_certificate(self.authority)
+        self.disk_keys = directory / "disk.keys"
+        self.disk_keys.touch(mode=0o600)
+        self.add_disk_key()
+        self.archive, self.archive_key = directory / "archive", directory / "archive.key"
+        self.archive.mkdir()
+        self._recipient = self.run("zetcd", "backup", "key", self.archive_key).strip()
+        self._archiver: subprocess.Popen[bytes] | None = None
+        self.archiving: Member | None = None
+        self._machines: list[Member] = []
+        #: A restore uses their URLs again, and so gets the same cluster id.
+        self.founders = tuple(self.new_machine() for _ in range(3))
+        #: The voters.
+        self.members = list(self.founders)
+        #: Stopped machines with data that must never count again: removed, or of an earlier history.
+        self.former: list[Member] = []
+
+    def close(self) -> None:
+        """End every process."""
+        if self._archiver is not None:
+            self._archiver.kill()
+            self._archiver.wait()
+        for machine in self._machines:
+            if machine.is_running:
+                machine.kill()
+            with contextlib.suppress(ZetcdError, OSError):
+                remove_runtime_dir(Path(machine.config.runtime_dir))
+
+    # --- machines ---------------------------------------------------------------------------------
+
+    def new_machine(self) -> Member:
+        self._machines.append(Member(f"node{len(self._machines)}", self.directory))
+        return self._machines[-1]
+
+    def configure(self, member: Member, cluster: Sequence[Member], state: str) -> None:
+        """Write settings that every release with encrypted disks knows."""
+        member.directory.mkdir(exist_ok=True)
+        member.config_path.write_text(f"""
+name = "{member.name}"
+data-dir = "{member.data_dir}"
+listen-peer-urls = ["{member.peer_url}"]
+listen-native-client-urls = ["{member.endpoint}"]
+listen-client-urls = ["{member.client_url}"]
+initial-cluster = "{initial_cluster(cluster)}"
+initial-cluster-state = "{state}"
+encryption-key-file = "{self.disk_keys}"
+{_SETTINGS}
+[client-transport-security]
+cert-file = "{self.certificate.certificate}"
+key-file = "{self.certificate.key}"
+{peer_security(self.authority, self.certificate)}
+""")
+
+    def add_disk_key(self) -> None:
+        key = base64.b64encode(self.rng.randbytes(32)).decode()
+        self.disk_keys.write_text(f"{key}\n{self.disk_keys.read_text()}")
+
+    def start(self, *members: Member) -> None:
+        """Start ``members``, and return when each is ready."""
+        for member in members:
+            member.start()
+        for member in members:
+            self.wait(lambda member=member: _is_ready(member), f"{member.name} is ready")
+
+    def restart(self, member: Member) -> None:
+        assert member.stop() == 0, f"{member.name} did not stop cleanly"
+        self.start(member)
+
+    @property
+    def up(self) -> list[Member]:
+        return [each for each in self.members if each.is_up]
+
+    @property
+    def is_mixed(self) -> bool:
+        """Some member runs the previous release."""
+        return any(each.is_rolled_back for each in self.members)
+
+    # --- the archiver -----------------------------------------------------------------------------
+
+    def keep_archiving(self) -> None:
+        """Do what a service manager does; move the archiver if its machine is no member any more."""
+        if self.archiving not in self.members:
+            self.stop_archiver()
+            self.archiving = self.members[0]
+        if self._archiver is None or self._archiver.poll() is not None:
+            command = [sys.executable, "-m", "zetcd", "backup", "run", self.archiving.config_path]
+            command += ["--to", self.archive, "--every", "1", "--recipient", self._recipient]
+            with (self.directory / "archiver.log").open("ab") as log:
+                self._archiver = subprocess.Popen(command, stdout=log, stderr=log)
+
+    def stop_archiver(self) -> None:
+        if self._archiver is not None:
+            self._archiver.terminate()
+            self._archiver.wait(PATIENCE_SECONDS)
+        self._archiver = self.archiving = None
+
+    # --- asking -----------------------------------------------------------------------------------
+
+    def client(self, members: Sequence[Member], user: str = "root", timeout: float = 10) -> Client:
+        """Return a client of the etcd API over TLS; an empty ``user`` does not log in."""
+        options = ClientOptions(tls=TlsOptions(ca_file=str(self.authority.file)))
+        urls = [each.client_url for each in members]
+        password = PASSWORDS.get(user, "")
+        return Client(urls, options=options, timeout=timeout, user=user, password=password)
+
+    def ask(self, call: Callable[[Client], Result], member: Member | None = None) -> Result:
+        """Return the first answer to ``call`` that is no error."""
+        answers: list[Result] = []
+
+        def is_answered() -> bool:
+            with self.client([member] if member else self.up) as client:
+                answers.append(call(client))
+            return True
+
+        self.wait(is_answered, f"{member.name if member else 'the cluster'} answers")
+        return answers[0]
+
+    def wait(self, condition: Callable[[], bool], what: str) -> None:
+        """Return when ``condition`` holds. Its errors count as "not yet"; a member that exits ends the life."""
+        errors: list[Exception] = []
+
+        def holds() -> bool:
+            for member in self.up:
+                member.assert_running()
+            try:
+                return condition()
+            except (ZetcdError, NotYet) as error:
+                errors[:] = [error]
+                return False
+
+        with _noting(errors):
+            wait_until(holds, what, PATIENCE_SECONDS)
+
+    def run(self, program: str, *arguments: object) -> str:
+        """Run one of today's programs; return what it prints.
+
+        Raises:
+            NotYet: it failed.
+        """
+        command = [Path(sys.executable).with_name(program), *map(str, arguments)]
+        environment = {**os.environ, "ZETCD_ENCRYPTION_KEY_FILE": str(self.disk_keys)}
+        done = subprocess.run(
+            command, env=environment, capture_output=True, check=False, text=True, timeout=300
+        )
+        if done.returncode:
+            raise NotYet(f"{program} {arguments[:2]} exits {done.returncode}: {done.stderr}")
+        return done.stdout
+
+    def zetcdctl(self, members: Sequence[Member], *arguments: object) -> str:
+        flags = ["--endpoints", ",".join(each.client_url for each in members)]
+        flags += ["--cacert", str(self.authority.file), "--user", f"root:{PASSWORDS['root']}"]
+        return self.run("zetcdctl", *flags, *arguments)
+
+
+class NotYet(AssertionError):
+    """A failure, unless it passes while `World.wait` waits."""
+
+
+def initial_cluster(members: Sequence[Member]) -> str:
+    return ",".join(f"{each.name}={each.peer_url}" for each in members)
+
+
+def _is_ready(member: Member) -> bool:
+    member.assert_running()
+    status = member.status()
+    return status is not None and status.state == "ready"
+
+
+@contextlib.contextmanager
+def _noting(errors: list[Exception]) -> Iterator[None]:
+    try:
+        yield
+    except AssertionError as failure:
+        for error in errors:
+            failure.add_note(f"last: {error}")
+        raise
