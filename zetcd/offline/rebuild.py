@@ -163,7 +163,7 @@ def everything_of(
             yield store
         return
     if doubt:
-        say(f"{doubt}; it is made anew from checkpoint and log")
+        say(f"{doubt}; it is rebuilt from checkpoint and log")
     with closing(log), _opened(paths, log, scratch, is_believed=not doubt) as store:
         yield store
 

@@ -473,7 +473,7 @@ class LogStorage:
             raise DataDirMismatch(
                 f"{self._directory} belongs to member {header.member_id:x} of cluster "
                 f"{header.cluster_id:x}, but this is member {options.member_id:x} of cluster "
-                f"{options.cluster_id:x}; mend: correct name, initial-cluster or "
+                f"{options.cluster_id:x}; fix: correct name, initial-cluster or "
                 f"initial-cluster-token, or give this member another data-dir"
             )
         if not self._segments:
