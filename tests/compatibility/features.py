@@ -34,6 +34,8 @@ from zetcd.messages.limits import LimitListRequest, LimitListResponse
 #: Beside the data directory: the keys of an encrypted disk, the archive, and the key of an encrypted one.
 DISK_KEYS, ARCHIVE, ARCHIVE_KEY = "disk.keys", "archive", "archive.key"
 PASSWORDS: Final = {"root": "password of root", "app": "password of app"}
+#: Those that a limit has in 0.2.0; later versions append more.
+_LIMIT_FIELDS: Final = 8
 _SET_UP: Final = """
 role add app
 role grant-permission app readwrite app/ --prefix
@@ -73,7 +75,9 @@ def everything_of(node: Node) -> dict[str, Any]:
         }
     with logged_in(node, "app") as client:
         found["keys of app"] = client.get_prefix(b"app/").count
-    return json.loads(json.dumps(msgspec.to_builtins(found)))  # type: ignore[no-any-return]
+    plain: dict[str, Any] = json.loads(json.dumps(msgspec.to_builtins(found)))
+    plain["limits"] = [[limit[:_LIMIT_FIELDS], *used] for limit, *used in plain["limits"]]
+    return plain
 
 
 def _write(node: Node) -> None:

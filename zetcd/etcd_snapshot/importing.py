@@ -1,4 +1,4 @@
-"""Responsible for reading etcd's buckets into our tables; the file may be damaged, or of another kind."""
+"""Reads etcd's buckets into our tables; the file may be damaged, or of another kind."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Final
 
 from zetcd.apply.tables import save_lease
 from zetcd.bolt import BoltReader
-from zetcd.errors import CorruptSnapshot
+from zetcd.errors import CorruptSnapshot, InvalidArgument
 from zetcd.etcd_snapshot import buckets
 from zetcd.etcd_snapshot.buckets import BucketRevision, decode_revision
 from zetcd.etcd_snapshot.protobuf import StoredKeyValue, decode_key_value, decode_lease
@@ -29,9 +29,11 @@ from zetcd.mvcc.revision import (
 )
 from zetcd.mvcc.state import StoreState
 from zetcd.scalars import Revision
+from zetcd.version import minor_of
 
 #: Records of one step, which is one transaction.
 STEP_RECORDS: Final = 2_000
+_STORAGE_VERSION_MAX: Final = (3, 7)
 _REVISION_MAX: Final = 2**63 - 1
 
 
@@ -45,6 +47,20 @@ class ImportOptions:
     mark_compacted: bool = False
 
 
+def _check_version(reader: BoltReader) -> None:
+    """Refuse a later layout: what it adds would be dropped. etcd before 3.6 stores no version."""
+    text = (reader.get(buckets.META, buckets.STORAGE_VERSION) or b"")[:32].decode(
+        "ascii", "replace"
+    )
+    found = minor_of(text)
+    if found is not None and found > _STORAGE_VERSION_MAX:
+        known = ".".join(map(str, _STORAGE_VERSION_MAX))
+        raise InvalidArgument(
+            f"the file has etcd's storage version {found[0]}.{found[1]}, and zetcd reads up to {known}. "
+            f"Upgrade zetcd, or downgrade that etcd to {known} first"
+        )
+
+
 class Import:
     """One file that is being read into empty tables; `step` until it returns the state.
 
@@ -56,7 +72,9 @@ class Import:
 
         Raises:
             CorruptSnapshot: the file is damaged.
+            InvalidArgument: a later etcd wrote it.
         """
+        _check_version(reader)
         self._reader = reader
         self._backend = backend
         self._options = options

@@ -1,4 +1,4 @@
-"""Responsible for making a stopped member the only one of its cluster, in place (``--force-new-cluster``).
+"""Makes a stopped member the only one of its cluster, in place (``--force-new-cluster``).
 
 One batch at the end of the log removes the others, as if this member had been elected and had committed it. So the
 member keeps its id, its cluster, its keys, revisions and leases, and no file is replaced. A loss of power leaves

@@ -1,4 +1,4 @@
-"""Responsible for making the data directory of a new cluster's member from a snapshot file.
+"""Makes the data directory of a new cluster's member from a snapshot file.
 
 A file in the data directory says that it is unfinished, until all of it is on the disk: no member starts there
 before. So the directory may be a link, or the root of a disk, which cannot be renamed.

@@ -1,4 +1,4 @@
-"""Responsible for opening snapshot files: their digest, their pages."""
+"""Opens snapshot files and verifies their digest."""
 
 from __future__ import annotations
 
@@ -11,11 +11,22 @@ from pathlib import Path
 from typing import Final
 
 from zetcd.bolt import BoltReader
+from zetcd.config.loading import holds_log
 from zetcd.ctl.go_text import os_error_text
 from zetcd.errors import CorruptSnapshot
 from zetcd.etcd_snapshot.buckets import DIGEST_BYTES, SECTOR_BYTES
 
 _CHUNK_BYTES: Final = 4 * 1024 * 1024
+_EXPORT: Final = (
+    "make a snapshot file of the stopped member with: zetcdutl export --data-dir DIRECTORY FILE"
+)
+_RESTORE: Final = "restore an archive with: zetcd backup restore --from ARCHIVE"
+#: Files that are taken for snapshots: where their magic number is (negative: from the end), and what to do.
+_OWN_FILES: Final = (
+    (-64, b"zetcdCKP", "a checkpoint or a base backup", f"{_EXPORT}; or {_RESTORE}"),
+    (0, b"zetcdARC", "an archive segment", _RESTORE),
+    (16, b"\xde\xc0\xef\xbe", "zetcd's store", _EXPORT),
+)
 
 
 class UnreadableFile(Exception):
@@ -44,6 +55,7 @@ def opened(
     try:
         _refuse_in_use(descriptor, path)
         size = os.fstat(descriptor).st_size
+        _refuse_own_file(descriptor, path, size)
         has_digest = size % SECTOR_BYTES == DIGEST_BYTES
         if needs_digest and not has_digest:
             raise CorruptSnapshot(
@@ -56,6 +68,28 @@ def opened(
         yield BoltReader(lambda count, offset: os.pread(descriptor, count, offset), data_bytes)
     finally:
         os.close(descriptor)
+
+
+def store_in(directory: Path) -> Path:
+    """Return the file of etcd's store in a data directory.
+
+    Raises:
+        UnreadableFile: the directory is zetcd's.
+    """
+    file = directory / "member" / "snap" / "db"
+    if file.exists():
+        return file
+    if holds_log(str(directory / "wal")) and (directory / "member").is_dir():
+        raise UnreadableFile(f"{directory} is a data directory of zetcd, not of etcd; {_EXPORT}")
+    if any(directory.glob("*/log/*.zlog*")):
+        raise UnreadableFile(f"{directory} is an archive, not a data directory of etcd; {_RESTORE}")
+    return file
+
+
+def _refuse_own_file(descriptor: int, path: Path, size: int) -> None:
+    for offset, magic, kind, advice in _OWN_FILES:
+        if size >= abs(offset) and os.pread(descriptor, len(magic), offset % max(size, 1)) == magic:
+            raise CorruptSnapshot(f"{path} is {kind}, not a snapshot file; {advice}")
 
 
 def _open(path: Path, *, is_looked_up: bool) -> int:

@@ -1,4 +1,4 @@
-"""Responsible for zetcdutl's command line."""
+"""zetcdutl's command line."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from zetcd.offline.lone_member import make_lone
 from zetcd.offline.restore import restore
 from zetcd.offline.stopped import defragment, export
 from zetcd.utl.command_line import as_click_wants
-from zetcd.utl.files import UnreadableFile, opened
+from zetcd.utl.files import UnreadableFile, opened, store_in
 from zetcd.utl.new_member import DEFAULT_TOKEN, bump_of, how_to_start, member_of, member_options
 
 _FILE: Final = click.Path(path_type=Path, dir_okay=False)
@@ -161,7 +161,7 @@ def import_command(
 
     Do this for each member of the new cluster. SOURCE is etcd's data directory, its member/snap/db, or a snapshot file.
     """
-    file = source / "member" / "snap" / "db" if source.is_dir() else source
+    file = store_in(source) if source.is_dir() else source
     if etcd_wal_dir is not None and not has_log(etcd_wal_dir):
         raise InvalidArgument(f"--etcd-wal-dir {etcd_wal_dir} has no WAL files of an etcd")
     _check_etcd_log(file, etcd_wal_dir or log_beside(file), is_refused=not skip_wal_check)

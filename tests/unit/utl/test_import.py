@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import re
 import shlex
-from io import BytesIO
 from pathlib import Path
 
 import pytest
 
+from tests.compatibility import directories
+from tests.compatibility.record import recorded
 from tests.unit.utl.etcd_directories import KILLED_WRITES, kubeadm_settings, peer_url, unpack
 from zetcd.config import config_from_table
 from zetcd.errors import DataDirMismatch, ExitCode
-from zetcd.etcd_snapshot.etcd_log import files_after, unapplied
 from zetcd.runtime.files.etcd_files import refuse_data_of_etcd
 from zetcd.utl.main import run
-from zetcd.varint import number_field, octets_field
 
 
 @pytest.fixture
@@ -89,36 +88,29 @@ def test_an_import_of_a_part_of_the_cluster_is_warned_of(capsys) -> None:
     assert kubeadm_settings(3)["initial-cluster"] in capsys.readouterr().err
 
 
-def frame(kind: int, content: bytes) -> bytes:
-    record = number_field(1, kind) + octets_field(3, content)
-    padding = -len(record) % 8
-    length = len(record) | ((0x80 | padding) << 56 if padding else 0)
-    return length.to_bytes(8, "little") + record + bytes(padding)
-
-
-def entry(index: int, field: int = 4) -> bytes:
-    """Return an entry with a request in ``field``: 4 is a put, 11 a checkpoint of leases."""
-    return frame(2, number_field(3, index) + octets_field(4, octets_field(field, b"request")))
-
-
 @pytest.mark.parametrize(
-    ("log", "changes", "is_behind_snapshot"),
+    ("command", "source", "advice"),
     [
-        (entry(5) + entry(6) + entry(7) + bytes(64), 2, False),
-        (entry(6, 11) + frame(2, number_field(3, 7)), 0, False),
-        (entry(6) + entry(7) + entry(6, 11), 0, False),
-        (entry(6) + entry(7)[:-9], 1, False),
-        (entry(6) + b"\xff" * 30, 1, False),
-        (frame(5, number_field(1, 5)), 0, False),
-        (frame(5, number_field(1, 9)), 0, True),
+        ("import", "node0/data", "data directory of zetcd"),
+        ("import", "archive", "zetcd backup restore"),
+        ("import", "node0/data/db/data.mdb", "zetcdutl export"),
+        ("snapshot restore", "node0/data/member/snap/*.checkpoint", "zetcdutl export"),
+        ("snapshot restore", "archive/*/log/*", "zetcd backup restore"),
     ],
-    ids=["puts", "no data", "replaced", "torn", "garbage", "old snapshot", "new snapshot"],
 )
-def test_what_counts_as_unapplied(log: bytes, changes: int, is_behind_snapshot: bool) -> None:
-    assert unapplied([BytesIO(log).read], 5)[:2] == (changes, is_behind_snapshot)
+def test_zetcds_own_files_are_named(
+    command: str, source: str, advice: str, tmp_path, capsys
+) -> None:
+    directories.unpack(recorded("0.2.0", "features"), "users-stopped", tmp_path)
+    (path,) = (tmp_path / "users-stopped").glob(source)
+    assert run([*command.split(), str(path), "--data-dir", str(tmp_path / "new")]) != 0
+    assert advice in capsys.readouterr().err
+    assert not (tmp_path / "new").exists()
 
 
-def test_only_files_that_may_have_later_entries_are_read() -> None:
-    names = [f"{number:016x}-{first:016x}.wal" for number, first in enumerate((0, 10, 20))]
-    assert files_after([*names, "0.tmp"], 15) == names[1:]
-    assert files_after(names[1:], 5) == names[1:]
+def test_a_store_of_a_later_etcd_is_refused(etcd: Path, capsys) -> None:
+    store = etcd / "n1/member/snap/db"
+    store.write_bytes(store.read_bytes().replace(b"storageVersion3.6.0", b"storageVersion3.8.0"))
+    assert run(["import", "n1", "--data-dir", "new"]) != 0
+    assert "storage version 3.8, and zetcd reads up to 3.7" in capsys.readouterr().err
+    assert not (etcd / "new").exists()

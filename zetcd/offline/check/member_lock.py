@@ -1,4 +1,4 @@
-"""Responsible for what is checked and for keeping it still meanwhile.
+"""The directories of a stopped member, and the lock that keeps it from starting.
 
 Takes the locks of the supervisor and of the log in shared mode, on files that exist: nothing is
 made or written, several checks may run side by side, and a member cannot start meanwhile.
