@@ -9,6 +9,7 @@ A base backup is a checkpoint of the member, so it needs no secret key. One is w
 
 from __future__ import annotations
 
+import random
 from collections.abc import Mapping, Sequence
 from typing import Final
 
@@ -34,6 +35,11 @@ _KEY_PAUSE_SECONDS_MAX: Final = 6 * 3600.0
 _CHECKPOINT_SECONDS_MAX: Final = 900.0
 
 
+def staggered(seconds: float) -> float:
+    """Return an interval that is up to 5 % shorter: of several archivers one is first, and the others see its work."""
+    return seconds * random.uniform(0.95, 1.0)  # noqa: S311 - protects no secret
+
+
 class BaseSchedule:
     """The base backups of one archive."""
 
@@ -43,7 +49,7 @@ class BaseSchedule:
         """Write one every ``seconds``; 0 = only when one is needed. `refresh` comes first."""
         self._archive = archive
         self._checkpoints = checkpoints
-        self._seconds = seconds
+        self._seconds = staggered(seconds)
         self._upload = BaseUpload(archive, checkpoints)
         self._since = SinceBase(0, 0, 0, 0, 0)
         #: Of the newest base backup; None = unknown. An archive without one begins with an empty store.

@@ -242,7 +242,8 @@ def _paragraph(found: Listed) -> str:
     if not found.restorable:
         lines.append("  nothing can be restored yet")
     if any(each.disk_keys or each.recipients for each in found.keys):
-        lines += [f"  keys from revision {e.first_revision}: {_keys_text(e)}" for e in found.keys]
+        keys = {each.first_revision: _keys_text(each) for each in found.keys}
+        lines += [f"  keys from revision {revision}: {text}" for revision, text in keys.items()]
     for name, point in found.marks.items():
         state = "" if any(each.has(point) for each in found.restorable) else ", NOT in the archive"
         lines.append(f"  mark {name}: revision {point.revision}, {point.time}{state}")

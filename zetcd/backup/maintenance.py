@@ -20,9 +20,10 @@ from zetcd.archive.retention import Retention
 from zetcd.archive.summary import Summary
 from zetcd.archive.times import parse_time
 from zetcd.backup.archiver import Archiver, LogReplaced
+from zetcd.backup.base_schedule import staggered
 from zetcd.backup.prove import prove_with_checkpoint
 from zetcd.backup.prune import prune
-from zetcd.errors import CorruptArchive, NothingToRestore, ZetcdError
+from zetcd.errors import CorruptArchive, NothingToRestore
 from zetcd.runtime.files.archive_hold import read_summary, write_summary
 from zetcd.scalars import Index
 from zetcd.snapshot.checkpoint_format import CheckpointName
@@ -50,7 +51,7 @@ class Maintenance:
         self, proof_seconds: float, retention: Retention | None, scratch: Path | None
     ) -> None:
         """Prove every ``proof_seconds`` (0 = never), and prune unless ``retention`` is None."""
-        self._proof_seconds = proof_seconds
+        self._proof_seconds = staggered(proof_seconds)
         self._retention = retention
         self._scratch = scratch
         self._thread = ThreadPoolExecutor(1)
@@ -114,14 +115,14 @@ class Maintenance:
         summary = self._summary
         if summary is None or self._stop.is_set():
             return False
-        is_proved = bool(summary.proved_revision)
+        is_proved = bool(summary.proved_revision) and _PROOF not in self._failures
         is_old = not is_proved or time.time() - summary.proof_time >= self._proof_seconds
         if self._proof_seconds and is_old and now >= self._prove_at:
             return self._begin_proof(archiver, now)
         self._proof_index = 0
         if self._retention is None or now < self._prune_at:
             return False
-        if self._proof_seconds and (not is_proved or _PROOF in self._failures):
+        if self._proof_seconds and not is_proved:
             return False
         retention = self._retention
         self._prune_at = now + min(max(retention.seconds / 10, 5.0), _REPEAT_SECONDS_MAX)
@@ -131,7 +132,9 @@ class Maintenance:
     def _begin_proof(self, archiver: Archiver, now: float) -> bool:
         if not self._proof_index:
             self._proof_index, self._proof_since = archiver.committed, now
-        names = archiver.checkpoints.names() if archiver.seen.has_leader else ()
+        # After a change of keys, the identity may open only the base backup that is on its way.
+        awaits_base = archiver.bases.wanted and not archiver.bases.failure
+        names = archiver.checkpoints.names() if archiver.seen.has_leader and not awaits_base else ()
         fitting = [each for each in names if self._proof_index <= each.index <= archiver.index]
         if not fitting:
             if now - self._proof_since > _PROOF_WAIT_SECONDS_MAX and _PROOF not in self._failures:
@@ -166,7 +169,7 @@ class Maintenance:
         self._review_at = 0.0
         try:
             outcome.result()
-        except (ZetcdError, OSError) as error:
+        except Exception as error:  # noqa: BLE001 - whatever stops a task must not stop the archiving
             self._fail(task, error)
         else:
             self._failures.pop(task, None)

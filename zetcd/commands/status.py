@@ -215,7 +215,8 @@ def _archive_line(status: NodeStatus) -> str:
         return ""
     start = time_text(found.window_start * 1000) if found.window_start else "unknown"
     lag = status.fact("wal", "archive_lag_seconds") or "?"
-    return f"\narchive  lag {lag}s  restorable from {start}  gaps {found.gaps}  {found.proof_text}"
+    state = found.proof_text + "".join(f"  {task} FAILS" for task in found.failing)
+    return f"\narchive  lag {lag}s  restorable from {start}  gaps {found.gaps}  {state}"
 
 
 def _facts(status: NodeStatus) -> Table:

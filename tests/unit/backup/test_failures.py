@@ -95,6 +95,13 @@ def test_a_place_that_is_full_or_lies_gets_everything_later(
     assert verify(stored, tmp_path, ignored)[0].revision == history.revision
 
 
+def test_a_full_directory_is_named_with_the_next_step(tmp_path: Path) -> None:
+    store = Troubled(tmp_path)
+    store.troubles = ["full"]
+    with pytest.raises(OSError, match=f"No space left on device in {tmp_path}: free space"):
+        store.put("a", [b"1"])
+
+
 def test_what_another_leader_has_replaced_is_not_archived(tmp_path: Path, history: History) -> None:
     stored = archive_of(tmp_path / "archive")
     history.go_on(3)

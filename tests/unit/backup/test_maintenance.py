@@ -199,3 +199,20 @@ def test_a_new_recipient_alone_restores_the_newest_state(tmp_path: Path, history
     assert run("now", place, "--identity", tmp_path / "both").exit_code == 0
     newest = json.loads(run("list", place, "--json").stdout)[0]["keys"][-1]
     assert newest["recipients"] == [[*new.recipients]], "the retired key gets no new copy"
+
+
+def test_a_proof_after_a_change_of_keys_waits_for_the_new_base_backup(
+    tmp_path: Path, history
+) -> None:
+    days_of(history, in_folder(tmp_path, sealing(tmp_path, "old")), 2)
+    age_keys = pytest.importorskip("zetcd.backup.stores.age_keys")
+    keys = sealing(tmp_path, "new")._replace(unseal=age_keys.Identities(tmp_path / "new").unseal)
+    history.go_on(3)
+    archiver = Archiver(history.paths, in_folder(tmp_path, keys), history.seen, seconds_max=0.0)
+    with closing(archiver), closing(Maintenance(DAY, None, tmp_path)) as maintenance:
+        archiver.step(1.0)
+        history.checkpoint()
+        assert maintenance.step(archiver, 1.0, waits=True), "it waits"
+        settle(history, archiver, maintenance, 2.0)
+        maintenance.raise_failure()
+    assert read_summary(history.paths.wal_dir).proved_revision == history.revision

@@ -6,6 +6,7 @@ not count.
 
 from __future__ import annotations
 
+import errno
 import os
 import secrets
 import time
@@ -22,6 +23,12 @@ _PARTIAL_SUFFIX: Final = ".partial"
 _SYNC_BYTES: Final = 4 * 1024 * 1024
 #: A partial file that nobody has written to for this time is abandoned.
 _LEFT_SECONDS: Final = 86_400.0
+_NEXT_STEPS: Final = {
+    errno.ENOSPC: "free space there, or run zetcd backup prune",
+    errno.EDQUOT: "raise the quota, or run zetcd backup prune",
+    errno.EROFS: "mount it read-write",
+    errno.EACCES: "give the directory to the user who archives",
+}
 
 
 class DirectoryStore:
@@ -44,7 +51,15 @@ class DirectoryStore:
 
     def put(self, name: str, parts: Iterable[bytes]) -> bool:
         """See `ObjectStore.put`."""
-        path = self._root / name
+        try:
+            return self._put(self._root / name, parts)
+        except OSError as error:
+            if error.errno not in _NEXT_STEPS:
+                raise
+            step = _NEXT_STEPS[error.errno]
+            raise OSError(error.errno, f"{error.strerror} in {self._root}: {step}") from error
+
+    def _put(self, path: Path, parts: Iterable[bytes]) -> bool:
         if path.exists():
             return False
         if not path.parent.is_dir():

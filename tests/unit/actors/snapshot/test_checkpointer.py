@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import struct
+from pathlib import Path
 
 import pytest
 
 from zetcd.actors.snapshot.checkpointer import Checkpointer, CheckpointPauses
 from zetcd.apply.tables import save_conf_state
+from zetcd.archive.summary import Summary
 from zetcd.config import Config, SnapshotConfig
 from zetcd.messages.raft import ConfState, SnapshotMetadata
 from zetcd.messages.snapshot import CheckpointMark, CheckpointMarked, CheckpointsKept, LogSize
 from zetcd.mvcc.state import load_state, save_state
 from zetcd.runtime.clock import ManualClock
+from zetcd.runtime.files.archive_hold import ArchiveHold, write_summary
 from zetcd.runtime.files.checkpoints import CheckpointFiles, TablesDescription
 from zetcd.runtime.files.memory_files import MemoryFileSystem
 from zetcd.runtime.memory_backend import MemoryBackend, MemoryTransaction
@@ -90,9 +93,11 @@ class Bench:
         self.is_wal_there = True
         self.checkpointer = self.restarted()
 
-    def restarted(self) -> Checkpointer:
+    def restarted(self, wal_dir: str = "/no/log") -> Checkpointer:
         self.files.prepare()
-        config = Config(snapshot_count=10, snapshot=SnapshotConfig(log_bytes_min=0))
+        config = Config(
+            wal_dir=wal_dir, snapshot_count=10, snapshot=SnapshotConfig(log_bytes_min=0)
+        )
         return Checkpointer(
             config, self.files, clock=self.clock, send_to_wal=self._send, pauses=CheckpointPauses()
         )
@@ -157,6 +162,19 @@ def test_nothing_is_made_before_enough_entries(bench: Bench) -> None:
     bench.log()
     bench.turns(12)
     assert bench.indexes() == []
+
+
+def test_the_archiver_gets_one_checkpoint_at_the_entry_it_wants(
+    bench: Bench, tmp_path: Path
+) -> None:
+    ArchiveHold(tmp_path).close()
+    write_summary(tmp_path, Summary(checkpoint_wanted=5))
+    bench.checkpointer = bench.restarted(str(tmp_path))
+    for applied, marked, expected in ((4, 0, []), (6, 0, [6]), (9, 6, [6])):
+        bench.store.apply(applied)
+        bench.log(marked)
+        bench.turns(12)
+        assert bench.indexes() == expected
 
 
 def test_a_mark_is_asked_for_again_until_it_is_confirmed(bench: Bench) -> None:
