@@ -109,6 +109,17 @@ def test_every_command_works(member: Member, tmp_path: Path, scheme: str) -> Non
     assert used == set(backup_group.commands)
 
 
+def test_the_archive_of_an_earlier_history_is_not_marked_or_proved(
+    member: Member, tmp_path: Path
+) -> None:
+    backup("run", member.node.config_path, "--to", tmp_path, "--once")
+    (record,) = tmp_path.glob("*/history.json")
+    record.write_text(json.dumps(json.loads(record.read_text()) | {"history_id": f"{7:016x}"}))
+    for command in (("mark", tmp_path, "here"), ("prove", tmp_path)):
+        done = run(*command, *member.flags["http"], "--user", "root:secret")
+        assert (done.exit_code, "only earlier histories" in done.output) == (1, True), done.output
+
+
 def test_revert_leaves_locks_and_other_keys_alone(member: Member, tmp_path: Path) -> None:
     client = member.client
     alive, gone, other = (client.lease_grant(3600).id for _ in range(3))

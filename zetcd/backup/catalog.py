@@ -7,13 +7,15 @@ a folder of its own. A cluster id alone means the newest of them.
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import NamedTuple
 
 from zetcd.archive.object_names import SHORT_DIGITS, parse_folder
 from zetcd.backup.listing import listed, ranges_text
 from zetcd.backup.repository import Keys, StoredArchive
 from zetcd.backup.stores.object_store import ObjectStore
-from zetcd.errors import NotArchived
+from zetcd.client import Client
+from zetcd.errors import NotArchived, ZetcdError
 
 
 class Named(NamedTuple):
@@ -82,6 +84,28 @@ def opened(
         names = ", ".join(each.name for each in older)
         note(f"using the newest history, {newest.name}; --cluster selects an older one: {names}")
     return newest.archive
+
+
+def archive_of(client: Client, store: ObjectStore, url: str, keys: Keys | None) -> StoredArchive:
+    """Return the archive of the running cluster's own history.
+
+    Raises:
+        NotArchived: there is none.
+    """
+    history = ""
+    # Members of version 0.2.0 do not know the request.
+    with suppress(ZetcdError):
+        history = client.health().history
+    client.status()
+    found = selected(store, url, f"{client.cluster_id:x}", keys)
+    for _, archive in reversed(found):
+        record = archive.records.history()
+        if not history or record is None or record.history_id == history:
+            return archive
+    raise NotArchived(
+        f"{url} has only earlier histories of the running cluster, which was restored since: check that zetcd backup "
+        f"run is running for it. It has:{_overview(found)}"
+    )
 
 
 def _overview(found: list[Named]) -> str:

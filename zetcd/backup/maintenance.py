@@ -63,6 +63,9 @@ class Maintenance:
         self._summary: Summary | None = None
         self._review_at = self._prove_at = self._prune_at = 0.0
         self._bases_seen = 0
+        #: The wall clock minus the monotonic one, at the last step; and until when a jump of it stops pruning.
+        self._clock_offset = float("inf")
+        self._paused_until = 0.0
         #: The proof that is due compares at this entry or a later one; 0 = none is due.
         self._proof_index: Index = 0
         self._proof_since = 0.0
@@ -74,6 +77,7 @@ class Maintenance:
         Raises:
             LogReplaced, ArchiveMismatch: as `Archiver.step`.
         """
+        self._watch_clock(now)
         if archiver.bases.written_count != self._bases_seen:
             self._bases_seen, self._review_at = archiver.bases.written_count, 0.0
             self._prune_at = 0.0
@@ -92,6 +96,17 @@ class Maintenance:
             raise error
         if self._proof_index:
             raise OSError("the archive is not proved: the member must be running and have a leader")
+
+    def _watch_clock(self, now: float) -> None:
+        """Stop pruning for one retention period if the clock jumps ahead: everything would seem to have expired."""
+        offset = time.time() - now
+        jump, self._clock_offset = offset - self._clock_offset, offset
+        if self._retention and jump > max(_CLOCK_SECONDS_MAX, self._retention.seconds / 10):
+            self._paused_until = now + self._retention.seconds
+            self._log.warning(
+                "the clock has jumped ahead; pruning pauses for the time of --keep, or until a restart",
+                seconds=round(jump),
+            )
 
     def _review(self, archiver: Archiver, now: float) -> None:
         self._review_at = now + _REVIEW_SECONDS
@@ -120,7 +135,7 @@ class Maintenance:
         if self._proof_seconds and is_old and now >= self._prove_at:
             return self._begin_proof(archiver, now)
         self._proof_index = 0
-        if self._retention is None or now < self._prune_at:
+        if self._retention is None or now < max(self._prune_at, self._paused_until):
             return False
         if self._proof_seconds and not is_proved:
             return False

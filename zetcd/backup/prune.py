@@ -30,6 +30,8 @@ class Pruned(NamedTuple):
     lacks_bases: bool = False
     #: Marks that can no longer be restored.
     marks: tuple[str, ...] = ()
+    #: Base backups among the files that an earlier pruning kept as daily or weekly ones.
+    long_term: int = 0
 
 
 def prune(
@@ -68,7 +70,9 @@ def prune(
         for each in gone + tuple(proofs_before(sizes, cutoff_ms)):
             progress(0)
             archive.remove(each)
-    return Pruned(len(gone), sum(sizes[str(each)] for each in gone), marks=marks)
+    first = contents.pieces[0].first if contents.pieces else 0
+    alone = sum(each.index + 1 < first for each in old.bases if each not in spared)
+    return Pruned(len(gone), sum(sizes[str(each)] for each in gone), marks=marks, long_term=alone)
 
 
 def _outside(archive: StoredArchive, contents: Contents, cutoff_ms: int) -> Contents:

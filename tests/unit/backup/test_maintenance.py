@@ -216,3 +216,22 @@ def test_a_proof_after_a_change_of_keys_waits_for_the_new_base_backup(
         settle(history, archiver, maintenance, 2.0)
         maintenance.raise_failure()
     assert read_summary(history.paths.wal_dir).proved_revision == history.revision
+
+
+def test_a_clock_that_jumps_ahead_expires_nothing(tmp_path: Path, history, monkeypatch) -> None:
+    stored = archive_of(tmp_path / "archive")
+    days_of(history, stored, 5)
+    archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0)
+    with closing(archiver), closing(Maintenance(0, Retention(7 * DAY), None)) as maintenance:
+        for now, day, bases in ((0, 5, 5), (DAY, 400, 5), (7 * DAY, 406, 5), (9 * DAY, 408, 2)):
+            monkeypatch.setattr(time, "time", lambda day=day: MONDAY + day * DAY)
+            maintenance.step(archiver, now, waits=True)
+            assert len(stored.contents().bases) == bases
+
+
+def test_pruning_by_hand_warns_of_daily_base_backups(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    days_of(history, stored, 6)
+    prune(stored, Retention(0, daily=3), MONDAY + 6 * DAY, ignored, removes=True)
+    done = run("prune", tmp_path / "archive", "--keep", "1h")
+    assert "3 of them are daily or weekly base backups" in done.stderr

@@ -210,8 +210,9 @@ def mark_command(
         if to_revision is None:
             with running_cluster() as client:
                 to_revision, index = present_of(client)
-                source = source.of(client)
-        archive = source.archive()
+                archive = source.archive_of(client)
+        else:
+            archive = source.archive()
         point = put_mark(archive, name, to_revision, index)
         click.echo(f"{name} is revision {to_revision}")
         if is_archived(archive, point, seconds):
@@ -253,6 +254,10 @@ def prune_command(
             ("Removed", "") if yes else ("Would remove", "; --yes does it" if done.files else "")
         )
         click.echo(f"{prefix}{verb} {done.files} files, {size_text(done.bytes)}{hint}")
+        if done.long_term:
+            note(
+                f"{prefix}{done.long_term} of them are daily or weekly base backups: see --keep-daily, --keep-weekly"
+            )
         if done.marks:
             note(f"these marks are older than what stays: {', '.join(done.marks)}")
         if done.lacks_bases:

@@ -105,7 +105,7 @@ def prove_command(source: Source, scratch: Path | None, wait: str, file: Path | 
     with running_cluster() as client:
         revision, _ = present_of(client)
         live = Live(revision, lambda at: client.hash_kv(at, timeout=_HASH_SECONDS), patience)
-        archive = source.of(client).archive()
+        archive = source.archive_of(client)
         try:
             with recording(archive, note) as record, progress_shown() as progress:
                 proof = record(prove(archive, live, scratch, progress))

@@ -131,6 +131,14 @@ class Source(NamedTuple):
 
         return selected(self.store(), self.url, self.cluster, self.keys())
 
+    def archive_of(self, client: Client) -> StoredArchive:
+        """Open the archive of the running cluster's own history, unless ``--cluster`` names another."""
+        from zetcd.backup.catalog import archive_of  # noqa: PLC0415
+
+        if self.cluster:
+            return self.archive()
+        return archive_of(client, self.store(), self.url, self.keys())
+
     def of(self, client: Client) -> Source:
         """Return the same for the cluster of ``client``, which has answered, unless ``--cluster`` names another."""
         return self._replace(cluster=self.cluster or f"{client.cluster_id:x}")
