@@ -1,6 +1,6 @@
 """Works out from names alone what an archive can restore: from which base backup, over which segments.
 
-Pieces of several members may overlap, and each may have stopped anywhere. So a path prefers the piece whose
+Segments of several members may overlap, and each may have stopped anywhere. So a path prefers the segment whose
 digest before is the digest reached, and else takes one that overlaps. The reader checks where they meet.
 """
 
@@ -35,12 +35,12 @@ class Contents(NamedTuple):
 
     @property
     def newest(self) -> PieceName | None:
-        """The piece that reaches furthest; None = there is none."""
+        """The segment that reaches furthest; None = there is none."""
         return max(self.pieces, key=lambda each: (each.last, each.first), default=None)
 
 
 class Route(NamedTuple):
-    """How to come to every entry from a base on."""
+    """How to come to every entry from a base backup on."""
 
     #: None = the empty store, before the first entry.
     base: BaseName | None
@@ -48,12 +48,12 @@ class Route(NamedTuple):
 
     @property
     def first(self) -> Index:
-        """Where the base stands."""
+        """Where the base backup stands."""
         return 0 if self.base is None else self.base.index
 
     @property
     def last(self) -> Index:
-        """How far the pieces lead."""
+        """How far the segments lead."""
         return self.pieces[-1].last if self.pieces else self.first
 
 
@@ -65,7 +65,7 @@ class Span(NamedTuple):
 
 
 def path_from(pieces: Sequence[PieceName], index: Index) -> tuple[PieceName, ...]:
-    """Return the pieces that lead as far as possible from the entry behind ``index`` on."""
+    """Return the segments that lead as far as possible from the entry behind ``index`` on."""
     followers: dict[tuple[Index, str], PieceName] = {}
     for piece in pieces:
         key = (piece.first, piece.before)
@@ -76,7 +76,7 @@ def path_from(pieces: Sequence[PieceName], index: Index) -> tuple[PieceName, ...
     while True:
         following = followers.get((at + 1, digest)) or _overlapping(pieces, at, is_begin=not path)
         if following is None and path:
-            # Another member has cut its piece at the same entry, and goes on with its own running digest.
+            # Another member has cut its segment at the same entry, and goes on with its own running digest.
             twins = (e for e in pieces if e.last == at and (at + 1, e.after) in followers)
             following = next(twins, None)
         if following is None:
@@ -86,7 +86,7 @@ def path_from(pieces: Sequence[PieceName], index: Index) -> tuple[PieceName, ...
 
 
 def _overlapping(pieces: Sequence[PieceName], at: Index, *, is_begin: bool) -> PieceName | None:
-    """Return the longest piece with the entry behind ``at``.
+    """Return the longest segment with the entry behind ``at``.
 
     It must also have the entry at ``at``, which proves that it belongs to the others. The first one has no others.
     """
@@ -96,7 +96,7 @@ def _overlapping(pieces: Sequence[PieceName], at: Index, *, is_begin: bool) -> P
 
 
 def routes(contents: Contents) -> Iterator[Route]:
-    """Yield a route from each base, the newest first."""
+    """Yield a route from each base backup, the newest first."""
     for base in reversed(contents.bases):
         yield Route(base, path_from(contents.pieces, base.index))
     if any(each.first == 1 and each.before == _START for each in contents.pieces):
@@ -121,13 +121,13 @@ def spans(contents: Contents) -> tuple[Span, ...]:
 
 
 def is_broken(contents: Contents) -> bool:
-    """Say whether the newest piece cannot be restored: something before it is missing."""
+    """Return whether the newest segment cannot be restored: something before it is missing."""
     newest = contents.newest
     return newest is not None and all(each.last < newest.last for each in routes(contents))
 
 
 def whole_from(contents: Contents) -> Index:
-    """Return the entry behind which nothing is missing up to the newest piece; a base from there on reaches it."""
+    """Return the entry behind which nothing is missing up to the newest segment; a base from there on reaches it."""
     newest, at = contents.newest, 0
     if newest is None:
         return at

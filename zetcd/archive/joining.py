@@ -2,8 +2,8 @@
 
     1…9 │ 10…12 │ 13…40 │ 41…44 │ 45…   ──►   1…44 │ 45…
 
-Pieces are never changed: the joined one is written beside its parts, and they go later. Names lead the way: a route
-takes the longest piece. What is new stays as it is, because members that archive together still compare it.
+Segments are never changed: the joined one is written beside its parts, and they go later. Names lead the way: a route
+takes the longest segment. What is new stays as it is, because members that archive together still compare it.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ from zetcd.archive.object_names import PieceName, short
 from zetcd.archive.piece import Description, Mark, Piece, assembled, extended
 from zetcd.scalars import Index
 
-#: The newest pieces, which stay as they are; also the most that are joined at once.
+#: The newest segments, which stay as they are; also the most that are joined at once.
 PIECES_KEPT: Final = 64
-#: Bytes of a joined piece, as it is stored. One with half of that stays alone.
+#: Bytes of a joined segment, as it is stored. One with half of that stays alone.
 _JOINED_BYTES: Final = 1024 * 1024
 
 
 class Covered(NamedTuple):
-    """A piece, and others with a part of its entries each."""
+    """A segment, and others with a part of its entries each."""
 
     outer: PieceName
     inner: tuple[PieceName, ...]
@@ -36,7 +36,7 @@ class Plan(NamedTuple):
     """What makes an archive smaller without losing anything."""
 
     covered: tuple[Covered, ...]
-    #: Consecutive pieces that may become one.
+    #: Consecutive segments that may become one.
     groups: tuple[tuple[PieceName, ...], ...]
 
 
@@ -82,7 +82,7 @@ def _groups(
 
 
 def _is_next(before: PieceName, piece: PieceName) -> bool:
-    """Say whether nothing is missing between two pieces; where they overlap, their entries tell."""
+    """Return whether nothing is missing between two segments; where they overlap, their entries tell."""
     if piece.is_sealed != before.is_sealed:
         return False
     if piece.first == before.last + 1:
@@ -91,7 +91,7 @@ def _is_next(before: PieceName, piece: PieceName) -> bool:
 
 
 def joined_marks(descriptions: Iterable[Description]) -> tuple[Mark, ...]:
-    """Return the marks of consecutive pieces as those of one. Clocks of members differ, and times still ascend."""
+    """Return the marks of consecutive segments as those of one. Clocks of members differ, and times still ascend."""
     marks: list[Mark] = []
     for mark in (each for description in descriptions for each in description.marks):
         if not marks:
@@ -102,7 +102,7 @@ def joined_marks(descriptions: Iterable[Description]) -> tuple[Mark, ...]:
 
 
 def joined_parts(pieces: Sequence[tuple[Description, bytes]]) -> tuple[Description, bytes]:
-    """Return consecutive pieces with encrypted entries as one, which needs no key."""
+    """Return consecutive segments with encrypted entries as one, which needs no key."""
     described = [each for each, _ in pieces]
     first, last = described[0], described[-1]
     description = replace(
@@ -127,7 +127,7 @@ def parts_of(piece: Piece, others: Iterable[PieceName]) -> tuple[PieceName, ...]
 
 
 def sealed_parts_of(piece: Description, others: Iterable[PieceName]) -> tuple[PieceName, ...]:
-    """Return the same for a piece whose entries are encrypted: the digests between its parts are known."""
+    """Return the same for a segment whose entries are encrypted: the digests between its parts are known."""
     digests = {piece.first - 1: short(piece.before)}
     return _fitting(digests | {each.last: short(each.after) for each in piece.parts}, others)
 

@@ -47,7 +47,7 @@ class PieceName(NamedTuple):
 
 @dataclass(frozen=True, slots=True, order=True)
 class BaseName:
-    """A base: a checkpoint. Sorts by index."""
+    """A base backup: a checkpoint. Sorts by index."""
 
     index: Index
     term: Term
@@ -71,7 +71,7 @@ def short(digest: bytes) -> str:
 
 
 def parse_piece(name: str) -> PieceName | None:
-    """Return the piece that ``name`` stands for; None: it is something else."""
+    """Return the segment that ``name`` stands for; None: it is something else."""
     match = _PIECE.fullmatch(name)
     if match is None:
         return None
@@ -82,7 +82,7 @@ def parse_piece(name: str) -> PieceName | None:
 
 
 def parse_base(name: str) -> BaseName | None:
-    """Return the base that ``name`` stands for; None: it is something else."""
+    """Return the base backup that ``name`` stands for; None: it is something else."""
     match = _BASE.fullmatch(name)
     if match is None:
         return None
@@ -103,5 +103,5 @@ def parse_folder(name: str) -> tuple[int, str] | None:
 
 
 def names_from(first: Index) -> str:
-    """Return what the names of all pieces begin with that start at entry ``first``."""
+    """Return what the names of all segments begin with that start at entry ``first``."""
     return f"log/{first:016x}-"

@@ -2,8 +2,8 @@
 
     head (32 bytes) | description (MessagePack) | entries (MessagePack, deflated, perhaps encrypted)
 
-The first bytes hold everything but the entries. A piece that was cut anywhere, or altered, is recognised.
-Encrypted entries are in *parts*: a process without the key can put the parts of several pieces into one.
+The first bytes hold everything but the entries. A segment that was cut anywhere, or altered, is recognised.
+Encrypted entries are in *parts*: a process without the key can put the parts of several segments into one.
 Byte by byte: docs/internals/formats.md.
 """
 
@@ -26,12 +26,12 @@ from zetcd.scalars import Index, Revision
 
 #: Changes whenever bytes get a new meaning; later versions are refused.
 FORMAT_VERSION: Final = 1
-#: Of a piece with encrypted entries.
+#: Of a segment with encrypted entries.
 SEALED_VERSION: Final = 2
 MAGIC: Final = b"zetcdARC"
-#: Running digest where a line of pieces begins.
+#: Running digest where a line of segments begins.
 DIGEST_AT_START: Final = bytes(32)
-#: Bytes that hold head and description of almost every piece.
+#: Bytes that hold head and description of almost every segment.
 DESCRIPTION_READ_BYTES: Final = 4096
 
 #: Magic, version, bytes of the description, bytes of the entries, their checksum.
@@ -71,7 +71,7 @@ class Part(Message, frozen=True):
 
 
 class Description(Message, frozen=True):
-    """What a piece says of its entries."""
+    """What a segment says of its entries."""
 
     cluster_id: int
     first: Index
@@ -83,19 +83,19 @@ class Description(Message, frozen=True):
     marks: tuple[Mark, ...]
     #: Bytes of the entries before they were deflated.
     content_bytes: int
-    #: Encrypted entries, in their order; none = they are in clear.
+    #: Encrypted entries, in their order; none = they are unencrypted.
     parts: tuple[Part, ...] = ()
 
     @property
     def name(self) -> PieceName:
-        """The name that the piece must have."""
+        """The name that the segment must have."""
         return PieceName(
             self.first, self.last, short(self.before), short(self.after), bool(self.parts)
         )
 
 
 class Piece(NamedTuple):
-    """A piece that has been read and verified."""
+    """A segment that has been read and verified."""
 
     description: Description
     entries: tuple[LogEntry, ...]
@@ -109,7 +109,7 @@ _decode_entries: Final = decoder_of(tuple[LogEntry, ...]).decode
 
 
 def extended(digest: bytes, entries: Iterable[LogEntry]) -> bytes:
-    """Return the running digest after ``entries``; the same wherever pieces are cut."""
+    """Return the running digest after ``entries``; the same wherever segments are cut."""
     for entry in entries:
         head = _ENTRY.pack(entry.type, entry.term, entry.index)
         digest = hashlib.sha256(digest + head + entry.data).digest()
@@ -123,14 +123,14 @@ def encode_piece(
     marks: tuple[Mark, ...],
     seal: Cipher | None = None,
 ) -> tuple[Description, bytes]:
-    """Return a piece with consecutive ``entries``: what it says of itself, and all of its bytes.
+    """Return a segment with consecutive ``entries``: what it says of itself, and all of its bytes.
 
     Args:
         cluster_id: whose log it is.
         entries: one at least.
         before: running digest before the first of them.
         marks: the last one is at the last entry.
-        seal: encrypts the entries; None = they stay in clear.
+        seal: encrypts the entries; None = they stay unencrypted.
     """
     content = encode(entries)
     after, size = extended(before, entries), len(content)
@@ -145,7 +145,7 @@ def encode_piece(
 
 
 def assembled(description: Description, body: bytes) -> bytes:
-    """Return all bytes of a piece whose entries are ready to be stored."""
+    """Return all bytes of a segment whose entries are ready to be stored."""
     packed = encode(description)
     version = SEALED_VERSION if description.parts else FORMAT_VERSION
     head = _HEAD.pack(MAGIC, version, len(packed), len(body), google_crc32c.value(body))
@@ -154,10 +154,10 @@ def assembled(description: Description, body: bytes) -> bytes:
 
 
 def description_end(beginning: bytes, name: PieceName) -> int:
-    """Return how many bytes head and description of a piece have, given its first `HEAD_BYTES` at least.
+    """Return how many bytes head and description of a segment have, given its first `HEAD_BYTES` at least.
 
     Raises:
-        CorruptArchive: this is no piece.
+        CorruptArchive: this is no segment.
         ArchiveMismatch: another version of zetcd wrote it.
     """
     if len(beginning) < HEAD_BYTES or beginning[: len(MAGIC)] != MAGIC:
@@ -172,10 +172,10 @@ def description_end(beginning: bytes, name: PieceName) -> int:
 
 
 def decode_description(beginning: bytes, name: PieceName, cluster_id: int) -> Description:
-    """Return what a piece says of itself, given as many bytes as `description_end` says.
+    """Return what a segment says of itself, given as many bytes as `description_end` says.
 
     Raises:
-        CorruptArchive: it is damaged, or is another piece than its name says.
+        CorruptArchive: it is damaged, or is another segment than its name says.
         ArchiveMismatch: another version of zetcd wrote it.
     """
     end = description_end(beginning, name)
@@ -195,7 +195,7 @@ def decode_description(beginning: bytes, name: PieceName, cluster_id: int) -> De
 
 
 def decode_body(content: bytes, name: PieceName, cluster_id: int) -> tuple[Description, bytes]:
-    """Return what a piece says of itself, and its entries as they are stored.
+    """Return what a segment says of itself, and its entries as they are stored.
 
     Raises:
         CorruptArchive: it is damaged or cut.
@@ -214,7 +214,7 @@ def decode_body(content: bytes, name: PieceName, cluster_id: int) -> tuple[Descr
 def decode_piece(
     content: bytes, name: PieceName, cluster_id: int, unseal: Cipher | None = None
 ) -> Piece:
-    """Return a piece, of which every byte and the digest have been verified.
+    """Return a segment, of which every byte and the digest have been verified.
 
     Args:
         content: all of its bytes.

@@ -6,14 +6,14 @@ from typing import Final, NamedTuple
 
 from zetcd.scalars import Index
 
-#: Bytes of log after which a piece is due at once; also the bytes of entries in one piece, but for a larger entry.
+#: Bytes of log after which a segment is due at once; also the bytes of entries in one segment, but for a larger entry.
 PIECE_BYTES: Final = 4 * 1024 * 1024
 #: A restore executes at most about so many entries: a minute's work.
 _ENTRIES_MAX: Final = 1_000_000
-#: Share of the base that its pieces may have, deflated: reading them takes as long as reading the base.
+#: Share of the base backup that its segments may have, deflated: reading them takes as long as reading the base backup.
 _PIECES_SHARE: Final = 4
 _PIECES_BYTES_MIN: Final = 16 * 1024 * 1024
-#: Opening a piece takes as long as executing some hundred entries.
+#: Opening a segment takes as long as executing some hundred entries.
 _PIECES_MAX: Final = 10_000
 
 
@@ -21,35 +21,35 @@ class Waiting(NamedTuple):
     """What is committed and not archived yet."""
 
     entries: int
-    #: Bytes that the log has grown by since the last piece.
+    #: Bytes that the log has grown by since the last segment.
     log_bytes: int
     #: Since the first of them was seen.
     seconds: float
 
 
 def is_piece_due(waiting: Waiting, seconds_max: float) -> bool:
-    """Say whether it is time to write them."""
+    """Return whether it is time to write them."""
     if not waiting.entries:
         return False
     return waiting.seconds >= seconds_max or waiting.log_bytes >= PIECE_BYTES
 
 
 class SinceBase(NamedTuple):
-    """What follows the newest base in the archive."""
+    """What follows the newest base backup in the archive."""
 
-    #: Where the base stands; 0 = there is none.
+    #: Where the base backup stands; 0 = there is none.
     base_index: Index
     base_bytes: int
     last: Index
     pieces: int
     #: As they are stored.
     pieces_bytes: int
-    #: Something is missing behind the base, so the newest entries cannot be restored.
+    #: Something is missing behind the base backup, so the newest entries cannot be restored.
     is_broken: bool = False
 
 
 def is_base_due(since: SinceBase) -> bool:
-    """Say whether a restore would take much longer than with a newer base."""
+    """Return whether a restore would take much longer than with a newer base backup."""
     if since.is_broken:
         return True
     if since.last - since.base_index >= _ENTRIES_MAX or since.pieces >= _PIECES_MAX:

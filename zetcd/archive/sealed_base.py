@@ -33,7 +33,7 @@ TRAILER_BYTES: Final = _TRAILER.size + _CRC.size
 
 
 class SealedIndex(Message, frozen=True):
-    """What an encrypted base says of itself."""
+    """What an encrypted base backup says of itself."""
 
     cluster_id: int
     revision: Revision
@@ -50,7 +50,7 @@ _decode_index: Final = decoder_of(SealedIndex).decode
 def sealed(
     chunks: Iterable[bytes], seal: Cipher, cluster_id: int, revision: Revision
 ) -> Iterator[bytes]:
-    """Yield the bytes of an encrypted base, given those of a checkpoint."""
+    """Yield the bytes of an encrypted base backup, given those of a checkpoint."""
     sizes: list[int] = []
     total, waiting = 0, bytearray()
     for chunk in chunks:

@@ -33,7 +33,7 @@ class Applied:
 
 
 class Sightings:
-    """Marks that are not in a piece yet."""
+    """Marks that are not in a segment yet."""
 
     def __init__(self, last: Mark | None = None) -> None:
         """Go on after ``last``, the newest mark of the archive."""
@@ -80,7 +80,7 @@ class Sightings:
         self._index = index
 
     def up_to(self, last: Index) -> tuple[Mark, ...]:
-        """Return the marks of a piece that ends with ``last``, which has been noted."""
+        """Return the marks of a segment that ends with ``last``, which has been noted."""
         marks = [each for each in self._marks if each.index <= last]
         if not marks or marks[-1].index < last:
             # What was seen further on was seen here, too.
@@ -88,5 +88,5 @@ class Sightings:
         return tuple(marks)
 
     def forget(self, last: Index) -> None:
-        """Let go of the marks of a piece that has been written."""
+        """Let go of the marks of a segment that has been written."""
         self._marks = [each for each in self._marks if each.index > last]

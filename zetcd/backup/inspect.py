@@ -46,7 +46,7 @@ class KeyRange(NamedTuple):
     end: bytes = b""
 
     def __contains__(self, key: object) -> bool:
-        """Say whether a key belongs to it."""
+        """Return whether a key belongs to it."""
         assert isinstance(key, bytes)
         if not self.end:
             return key == self.key
@@ -150,7 +150,7 @@ def _start(archive: StoredArchive, since: Target, end: Point) -> Point:
 
 
 def _is_before_everything(archive: StoredArchive, wall_ms: int) -> bool:
-    """Say whether the archive has the cluster's whole history, and all of it is later."""
+    """Return whether the archive has the cluster's whole history, and all of it is later."""
     contents = archive.contents()
     if [each.first for each in spans(contents)] != [0]:
         return False

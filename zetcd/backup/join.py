@@ -1,6 +1,6 @@
 """Joins the small segments of an archive while it grows, a little at a time.
 
-What it does can stop anywhere: a joined piece is there as a whole or not at all, and the next look at the archive
+What it does can stop anywhere: a joined segment is there as a whole or not at all, and the next look at the archive
 finds the parts that have not been removed. They go one look later, so a reader that has just listed them can read them.
 """
 
@@ -32,14 +32,14 @@ _CONTENT_BYTES_MAX: Final = 32 * 1024 * 1024
 
 
 class Joiner:
-    """Joins pieces whenever there are enough new ones."""
+    """Joins segments whenever there are enough new ones."""
 
     def __init__(self, archive: StoredArchive, kept: int = PIECES_KEPT) -> None:
         """Look at the archive for the first time at the first step.
 
         Args:
             archive: of the cluster.
-            kept: newest pieces that stay as they are.
+            kept: newest segments that stay as they are.
         """
         self._archive = archive
         self._kept = kept
@@ -50,7 +50,7 @@ class Joiner:
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
     def grown(self) -> None:
-        """Note that the archive has one more piece."""
+        """Note that the archive has one more segment."""
         self._new += 1
 
     def step(self) -> bool:
@@ -85,7 +85,7 @@ class Joiner:
         self._jobs.extend(found.groups)
 
     def _remove(self, job: Covered) -> None:
-        """Remove pieces whose entries another one has, which is read for that."""
+        """Remove segments whose entries another one has, which is read for that."""
         try:
             if job.outer.is_sealed:
                 parts = sealed_parts_of(self._archive.checked(job.outer), job.inner)
@@ -125,7 +125,7 @@ class Joiner:
             self._archive.put_piece(_entries_of(read), read[0].description.before, marks)
 
     def _join_sealed(self, names: tuple[PieceName, ...]) -> None:
-        """Put the encrypted parts of pieces together; the key is elsewhere."""
+        """Put the encrypted parts of segments together; the key is elsewhere."""
         read: list[tuple[Description, bytes]] = []
         total = 0
         for name in names:
@@ -145,7 +145,7 @@ class Joiner:
 
 
 def _entries_of(pieces: list[Piece]) -> list[LogEntry]:
-    """Return the entries of consecutive pieces, each once."""
+    """Return the entries of consecutive segments, each once."""
     entries: list[LogEntry] = []
     for piece in pieces:
         known = entries[-1].index + 1 - piece.description.first if entries else 0

@@ -25,7 +25,7 @@ def repair(archive: StoredArchive, wal_dir: Path) -> None:
     Raises:
         OSError: log or archive cannot be reached.
     """
-    # A damaged neighbour has no digest to compare with. A new base helps then.
+    # A damaged neighbour has no digest to compare with. A new base backup helps then.
     with suppress(CorruptArchive):
         tried = None
         while (contents := archive.contents()) != tried and is_broken(contents):
@@ -37,7 +37,7 @@ def _fill(archive: StoredArchive, contents: Contents, wal_dir: Path) -> None:
     """Fill the first hole, if the log's entries lead from the digest before it to the digest after it."""
     end = max((each.last for each in routes(contents)), default=0)
     after = archive.description(min(each for each in contents.pieces if each.last > end))
-    # The hole may begin before the newest base.
+    # The hole may begin before the newest base backup.
     earlier = (each for each in contents.pieces if each.last <= end)
     before = max(earlier, key=lambda each: each.last, default=None)
     low, digest = end + 1, DIGEST_AT_START
@@ -50,7 +50,7 @@ def _fill(archive: StoredArchive, contents: Contents, wal_dir: Path) -> None:
         if not is_in_log or digest_of(tail, low, last, digest) != after.before:
             return
         for entries in _groups(tail, low, last):
-            # Their own times are lost. They were committed before the next piece was.
+            # Their own times are lost. They were committed before the next segment was.
             mark = Mark(0, after.marks[0].wall_ms, entries[-1].index)
             digest = archive.put_piece(entries, digest, (mark,))[0].after
     structlog.get_logger().warning(

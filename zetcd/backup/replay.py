@@ -108,7 +108,7 @@ class Replay:
         revision_max: Revision | None = None,
         key_file: str = "",
     ) -> None:
-        """Open what ``directory`` holds: the tables of a base, or nothing.
+        """Open what ``directory`` holds: the tables of a base backup, or nothing.
 
         Args:
             directory: of the store.

@@ -122,7 +122,7 @@ class StoredArchive:
         return self._store.size(self._folder + str(name))
 
     def description(self, name: PieceName) -> Description:
-        """Return what a piece says of itself, without reading its entries.
+        """Return what a segment says of itself, without reading its entries.
 
         Raises:
             CorruptArchive, ArchiveMismatch: it cannot be used.
@@ -135,7 +135,7 @@ class StoredArchive:
         return decode_description(beginning, name, self.cluster_id)
 
     def piece(self, name: PieceName) -> Piece:
-        """Return a piece, verified.
+        """Return a segment, verified.
 
         Raises:
             CorruptArchive, ArchiveMismatch: it cannot be used.
@@ -146,7 +146,7 @@ class StoredArchive:
         return self._store.read(self._folder + str(name), self.size(name))
 
     def checked(self, name: PieceName) -> Description:
-        """Read a piece, and return what it says of itself; entries are verified as far as that needs no key.
+        """Read a segment, and return what it says of itself; entries are verified as far as that needs no key.
 
         Raises:
             CorruptArchive, ArchiveMismatch: it cannot be used.
@@ -156,11 +156,11 @@ class StoredArchive:
         return self.piece(name).description
 
     def sealed_body(self, name: PieceName) -> tuple[Description, bytes]:
-        """Return a piece with its entries as they are stored; raises as `checked`."""
+        """Return a segment with its entries as they are stored; raises as `checked`."""
         return decode_body(self._content(name), name, self.cluster_id)
 
     def pieces(self, route: Route) -> Iterator[Piece]:
-        """Yield the pieces of a route, each verified, and that it continues the one before it.
+        """Yield the segments of a route, each verified, and that it continues the one before it.
 
         Raises:
             CorruptArchive, ArchiveMismatch: one of them cannot be used.
@@ -187,7 +187,7 @@ class StoredArchive:
             before = piece
 
     def info(self, base: BaseName) -> CheckpointInfo:
-        """Return what a base says of itself, without reading its tables.
+        """Return what a base backup says of itself, without reading its tables.
 
         Raises:
             CorruptArchive: it is damaged.
@@ -213,7 +213,7 @@ class StoredArchive:
             raise CorruptArchive(f"{base}: {error.detail}") from None
 
     def revision_of(self, base: BaseName) -> Revision:
-        """Return the revision of a base, which needs no key.
+        """Return the revision of a base backup, which needs no key.
 
         Raises:
             CorruptArchive, ArchiveMismatch: it cannot be used.
@@ -224,7 +224,7 @@ class StoredArchive:
         return self.info(base).description.revision
 
     def base_slices(self, base: BaseName) -> Iterator[bytes]:
-        """Yield the tables of a base in slices. They are verified only once all have been read.
+        """Yield the tables of a base backup in slices. They are verified only once all have been read.
 
         Raises:
             CorruptArchive: it is damaged.
@@ -284,7 +284,7 @@ class StoredArchive:
                 progress(0)
 
     def following(self, index: Index, digest: bytes) -> PieceName | None:
-        """Return the longest piece that another member has written behind ``index``; None: there is none."""
+        """Return the longest segment that another member has written behind ``index``; None: there is none."""
         listed = self._store.listed(self._folder + names_from(index + 1))
         names = (parse_piece(each.name.removeprefix(self._folder)) for each in listed)
         fitting = (each for each in names if each is not None and each.before == short(digest))
@@ -316,7 +316,7 @@ class StoredArchive:
     def put_piece(
         self, entries: Sequence[LogEntry], before: bytes, marks: tuple[Mark, ...]
     ) -> tuple[Description, int]:
-        """Write a piece, unless another member has written the same one.
+        """Write a segment, unless another member has written the same one.
 
         Returns:
             What it says of itself, and its bytes.
@@ -327,7 +327,7 @@ class StoredArchive:
         return description, len(content) if is_new else self.size(description.name)
 
     def put_joined(self, pieces: Sequence[tuple[Description, bytes]]) -> None:
-        """Write consecutive pieces, which are encrypted, as one."""
+        """Write consecutive segments, which are encrypted, as one."""
         description, content = joined_parts(pieces)
         self._put_new(description.name, [content])
 
@@ -429,7 +429,7 @@ def _hashed(parts: Iterable[bytes], update: Callable[[bytes], None]) -> Iterator
 
 
 def overlap_is_equal(before: Piece, piece: Piece) -> bool:
-    """Say whether two pieces overlap and have the same entries there.
+    """Return whether two segments overlap and have the same entries there.
 
     Their digests may differ all the same: two members may have begun to archive at different checkpoints.
     """
@@ -440,7 +440,7 @@ def overlap_is_equal(before: Piece, piece: Piece) -> bool:
 
 
 def check_continues(before: Description | None, piece: Piece) -> None:
-    """Check that a piece goes on where the one before it ends, or overlaps it; None = there is none.
+    """Check that a segment goes on where the one before it ends, or overlaps it; None = there is none.
 
     Raises:
         CorruptArchive: entries differ, or are missing.
@@ -455,7 +455,7 @@ def check_continues(before: Description | None, piece: Piece) -> None:
 
 
 def _check_base(base: BaseName, piece: Piece) -> None:
-    """Check that entries follow a base, as far as the first piece can tell.
+    """Check that entries follow a base backup, as far as the first segment can tell.
 
     Raises:
         CorruptArchive: they are of another history.

@@ -30,7 +30,7 @@ class Proved(NamedTuple):
 
 
 def verify(archive: StoredArchive, scratch: Path | None, progress: Progress) -> tuple[Proved, ...]:
-    """Read every base and piece, and restore everything once.
+    """Read every base and segment, and restore everything once.
 
     Raises:
         CorruptArchive, ArchiveMismatch: something is damaged; the text names it.
@@ -96,7 +96,7 @@ def _proved(
 def _execute(
     replay: Replay, description: Description, entries: Sequence[LogEntry], progress: Progress
 ) -> int:
-    """Execute a piece; return how many of its marks have a revision, which must be the one that comes out.
+    """Execute a segment; return how many of its marks have a revision, which must be the one that comes out.
 
     Raises:
         CorruptArchive: the entries lead elsewhere.

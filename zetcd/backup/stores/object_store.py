@@ -16,7 +16,7 @@ class StoredObject(NamedTuple):
 class ObjectStore(Protocol):
     """Objects by name. Names consist of letters, digits, ``-``, ``.`` and ``/``.
 
-    Every method raises `OSError` if the place cannot be reached, or refuses.
+    Every method raises `OSError` if the object store cannot be reached, or refuses.
     """
 
     def check(self, name: str) -> None:

@@ -14,7 +14,7 @@ _CLOUDS: Final = ("s3", "gs", "az")
 
 
 def open_store(url: str, field: str, *, may_ask_metadata: bool = False) -> ObjectStore:
-    """Return the place at ``url``, which may also be just the path of a directory.
+    """Return the object store at ``url``, which may also be just the path of a directory.
 
     Args:
         url: such as ``file:///backups/prod`` or ``s3://bucket/prod``.
