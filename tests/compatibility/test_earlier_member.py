@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -9,9 +10,11 @@ import pytest
 from tests.compatibility import released
 from tests.compatibility.record import RELEASES, REVISION
 from tests.integration.cluster import Cluster, Node, assert_same_history, wait_until
+from zetcd.apply.tables import load_abilities
 from zetcd.client import Client
 from zetcd.errors import NotCapable
 from zetcd.messages.limits import Limit, LimitSetRequest, LimitSetResponse
+from zetcd.runtime.lmdb.backend import LmdbBackend
 
 
 def upgrade(node: Node) -> None:
@@ -22,6 +25,13 @@ def restart(node: Node, environment: dict[str, str]) -> None:
     assert node.stop() == 0
     node.environment = environment
     node.start_serving()
+
+
+def stored_version(node: Node, other: Node) -> int:
+    """Return the log version that the store of ``node`` has for ``other``."""
+    store = LmdbBackend(node.data_dir / "db", map_bytes=node.config.map_bytes(), readonly=True)
+    with closing(store), store.read() as transaction:
+        return load_abilities(transaction)[other.config.member_id()].log_version
 
 
 def refusal_of(client: Client) -> str:
@@ -95,6 +105,7 @@ def test_a_time_to_live_is_refused_again_after_a_roll_back(tmp_path: Path) -> No
         with Client(today.endpoint, timeout=30.0) as client:
             client.put(b"ordinary", b"1")
             assert f"first upgrade {back.name}," in refusal_of(client)
+        wait_until(lambda: stored_version(today, back) == 0, "the version outlives a restart")
         assert_same_history(cluster)
 
 

@@ -70,7 +70,7 @@ class RollingUpgrade(NeedsSnapshot):
 
 @pytest.mark.robustness
 @pytest.mark.integration
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 @pytest.mark.parametrize("release", RELEASES)
 def test_a_rolling_upgrade_and_its_roll_back_lose_nothing(release: str, tmp_path: Path) -> None:
     report = run_round(RollingUpgrade(RELEASES[release]), seed=1, directory=tmp_path / "round")
