@@ -319,6 +319,9 @@ def may_remove(r: Raft, theirs: Greeting | None) -> bool:
     if theirs is None or _is_same_history(greeting_for(r, theirs.sender), theirs):
         return True
     own, other = r.histories.state.history, theirs.history
+    if _is_unknown(own) or (not own.id and _share_a_log(own, other)):
+        # Its history may have got the id after the removal.
+        return True
     return other.origin is HistoryOrigin.FORCED and other.parent == own.id
 
 
@@ -352,7 +355,7 @@ def _is_surely_no_member(r: Raft, foreign: Foreign) -> bool:
 
 def _note_older(r: Raft, theirs: Greeting) -> None:
     """Keep an empty log from founding. A founder need not do that: it refuses a log that it does not know."""
-    if theirs.sender not in r.conf.voters:
+    if not r.leader and theirs.sender not in r.conf.voters:
         _yield_to(r, theirs)
 
 

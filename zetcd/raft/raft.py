@@ -332,7 +332,7 @@ class Raft:
             members = sorted({*self.conf.voters, *self.conf.learners} - {self.node_id})
             assert sorted(self.progress) == members
             assert self.is_voter, "only voters lead"
-            assert not self.life.is_mute, "a mute member does not lead"
+            assert not self.life.is_mute, "a recovering member does not lead"
         else:
             assert not self.progress
             assert self.transferee == 0

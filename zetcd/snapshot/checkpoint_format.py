@@ -51,6 +51,8 @@ class Description(Message, frozen=True):
     revision: Revision
     #: History before it is not readable; 0 = never compacted.
     compact_revision: Revision
+    #: `zetcd.messages.raft.History.id`; 0 = the history had none yet, or an earlier version wrote this.
+    history_id: int = 0
 
 
 _decode_description: Final = decoder_of(Description).decode

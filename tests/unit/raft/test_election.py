@@ -28,6 +28,7 @@ from zetcd.messages.raft import (
     Vote,
     VoteResp,
 )
+from zetcd.raft.raw_node import RawNode
 from zetcd.raft.ready import Refusal
 
 
@@ -271,3 +272,63 @@ def test_a_leader_that_is_not_heard_is_not_protected_by_those_who_may_not_campai
             node.step(PreVote(3, 1, 6, 9, 5))
             granted = [each for each in of_type(persist(node), PreVoteResp) if each.term == 6]
             assert bool(granted) == (elapsed >= 10), f"after {elapsed} ticks"
+
+
+def with_uncommitted(kind: ConfChangeType, member: int, **conf: tuple[int, ...]) -> RawNode:
+    """Return member 1, whose log ends with a change that it does not know to be committed."""
+    start = start_of(5, **conf)
+    change = LogEntry(EntryType.CONF_CHANGE, 5, 1, encode(ConfChange(kind, member)))
+    return node_of(dataclasses.replace(start, tail=(change,)))
+
+
+def test_no_term_is_won_without_the_two_that_a_removal_leaves() -> None:
+    node = with_uncommitted(ConfChangeType.REMOVE_NODE, 3)
+    node.campaign()
+    persist(node)
+    node.step(VoteResp(3, 1, node.term))
+    assert role_of(node) is Role.CANDIDATE
+    node.step(VoteResp(2, 1, node.term))
+    assert role_of(node) is Role.LEADER
+
+
+def test_a_new_leader_commits_nothing_behind_an_earlier_leaders_change_with_the_old_members() -> (
+    None
+):
+    node = with_uncommitted(ConfChangeType.REMOVE_NODE, 3)
+    node.campaign()
+    persist(node)
+    node.step(VoteResp(2, 1, node.term))
+    persist(node)
+    acknowledge(node, 2, 3)
+    persist(node)
+    assert (node.status().voters, node.committed) == ((1, 2), 1)
+
+
+def test_the_only_voter_commits_its_promotion_of_another_before_it_campaigns() -> None:
+    node = with_uncommitted(ConfChangeType.ADD_NODE, 2, voters=(1,), learners=(2,))
+    node.campaign()
+    persist(node)
+    assert (node.status().voters, node.term, role_of(node)) == ((1, 2), 5, Role.FOLLOWER)
+
+
+@pytest.mark.parametrize(
+    ("size", "voting", "recovering", "stays"),
+    [
+        (3, 0, 2, False),
+        (3, 0, 1, False),
+        (3, 1, 1, True),
+        (2, 0, 1, True),
+        (4, 1, 2, True),
+        (5, 1, 3, False),
+    ],
+)
+def test_a_leader_stays_only_if_it_can_commit_or_admit(
+    size: int, voting: int, recovering: int, stays: bool
+) -> None:
+    node = leader_of(start_of(voters=tuple(range(1, size + 1))))
+    for _ in range(25):
+        for peer in range(2, 2 + voting + recovering):
+            node.step(HeartbeatResp(peer, 1, node.term, life=0 if peer < 2 + voting else 70 + peer))
+        node.tick()
+        persist(node)
+    assert node.is_leader == stays

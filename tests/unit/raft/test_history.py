@@ -218,6 +218,20 @@ def test_only_its_own_history_or_one_forced_from_it_removes_a_member() -> None:
     assert believed == [True, True, False, False]
 
 
+def test_a_member_that_was_removed_before_its_cluster_got_an_id_believes_that() -> None:
+    named = History(700, logs=((2, 72), (3, 73)))
+    node = member(1, History(logs=((1, 71), (2, 72), (3, 73))), 71)
+    assert node.may_remove(Greeting(2, 1, 0, named, 72))
+
+
+def test_an_empty_log_that_follows_an_old_version_writes_nothing_for_each_heartbeat() -> None:
+    node = node_of(RaftStart(life=Life(13, is_mute=True)), history_id=101)
+    for _ in range(2):
+        persist(node)
+        node.step(Heartbeat(2, 1, 5, 40, admits_logs=True))
+    assert node.ready().append is None
+
+
 # --- founding beside an older history -----------------------------------------------------------
 
 

@@ -155,3 +155,18 @@ def test_applied_changes_are_not_applied_twice() -> None:
     node = node_of(start)
     persist(node)
     assert node.status().voters == (2,)
+
+
+def test_what_follows_a_removal_is_committed_by_those_who_stay() -> None:
+    """Else one of two could lack it, and lead alone when the other has lost its disk."""
+    node = leader_of()
+    acknowledge(node, 1, 2, 3)
+    persist(node)
+    removal = encode(ConfChange(REMOVE, 3))
+    node.propose([(EntryType.CONF_CHANGE, removal), (EntryType.NORMAL, b"put")])
+    persist(node)
+    acknowledge(node, 3, 3)
+    persist(node)
+    assert (node.status().voters, node.committed) == ((1, 2), 2)
+    acknowledge(node, 3, 2)
+    assert node.committed == 3

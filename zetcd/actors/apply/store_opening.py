@@ -20,11 +20,12 @@ import structlog
 from zetcd.actors.apply.store_encryption import missing_for_rebuild
 from zetcd.apply import Identity, adopt
 from zetcd.config import Config
-from zetcd.errors import CorruptCheckpoint, NothingToRestore
+from zetcd.errors import CorruptCheckpoint, DataDirMismatch, NothingToRestore
 from zetcd.keys.encryption import NO_KEYS, EncryptionKeys
 from zetcd.mvcc.backend import Backend
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
+from zetcd.runtime.files.history_file import read_history
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.scalars import Index
@@ -114,12 +115,14 @@ def restore_checkpoint(
 
     Raises:
         NothingToRestore: none at ``least_index`` or above is whole.
+        DataDirMismatch: the newest one belongs to another history.
     """
     log = structlog.get_logger()
     files = CheckpointFiles(filesystem, config.snapshot_dir(), config.cluster_id())
     names = [name for name in files.names() if name.index >= least_index]
     for name in reversed(names):
         try:
+            _refuse_foreign(config, files, name)
             files.restore(name, str(directory))
         except CorruptCheckpoint as error:
             log.error("a checkpoint is damaged", checkpoint=str(name), error=str(error))
@@ -131,6 +134,17 @@ def restore_checkpoint(
     if least_index:
         raise NothingToRestore(_how_to_rejoin(config, least_index, len(names)))
     return None
+
+
+def _refuse_foreign(config: Config, files: CheckpointFiles, name: CheckpointName) -> None:
+    """Refuse a checkpoint of another history than the log's; a forced one shares those up to its fork."""
+    theirs = files.info(name).description.history_id
+    own = read_history(files.filesystem, config.wal_dir)
+    if theirs and own.id and theirs != own.id and name.index > own.fork_index:
+        raise DataDirMismatch(
+            f"the checkpoint {files.path(str(name))} belongs to the history {theirs:016x}, but the log in "
+            f"{config.wal_dir} to {own.id:016x}. Move the checkpoint out of that directory"
+        )
 
 
 def _how_to_rejoin(config: Config, least_index: Index, damaged_count: int) -> str:

@@ -34,6 +34,11 @@ _FOUNDERS_MEND: Final = (
     "keep every data directory: one of them may hold the only copy. Only if it has never served, and a member "
     "cannot be started: found it in new data directories, with an initial-cluster without that member"
 )
+#: Only for a log that holds no data.
+_JOIN_INSTEAD: Final = (
+    "If the others have a leader, this member's initial-cluster is outdated and gave it other ids: "
+    "move its empty data directory aside, and start it with initial-cluster-state=existing"
+)
 _OLDER_HISTORY: Final = (
     "this member's log is new, but a history that lists it exists already: it founds no second one. "
     "It has no vote until a leader of that history has sent it everything, and there is no leader"
@@ -97,14 +102,15 @@ class NewLogNotice:
                 member=f"{older.sender:016x}",
                 its_history=describe(older.history),
                 its_commit_index=older.commit,
-                mend=f"{_NO_LEADER_MEND}. To found an empty cluster all the same, stop that member "
-                f"and this one, and run {dismiss}",
+                mend=f"{_NO_LEADER_MEND}. {_JOIN_INSTEAD}. To found an empty cluster all the same, "
+                f"stop that member and this one, and run {dismiss}",
             )
         elif waiting.restored_revision and waiting.refusing:
             others = self._names(waiting.refusing)
             self._log.warning(_RESTORED_ALONE, others=others, mend=_RESTORED_ALONE_MEND)
         elif waiting.is_founding and not waiting.refusing:
-            self._log.warning(_FOUNDERS_MISSING, missing=missing, mend=_FOUNDERS_MEND)
+            advice = _FOUNDERS_MEND + ("" if waiting.restored_revision else f". {_JOIN_INSTEAD}")
+            self._log.warning(_FOUNDERS_MISSING, missing=missing, mend=advice)
         else:
             self._log.warning(_NO_LEADER, missing=missing, mend=_NO_LEADER_MEND)
 

@@ -11,7 +11,7 @@ Must never change a file that has its name.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple, Protocol
 
 from zetcd.errors import CorruptCheckpoint, DiskFailed
@@ -121,7 +121,11 @@ class CheckpointDraft:
         if self._description is None:
             tables = self._source.describe(self._path)
             self._description = Description(
-                self._files.cluster_id, tables.snapshot, tables.revision, tables.compact_revision
+                self._files.cluster_id,
+                tables.snapshot,
+                tables.revision,
+                tables.compact_revision,
+                self._files.history_id(),
             )
         return self._step_digest(self._description)
 
@@ -211,6 +215,8 @@ class CheckpointFiles:
         self.filesystem = filesystem
         self.directory = directory
         self.cluster_id = cluster_id
+        #: Returns the id of the history that a new checkpoint belongs to.
+        self.history_id: Callable[[], int] = lambda: 0
         #: Bytes of one step of whatever is long.
         self.slice_bytes = slice_bytes
 

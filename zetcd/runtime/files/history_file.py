@@ -45,10 +45,12 @@ def read_history_state(filesystem: FileSystem, directory: str, log_id: int) -> H
 
 def read_history_file(filesystem: FileSystem, directory: str) -> tuple[int, HistoryState]:
     """Return the log id and what is stored for it; raises as `read_history`."""
-    if HISTORY_NAME not in filesystem.list_names(directory):
-        return 0, HistoryState()
     path = f"{directory}/{HISTORY_NAME}"
-    with closing(filesystem.open(path, is_read_only=True)) as file:
+    try:
+        file = filesystem.open(path, is_read_only=True)
+    except FileNotFoundError:
+        return 0, HistoryState()
+    with closing(file):
         content = file.pread(_BYTES_MAX, 0)
     body = content[len(_MAGIC) : -_CRC_BYTES]
     if content != _framed(body):

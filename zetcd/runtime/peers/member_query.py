@@ -133,6 +133,8 @@ class _Questions:
         self._answers: dict[NodeID, MembersAnswer] = {}
         #: Members of a history that has begun, which take this node for one of them.
         self._introduced: set[NodeID] = set()
+        #: Peer URLs of nodes that ask as this one does.
+        self._askers: set[tuple[str, ...]] = set()
 
     def listen(self, urls: Sequence[str]) -> None:
         """Listen for the answers."""
@@ -164,7 +166,7 @@ class _Questions:
                 )
 
     def look(self, is_own: Callable[[MembersAnswer], bool], seconds: float) -> Found | None:
-        """Listen for ``seconds``; longer if a member has introduced itself, and its answer is awaited."""
+        """Listen for ``seconds``; longer while a member that is there has not answered."""
         until = time.monotonic() + seconds
         while True:
             self._ask_all(_FOUNDER_INTERVAL_SECONDS)
@@ -174,9 +176,16 @@ class _Questions:
                     return identify(answers, self._joining, self._names.known)
                 except CannotJoin:
                     self._look_up_names()
-            is_awaited = bool(answers or self._introduced - self._answers.keys())
+            is_awaited = (
+                bool(answers or self._introduced - self._answers.keys()) or self._is_unanswered()
+            )
             if time.monotonic() >= until + (_DISAGREEMENT_SECONDS if is_awaited else 0):
                 return None
+
+    def _is_unanswered(self) -> bool:
+        """Return whether more nodes are connected than have answered, or have asked because they start, too."""
+        connected = sum(map(self._links.is_connected, self._asked))
+        return connected > len(self._answers) + len(self._askers)
 
     def _ask_all(self, seconds: float) -> None:
         self._follow_names(time.monotonic())
@@ -215,6 +224,8 @@ class _Questions:
     def _take(self, message: Message) -> None:
         if isinstance(message, MembersAnswer):
             self._answers[message.sender] = message
+        elif isinstance(message, MembersQuery) and len(self._askers) < _INTRODUCED_MAX:
+            self._askers.add(message.peer_urls)
         elif isinstance(message, PeerIntroduction) and message.peer_urls:
             has_begun = message.greeting is None or message.greeting.has_begun
             if has_begun and len(self._introduced) < _INTRODUCED_MAX:

@@ -10,10 +10,12 @@ import pytest
 from zetcd.actors.apply.store_opening import open_store, open_tables_of
 from zetcd.apply import Identity, initialise
 from zetcd.config import Config
-from zetcd.errors import NothingToRestore
+from zetcd.errors import DataDirMismatch, NothingToRestore
+from zetcd.messages.raft import History, HistoryState
 from zetcd.mvcc.state import load_state, save_state
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.history_file import write_history_state
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend, LmdbWriteTransaction
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
@@ -47,6 +49,7 @@ def config(tmp_path: Path) -> Config:
         state.consistent_index, state.applied_term = 7, 1
         save_state(transaction, state)
     files = CheckpointFiles(OSFileSystem(), mine.snapshot_dir(), mine.cluster_id())
+    files.history_id = lambda: 0xA
     files.prepare()
     draft = files.begin(LmdbSource(backend, map_bytes=MAP_BYTES))
     while draft.step() is None:
@@ -119,4 +122,17 @@ def test_a_checkpoint_of_another_cluster_is_not_taken(config: Config) -> None:
     stranger = replace(config, initial_cluster_token="another")
     backend = open_store(stranger)
     assert index_of(backend) == 0
+    backend.close()
+
+
+def test_a_checkpoint_of_another_history_is_refused_unless_it_precedes_the_fork(
+    config: Config, tmp_path: Path
+) -> None:
+    config = replace(config, wal_dir=str(tmp_path))
+    write_history_state(OSFileSystem(), config.wal_dir, 1, HistoryState(History(0xB, fork_index=6)))
+    with pytest.raises(DataDirMismatch, match=r"history 0+a, but the log in .* to 0+b"):
+        open_store(config)
+    write_history_state(OSFileSystem(), config.wal_dir, 1, HistoryState(History(0xB, fork_index=7)))
+    backend = open_store(config)
+    assert index_of(backend) == 7
     backend.close()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 from structlog.testing import capture_logs
@@ -53,4 +54,24 @@ def test_members_that_are_silent_are_named(tmp_path: Path) -> None:
     gone.start()
     cluster.advance(2.0)
     assert missing(kept) == missing(gone) == (leader.config.name,)
+    cluster.close()
+
+
+def test_no_advice_is_to_delete_data(tmp_path: Path) -> None:
+    """Founders that wait cannot know whether a silent member has the only copy."""
+    cluster = MemoryCluster(tmp_path)
+    cluster.start()
+    for node in cluster.nodes:
+        node.kill()
+    with capture_logs() as said:
+        for node in cluster.nodes[:2]:
+            node.disk = MemoryFileSystem()
+            node.start()
+        cluster.advance(6.0)
+        cluster.nodes[2].start()
+        cluster.advance(31.0)
+    advice = {each["mend"] for each in said if "mend" in each}
+    assert len(advice) == 2
+    assert any("keep every data directory" in each for each in advice)
+    assert not [each for each in advice if re.search("remove|delete|wipe", each)]
     cluster.close()

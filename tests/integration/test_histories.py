@@ -1,0 +1,111 @@
+"""Founders that lose their disks find their cluster again, or stop: they never serve beside it."""
+
+from __future__ import annotations
+
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+
+from tests.integration.cluster import Cluster, Node, assert_same_history, wait_until
+from tests.integration.test_lost_disks import is_mute, keys, put
+from tests.integration.test_membership import new_node, write_joining_config
+from zetcd.client import Client
+from zetcd.errors import ExitCode, ZetcdError
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.history_file import read_history
+from zetcd.utl.main import run
+
+pytestmark = pytest.mark.integration
+
+#: Long enough for an overloaded machine; the wait ends when the cluster has answered.
+_PATIENT = "[raft]\nfounding-wait = 60.0\n"
+
+
+def history_of(node: Node) -> int:
+    return read_history(OSFileSystem(), node.config.wal_dir).id
+
+
+def add(cluster: Cluster, name: str) -> Node:
+    node = new_node(cluster, name)
+
+    def is_added() -> bool:
+        try:
+            with Client(cluster.nodes[0].endpoint, timeout=20.0) as client:
+                write_joining_config(node, client.member_add((node.peer_url,)).members)
+        except ZetcdError:
+            return False
+        return True
+
+    wait_until(is_added, f"{name} is added")
+    cluster.nodes.append(node)
+    node.start_serving()
+    wait_until(lambda: not is_mute(node), f"{name} has a vote")
+    return node
+
+
+def lose_disk(node: Node, extra: str = "") -> None:
+    node.kill()
+    shutil.rmtree(node.data_dir)
+    node.config_path.write_text(node.config_path.read_text() + extra)
+
+
+def test_members_come_back_empty_with_the_settings_of_their_first_start(tmp_path: Path) -> None:
+    """As kubeadm writes them: the first member names only itself, and each later one those before it."""
+    with Cluster(tmp_path, size=1) as cluster:
+        first = cluster.nodes[0]
+        put(first, b"a")
+        history = history_of(first)
+        second = add(cluster, "second")
+        add(cluster, "third")
+        for node, extra in ((first, _PATIENT), (second, "")):
+            lose_disk(node, extra)
+            node.start_serving()
+            assert keys(node) == {b"a"}
+            wait_until(lambda node=node: not is_mute(node), f"{node.name} has a vote")
+        assert history != 0
+        assert [history_of(each) for each in cluster.nodes] == [history] * 3
+        assert_same_history(cluster)
+
+
+def test_a_second_founding_stops_at_the_first_contact_until_a_person_decides(
+    tmp_path: Path,
+) -> None:
+    with Cluster(tmp_path, size=1) as cluster:
+        first = cluster.nodes[0]
+        survivor = add(cluster, "survivor")
+        put(first, b"a")
+        survivor.stop()
+        lose_disk(first)
+        first.start_serving()
+        put(first, b"b")
+        older, newer, processes = history_of(survivor), history_of(first), first.processes()
+        survivor.start()
+        assert first.wait_exit(processes) == ExitCode.DATA_DIR
+        assert re.search(f"history {newer:016x} .*older history {older:016x}", first.log())
+        survivor.stop()
+
+        code, said = first.run_refused()
+        assert code == ExitCode.DATA_DIR, "it remembers, though nobody talks to it any more"
+        command = re.search(r"zetcdutl (dismiss-history \w+ --data-dir [\w/.-]+)", said)
+        assert run(command[1].split()) == 0
+        survivor.start()
+        first.start_serving()
+        wait_until(lambda: "ignores a member of another history" in first.log(), "they have met")
+        assert keys(first) == {b"b"}
+        with Client(survivor.endpoint, timeout=20.0) as client:
+            assert client.get(b"a", serializable=True).count == 1
+
+
+def test_after_founding_until_a_member_without_a_log_founds_nothing(tmp_path: Path) -> None:
+    past = '[raft]\nfounding-until = "2001-01-01T00:00:00Z"\n'
+    with Cluster(tmp_path, size=1) as cluster:
+        node = cluster.nodes[0]
+        node.kill()
+        node.config_path.write_text(node.config_path.read_text() + past)
+        node.start_serving()
+        lose_disk(node)
+        code, said = node.run_refused()
+        assert code == ExitCode.JOIN
+        assert "founding-until has passed" in said

@@ -1,0 +1,49 @@
+"""The file that says which history a log belongs to."""
+
+from __future__ import annotations
+
+import pytest
+
+from zetcd.errors import WalCorruption
+from zetcd.messages.raft import History, HistoryState
+from zetcd.messages.storage import StorageAppend
+from zetcd.runtime.files.history_file import read_history, write_history_state
+from zetcd.runtime.files.log_storage import LogOptions, open_log
+from zetcd.runtime.files.memory_files import MemoryFileSystem
+
+OPTIONS = LogOptions(1, 2, segment_bytes=4096)
+STATE = HistoryState(History(7))
+
+
+def with_history() -> MemoryFileSystem:
+    disk = MemoryFileSystem()
+    log = open_log(disk, "/wal", OPTIONS)
+    log.append([StorageAppend(history=STATE)])
+    log.close()
+    return disk
+
+
+def test_it_survives_a_loss_of_power() -> None:
+    disk = with_history().crash(lambda _path, _page: False)
+    assert read_history(disk, "/wal").id == 7
+    assert open_log(disk, "/wal", OPTIONS).state().history == STATE
+
+
+def test_it_says_nothing_about_a_log_that_an_old_version_began_beside_it() -> None:
+    disk = with_history()
+    write_history_state(disk, "/wal", 12345, STATE)
+    assert open_log(disk, "/wal", OPTIONS).history == HistoryState()
+
+
+def test_a_new_log_removes_it() -> None:
+    disk = with_history()
+    disk.unlink("/wal/00000000-0000000000000001.wal")
+    open_log(disk, "/wal", OPTIONS)
+    assert read_history(disk, "/wal") == History()
+
+
+def test_damage_is_found() -> None:
+    disk = with_history()
+    disk.open("/wal/history").pwrite(b"\xff", 20)
+    with pytest.raises(WalCorruption, match="/wal/history fails its checksum"):
+        open_log(disk, "/wal", OPTIONS)
