@@ -20,6 +20,9 @@ STEPS  ?=
 ROW    ?=
 ROUNDS ?=
 UPGRADE ?=
+MEETING ?=
+STORY  ?=
+BOUND  ?=
 MATCH  ?=
 DRIVER ?=
 CLUSTER ?=
@@ -127,9 +130,13 @@ fix: $(VENV)/.dev-stamp ## rewrite what the linters can fix by themselves
 	$(BIN)/ruff format $(CODE)
 
 .PHONY: sim
-sim: $(VENV)/.dev-stamp ## run simulated clusters (SEED=n replays one, COUNT=n runs this many from there, MILD=1, UPGRADE=1)
+sim: $(VENV)/.dev-stamp ## run simulated clusters (SEED=n replays one, COUNT=n runs this many from there, MILD=1, UPGRADE=1, MEETING=1)
 	@exec $(BIN)/python -m tests.simulation --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,100)) $(if $(MILD),--mild) \
-	  $(if $(UPGRADE),--upgrade)
+	  $(if $(UPGRADE),--upgrade) $(if $(MEETING),--meeting) $(if $(STORY),--story $(STORY))
+
+.PHONY: search
+search: $(VENV)/.dev-stamp ## try every order of events on the raft core, within small bounds (STORY=removal BOUND=timeouts=2)
+	@exec $(BIN)/python -m tests.search $(STORY) $(addprefix --bound ,$(BOUND))
 
 .PHONY: fuzz
 fuzz: $(VENV)/.dev-stamp ## feed the parsers mutated input until the first finding (TARGET=name SEED=n COUNT=inputs)

@@ -8,7 +8,15 @@ from __future__ import annotations
 
 QUICK_SUITES = ("tidy", "unit", "datadriven", "property", "fuzz")
 #: The cheap suites first, so that a mistake shows early. Then the longest groups, so that workers end together.
-_ORDER = (*QUICK_SUITES, "protocol", "robustness", "compatibility", "manual", "simulation")
+_ORDER = (
+    *QUICK_SUITES,
+    "protocol",
+    "robustness",
+    "compatibility",
+    "manual",
+    "simulation",
+    "search",
+)
 
 _REAL = "tests/integration"
 #: For each feature, one test on real processes that needs only Python and no root.
@@ -23,6 +31,7 @@ STORIES = {
     "members": f"{_REAL}/test_membership.py::test_a_dead_member_is_replaced",
     "health": f"{_REAL}/test_health.py::test_the_verdict_follows_failures_down_to_a_lost_quorum_with_users_on",
     "lost disks": f"{_REAL}/test_lost_disks.py::test_an_empty_member_does_not_outvote_what_was_acknowledged",
+    "histories": f"{_REAL}/test_histories.py::test_a_second_founding_stops_at_the_first_contact_until_a_person_decides",
     "catching up": f"{_REAL}/test_snapshot_transfer.py::test_a_follower_that_got_a_snapshot_restarts_from_it",
     "quota": f"{_REAL}/test_maintenance.py::test_a_full_store_refuses_until_there_is_room_and_somebody_disarms_it",
     "snapshots": f"{_REAL}/test_etcd_snapshots.py::test_three_members_restore_one_file_and_form_a_cluster",

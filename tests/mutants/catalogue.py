@@ -6,6 +6,7 @@ from typing import Final
 
 from tests.mutants.consensus import CONSENSUS
 from tests.mutants.durability import DURABILITY
+from tests.mutants.histories import HISTORIES
 from tests.mutants.lost_disks import LOST_DISKS
 from tests.mutants.mutant import Mutant
 from tests.mutants.reads import READS
@@ -15,6 +16,7 @@ from tests.mutants.state_machine import STATE_MACHINE
 MUTANTS: Final[tuple[Mutant, ...]] = (
     *CONSENSUS,
     *DURABILITY,
+    *HISTORIES,
     *LOST_DISKS,
     *READS,
     *SNAPSHOTS,

@@ -41,11 +41,13 @@ class Seeds:
 
     count: int = 60
     first: int = 1
+    #: Further arguments: which kind of run.
+    options: tuple[str, ...] = ()
 
     def command(self) -> tuple[str, ...]:
         """Return what to run, behind the name of the interpreter."""
         seeds = ("--seed", str(self.first), "--count", str(self.count))
-        return ("-m", "tests.simulation", *seeds, "--until-failure")
+        return ("-m", "tests.simulation", *seeds, *self.options, "--until-failure")
 
 
 @dataclass(frozen=True, slots=True)

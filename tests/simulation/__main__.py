@@ -3,6 +3,7 @@
 python -m tests.simulation --seed 7 --count 100      seeds 7 to 106
 python -m tests.simulation --seed 42 --trace         one seed, event by event
 python -m tests.simulation --seed 42 --upgrade       one seed of a rolling upgrade
+python -m tests.simulation --seed 42 --meeting       one seed in which two histories meet
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ import time
 import traceback
 
 from tests.simulation.cluster import Result, run_seed
+from tests.simulation.meetings import STORIES, run_meeting
 from tests.simulation.quiet import quiet_log
 
 #: In a long run, a line is printed after so many seeds.
@@ -25,6 +27,8 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--count", type=int, default=1, help="number of seeds")
     parser.add_argument("--mild", action="store_true", help="with fewer kinds of trouble")
     parser.add_argument("--upgrade", action="store_true", help="from the released version on")
+    parser.add_argument("--meeting", action="store_true", help="restores and second foundings")
+    parser.add_argument("--story", type=int, choices=range(len(STORIES)), help="of a meeting")
     parser.add_argument("--trace", action="store_true", help="print every event")
     parser.add_argument("--digest", action="store_true", help="print the digest of each run")
     parser.add_argument("--until-failure", action="store_true", help="stop at the first failure")
@@ -38,16 +42,13 @@ def main() -> int:
     totals: dict[str, int] = {}
     slowest = 0.0
     started = time.monotonic()
-    hint = f"{' MILD=1' if arguments.mild else ''}{' UPGRADE=1' if arguments.upgrade else ''}"
+    kinds = [kind for kind in ("mild", "upgrade", "meeting") if getattr(arguments, kind)]
+    hint = "".join(f" {kind.upper()}=1" for kind in kinds)
+    hint += "" if arguments.story is None else f" STORY={arguments.story}"
     for seed in range(arguments.seed, arguments.seed + arguments.count):
         try:
             with quiet_log():
-                result = run_seed(
-                    seed,
-                    is_traced=arguments.trace,
-                    is_mild=arguments.mild,
-                    is_upgraded=arguments.upgrade,
-                )
+                result = _run(seed, arguments)
         except Exception as error:  # noqa: BLE001 - every failure of a run is reported with its seed
             traceback.print_exc()
             print(f"\nseed {seed} failed; replay: make sim SEED={seed}{hint}", flush=True)
@@ -72,6 +73,14 @@ def main() -> int:
     )
     print(", ".join(f"{key} {count}" for key, count in sorted(totals.items())))
     return 1 if failed else 0
+
+
+def _run(seed: int, arguments: argparse.Namespace) -> Result:
+    if arguments.meeting:
+        return run_meeting(seed, is_traced=arguments.trace, story=arguments.story)
+    return run_seed(
+        seed, is_traced=arguments.trace, is_mild=arguments.mild, is_upgraded=arguments.upgrade
+    )
 
 
 def _add(totals: dict[str, int], result: Result) -> None:

@@ -87,7 +87,7 @@ class Cluster:
         self.invariants = Invariants([])
         # Machines that may become members later.
         spares = 2 if size == 5 else 3
-        configs = [_config(number, size, self.world) for number in range(size + spares)]
+        configs = [config_of(number, size, self.world) for number in range(size + spares)]
         rates = _clock_rates(self.world, is_pre_vote=configs[0].pre_vote)
         self.leases = LeaseNeverEarly(lambda: self.world.now, max(rates))
         places = {each.listen_peer_urls[0]: each.member_id() for each in configs}
@@ -294,7 +294,7 @@ def _fresh(requests: tuple[Proposal, ...], number: int) -> tuple[Proposal, ...]:
     )
 
 
-def _config(number: int, size: int, world: World) -> Config:
+def config_of(number: int, size: int, world: World) -> Config:
     """Return the configuration of a node: small limits, so that short runs meet them."""
     founders = [f"tcp://10.0.0.{each + 1}:2380" for each in range(size)]
     url = f"tcp://10.0.0.{number + 1}:2380"

@@ -73,7 +73,7 @@ class Directories:
         One with a new log owes what nobody can read from its disk.
         """
         is_free = node.is_wanted and not node.is_held
-        if any(each.is_released for each in self._nodes):
+        if any(each.needs_old_rules for each in self._nodes):
             return False
         has_all = is_free and is_whole(node) and not durable_log(node).is_mute
         return has_all and can_spare(node, self._nodes, self._reference)

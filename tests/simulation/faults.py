@@ -199,7 +199,7 @@ class Faults:
 
     def _lose_disk(self) -> None:
         """Let a member lose its disk, if the others have all that it can have promised."""
-        if self.is_over or any(node.is_released for node in self._nodes):
+        if self.is_over or any(node.needs_old_rules for node in self._nodes):
             # A member of the released version would not notice, and count.
             return
         may_lose = [

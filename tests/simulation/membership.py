@@ -119,13 +119,13 @@ class Membership:
             # Whoever is left of two could not tell whether a third one has joined.
             return None
         if draw < 0.4 and outside:
-            return _addition(ConfChangeType.ADD_LEARNER, self._rng.choice(outside))
+            return addition(ConfChangeType.ADD_LEARNER, self._rng.choice(outside))
         learners = [node for node in members if node.node_id in conf.learners]
         if not self._world.is_mild:
             # Nor does a leader promote one that it does not count on yet.
             learners = [node for node in learners if not durable_log(node).is_mute]
         if draw < 0.8 and learners:
-            return _addition(ConfChangeType.ADD_NODE, self._rng.choice(learners))
+            return addition(ConfChangeType.ADD_NODE, self._rng.choice(learners))
         if len(conf.voters) > 2 or (conf.voters and self._rng.random() < 0.2):
             removed = self._rng.choice(conf.voters)
             if self._world.is_mild or self._can_do_without(removed):
@@ -142,7 +142,7 @@ class Membership:
         return has_majority(rest, counting)
 
 
-def _addition(kind: ConfChangeType, node: SimulatedNode) -> ConfChange:
+def addition(kind: ConfChangeType, node: SimulatedNode) -> ConfChange:
     """Return a change that says where the member is: it may be removed before this is committed."""
     is_learner = kind is ConfChangeType.ADD_LEARNER
     member = Member(node.node_id, "", node.config.listen_peer_urls, is_learner=is_learner)

@@ -111,6 +111,10 @@ class SimulatedNode:
 
     #: It runs the released version, not today's.
     is_released = False
+    #: It will run the released version again.
+    will_roll_back = False
+    #: It may meet an older history, and stop for good.
+    may_yield = False
 
     def __init__(
         self,
@@ -429,6 +433,15 @@ class SimulatedNode:
         """Install today's version on a machine that has the released one."""
         raise NotImplementedError
 
+    def roll_back(self) -> None:
+        """Install the released version again."""
+        raise NotImplementedError
+
+    @property
+    def needs_old_rules(self) -> bool:
+        """Whether it runs the released version, now or later. That knows nothing of lost disks."""
+        return self.is_released or self.will_roll_back
+
     # --- death -----------------------------------------------------------------------------------
 
     def failed(self, address: Address, reason: BaseException) -> None:
@@ -511,11 +524,11 @@ class SimulatedNode:
             self._boot += 1
             self.clock.offset = self._rng.uniform(0, 10_000)
 
-    def lose_disk(self) -> None:
+    def lose_disk(self, *, is_founder: bool | None = None) -> None:
         """Pull the plug and replace the disk: the machine comes back under its old identity, with nothing.
 
-        It is started with the flags it always had, or told to join the running cluster. Who founded it alone
-        must be told so: by its old flags it is the whole cluster, and there is nobody whom it could ask.
+        It is started with the flags it always had, or told to join the running cluster; ``is_founder`` chooses.
+        Who founded it alone must be told so: by its old flags it is the whole cluster.
         """
         self.crash(is_power_loss=True)
         self.world.note("lost disk", self.name)
@@ -523,6 +536,8 @@ class SimulatedNode:
         self._take_disk(DiskCopy(MemoryFileSystem(page_bytes=self._page_bytes), 0))
         was_alone = "," not in self.config.initial_cluster
         self._is_founder = self._is_founder and not was_alone and self._rng.random() < 0.5
+        if is_founder is not None:
+            self._is_founder = is_founder
         self._invariants.disk_lost(self)
 
     def lose_data(self) -> None:
@@ -559,6 +574,13 @@ class SimulatedNode:
         self.world.note("gave up", f"{self.name} {reason}")
         self.crash(is_power_loss=False)
         self.gave_up(self)
+
+    def yield_to(self, reason: ZetcdError) -> None:
+        """Stop, as only a member may that has founded a second history."""
+        if not self.may_yield:
+            raise reason
+        self.world.note("yielded", f"{self.name} {reason}")
+        self.crash(is_power_loss=False)
 
     # --- orderly stop ----------------------------------------------------------------------------
 

@@ -10,7 +10,7 @@ import lmdb
 from tests.simulation.disk import Killed
 from zetcd.actors import raft_actor
 from zetcd.actors.actor import Actor
-from zetcd.errors import DiskFailed, LogLost
+from zetcd.errors import DiskFailed, ForeignHistory, LogLost
 from zetcd.messages.base import Message
 from zetcd.messages.node import ActorRole
 from zetcd.runtime.mailbox import Address, MemoryMailbox, MemoryPost
@@ -98,6 +98,9 @@ class Process:
             return
         except LogLost as reason:
             self._node.give_up(reason)
+            return
+        except ForeignHistory as reason:
+            self._node.yield_to(reason)
             return
         self._node.had_turn(self)
         if self.actor is not None and not self.actor.is_running:

@@ -42,7 +42,15 @@ class ReleasedNode(SimulatedNode):
         """Install today's version, which runs from the next start on."""
         assert not self.is_up
         self.world.note("upgraded", self.name)
+        # The released version opens only the logs that it began.
+        self.will_roll_back = self.will_roll_back and self._has_log()
         self.is_released = False
+
+    def roll_back(self) -> None:
+        """Install the released version again."""
+        assert not self.is_up
+        self.world.note("rolled back", self.name)
+        self.is_released = True
 
     def saw(self, sender: Address, to: Address, message: Message) -> None:
         super().saw(sender, to, message)

@@ -12,6 +12,7 @@ import pytest
 from tests.compatibility import released
 from tests.compatibility.record import REVISION
 from tests.simulation.cluster import run_seed
+from tests.simulation.meetings import STORIES, run_meeting
 from tests.simulation.quiet import quiet_log
 
 pytestmark = pytest.mark.simulation
@@ -22,6 +23,8 @@ REGRESSIONS = Path(__file__).with_name("regressions.txt")
 _GROUP = 30
 _GROUPS = 6
 _FIRST = 1
+#: Seeds of each story of two histories.
+_MEETINGS = 5
 _KINDS = (
     "change",
     "checkpoint",
@@ -52,7 +55,7 @@ _KINDS = (
 )
 #: Seeds of rolling upgrades, and what must happen in them.
 _UPGRADES = range(39, 47)
-_UPGRADE_KINDS = ("released leads", "today's leads", "released sends", "upgraded")
+_UPGRADE_KINDS = ("released leads", "today's leads", "released sends", "upgraded", "rolled back")
 
 
 def regressions() -> list[tuple[int, str]]:
@@ -102,6 +105,20 @@ def test_promises_hold_while_the_released_version_is_upgraded(seed: int | None) 
             totals[kind] = totals.get(kind, 0) + count
     for kind in _UPGRADE_KINDS if seed is None else ():
         assert totals.get(kind), f"no {kind} in any of these seeds"
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("story", range(len(STORIES)), ids=[each.__name__ for each in STORIES])
+def test_histories_that_meet_stay_apart(story: int) -> None:
+    """The first seeds of each story fail if its rule is taken out: see `tests.mutants.histories`."""
+    for number in range(_FIRST, _FIRST + _MEETINGS):
+        try:
+            with quiet_log():
+                result = run_meeting(number, story=story)
+        except BaseException as error:
+            error.add_note(f"replay: make sim SEED={number} MEETING=1 STORY={story}")
+            raise
+        assert result.counts["lost disk"]
 
 
 @pytest.mark.parametrize(("number", "kind"), regressions())

@@ -15,6 +15,8 @@ _PAUSE_SECONDS: Final = (0.1, 1.5)
 _DOWN_SECONDS: Final = (0.0, 0.3, 2.0)
 #: Share of the machines that are not stopped in good order.
 _CRASH_CHANCE: Final = 0.2
+#: Share of the machines that are rolled back once all were upgraded, and then upgraded again.
+_ROLL_BACK_CHANCE: Final = 0.25
 
 
 class Upgrades:
@@ -25,11 +27,14 @@ class Upgrades:
         self._world = world
         self._rng = world.rng("upgrades")
         self._nodes = nodes
+        rng = world.rng("roll-backs")
+        for node in nodes:
+            node.will_roll_back = node.is_released and rng.random() < _ROLL_BACK_CHANCE
 
     @property
     def is_over(self) -> bool:
-        """Whether nobody has the released version any more."""
-        return not any(node.is_released for node in self._nodes)
+        """Whether nobody has the released version any more, or will have it again."""
+        return not any(node.needs_old_rules for node in self._nodes)
 
     def start(self) -> None:
         """Begin soon after the cluster was founded."""
@@ -38,6 +43,7 @@ class Upgrades:
 
     def _next(self) -> None:
         left = [node for node in self._nodes if node.is_released]
+        left = left or [node for node in self._nodes if node.will_roll_back]
         if not left:
             return
         node = self._rng.choice(left)
@@ -49,11 +55,15 @@ class Upgrades:
         self._upgrade(node)
 
     def _upgrade(self, node: SimulatedNode) -> None:
-        """Wait until the machine is down, and install today's version."""
+        """Wait until the machine is down, and install the other version."""
         if node.is_up:
             self._world.after(_LOOK_SECONDS, lambda: self._upgrade(node))
             return
-        node.upgrade()
+        if node.is_released:
+            node.upgrade()
+        else:
+            node.roll_back()
+            node.will_roll_back = False
         self._world.after(self._rng.choice(_DOWN_SECONDS), lambda: self._start(node))
 
     def _start(self, node: SimulatedNode) -> None:

@@ -1,0 +1,98 @@
+"""Planted bugs: two histories are taken for one, or a removal leaves a write on one disk."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from tests.mutants.mutant import Edit, Mutant, NamedTests, Seeds
+
+_HISTORY: Final = "zetcd/raft/history.py"
+_OLD_MEMBERS_COMMIT: Final = (
+    Edit(
+        "zetcd/raft/replication.py",
+        "        index = min(index, r.open_changes[0])\n",
+        "        pass\n",
+    ),
+)
+_EVERYBODY_IS_HEARD: Final = (
+    Edit(
+        _HISTORY,
+        "    if (stamp != known.id or not stamp) and m.sender != r.node_id:\n",
+        "    if False:\n",
+    ),
+)
+_NOBODY_YIELDS: Final = (
+    Edit(_HISTORY, "and state.older is None and not is_dismissed:", "and False:"),
+)
+_ONLY_THE_REVISION: Final = (
+    Edit("zetcd/raft/life.py", "    return is_same and m.restored", "    return m.restored"),
+    Edit(_HISTORY, "not second.id and first.digest == second.digest", "not second.id"),
+)
+
+
+def _meeting(story: int, count: int = 20) -> Seeds:
+    return Seeds(count, options=("--meeting", "--story", str(story)))
+
+
+_SEARCH: Final = NamedTests(
+    ("tests/search/test_search.py",), "the exhaustive search must find it, too"
+)
+
+HISTORIES: Final = (
+    Mutant(
+        "old members commit behind a removal",
+        "a write is acknowledged that one of the two remaining members lacks, and that one leads alone",
+        _OLD_MEMBERS_COMMIT,
+        _meeting(0, 40),
+    ),
+    Mutant(
+        "old members commit behind a removal, searched",
+        "the same bug, for the exhaustive search",
+        _OLD_MEMBERS_COMMIT,
+        _SEARCH,
+    ),
+    Mutant(
+        "term won without the two who stay",
+        "a member that is being removed helps to win a term that one of the other two wins alone",
+        (
+            Edit(
+                "zetcd/raft/election.py",
+                "        pair = membership.future_pair(r)\n",
+                "        pair = ()\n",
+            ),
+        ),
+        NamedTests(
+            ("tests/unit/raft/test_election.py",), "takes two timeouts and two stalled connections"
+        ),
+    ),
+    Mutant(
+        "former member is heard",
+        "a member of the history before a restore gets the votes of the restored members",
+        _EVERYBODY_IS_HEARD,
+        _meeting(1),
+    ),
+    Mutant(
+        "former member is heard, searched",
+        "the same bug, for the exhaustive search",
+        _EVERYBODY_IS_HEARD,
+        _SEARCH,
+    ),
+    Mutant(
+        "second founding serves on",
+        "founders that have lost their disks serve an empty store beside the survivor",
+        _NOBODY_YIELDS,
+        _meeting(2),
+    ),
+    Mutant(
+        "backups compared by revision",
+        "members that were restored from different backups of one revision found a cluster",
+        _ONLY_THE_REVISION,
+        _meeting(3),
+    ),
+    Mutant(
+        "backups compared by revision, searched",
+        "the same bug, for the exhaustive search",
+        _ONLY_THE_REVISION,
+        _SEARCH,
+    ),
+)

@@ -1,0 +1,343 @@
+"""One member for the search: the real raft core, a disk, and an apply that takes no time.
+
+A member's states are numbered, and what each event makes of each state is computed once.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from functools import cache
+from operator import attrgetter
+from typing import NamedTuple
+
+from tests.datadriven.raft_cluster import FixedTimeouts
+from zetcd.messages.cluster import Member as Listed
+from zetcd.messages.raft import (
+    Append,
+    ConfState,
+    HardState,
+    History,
+    HistoryOrigin,
+    HistoryState,
+    Life,
+    LogEntry,
+    SnapshotMetadata,
+    VoteResp,
+)
+from zetcd.messages.storage import StorageAppend, TermRun
+from zetcd.raft import election, heartbeat, life
+from zetcd.raft.membership import bootstrap_entries
+from zetcd.raft.options import RaftOptions, RaftStart
+from zetcd.raft.raw_node import RawNode
+
+NO_SNAPSHOT = SnapshotMetadata(0, 0, ConfState())
+#: The lineage of a log that has founded a history with an empty store.
+FOUNDED = "founded"
+_TIMEOUTS = FixedTimeouts(0)
+
+
+class Broken(AssertionError):
+    """A promise was broken."""
+
+
+class Disk(NamedTuple):
+    """What survives a loss of power."""
+
+    life: Life
+    history: HistoryState = HistoryState()
+    hard_state: HardState = HardState()
+    snapshot: SnapshotMetadata = NO_SNAPSHOT
+    entries: tuple[LogEntry, ...] = ()
+
+    def after(self, append: StorageAppend) -> Disk:
+        """Return the disk once ``append`` is durable."""
+        snapshot, entries = self.snapshot, self.entries
+        if append.snapshot is not None:
+            snapshot, entries = append.snapshot, ()
+        if append.entries:
+            entries = entries[: append.entries[0].index - snapshot.index - 1] + append.entries
+        return Disk(
+            append.life or self.life,
+            append.history or self.history,
+            append.hard_state or self.hard_state,
+            snapshot,
+            entries,
+        )
+
+    def start(self) -> RaftStart:
+        """Return what recovery finds."""
+        runs = {each.term: each.index for each in reversed(self.entries)}
+        return RaftStart(
+            hard_state=self.hard_state,
+            snapshot=self.snapshot,
+            last_index=self.snapshot.index + len(self.entries),
+            term_runs=tuple(TermRun(index, term) for term, index in sorted(runs.items())),
+            tail=self.entries,
+            life=self.life,
+            history=self.history,
+        )
+
+
+def empty_disk(log_id: int, founders: int = 0) -> Disk:
+    """Return a new log that lists the first ``founders`` members; 0 = it joins."""
+    entries = bootstrap_entries([Listed(each) for each in range(1, founders + 1)])
+    return Disk(
+        Life(log_id, True), hard_state=HardState(min(1, founders), 0, founders), entries=entries
+    )
+
+
+def restored_disk(log_id: int, founders: int, digest: bytes) -> Disk:
+    """Return a log that was restored from the backup with ``digest``; all backups have the same revision."""
+    snapshot = SnapshotMetadata(founders + 1, 1, ConfState(tuple(range(1, founders + 1))))
+    history = HistoryState(History(origin=HistoryOrigin.RESTORED, digest=digest))
+    return Disk(
+        Life(log_id, True, restored_revision=7), history, HardState(1, 0, snapshot.index), snapshot
+    )
+
+
+class Member:
+    """One state of one member."""
+
+    __slots__ = ("core", "disk", "lineage", "node_id", "unsynced")
+
+    def __init__(self, node_id: int, disk: Disk, lineage: str, *, is_old: bool = False) -> None:
+        """Start from ``disk``. ``lineage`` says whose data it has, as no member can know; empty = nobody's."""
+        self.node_id, self.disk, self.lineage = node_id, disk, lineage
+        self.unsynced: tuple[StorageAppend, ...] = ()
+        options = RaftOptions(
+            node_id=node_id,
+            pre_vote=False,
+            check_quorum=False,
+            append_bytes_max=1,
+            defers_news=True,
+            history_id=0 if is_old else 1000 + disk.life.id,
+            started_ms=disk.life.id,
+        )
+        self.core = RawNode(options, disk.start(), _TIMEOUTS)
+
+    def happen(self, event: tuple) -> list:
+        """Let one event happen; return the messages that leave."""
+        kind, *what = event
+        sent: list = []
+        raft = self.core._raft
+        before = (self.log(), raft.log.committed, raft.vote)
+        was_founding = life.is_founding(raft)
+        if self.core.must_stop:
+            return sent
+        if kind == "message":
+            self.core.step(what[0])
+        elif kind == "sync":
+            sent += self._sync()
+        elif kind == "propose":
+            self.core.propose(what)
+        elif kind == "rename":
+            self.lineage = what[1] if self.lineage == what[0] else self.lineage
+        elif kind == "heartbeat":
+            heartbeat.broadcast_heartbeat(raft)
+        elif kind == "timeout":
+            self._time_out()
+        sent += self._work()
+        if kind == "message":
+            self._trace_lineage(what[0], what[1], before)
+        if not self.lineage and (was_founding or kind == "start") and not raft.life.is_mute:
+            self.lineage = FOUNDED
+        return sent
+
+    def _sync(self) -> list:
+        sent = []
+        unsynced, self.unsynced = self.unsynced, ()
+        for append in unsynced:
+            self.disk = self.disk.after(append)
+            for response in append.responses:
+                if response.to == self.node_id:
+                    self.core.step(response)
+                else:
+                    sent.append(response)
+        return sent
+
+    def _time_out(self) -> None:
+        raft = self.core._raft
+        if raft.is_leader:
+            raft.become_follower(raft.term, 0)
+        elif raft.life.is_mute:
+            raft.set_leader(0)
+            life.ask_founders(raft)
+        elif raft.persistence.is_state_durable(raft) and not election.awaits_own_vote(raft):
+            self.core.campaign()
+
+    def _work(self) -> list:
+        sent = []
+        while True:
+            ready = self.core.ready()
+            sent += ready.messages
+            if ready.append is not None:
+                self.unsynced += (ready.append,)
+            if ready.snapshot is not None:
+                self.core.applied(ready.snapshot.index)
+            if ready.apply is not None:
+                self.core.applied(ready.apply.entries[-1].index)
+            if not self.core.has_ready():
+                break
+        self.core.check()
+        if self.core.lost_index:
+            raise Broken(f"member {self.node_id} lacks entries that it is counted on for")
+        self._forget_counters()
+        return sent
+
+    def _forget_counters(self) -> None:
+        """Make states equal that differ only in how they came about."""
+        raft = self.core._raft
+        raft.histories.next_greeting = {}
+        raft.election_elapsed = raft.deference = raft.fitness.next_try = 0
+        for progress in raft.progress.values():
+            progress.is_fit = True
+        disk = raft.persistence
+        done = disk.confirmed_count
+        disk.handed_count -= done
+        disk.state_at_count = max(0, disk.state_at_count - done)
+        disk.confirmed_count = 0
+
+    def _trace_lineage(self, message, theirs: str, before: tuple) -> None:
+        """Check that a message of another lineage has changed neither log nor vote."""
+        raft = self.core._raft
+        has_taken = before[:2] != (self.log(), raft.log.committed)
+        has_voted = raft.vote == message.sender and before[2] != raft.vote
+        is_counted = (
+            type(message) is VoteResp and message.sender in raft.votes and not message.rejected
+        )
+        if not theirs or theirs == self.lineage or not (has_taken or has_voted or is_counted):
+            return
+        if self.lineage:
+            raise Broken(
+                f"one history: member {self.node_id} of {self.lineage} obeys {theirs}: {message}"
+            )
+        self.lineage = theirs
+
+    def log(self) -> tuple[LogEntry, ...]:
+        """Return the entries in memory: all behind the snapshot."""
+        log = self.core._raft.log
+        return tuple(log.tail.slice(log.first_index, log.last_index + 1))
+
+
+class Seen(NamedTuple):
+    """What the search looks at in a member's state."""
+
+    lineage: str
+    #: The term that it leads; 0 = none.
+    leads: int
+    term: int
+    committed: int
+    log: tuple[LogEntry, ...]
+    must_stop: bool
+    disk: Disk
+
+
+#: From member, to member, and whether it carries entries. From a member to itself: its disk.
+Lane = tuple[int, int, bool]
+#: What is to happen, in order: pairs of lane and number of an event.
+Caused = tuple[tuple[Lane, int], ...]
+
+
+class States:
+    """Numbers events and the states of members, and remembers what the former do to the latter."""
+
+    def __init__(self) -> None:
+        self._numbers: dict[object, int] = {}
+        self._members: list[Member] = []
+        self.seen: list[Seen] = []
+        self._event_numbers: dict[tuple, int] = {}
+        self.events: list[tuple] = []
+        self._results: dict[tuple[int, int], tuple[int, Caused]] = {}
+
+    def event(self, *event: object) -> int:
+        """Return the number of an event."""
+        number = self._event_numbers.setdefault(event, len(self.events))
+        if number == len(self.events):
+            self.events.append(event)
+        return number
+
+    def started(self, member: Member) -> tuple[int, Caused]:
+        """Return the state of a member that was just built, and what its start causes."""
+        return self._after(member, ("start",))
+
+    def after(self, state: int, event: int) -> tuple[int, Caused]:
+        """Return the state that ``event`` leads to, and what it causes."""
+        result = self._results.get((state, event))
+        if result is None:
+            member = _copied(self._members[state])
+            result = self._results[state, event] = self._after(member, self.events[event])
+        return result
+
+    def _after(self, member: Member, event: tuple) -> tuple[int, Caused]:
+        own = member.node_id
+        caused = [
+            (
+                (own, each.to, type(each) is Append and bool(each.entries)),
+                self.event("message", each, member.lineage),
+            )
+            for each in member.happen(event)
+        ]
+        if member.unsynced:
+            caused.append(((own, own, False), self.event("sync")))
+        return self._number(member), tuple(caused)
+
+    def _number(self, member: Member) -> int:
+        number = self._numbers.setdefault(_frozen(member), len(self._members))
+        if number == len(self._members):
+            self._members.append(member)
+            core = member.core
+            self.seen.append(
+                Seen(
+                    member.lineage,
+                    core.term if core.is_leader else 0,
+                    core.term,
+                    core.committed,
+                    member.log(),
+                    core.must_stop,
+                    member.disk,
+                )
+            )
+        return number
+
+
+class _Mutable(dict):
+    """Says of each type whether its values can change."""
+
+    def __missing__(self, kind: type) -> bool:
+        has_state = kind.__hash__ is object.__hash__ and hasattr(kind, "__slots__")
+        self[kind] = has_state or kind in (list, deque, dict, set)
+        return self[kind]
+
+
+_IS_MUTABLE = _Mutable()
+
+
+@cache
+def _fields_of(kind: type) -> attrgetter:
+    return attrgetter(*kind.__slots__)
+
+
+def _frozen(value: object) -> object:
+    """Return a hashable value that is equal for equal states. Only dictionaries and objects nest."""
+    kind = type(value)
+    if kind is list or kind is deque:
+        return tuple(value)
+    if kind is set:
+        return frozenset(value)
+    parts = (*value, *value.values()) if kind is dict else _fields_of(kind)(value)
+    return tuple([_frozen(each) if _IS_MUTABLE[type(each)] else each for each in parts])
+
+
+def _copied(value):
+    """Return a copy that shares only what cannot change; `copy.deepcopy` takes ten times as long."""
+    kind = type(value)
+    if kind is dict:
+        return {
+            key: _copied(each) if _IS_MUTABLE[type(each)] else each for key, each in value.items()
+        }
+    if kind in (list, deque, set):
+        return value.copy()
+    copy = kind.__new__(kind)
+    for name, each in zip(kind.__slots__, _fields_of(kind)(value), strict=True):
+        setattr(copy, name, _copied(each) if _IS_MUTABLE[type(each)] else each)
+    return copy

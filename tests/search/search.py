@@ -1,0 +1,356 @@
+"""Searches every order of events of a story, breadth first, and checks the promises after each step.
+
+Messages and syncs happen in the order in which they were caused, until nothing is left: then the cluster is *quiet*.
+At any step a *lane* may stall: the disk of a member, or one of the two connections from one member to another.
+What is sent on a stalled connection waits. Whenever the cluster is quiet, any of these may happen next:
+
+* a stalled disk syncs; a waiting message arrives, and those before it are lost; a lane works again;
+* a member times out, or a leader sends heartbeats;
+* a member loses its power, or gets another disk;
+* a leader is asked for one of the story's proposals.
+
+A `Story` bounds how often each may happen.
+"""
+
+from __future__ import annotations
+
+import operator
+from collections import deque
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from tests.search.member import FOUNDED, Broken, Caused, Disk, Member, Seen, States
+from zetcd.messages.raft import EntryType
+
+#: Steps after which a cluster must be quiet.
+_STEPS_MAX = 400
+
+
+class NewDisk(NamedTuple):
+    """A disk that a member may get in the place of its own, once."""
+
+    member: int
+    disk: Disk
+    lineage: str = ""
+
+
+class Story(NamedTuple):
+    """Where a search begins, and its bounds."""
+
+    #: Of members 1, 2, and so on.
+    disks: tuple[Disk, ...]
+    #: What happens first, without faults: pairs of member and event.
+    prologue: tuple = ()
+    proposals: tuple[tuple[EntryType, bytes], ...] = ()
+    new_disks: tuple[NewDisk, ...] = ()
+    #: How many of those may be used.
+    lost_disks: int = 0
+    stalls: int = 0
+    timeouts: int = 0
+    heartbeats: int = 0
+    power_losses: int = 0
+    #: Members whose lanes may stall, and members that may time out.
+    stalls_of: tuple[int, ...] = (1, 2, 3)
+    timeouts_of: tuple[int, ...] = (1, 2, 3)
+    #: Members that neither stamp nor name a history, like versions 0.1.0 and 0.2.0.
+    old_members: tuple[int, ...] = ()
+
+
+class State(NamedTuple):
+    """A quiet cluster."""
+
+    members: tuple[int, ...]
+    #: Pairs of lane and the events that wait there, sorted.
+    stalled: tuple
+    #: Number of the `Past`.
+    past: int
+    left: Left
+
+
+class Past(NamedTuple):
+    """What has ever been true."""
+
+    #: Lineage, term of the member that first knew it, and entry: all that was committed.
+    committed: frozenset = frozenset()
+    #: Lineage, term and member: everybody who has led.
+    leaders: frozenset = frozenset()
+
+
+class Left(NamedTuple):
+    """What is left of a story's bounds."""
+
+    proposals: frozenset
+    new_disks: frozenset
+    lost_disks: int
+    stalls: int
+    timeouts: int
+    heartbeats: int
+    power_losses: int
+
+
+class Result(NamedTuple):
+    """The size of a finished search."""
+
+    quiet_states: int
+    steps: int
+    member_states: int
+
+
+class Search:
+    """One search."""
+
+    def __init__(self, story: Story) -> None:
+        self._story = story
+        self._states = States()
+        self._seen = self._states.seen
+        self._steps = 0
+        self._pasts = [Past()]
+        self._past_numbers = {Past(): 0}
+        self._reached: dict[tuple, list[Left]] = {}
+        self._checked: dict[tuple, int] = {}
+        self._starts: dict[tuple, tuple[int, tuple]] = {}
+
+    def run(self) -> Result:
+        """Visit every state.
+
+        Raises:
+            Broken: a promise does not hold; a note lists the events that lead there.
+        """
+        parents: dict[State, tuple[State, tuple] | None] = dict.fromkeys(self._after_prologue())
+        frontier = deque(parents)
+        while frontier:
+            state = frontier.popleft()
+            for action in self._actions(state):
+                try:
+                    for following in self._perform(state, action):
+                        if self._is_new(following):
+                            parents[following] = (state, action)
+                            frontier.append(following)
+                except AssertionError as error:
+                    error.add_note(self._path(parents, state, action))
+                    raise
+        return Result(len(parents), self._steps, len(self._seen))
+
+    def _is_new(self, state: State) -> bool:
+        """Return whether the same cluster was not reached before with at least as much left."""
+        reached = self._reached.setdefault(state[:3], [])
+        if any(all(map(operator.ge, each, state.left)) for each in reached):
+            return False
+        reached.append(state.left)
+        return True
+
+    def _after_prologue(self) -> list[State]:
+        story = self._story
+        nothing = Left(frozenset(), frozenset(), 0, 0, 0, 0, 0)
+        state = State((), (), 0, nothing)
+        queue: tuple = ()
+        for node_id, disk in enumerate(story.disks, 1):
+            number, caused = self._start(node_id, disk, "")
+            state = state._replace(members=(*state.members, number))
+            queue += caused
+        if story.prologue:
+            (state,) = self._settle(state, queue)
+            for action in story.prologue:
+                (state,) = self._perform(state, ("event", *action))
+            state, queue = self._relabelled(state), ()
+        left = Left(
+            frozenset(range(len(story.proposals))),
+            frozenset(range(len(story.new_disks))),
+            *story[4:9],
+        )
+        return self._settle(state._replace(left=left), queue)
+
+    def _relabelled(self, state: State) -> State:
+        """Return ``state`` with the prologue's history called "first": a later founding begins another."""
+        rename = self._states.event("rename", FOUNDED, "first")
+        members = tuple(self._states.after(each, rename)[0] for each in state.members)
+        return state._replace(members=members, past=self._check(members, 0))
+
+    # --- what may happen ------------------------------------------------------------------------
+
+    def _actions(self, state: State) -> Iterator[tuple]:
+        left = state.left
+        for lane, waiting in state.stalled:
+            yield ("resume", lane)
+            for position in range(len(waiting)):
+                yield ("release", lane, position)
+        for node_id, number in enumerate(state.members, 1):
+            if left.timeouts and node_id in self._story.timeouts_of:
+                yield ("timeout", node_id)
+            if left.power_losses:
+                yield ("power loss", node_id)
+            if self._seen[number].leads:
+                if left.heartbeats:
+                    yield ("heartbeat", node_id)
+                for proposal in left.proposals:
+                    yield ("propose", node_id, proposal)
+        for choice in left.new_disks if left.lost_disks else ():
+            yield ("lost disk", choice)
+
+    def _perform(self, state: State, action: tuple) -> list[State]:
+        """Return every quiet state that ``action`` may lead to."""
+        kind, left = action[0], state.left
+        if kind in ("resume", "release"):
+            return self._unstall(state, action)
+        if kind == "lost disk":
+            left = left._replace(
+                new_disks=left.new_disks - {action[1]}, lost_disks=left.lost_disks - 1
+            )
+            return self._restart(state._replace(left=left), self._story.new_disks[action[1]])
+        node_id = action[1]
+        if kind == "power loss":
+            seen = self._seen[state.members[node_id - 1]]
+            is_empty = (
+                seen.disk.life.is_mute
+                and seen.disk.hard_state.term <= 1
+                and not seen.disk.snapshot.index
+            )
+            left = left._replace(power_losses=left.power_losses - 1)
+            disk = NewDisk(node_id, seen.disk, "" if is_empty else seen.lineage)
+            return self._restart(state._replace(left=left), disk)
+        if kind == "propose":
+            left = left._replace(proposals=left.proposals - {action[2]})
+            event = ("propose", self._story.proposals[action[2]])
+        elif kind == "event":
+            event = action[2]
+        else:
+            left = left._replace(**{f"{kind}s": getattr(left, f"{kind}s") - 1})
+            event = (kind,)
+        return self._happen(state._replace(left=left), node_id, self._states.event(*event))
+
+    def _unstall(self, state: State, action: tuple) -> list[State]:
+        lanes = dict(state.stalled)
+        lane = action[1]
+        waiting = lanes.pop(lane)
+        if action[0] == "resume":
+            # A disk loses nothing.
+            queue = tuple((lane, each) for each in waiting if lane[0] == lane[1])
+            return self._settle(state._replace(stalled=tuple(sorted(lanes.items()))), queue)
+        lanes[lane] = waiting[action[2] + 1 :]
+        state = state._replace(stalled=tuple(sorted(lanes.items())))
+        return self._happen(state, lane[1], waiting[action[2]])
+
+    def _restart(self, state: State, new: NewDisk) -> list[State]:
+        """Start a member from a disk. What it had sent may still arrive."""
+        number, caused = self._start(*new)
+        members = (*state.members[: new.member - 1], number, *state.members[new.member :])
+        stalled = tuple(
+            each for each in state.stalled if each[0] != (new.member, new.member, False)
+        )
+        return self._settle(
+            State(members, stalled, self._check(members, state.past), state.left), caused
+        )
+
+    def _start(self, node_id: int, disk: Disk, lineage: str) -> tuple[int, tuple]:
+        key = (node_id, disk, lineage)
+        if key not in self._starts:
+            is_old = node_id in self._story.old_members
+            self._starts[key] = self._states.started(Member(*key, is_old=is_old))
+        return self._starts[key]
+
+    # --- until the cluster is quiet -------------------------------------------------------------
+
+    def _happen(self, state: State, node_id: int, event: int) -> list[State]:
+        number, caused = self._states.after(state.members[node_id - 1], event)
+        members = (*state.members[: node_id - 1], number, *state.members[node_id:])
+        past = self._check(members, state.past)
+        return self._settle(State(members, state.stalled, past, state.left), caused)
+
+    def _settle(self, state: State, caused: Caused) -> list[State]:
+        """Return the quiet states that follow, with and without further stalls."""
+        quiet: list[State] = []
+        members, past, left = state.members, state.past, state.left
+        lanes, queue, after = dict(state.stalled), list(caused), self._states.after
+        for position, (lane, event) in enumerate(queue):
+            if position == _STEPS_MAX:
+                raise Broken(f"the members still talk after {_STEPS_MAX} steps")
+            if lane in lanes:
+                if lanes[lane][-1:] != (event,):
+                    lanes[lane] += (event,)
+                continue
+            if left.stalls and lane[0] in self._story.stalls_of:
+                stalled = (*lanes.items(), (lane, (event,)))
+                branch = State(members, stalled, past, left._replace(stalls=left.stalls - 1))
+                quiet += self._settle(branch, tuple(queue[position + 1 :]))
+            place = lane[1] - 1
+            number, more = after(members[place], event)
+            queue += more
+            if number != members[place]:
+                members = (*members[:place], number, *members[place + 1 :])
+                past = self._check(members, past)
+        self._steps += len(queue)
+        return [*quiet, State(members, tuple(sorted(lanes.items())), past, left)]
+
+    def _check(self, members: tuple[int, ...], past: int) -> int:
+        """Check the promises; return the past that includes this moment."""
+        number = self._checked.get((members, past))
+        if number is None:
+            now = _checked([self._seen[each] for each in members], self._pasts[past])
+            number = self._past_numbers.setdefault(now, len(self._pasts))
+            if number == len(self._pasts):
+                self._pasts.append(now)
+            self._checked[members, past] = number
+        return number
+
+    def _path(self, parents: dict, state: State, action: tuple) -> str:
+        """Return the actions that lead to a state, each with what waited on stalled lanes before it."""
+        lines = []
+        step: tuple[State, tuple] | None = (state, action)
+        while step is not None:
+            state, action = step
+            lines.append(str(action))
+            for lane, waiting in state.stalled:
+                lines.append(
+                    f"    stalled {lane}: {[self._states.events[each][:2][-1] for each in waiting]}"
+                )
+            step = parents[state]
+        return "\n".join(reversed(lines))
+
+
+def _checked(members: list[Seen], past: Past) -> Past:
+    """Check the promises; return what was ever committed and who has ever led."""
+    known = {(lineage, entry.index): (term, entry) for lineage, term, entry in past.committed}
+    led = {(lineage, term): node_id for lineage, term, node_id in past.leaders}
+    logs: dict[tuple, object] = {}
+    for node_id, member in enumerate(members, 1):
+        lineage = member.lineage
+        for entry in member.log:
+            if logs.setdefault((lineage, entry.index, entry.term), entry) != entry:
+                raise Broken(f"log matching: two entries {entry.term}/{entry.index} differ")
+            is_committed = lineage and entry.index <= member.committed
+            if (
+                is_committed
+                and known.setdefault((lineage, entry.index), (member.term, entry))[1] != entry
+            ):
+                raise Broken(
+                    f"committed immutable: member {node_id} commits another entry {entry.index}"
+                )
+        if member.leads:
+            if led.setdefault((lineage, member.leads), node_id) != node_id:
+                raise Broken(f"election safety: two members have led term {member.leads}")
+            for (whose, index), (term, entry) in known.items():
+                if whose == lineage and term < member.leads and entry not in member.log:
+                    raise Broken(
+                        f"leader completeness: member {node_id} leads without entry {index}"
+                    )
+        if member.must_stop and (lineage != FOUNDED or all(each[0] == FOUNDED for each in known)):
+            raise Broken(f"member {node_id} of {lineage} stops for no reason")
+    return Past(
+        frozenset((key[0], *value) for key, value in known.items()),
+        frozenset((*key, node_id) for key, node_id in led.items()),
+    )
+
+
+def _path(parents: dict, state: State, action: tuple) -> str:
+    """Return the actions that lead to a state, each with the lanes that were stalled before it."""
+    lines = []
+    step: tuple[State, tuple] | None = (state, action)
+    while step is not None:
+        state, action = step
+        stalled = ", ".join(
+            f"{lane}: {[type(each[-2]).__name__ if each[1:] else 'sync' for each in waiting]}"
+            for lane, waiting in state.stalled
+        )
+        lines.append(f"{action}" + (f"    while stalled: {stalled}" if stalled else ""))
+        step = parents[state]
+    return "\n".join(reversed(lines))

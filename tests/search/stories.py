@@ -1,0 +1,92 @@
+"""The stories that are searched, each with short bounds for CI and long ones for ``make search``."""
+
+from __future__ import annotations
+
+from tests.search.member import empty_disk, restored_disk
+from tests.search.search import NewDisk, Story
+from zetcd.messages.codec import encode
+from zetcd.messages.raft import ConfChange, ConfChangeType, EntryType
+
+PUT = (EntryType.NORMAL, b"put")
+BEAT = (1, ("heartbeat",))
+ELECT = ((1, ("timeout",)), BEAT)
+
+
+def _change(kind: ConfChangeType, member: int) -> tuple[EntryType, bytes]:
+    return EntryType.CONF_CHANGE, encode(ConfChange(kind, member))
+
+
+def _founders(count: int) -> tuple:
+    return tuple(empty_disk(10 + each, count) for each in range(1, count + 1))
+
+
+def _grown(founders: int, kind: ConfChangeType = ConfChangeType.ADD_NODE) -> Story:
+    """Return a cluster to which one member was added, and admitted."""
+    added = (1, ("propose", _change(kind, founders + 1)))
+    return Story((*_founders(founders), empty_disk(19)), (*ELECT, added, BEAT, BEAT, BEAT, BEAT))
+
+
+def _lost(*members: int, founders: int = 0) -> tuple[NewDisk, ...]:
+    return tuple(NewDisk(each, empty_disk(20 + each, founders)) for each in members)
+
+
+def _restored(member: int, backup: str) -> NewDisk:
+    return NewDisk(member, restored_disk(30 + member, 2, backup.encode()), backup)
+
+
+_THREE = Story(_founders(3), ELECT)
+_REMOVAL = _THREE._replace(
+    proposals=(_change(ConfChangeType.REMOVE_NODE, 3), PUT), new_disks=_lost(1, 2), lost_disks=1
+)
+_ELECTIONS = _REMOVAL._replace(proposals=_REMOVAL.proposals[:1], new_disks=_lost(2))
+_PROMOTION = _grown(1, ConfChangeType.ADD_LEARNER)._replace(
+    proposals=(_change(ConfChangeType.ADD_NODE, 2), PUT), new_disks=_lost(1, 2), lost_disks=1
+)
+_LOST_DISKS = _THREE._replace(proposals=(PUT,), new_disks=_lost(1, 2, founders=3), lost_disks=2)
+_FOUNDING = Story(_founders(3), new_disks=_lost(1, 2, founders=3), lost_disks=1)
+_FOUNDING_AGAIN = _grown(2)._replace(
+    proposals=(PUT,), new_disks=_lost(1, 2, founders=2), lost_disks=2
+)
+_RESTORE = _grown(2)._replace(
+    new_disks=(_restored(1, "backup"), _restored(2, "backup"), _restored(2, "other backup")),
+    lost_disks=2,
+)
+_UPGRADE = _RESTORE._replace(old_members=(3,))
+
+#: Name: short form, long form.
+STORIES = {
+    "removal": (
+        _REMOVAL._replace(
+            new_disks=_lost(1), stalls=2, timeouts=1, stalls_of=(1,), timeouts_of=(2,)
+        ),
+        _REMOVAL._replace(stalls=2, timeouts=1),
+    ),
+    "removal-and-elections": (
+        _ELECTIONS._replace(stalls=1, timeouts=2),
+        _ELECTIONS._replace(stalls=2, timeouts=3, stalls_of=(1, 2), timeouts_of=(1, 2)),
+    ),
+    "promotion": (
+        _PROMOTION._replace(stalls=1, timeouts=1, power_losses=1),
+        _PROMOTION._replace(stalls=2, timeouts=2, power_losses=1),
+    ),
+    "lost-disks": (
+        _LOST_DISKS._replace(timeouts=1, heartbeats=3),
+        _LOST_DISKS._replace(stalls=1, timeouts=1, heartbeats=2),
+    ),
+    "founding": (
+        _FOUNDING._replace(stalls=1, timeouts=1),
+        _FOUNDING._replace(stalls=1, timeouts=2, heartbeats=1),
+    ),
+    "founding-again": (
+        _FOUNDING_AGAIN._replace(stalls=1, timeouts=1),
+        _FOUNDING_AGAIN._replace(stalls=1, timeouts=3),
+    ),
+    "restore": (
+        _RESTORE._replace(timeouts=3),
+        _RESTORE._replace(stalls=1, timeouts=3),
+    ),
+    "restore-beside-old-version": (
+        _UPGRADE._replace(timeouts=3),
+        _UPGRADE._replace(stalls=1, timeouts=3),
+    ),
+}

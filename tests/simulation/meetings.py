@@ -1,0 +1,370 @@
+"""Stories in which two histories meet, or a disk is lost right after a removal: on the simulator's machines.
+
+The other runs have one history, which their invariants assume. Here every key names the *era* in which it was
+written, and three things must hold, whatever the members believe:
+
+* no store holds keys of two eras, unless the later era began with a backup of them;
+* stores of one era are equal at equal revisions;
+* a linearizable read has every key that was acknowledged in the era that the story says must serve.
+"""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Callable
+from typing import Final
+
+from msgspec.structs import replace
+
+from tests.simulation.cluster import LIVENESS_SECONDS, Result, config_of
+from tests.simulation.gateway import Gateway
+from tests.simulation.history import Operation, Outcome
+from tests.simulation.invariants.durable_member import LOG_DIRECTORY, durable_log
+from tests.simulation.invariants.invariant import Invariant, Invariants, Observed, require
+from tests.simulation.link import Link
+from tests.simulation.membership import addition
+from tests.simulation.network import Network
+from tests.simulation.node import SimulatedNode
+from tests.simulation.store import SimulatedStore, StoreSource, packed_tables, unpack_tables
+from tests.simulation.world import World
+from zetcd.apply import Applier, Identity
+from zetcd.apply.tables import refound
+from zetcd.messages.codec import encode
+from zetcd.messages.kv import PutRequest, RangeRequest
+from zetcd.messages.raft import (
+    FOUNDING_TERM,
+    ConfChange,
+    ConfChangeType,
+    HardState,
+    HistoryOrigin,
+)
+from zetcd.messages.storage import StorageAppend
+from zetcd.mvcc.range import execute_range
+from zetcd.mvcc.state import load_state, save_state
+from zetcd.mvcc.view import View
+from zetcd.offline.history import content_digest, restored_history
+from zetcd.offline.restore import founders_of, restored_index
+from zetcd.runtime.files.checkpoints import CheckpointFiles
+from zetcd.runtime.files.log_storage import open_log
+
+_ALL_KEYS: Final = RangeRequest(b"\0", b"\0")
+#: Simulated seconds that a client waits for an answer.
+_PATIENCE_SECONDS: Final = 1.0
+
+
+def _keys(node: Observed) -> frozenset[bytes]:
+    with node.store.read() as transaction:
+        found = execute_range(View(transaction), _ALL_KEYS, raft_term=0)
+    return frozenset(each.key for each in found.kvs)
+
+
+class Eras(Invariant):
+    """No store mixes eras, and stores of one era are equal."""
+
+    def __init__(self) -> None:
+        #: The keys of the backups that were restored.
+        self.restored: frozenset[bytes] = frozenset()
+        self._stores: dict[tuple[bytes, int], frozenset[bytes]] = {}
+        self._checked: dict[int, int] = {}
+
+    def applied(self, node: Observed, applier: Applier) -> None:
+        revision = applier.state.current_revision
+        if self._checked.get(node.node_id) == revision:
+            return
+        self._checked[node.node_id] = revision
+        keys = _keys(node)
+        eras = {key.split(b"/")[0] for key in keys - self.restored}
+        require(len(eras) <= 1, "one history", f"{node.name} has keys of {sorted(eras)}")
+        for era in eras:
+            is_equal = self._stores.setdefault((era, revision), keys) == keys
+            require(
+                is_equal, "one history", f"{node.name} differs from others at revision {revision}"
+            )
+
+
+class Meeting:
+    """Machines, of which the first ``founders`` found a cluster, and what an operator and clients do to them."""
+
+    def __init__(self, world: World, founders: int, machines: int) -> None:
+        self.world = world
+        self.rng = world.rng("meeting")
+        self.eras = Eras()
+        invariants = Invariants([self.eras])
+        configs = [config_of(number, founders, world) for number in range(machines)]
+        places = {each.listen_peer_urls[0]: each.member_id() for each in configs}
+        self.network = Network(world, places, lambda _sender, _message: None)
+        self.nodes: list[SimulatedNode] = []
+        self._gateways: dict[str, Gateway] = {}
+        for number, config in enumerate(configs):
+            gateway = self._gateways[config.name] = Gateway(world, invariants)
+            gateway.node = SimulatedNode(
+                world, config, self.network, invariants, gateway, is_founder=number < founders
+            )
+            gateway.node.machines, gateway.node.may_yield = self.nodes, True
+            self.nodes.append(gateway.node)
+        self.era = b"first"
+        #: Keys that every linearizable read must have.
+        self.promised: set[bytes] = set()
+        self._written = 0
+        for node in self.nodes[:founders]:
+            node.start()
+        self.serve(self.nodes[:founders])
+
+    # --- clients --------------------------------------------------------------------------------
+
+    def wait(self, seconds: float, is_done: Callable[[], bool] | None = None) -> bool:
+        return self.world.run_until(self.world.now + seconds, is_done)
+
+    def begin_put(
+        self, node: SimulatedNode, *, is_promised: bool = True, size: int = 1
+    ) -> Operation:
+        self._written += 1
+        key = b"%b/%d" % (self.era, self._written)
+        operation = Operation(0, node.name, self.world.step, (PutRequest(key, b"v" * size),))
+        promised = self.promised
+
+        def finished(outcome: Outcome) -> None:
+            operation.outcome = outcome
+            self.world.note("result", f"put {key!r} {node.name} {outcome.value}")
+            if outcome is Outcome.OK and is_promised:
+                promised.add(key)
+
+        self._gateways[node.name].propose(operation, finished)
+        return operation
+
+    def put(self, node: SimulatedNode, *, is_promised: bool = True) -> bool:
+        return self._is_ok(self.begin_put(node, is_promised=is_promised))
+
+    def read(self, node: SimulatedNode) -> bool:
+        """Read linearizably; return whether there was an answer, which must have all that is promised."""
+        operation, promised = Operation(0, node.name, self.world.step), set(self.promised)
+        self._gateways[node.name].read(
+            operation, lambda outcome: setattr(operation, "outcome", outcome)
+        )
+        if not self._is_ok(operation):
+            return False
+        lost = promised - {each.key for each in operation.read.kvs}
+        require(
+            not lost, "durability", f"a read at {node.name} lacks the acknowledged {sorted(lost)}"
+        )
+        return True
+
+    def _is_ok(self, operation: Operation) -> bool:
+        if operation.outcome is Outcome.PENDING:
+            self.wait(_PATIENCE_SECONDS, lambda: operation.outcome is not Outcome.PENDING)
+        if operation.outcome is not Outcome.OK:
+            self.wait(0.05)
+        return operation.outcome is Outcome.OK
+
+    def until(self, what: str, attempt: Callable[[], bool]) -> None:
+        deadline = self.world.now + LIVENESS_SECONDS
+        while not attempt():
+            require(self.world.now < deadline, "liveness", what)
+
+    def serve(self, nodes: list[SimulatedNode]) -> None:
+        """Wait until each of ``nodes`` has served a write and a read, and has a vote."""
+        for node in nodes:
+            self.until(f"{node.name} did not serve a write", lambda node=node: self.put(node))
+            self.until(f"{node.name} did not serve a read", lambda node=node: self.read(node))
+            self.until(
+                f"{node.name} got no vote",
+                lambda node=node: self.wait(0.05) or not durable_log(node).is_mute,
+            )
+
+    # --- the operator ---------------------------------------------------------------------------
+
+    def change(self, node: SimulatedNode, change: ConfChange) -> None:
+        self.world.note("change", f"{change.type.name} {change.node_id:x}")
+        self._gateways[node.name].propose_change(encode(change))
+
+    def add(self, new: SimulatedNode) -> None:
+        def attempt() -> bool:
+            self.change(self.nodes[0], addition(ConfChangeType.ADD_NODE, new))
+            return self.wait(0.5, lambda: new.node_id in self.nodes[0].applied_ids())
+
+        self.until(f"{new.name} was not added", attempt)
+        new.is_wanted = True
+        new.start()
+        self.serve([new])
+
+    def leader(self, nodes: list[SimulatedNode]) -> SimulatedNode:
+        return max(nodes, key=lambda node: node.led_term)
+
+    def restart(self, node: SimulatedNode, seconds: float) -> None:
+        node.crash(is_power_loss=self.rng.random() < 0.5)
+        self.wait(seconds)
+        node.start()
+
+    def cut(self, node: SimulatedNode, *, is_cut: bool = True) -> None:
+        for pair, link in self.network.links.items():
+            if node.node_id in pair:
+                link.is_cut = is_cut
+
+    def lose_disk(self, node: SimulatedNode, *, is_founder: bool = True) -> None:
+        node.lose_disk(is_founder=is_founder)
+        node.led_term = 0
+        # What its processes had sent to each other must be gone: their incarnations will be used again.
+        self.wait(0.15)
+
+    def restore(self, node: SimulatedNode, backup: bytes) -> None:
+        """Give a stopped machine the data directory that ``zetcdutl snapshot restore`` makes."""
+        self.lose_disk(node)
+        config, store = node.config, SimulatedStore()
+        unpack_tables(backup, store)
+        founders = founders_of(config)
+        with store.write() as transaction:
+            refound(transaction, Identity(config.cluster_id(), node.node_id), founders)
+            state = load_state(transaction)
+            state.consistent_index, state.applied_term = restored_index(founders), FOUNDING_TERM
+            save_state(transaction, state)
+        with store.read() as transaction:
+            history = restored_history(HistoryOrigin.RESTORED, content_digest(transaction), 0)
+            self.eras.restored |= {
+                each.key for each in execute_range(View(transaction), _ALL_KEYS, raft_term=0).kvs
+            }
+        history = replace(history, history=replace(history.history, began_ms=0))
+        files = CheckpointFiles(node.disk, config.snapshot_dir(), config.cluster_id())
+        snapshot = files.make(StoreSource(store, node.disk)).snapshot
+        log = open_log(node.disk, LOG_DIRECTORY, node.log_options())
+        life = replace(log.life, restored_revision=state.current_revision)
+        hard_state = HardState(FOUNDING_TERM, 0, snapshot.index)
+        log.append([StorageAppend((), hard_state, snapshot, life=life, history=history)])
+        log.close()
+        self.world.note("restored", node.name)
+
+    def backup(self) -> tuple[bytes, set[bytes]]:
+        """Return the first machine's store, and its keys."""
+        return packed_tables(self.nodes[0].store), set(_keys(self.nodes[0]))
+
+
+# --- the stories --------------------------------------------------------------------------------
+
+
+def disk_lost_after_a_removal(world: World) -> None:
+    """Three become two while writes go on and the link to the one who stays is bad; then the leader loses its disk."""
+    scene = Meeting(world, 3, 3)
+    leader, rng = scene.leader(scene.nodes), scene.rng
+    stays, leaves = rng.sample([each for each in scene.nodes if each is not leader], 2)
+    leader.disk_seconds = leaves.disk_seconds = rng.choice((0.02, 0.1))
+    scene.network.links[leader.node_id, stays.node_id] = Link(
+        loss=0.3, delay_min=0.05, delay_max=0.3
+    )
+    scene.change(leader, ConfChange(ConfChangeType.REMOVE_NODE, leaves.node_id))
+    for _ in range(3):
+        scene.begin_put(leader, size=5000)
+    is_known = scene.wait(5.0, lambda: leaves.node_id not in stays.applied_ids())
+    scene.cut(stays)
+    scene.wait(0.4)
+    leaves.went_down = lambda _: None
+    if is_known:
+        leaves.crash(is_power_loss=False)
+    scene.lose_disk(leader, is_founder=False)
+    scene.network.heal()
+    leader.start()
+    for _ in range(6):
+        scene.read(stays)
+        scene.wait(0.5)
+
+
+def former_member_returns_after_a_restore(world: World) -> None:
+    """The founders are restored; a member that was added later comes back with its old data and a high term."""
+    founders = world.rng("size").choice((1, 2, 3))
+    scene = Meeting(world, founders, founders + 1)
+    *restored, former = scene.nodes
+    scene.add(former)
+    backup, keys = scene.backup()
+    for _ in range(4):
+        scene.restart(scene.leader(scene.nodes), 2.0)
+        scene.serve(scene.nodes)
+    former.crash(is_power_loss=False)
+    for node in restored:
+        scene.restore(node, backup)
+    scene.era, scene.promised = b"restored", keys
+    is_early = scene.rng.random() < 0.5
+    for node in [former, *restored] if is_early else restored:
+        node.start()
+        scene.wait(scene.rng.uniform(0, 0.5))
+    scene.serve(restored)
+    if not is_early:
+        former.start()
+    for _ in range(3):
+        scene.restart(scene.leader(restored), scene.rng.uniform(0.5, 2.5))
+        scene.serve(restored)
+        require(not scene.read(former), "one history", "the former member serves")
+
+
+def founders_lose_their_disks(world: World) -> None:
+    """All founders of a cluster that has grown come back empty, perhaps while the survivor is cut off."""
+    founders = world.rng("size").choice((1, 2, 2))
+    scene = Meeting(world, founders, founders + 1)
+    *lost, survivor = scene.nodes
+    scene.add(survivor)
+    scene.serve(scene.nodes)
+    scene.cut(survivor, is_cut=scene.rng.random() < 0.5)
+    for node in lost:
+        scene.lose_disk(node)
+    scene.era = b"second"
+    for node in lost:
+        node.start()
+        scene.wait(scene.rng.choice((0.0, 2.0)))
+    # The founding window: an empty store may be served, until the survivor is heard.
+    for node in lost * 2:
+        scene.put(node, is_promised=False)
+    scene.network.heal()
+    scene.wait(10.0)
+    for node in scene.nodes:
+        scene.read(node)
+    require(scene.promised <= _keys(survivor), "durability", "the survivor has lost its keys")
+
+
+def members_are_restored_from_different_backups(world: World) -> None:
+    """Two backups have the same revision. Nobody serves until all members have the same one."""
+    scene = Meeting(world, 3, 3)
+    base = scene.backup()
+    backups = []
+    for _ in range(2):
+        for node in scene.nodes:
+            scene.restore(node, base[0])
+        scene.era, scene.promised = b"attempt %d" % len(backups), set(base[1])
+        for node in scene.nodes:
+            node.start()
+        scene.until("nobody serves a read", lambda: scene.read(scene.nodes[0]))
+        scene.put(scene.nodes[0])
+        backups.append(scene.backup())
+    odd = scene.rng.choice(scene.nodes)
+    for node in scene.nodes:
+        scene.restore(node, backups[node is odd][0])
+    scene.era, scene.promised = b"restored", backups[0][1]
+    for node in scene.nodes:
+        node.start()
+    scene.wait(3.0)
+    for node in scene.nodes if backups[0][1] != backups[1][1] else ():
+        require(not scene.put(node), "one history", f"{node.name} serves beside another backup")
+    scene.restore(odd, backups[0][0])
+    odd.start()
+    scene.serve(scene.nodes)
+
+
+STORIES: Final = (
+    disk_lost_after_a_removal,
+    former_member_returns_after_a_restore,
+    founders_lose_their_disks,
+    members_are_restored_from_different_backups,
+)
+
+
+def run_meeting(seed: int, *, is_traced: bool = False, story: int | None = None) -> Result:
+    """Run one story; without its number, the seed chooses it.
+
+    Raises:
+        Violation: an invariant does not hold.
+    """
+    gc.disable()
+    try:
+        world = World(seed, is_traced=is_traced)
+        chosen = STORIES[seed % len(STORIES) if story is None else story]
+        world.note(chosen.__name__, "")
+        chosen(world)
+        return Result(world.digest, {}, dict(sorted(world.counts.items())), 0, 0, 0.0)
+    finally:
+        gc.enable()
