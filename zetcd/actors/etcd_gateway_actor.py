@@ -174,9 +174,13 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
 
     def take_turn(self) -> None:
         """Do a turn, then see to it that the next one comes in time."""
-        self._is_turn_due = False
         self.turn()
         self._end_turn()
+
+    def _take_due_turn(self) -> None:
+        # Only this turn may schedule another: each further one would run before the sockets are polled again.
+        self._is_turn_due = False
+        self.take_turn()
 
     def _end_turn(self) -> None:
         if not self.is_running:
@@ -203,7 +207,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         if seconds <= 0 or self.mailbox.has_more:
             if not self._is_turn_due:
                 self._is_turn_due = True
-                self._loop.call_soon(self.take_turn)
+                self._loop.call_soon(self._take_due_turn)
             return
         self._wake_in(seconds)
 

@@ -37,6 +37,7 @@ from zetcd.messages.node import (
     WatchInterest,
     WatchRegister,
     WatchSessionClosed,
+    WatchTaken,
 )
 from zetcd.metrics import figure
 from zetcd.mvcc.backend import Backend
@@ -56,6 +57,7 @@ _Inbox = (
     | WatchForward
     | WatchRegister
     | WatchSessionClosed
+    | WatchTaken
 )
 #: Decodes what watch may be sent.
 INBOX: Final = UnionDecoder(_Inbox)
@@ -120,6 +122,8 @@ class WatchActor(Actor):
         #: Deliveries that the mailbox refused; nothing is made for these gateways until they left.
         self._refused: dict[int, deque[Delivery]] = {}
         self._gateways: dict[int, Address] = {}
+        #: Bytes that each gateway was sent and has not taken: ZeroMQ's pipes limit messages, not their size.
+        self._untaken: dict[int, int] = {}
         #: Which actors were told that there are watchers.
         self._told_interest: dict[Address, bool] = {}
 
@@ -142,6 +146,9 @@ class WatchActor(Actor):
             # Its next incarnation may have said hello before the supervisor noticed the death.
             if is_known and self.mailbox.incarnation_of(gone) == message.incarnation:
                 self._forget_gateway(gone)
+        elif type(message) is WatchTaken:
+            number = self._number(sender)
+            self._untaken[number] = max(0, self._untaken.get(number, 0) - message.body_bytes)
         elif type(message) is StoreReplaced:
             self._release_store()
             self._open_store_at = now
@@ -239,6 +246,7 @@ class WatchActor(Actor):
         number = self._number(address)
         self._hub.gateway_started(number)
         self._refused.pop(number, None)
+        self._untaken.pop(number, None)
         self._waiting = deque(item for item in self._waiting if item[0] != address)
 
     def _make_room(self) -> None:
@@ -249,12 +257,15 @@ class WatchActor(Actor):
                 refused.popleft()
                 if not refused:
                     del self._refused[number]
-            waiting_bytes = self.mailbox.backlog(address) * options.delivery_bytes_max
+            backlog_bytes = self.mailbox.backlog(address) * options.delivery_bytes_max
+            waiting_bytes = max(backlog_bytes, self._untaken.get(number, 0))
             room_bytes = 0 if number in self._refused else options.queue_bytes_max - waiting_bytes
             self._hub.set_room(number, room_bytes)
             self._hub.gateway(number).paces_fragments = address.role is ActorRole.ETCD_GATEWAY
 
     def _deliver(self, delivery: Delivery) -> None:
+        size = sum([len(body) for _, body in delivery.bodies])
+        self._untaken[delivery.gateway] = self._untaken.get(delivery.gateway, 0) + size
         refused = self._refused.get(delivery.gateway)
         if refused is not None:
             refused.append(delivery)

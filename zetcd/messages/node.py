@@ -575,6 +575,12 @@ class WatchSessionClosed(Message, frozen=True, tag=192):
     session_id: int
 
 
+class WatchTaken(Message, frozen=True, tag=194):
+    """gateway → watch: it has taken this many further bytes of bodies from its inbox, so more may be sent."""
+
+    body_bytes: int
+
+
 class WatchDelivery(Message, frozen=True, tag=193):
     """watch → gateway: encoded `WatchResponse` bodies for one client, in order."""
 

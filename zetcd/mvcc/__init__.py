@@ -53,7 +53,6 @@ from zetcd.mvcc.history import HistorySlice, previous, read_history
 from zetcd.mvcc.range import RangeChunk, RangeCursor, execute_range
 from zetcd.mvcc.state import StoreState, load_state, save_state
 from zetcd.mvcc.store import StoreWriter
-from zetcd.mvcc.txn import execute_read_txn
 from zetcd.mvcc.validation import (
     check_delete_range,
     check_put,
@@ -86,7 +85,6 @@ __all__ = [
     "check_txn",
     "compact_step",
     "execute_range",
-    "execute_read_txn",
     "is_compacting",
     "is_read_only",
     "is_serializable",

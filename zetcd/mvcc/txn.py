@@ -33,12 +33,11 @@ from zetcd.messages.kv import (
     TxnResponse,
 )
 from zetcd.mvcc.compares import Compares
-from zetcd.mvcc.range import execute_range
 from zetcd.mvcc.responses import range_response
 from zetcd.mvcc.slices import Slicer
 from zetcd.mvcc.store import StoreWriter
 from zetcd.mvcc.view import View
-from zetcd.scalars import LeaseID, Term
+from zetcd.scalars import LeaseID
 
 
 class TxnPath(NamedTuple):
@@ -159,22 +158,6 @@ def execute_path(
         else:
             responses.append(_execute(writer, operation, nested))
     return tuple(responses)
-
-
-def execute_read_txn(view: View, request: TxnRequest, *, raft_term: Term) -> TxnResponse:
-    """Answer a read-only transaction (`validation.is_read_only`) from a view, without the log.
-
-    Raises:
-        Compacted, FutureRev: a range names a revision that cannot be read.
-    """
-    path = choose_path(view, request)
-    check_path(view, request, path, ())
-    responses: list[ResponseOp] = []
-    for operation in chosen(request, path):
-        assert isinstance(operation, RangeRequest), "a write in a read-only transaction"
-        responses.append(execute_range(view, operation))
-    header = ResponseHeader(view.state.current_revision, raft_term)
-    return TxnResponse(header, path.succeeded, tuple(responses))
 
 
 def _execute(writer: StoreWriter, operation: RequestOp, nested: Iterator[TxnPath]) -> ResponseOp:

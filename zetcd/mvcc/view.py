@@ -118,24 +118,6 @@ class View:
             return ordered
         return _within(ordered, key, None if stop is None else range_end)
 
-    def first(
-        self, key: bytes, range_end: bytes, revision: Revision | None, keys_max: int
-    ) -> list[Found]:
-        """Return the first ``keys_max`` keys that `live` yields, faster."""
-        if not range_end or not has_plain_bounds(key, range_end):
-            return list(islice(self.live(key, range_end, revision), keys_max))
-        found: list[Found] = []
-        start, stop = scan_bounds(key, range_end)
-        while len(found) < keys_max:
-            items = self.index.first_items(start, stop, keys_max)
-            if items and max([len(place) for place, _ in items]) > PLAIN_BYTES_MAX:
-                return list(islice(self.live(key, range_end, revision), keys_max))
-            found += self.live_of(items, revision)
-            if len(items) < keys_max:
-                break
-            start = items[-1][0] + b"\0"
-        return found[:keys_max]
-
     def live_of(self, newest: list[Found], revision: Revision | None) -> list[Found]:
         """Return those of some index keys that are live at ``revision``, with their entries of then."""
         if (

@@ -35,6 +35,7 @@ from zetcd.messages.node import (
     WatchRegister,
     WatchResume,
     WatchSessionClosed,
+    WatchTaken,
 )
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit, WatchResponse
 from zetcd.mvcc.state import load_state, save_state
@@ -58,6 +59,7 @@ _Everything = (
     | WatchRegister
     | WatchSessionClosed
     | WatchDelivery
+    | WatchTaken
 )
 
 
@@ -316,6 +318,21 @@ def test_nothing_is_made_for_a_gateway_with_a_backlog() -> None:
     node.mailbox.backlog_messages = 0
     responses = node.turn() + node.turn()
     assert [e.kv.mod_revision for r in responses for e in r.events] == [2, 3, 4]
+
+
+def test_nothing_more_is_sent_until_a_gateway_has_taken_its_bytes() -> None:
+    node = Node()
+    node.config = parse_config('name = "a"\n[watch]\nqueue-bytes-max = 1048576\n')
+    node.start(3)
+    node.say(WatchCreateRequest(1, b"a"))
+    node.turn()
+    for _ in range(3):
+        node.batch(node.write(put(b"a", bytes(600_000))))
+        node.turn()
+    assert node.turn(0.1) == []
+    node.send(GATEWAY, WatchTaken(1_200_000))
+    responses = node.turn(0.1) + node.turn(0.1)
+    assert [e.kv.mod_revision for r in responses for e in r.events] == [4]
 
 
 def test_refused_deliveries_are_kept_in_order() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.gateway.stage import ALICE, BOB, Stage, options_of
-from zetcd.errors import Compacted
+from zetcd.errors import Compacted, FutureRev
 from zetcd.gateway.read_server import TURN_COST_MAX
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, FrameHeader, FrameType, pack_frame
@@ -309,3 +309,9 @@ def test_a_long_read_outlasts_the_request_timeout_and_a_compaction(request_: Mes
     answer = stage.answer(request_id)
     response = answer.responses[0] if isinstance(answer, TxnResponse) else answer
     assert [kv.key for kv in response.kvs] == [b"k-newest"]
+
+
+@pytest.mark.parametrize(("revision", "error"), [(9, FutureRev), (-1, Compacted)])
+def test_a_transaction_refuses_a_revision_that_cannot_be_read(revision, error) -> None:
+    request = TxnRequest(success=(RangeRequest(b"k"), RangeRequest(b"k", revision=revision)))
+    assert filled(1, 1).do(request).number == error.number

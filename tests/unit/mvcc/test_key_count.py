@@ -86,8 +86,6 @@ class Store:
                 for begin, end in (*pairwise(bounds), (bounds[1], b"\0"), (b"\0", b"\0")):
                     live = list(view.live(begin, end, revision))
                     assert view.count(begin, end, revision) == len(live), (begin, end, revision)
-                    keys_max = random.randrange(1, 30)
-                    assert view.first(begin, end, revision, keys_max) == live[:keys_max]
 
 
 def key(random: Random) -> bytes:

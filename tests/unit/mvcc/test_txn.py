@@ -21,7 +21,7 @@ from zetcd.messages.kv import (
     TxnRequest,
     TxnResponse,
 )
-from zetcd.mvcc.txn import TxnPath, check_path, choose_path, execute_path, execute_read_txn
+from zetcd.mvcc.txn import TxnPath, check_path, choose_path, execute_path
 
 
 @pytest.fixture
@@ -167,19 +167,3 @@ def test_a_path_names_the_branches_of_the_chosen_branch_only(store: SmallStore) 
     with store.view() as view:
         path = choose_path(view, TxnRequest(success=(nested,), failure=(TxnRequest(),) * 3))
     assert path == TxnPath(True, (TxnPath(False, (TxnPath(True),)),))
-
-
-def test_a_read_only_transaction_needs_no_writer(store: SmallStore) -> None:
-    request = TxnRequest(success=(RangeRequest(b"a"), RangeRequest(b"b", count_only=True)))
-    with store.view() as view:
-        response = execute_read_txn(view, request, raft_term=9)
-        assert (response.header.revision, response.header.raft_term) == (4, 9)
-        first, second = response.responses
-        assert isinstance(first, RangeResponse)
-        assert first.kvs[0].value == b"3"
-        assert isinstance(second, RangeResponse)
-        assert second.count == 1
-        with pytest.raises(FutureRev):
-            execute_read_txn(
-                view, TxnRequest(success=(RangeRequest(b"a", revision=9),)), raft_term=9
-            )

@@ -66,6 +66,7 @@ from zetcd.messages.node import (
     SnapshotRead,
     StoreReplaced,
     WatchDelivery,
+    WatchTaken,
 )
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.mailbox import Address
@@ -181,6 +182,9 @@ class GatewayActor(Actor, Generic[G]):
         self.messages_per_turn_max = _MESSAGES_AT_ONCE
         #: Of the turn.
         self._delivered_work = 0
+        #: Bytes of responses that watch has sent and was not told of, and how many it is told of at once.
+        self._taken_bytes = 0
+        self._taken_bytes_max = config.watch.queue_bytes_max // 8
 
     def origin_of(self, request_id: int, credentials: Credentials) -> tuple[str, str]:
         """Return the protocol of an open request and the address of its client; empty = not known."""
@@ -200,6 +204,8 @@ class GatewayActor(Actor, Generic[G]):
         """Resync with a new incarnation."""
         if neighbour == AUDIT and self._audit_feed is not None:
             self._audit_feed.again()
+        if neighbour == WATCH:
+            self._taken_bytes = 0
         self._core.neighbour_started(neighbour.role, self.clock.now())
         if neighbour == APPLY:
             # Apply may put a new file in the place of one it does not trust. It has done so, or
@@ -216,8 +222,9 @@ class GatewayActor(Actor, Generic[G]):
             return
         self._core.step_node(message, now)
         if type(message) is WatchDelivery:
-            for _, body in message.bodies:
-                self._delivered_work += 1 + len(body) // _DELIVERED_BYTES_PER_WORK
+            size = sum([len(body) for _, body in message.bodies])
+            self._delivered_work += len(message.bodies) + size // _DELIVERED_BYTES_PER_WORK
+            self._taken_bytes += size
         elif type(message) is MemberTable:
             self._on_members(message, now)
 
@@ -306,6 +313,10 @@ class GatewayActor(Actor, Generic[G]):
         for question in to_apply:
             if not send(addressee_of(question), encode(question)):
                 core.service.not_sent(question, now)
+        if self._taken_bytes >= self._taken_bytes_max and send(
+            WATCH, encode(WatchTaken(self._taken_bytes))
+        ):
+            self._taken_bytes = 0
         for request in to_watch:
             # A watch that is down is told all when it is back; one that is stuck would lose order.
             if not send(WATCH, encode(request)) and self.mailbox.incarnation_of(WATCH) != 0:

@@ -17,7 +17,6 @@ from zetcd.gateway.reads.long_lists import LongList, ResponseSize
 from zetcd.gateway.reads.turn import Slice, Slices, Turn
 from zetcd.messages.kv import (
     Compare,
-    CompareResult,
     CompareTarget,
     KeyValue,
     RangeRequest,
@@ -27,6 +26,7 @@ from zetcd.messages.kv import (
     TxnResponse,
 )
 from zetcd.mvcc.budget import Meter, response_bytes
+from zetcd.mvcc.compares import holds_for_missing, is_true
 from zetcd.mvcc.range import RangeChunk, RangeCursor, execute_range
 from zetcd.mvcc.reading import BYTES_PER_WORK
 from zetcd.scalars import Revision
@@ -148,13 +148,12 @@ class _TxnReading:
         chunks = _Chunks(self._turn, request, self._meter)
         while True:
             chunk, _ = chunks.take(self._turn.fragment_bytes)
-            holds = all(_is_true(compare, _field_of(kv, compare.target)) for kv in chunk.kvs)
+            holds = all(is_true(compare, _field_of(kv, compare.target)) for kv in chunk.kvs)
             yield Slice(chunk.visited + len(chunk.kvs) // 2)
             if not holds or (chunk.is_last and chunk.count):
                 return holds
             if chunk.is_last:
-                # A missing key has no value to compare; every other field of it is 0.
-                return not is_of_values and _is_true(compare, 0)
+                return holds_for_missing(compare)
 
     def _range(self, request: RangeRequest) -> Generator[Slice, None, RangeResponse]:
         kvs: LongList[KeyValue] = LongList(self._size)
@@ -185,13 +184,3 @@ def _field_of(kv: KeyValue, target: CompareTarget) -> int | bytes:
     if target is CompareTarget.VERSION:
         return kv.version
     return kv.value if target is CompareTarget.VALUE else kv.lease
-
-
-def _is_true(compare: Compare, actual: int | bytes) -> bool:
-    if compare.result is CompareResult.EQUAL:
-        return actual == compare.operand
-    if compare.result is CompareResult.NOT_EQUAL:
-        return actual != compare.operand
-    if compare.result is CompareResult.LESS:
-        return actual < compare.operand  # type: ignore[operator]
-    return actual > compare.operand  # type: ignore[operator]

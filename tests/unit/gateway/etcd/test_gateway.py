@@ -130,6 +130,19 @@ def test_history_becomes_json_in_turns_and_only_for_clients_that_read(whole_byte
     assert stage.body_of(others[0]) == stage.body_of(reader)
 
 
+def test_a_socket_gets_a_large_line_in_pieces_so_that_the_rest_stays_counted():
+    stage = EtcdStage()
+    number = stage.post("/v3/watch", '{"create_request":{"key":"aw=="}}')
+    (session,) = created(stage)
+    deliver(stage, session, history(1, bytes(1_500_000)))
+    while len(stage.heard[number]) < 1_000:
+        stage.turn()
+    stage.gateway.http.pause(number, stage.now)
+    stage.finish()
+    assert len(stage.heard[number]) < 300_000
+    assert stage.gateway.http.queued_bytes_total > 1_700_000
+
+
 def test_the_watches_that_do_not_read_are_ended_when_all_hold_too_much():
     stage = EtcdStage()
     idle, reader = stage.peer(reads=False), stage.peer()

@@ -49,17 +49,18 @@ def work(shared: HttpShared, after: Callable[[HttpConnection, Exception | None],
         connection = shared.busy.pop(next(iter(shared.busy)))
         if not connection.backlog or (connection.is_paused and not connection.is_collecting):
             continue
+        if connection.output_bytes >= _OUTPUT_BYTES_MAX and not connection.is_collecting:
+            full.append(connection)
+            continue
         try:
             done += _step(connection)
         except Exception as error:
             after(connection, error)
             continue
-        if not connection.backlog:
-            after(connection, None)
-        elif connection.output_bytes >= _OUTPUT_BYTES_MAX:
-            full.append(connection)
-        else:
+        if connection.backlog:
             wake(connection)
+        else:
+            after(connection, None)
     for connection in full:
         wake(connection)
     shared.turn_work = 0
@@ -67,6 +68,7 @@ def work(shared: HttpShared, after: Callable[[HttpConnection, Exception | None],
 
 def _step(connection: HttpConnection) -> int:
     first = connection.backlog[0]
+    before = connection.output_bytes
     done = next(first[0], None)
     # A job that ends the exchange has emptied the backlog.
     if done is None and connection.backlog and connection.backlog[0] is first:
@@ -74,4 +76,4 @@ def _step(connection: HttpConnection) -> int:
         connection.backlog_bytes -= first[1]
         connection.shared.queued_bytes -= first[1]
         connection.shared.dirty[connection.number] = connection
-    return done or 1
+    return (done or 1) + max(0, connection.output_bytes - before) // 512

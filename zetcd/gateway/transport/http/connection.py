@@ -5,6 +5,7 @@ State only: `reading` and `writing` are the functions that change it.
 
 from __future__ import annotations
 
+import sys
 from collections import deque
 from collections.abc import Iterator, Mapping
 
@@ -93,7 +94,7 @@ class HttpConnection:
         #: When the request's first octet came, or the last answer left.
         self.since = shared.now
         self.is_reading = False
-        self.output: list[bytes] = []
+        self.output: deque[bytes | memoryview] = deque()
         self.output_bytes = 0
         #: The jobs of the exchange, each with the bytes that it holds.
         self.backlog: deque[tuple[Job, int]] = deque()
@@ -140,14 +141,28 @@ class HttpConnection:
             self.shared.queued_bytes += len(octets)
         self.shared.dirty[self.number] = self
 
-    def take_output(self) -> bytes:
-        """Return what is queued."""
-        octets = b"".join(self.output)
+    def take_output(self, bytes_max: int = sys.maxsize) -> bytes:
+        """Return the first bytes of what is queued."""
+        pieces: list[bytes | memoryview] = []
+        size = 0
+        while self.output and size < bytes_max:
+            piece = self.output.popleft()
+            if len(piece) > bytes_max - size:
+                view = memoryview(piece)
+                piece = view[: bytes_max - size]
+                self.output.appendleft(view[len(piece) :])
+            pieces.append(piece)
+            size += len(piece)
+        self.shared.queued_bytes -= size
+        self.sent_bytes += size
+        self.output_bytes -= size
+        return b"".join(pieces)
+
+    def drop_output(self) -> None:
+        """Forget what is queued for a socket that is gone."""
         self.output.clear()
         self.shared.queued_bytes -= self.output_bytes
-        self.sent_bytes += self.output_bytes
         self.output_bytes = 0
-        return octets
 
     def drop_backlog(self) -> None:
         """Forget the jobs of an exchange that is over."""

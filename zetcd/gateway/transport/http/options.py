@@ -64,6 +64,8 @@ class HttpOptions:
 
     #: Bytes that wait on one connection; beyond it `send` says FULL until half of them are gone.
     queue_bytes_max: int = 1 * MIB
+    #: Bytes that one connection gives its socket in a turn. What waits in a socket counts towards no limit.
+    turn_bytes_max: int = 256 * KIB
     #: Bytes that wait on all connections; beyond it, the one with the most of them is closed.
     process_queue_bytes_max: int = 256 * MIB
 

@@ -183,7 +183,7 @@ def lose(connection: HttpConnection) -> None:
     connection.drop_backlog()
     connection.exchange = None
     connection.is_closed = True
-    connection.take_output()
+    connection.drop_output()
 
 
 def fail(connection: HttpConnection, error: Exception) -> None:

@@ -6,6 +6,7 @@ serves calls need not know how they came. Tokens here are above `HTTP_TOKENS`.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping
 from functools import partial
 from typing import Final
@@ -270,7 +271,12 @@ class HttpTransport:
             if connection.is_paused and not connection.is_closed:
                 continue
             if connection.output or connection.is_closed:
-                octets = connection.take_output()
+                is_ending = connection.is_closed or connection.is_lingering
+                octets = connection.take_output(
+                    sys.maxsize if is_ending else self.options.turn_bytes_max
+                )
+                if connection.output:
+                    shared.dirty[number] = connection
                 self.sent_bytes += len(octets)
                 outputs.append(Output(number, octets, connection.is_closed))
             if connection.is_closed:

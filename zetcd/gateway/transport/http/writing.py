@@ -243,7 +243,6 @@ def line_in_steps(connection: HttpConnection, exchange: Exchange, message: bytes
         yield from _collect(connection, exchange, message, pieces)
         _begin_line(connection, exchange)
         _write_line(connection, b"".join([*pieces, b"}"]))
-        yield len(message) // 256
         return
     _begin_line(connection, exchange)
     _write_piece(connection, opening, TEXT_FRAME)

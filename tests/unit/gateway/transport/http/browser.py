@@ -38,9 +38,9 @@ class Browser:
     def listen(self) -> list[HttpEvent]:
         """Take what the server says; return what the application hears."""
         events = self.transport.take_events()
-        for output in self.transport.take_output():
-            self.heard += output.octets
-            self.is_closed = self.is_closed or output.is_last
+        while outputs := self.transport.take_output():
+            self.heard += b"".join(output.octets for output in outputs)
+            self.is_closed = self.is_closed or any(output.is_last for output in outputs)
         return events + self.transport.take_events()
 
     def wait(self, seconds: float) -> list[HttpEvent]:
