@@ -28,6 +28,7 @@ STORIES = {
     "watches": f"{_REAL}/test_watch_lease.py::test_a_watch_from_the_past_and_one_from_now_see_the_same",
     "leases": f"{_REAL}/test_watch_lease.py::test_a_lease_expires_everywhere_and_never_early",
     "large deletions": f"{_REAL}/test_large_requests.py::test_a_large_deletion_costs_no_process_and_no_leadership",
+    "large reads": f"{_REAL}/test_large_reads.py::test_sorted_reads_transactions_and_the_keys_of_a_lease_come_whole",
     "members": f"{_REAL}/test_membership.py::test_a_dead_member_is_replaced",
     "health": f"{_REAL}/test_health.py::test_the_verdict_follows_failures_down_to_a_lost_quorum_with_users_on",
     "lost disks": f"{_REAL}/test_lost_disks.py::test_an_empty_member_does_not_outvote_what_was_acknowledged",

@@ -1,7 +1,7 @@
 """The loop that every actor runs: poll, drain at most N, decide once, do the effects, repeat.
 
-Batching under load and one fsync per batch fall out of this loop. It is the only place that catches
-`Exception`: to log it with the actor's last steps and end the process; the supervisor decides what then.
+Batching under load and one fsync per batch fall out of this loop. An exception that leaves it is logged and
+ends the process; the supervisor decides what then. `zetcd.defects` keeps that of one client from getting here.
 """
 
 from __future__ import annotations

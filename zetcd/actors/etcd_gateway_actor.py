@@ -23,6 +23,7 @@ from urllib.parse import urlsplit
 from zetcd.actors.actor import SUPERVISOR, Actor
 from zetcd.actors.etcd_listening import EtcdListening, Listeners, bound_listeners
 from zetcd.actors.event_loop import run_on_event_loop
+from zetcd.actors.gateway.accepting import Accepting
 from zetcd.actors.gateway.node_side import INBOX, GatewayActor, gateway_options, neighbours
 from zetcd.actors.run import ActorSetting
 from zetcd.config import Config
@@ -71,6 +72,8 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         #: When the timer is due; uvloop's handles of timers that are due at once do not say.
         self._timer_at = float("inf")
         self._is_turn_due = False
+        self._accepting = Accepting(self._suspend)
+        self._is_suspended = False
 
     def origin_of(self, request_id: int, credentials: Credentials) -> tuple[str, str]:
         """Return the protocol of an open request and the address of its client; empty = not known."""
@@ -122,6 +125,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         take_over = None if listeners.http else http.adopt
         self._server = GrpcServer(self._core.transport, calls, loop=loop, take_over=take_over)
         self._server.defects = http.defects = self._core.service.defects
+        self._server.on_accept = http.on_accept = self._on_accept
         http.read_bytes_max = _HTTP_READ_BYTES_MAX
         if take_over is not None:
             self._server.serve_requests(take_over)
@@ -162,6 +166,8 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         """Hand what clients said to the core, and act on it."""
         now, core = self.clock.now(), self._core
         core.step_calls(events, now)
+        if self._is_suspended:
+            return
         wake_at = core.wake_at()
         if wake_at > now and not core.has_messages and not self.is_draining:
             # Mostly they wait for company: a turn would do nothing.
@@ -174,8 +180,16 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
 
     def take_turn(self) -> None:
         """Do a turn, then see to it that the next one comes in time."""
-        self.turn()
-        self._end_turn()
+        if not self._is_suspended:
+            self.turn()
+            self._end_turn()
+
+    def _on_accept(self) -> None:
+        self._accepting.accepted(is_busy=self._is_turn_due or self._core.http.has_jobs)
+
+    def _suspend(self, is_suspended: bool) -> None:
+        self._is_suspended = self._core.http.is_suspended = is_suspended
+        self.take_turn()
 
     def _take_due_turn(self) -> None:
         # Only this turn may schedule another: each further one would run before the sockets are polled again.

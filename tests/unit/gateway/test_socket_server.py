@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import socket
 from collections.abc import Sequence
 
 import uvloop
 
+from zetcd.defects import Defects
 from zetcd.gateway.transport.http import (
     Answer,
     HttpEvent,
@@ -105,3 +107,31 @@ def test_an_answer_outside_of_a_turn_sets_the_timer_that_it_makes_necessary() ->
         return octets
 
     assert uvloop.run(main()).endswith(ANSWER.body)
+
+
+def test_an_exception_in_a_handshake_ends_that_connection_and_is_reported_once() -> None:
+    reports: list[str] = []
+
+    async def main() -> bytes:
+        application = Application()
+        server, transport, listener = await started(application, HttpOptions())
+        server.defects = Defects(lambda what, _error: reports.append(what), lambda _error: False)
+        server.admits = lambda _socket: 1 // 0
+        for _ in range(2):
+            reader, writer = await asyncio.open_connection(*listener.getsockname())
+            with contextlib.suppress(ConnectionError):
+                assert await asyncio.wait_for(reader.read(), PATIENCE_SECONDS) == b""
+            writer.close()
+        server.admits = None
+        # The request also comes in many slices.
+        server.read_bytes_max = 3
+        reader, writer = await ask(listener)
+        request = await asyncio.wait_for(application.requests.get(), PATIENCE_SECONDS)
+        transport.respond(request.token, ANSWER)
+        server.flush()
+        answer = await asyncio.wait_for(reader.readuntil(ANSWER.body), PATIENCE_SECONDS)
+        await end(server, writer)
+        return answer
+
+    assert uvloop.run(main()).startswith(b"HTTP/1.1 200")
+    assert reports == ["a handshake"]

@@ -137,6 +137,8 @@ class SocketServer(Generic[E]):
         #: Returns the user that a connection's certificate stands for, empty = none; None = none does.
         self.user_of: Callable[[asyncio.Transport], str] | None = None
         self.defects = Defects()
+        #: Hears of each connection before its handshake; None = nobody does.
+        self.on_accept: Callable[[], None] | None = None
         #: Bytes of one connection that are parsed before the others have their turn.
         self.read_bytes_max = READ_BYTES_MAX
         self._is_turn_due = False
@@ -340,6 +342,8 @@ class SocketConnection(asyncio.Protocol, Generic[E]):
         self.socket: asyncio.Transport
         #: Received and not yet parsed; the socket is not read meanwhile.
         self._unread: deque[bytes] = deque()
+        if server.on_accept is not None:
+            server.on_accept()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Begin with a socket."""

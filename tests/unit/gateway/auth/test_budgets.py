@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
-from tests.unit.gateway.auth.test_guard import ENABLE, GRANT, SCENE, GuardedStage
+from tests.unit.gateway.auth.test_guard import ENABLE, GRANT, KEY, SCENE, WALL, GuardedStage
+from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import ALICE, BOB, MEMBERS, Stage, client_id, options_of
+from tests.unit.gateway.transport.http.browser import request_of
 from zetcd.apply.tables import IDENTITY_KEY, Identity
+from zetcd.auth.tokens import make_token
 from zetcd.errors import InvalidArgument, LimitReached, NotCapable, PermissionDenied, RateLimited
 from zetcd.gateway.auth.limit_accounts import RENEWAL_SECONDS
+from zetcd.gateway.auth.simple_tokens import SimpleTokens
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.gateway.etcd.proto import v3lock_pb2
 from zetcd.messages.client import ClientHello, ErrorBody, FrameType, pack_frame
 from zetcd.messages.codec import decoder_of
 from zetcd.messages.kv import (
@@ -139,6 +147,34 @@ def test_a_connection_counts_from_its_first_request_until_it_closes():
     assert stage.do(get, client_id(3)).detail.startswith("2 of 2 connections of user al are open")
     stage.frame(BOB, pack_frame(FrameType.GOAWAY, 0))
     assert stage.do(get, client_id(3)).count == 1
+
+
+def test_calls_streams_and_json_share_the_connections_of_a_user():
+    stage = EtcdStage(
+        replace(options_of(), tokens=SimpleTokens(300, lambda: WALL, lambda: bytes(8)))
+    )
+    stage.store([*SCENE, GRANT, ENABLE, BudgetLimitSetRequest(Limit("al", connections=1))])
+    stage.step_node(AuthChanged(1))
+    revision = stage.applier.rights.revision
+    token = make_token(KEY, "al", issued_at=WALL, auth_revision=revision, nonce=bytes(8))
+    get = request_of("POST", "/v3/kv/range", '{"key":"YQ=="}', {"Authorization": token})
+    first = stage.connect(get.encode())
+    stage.finish()
+    assert stage.heard[first].startswith(b"HTTP/1.1 200")
+    peer, full = stage.peer(), "1 of 1 connections of user al"
+    calls = [
+        stage.begin(peer, "KV/Put", pb.PutRequest(key=b"a"), token=token),
+        stage.begin(peer, "Lease/LeaseKeepAlive", pb.LeaseKeepAliveRequest(ID=7), token=token),
+        stage.begin(peer, "/v3lockpb.Lock/Lock", v3lock_pb2.LockRequest(name=b"a"), token=token),
+    ]
+    watch = stage.begin(
+        peer, "Watch/Watch", pb.WatchRequest(create_request={"key": b"a"}), token=token
+    )
+    stage.finish()
+    assert [full in peer.status(each)[1] for each in calls] == [True] * 3
+    assert full in stage.messages(peer, watch, pb.WatchResponse)[0].cancel_reason
+    stage.gateway.http.lost(first)
+    assert stage.call("KV/Put", pb.PutRequest(key=b"a"), pb.PutResponse, token).header.revision == 2
 
 
 def test_a_user_without_requests_left_renews_a_lease_but_not_in_a_loop():

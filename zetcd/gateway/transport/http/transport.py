@@ -56,6 +56,8 @@ class HttpTransport:
         self._shared.defects = defects or Defects()
         self._connections: dict[int, HttpConnection] = {}
         self._last_number = 0
+        #: While this is set, long work waits.
+        self.is_suspended = False
         #: Figures for status and metrics.
         self.received_bytes = 0
         self.sent_bytes = 0
@@ -260,10 +262,16 @@ class HttpTransport:
         """Whether `take_output` may return something."""
         return bool(self._shared.dirty or self._shared.busy)
 
+    @property
+    def has_jobs(self) -> bool:
+        """Whether JSON waits to be translated."""
+        return bool(self._shared.busy)
+
     def take_output(self) -> list[Output]:
         """Return what must be written, one piece for each connection."""
         shared = self._shared
-        backlog.work(shared, _after_jobs)
+        if not self.is_suspended:
+            backlog.work(shared, _after_jobs)
         self._shed()
         dirty, shared.dirty = shared.dirty, {}
         outputs: list[Output] = []

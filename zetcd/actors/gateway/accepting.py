@@ -1,0 +1,42 @@
+"""Lets a busy gateway accept the connections that wait before it goes on with long work.
+
+The event loop accepts one connection in each of its rounds. If every round also had a full turn, the hundredth
+connection of a burst would wait for a hundred turns.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Final
+
+#: Rounds without a new connection after which none waits.
+_QUIET_ROUNDS: Final = 2
+#: Rounds after which a turn comes in any case.
+ROUNDS_MAX: Final = 64
+
+
+class Accepting:
+    """Suspends turns for some rounds of the loop after each new connection."""
+
+    def __init__(self, suspend: Callable[[bool], None]) -> None:
+        """Tell ``suspend`` when turns stop, and when they go on."""
+        self._suspend = suspend
+        self._rounds = 0
+        self._quiet_rounds = 0
+
+    def accepted(self, *, is_busy: bool) -> None:
+        """Note a new connection; ``is_busy``: the next round would have a turn."""
+        self._quiet_rounds = 0
+        if is_busy and not self._rounds:
+            self._suspend(True)
+            self._next_round()
+
+    def _next_round(self) -> None:
+        if self._rounds >= ROUNDS_MAX or self._quiet_rounds > _QUIET_ROUNDS:
+            self._rounds = 0
+            self._suspend(False)
+            return
+        self._rounds += 1
+        self._quiet_rounds += 1
+        asyncio.get_running_loop().call_soon(self._next_round)
