@@ -47,7 +47,7 @@ class LeaseSession:
         else:
             grant = client.lease_grant(ttl)
             self.lease_id, self.ttl = grant.id, grant.ttl
-        #: Set once the lease has ended: nothing that hangs on it is owned any more.
+        #: Set once the lease has expired: nothing that hangs on it is owned any more.
         self.lost = threading.Event()
         self._on_lost = on_lost
         self._expiry = begun + self.ttl
@@ -70,7 +70,7 @@ class LeaseSession:
 
     @property
     def is_lost(self) -> bool:
-        """Whether the lease has ended, or may have."""
+        """Whether the lease has expired, or may have."""
         return self.lost.is_set() or time.monotonic() >= self._expiry
 
     def close(self) -> None:
@@ -142,10 +142,10 @@ class Lock:
 
         Raises:
             DeadlineExceeded: it was not free in time.
-            SessionExpired: the lease ended while waiting.
+            SessionExpired: the lease expired while waiting.
         """
         if self._session.is_lost:
-            raise SessionExpired("the lease has ended")
+            raise SessionExpired("the lease has expired")
         client = self._session._client
         try:
             self._own = client.run(recipe.acquire(self._contender), timeout)
@@ -203,7 +203,7 @@ class Election:
 
         Raises:
             DeadlineExceeded: it did not come to lead in time.
-            SessionExpired: the lease ended while waiting.
+            SessionExpired: the lease expired while waiting.
         """
         contender = Contender(self._name, self._session.lease_id)
         client = self._session._client
