@@ -22,7 +22,7 @@ Cores, which decide and never wait
 
 What all of them use
     messages, config, metrics, errors, defects, scalars, version, compiled, varint, name_lookup, keys,
-    process_list, http2
+    curve_keys, process_list, http2
 
 `docs/architecture.md` says how they work together.
 """
