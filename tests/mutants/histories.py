@@ -62,7 +62,8 @@ HISTORIES: Final = (
             ),
         ),
         NamedTests(
-            ("tests/unit/raft/test_election.py",), "takes two timeouts and two stalled connections"
+            ("tests/unit/raft/test_election.py",),
+            "takes three timeouts and two stalls: make search finds it",
         ),
     ),
     Mutant(
