@@ -266,7 +266,9 @@ class ApplyActor(Actor):
             on_compacted=self._send_held,
             on_defragmented=self._answer_defragment,
         )
-        self._long = LongEntry(applier, EntryMark(config.runtime_dir), keys)
+        self._long = LongEntry(
+            applier, EntryMark(config.runtime_dir), keys, config.request_timeout_seconds()
+        )
         #: Messages that came during a pause and must wait for the end of its transaction.
         self._deferred: list[tuple[Address, Message]] = []
         self._defers_raft = False
@@ -426,8 +428,6 @@ class ApplyActor(Actor):
         except Exception as error:
             self._long.failed(error)
             raise
-        if self._long.is_large and not self.is_draining:
-            self._backend.release_memory()
         if self._long.is_long:
             self._tell_gateways(ApplyBusy(is_busy=False))
         if self._long.pauses:
@@ -493,6 +493,9 @@ class ApplyActor(Actor):
         self._figures.applied(output.counts, seconds, is_slow=seconds > expected)
         if seconds > expected:
             say_slow_apply(wanted, output, seconds, expected)
+        if self._long.is_large and not self.is_draining:
+            # Before a large response is copied for its gateway.
+            self._backend.release_memory()
         self._maintenance.did_batch(output.counts, size)
         if self._is_watched and (output.counts.events or output.compactions):
             self._send_events(output.revisions)

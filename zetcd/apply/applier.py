@@ -224,6 +224,11 @@ class Applier:
         self.executing = 0
         return output
 
+    def give_up_responses(self) -> None:
+        """Keep no further keys for the responses to the current entry; call it in a pause, if nobody waits any more."""
+        if self._execution is not None:
+            self._execution.give_up_responses()
+
     def _between_slices(self) -> None:
         if self._pause is not None and self._execution is not None:
             # A lease that is granted after a long deletion must not count from before it.

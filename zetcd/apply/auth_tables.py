@@ -23,6 +23,7 @@ from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.limits import Holder, Limit, StoredUse
 from zetcd.messages.request_text import request_text
 from zetcd.mvcc.backend import ReadTransaction, Table, WriteTransaction
+from zetcd.mvcc.slices import Slicer
 
 _STATE_KEY: Final = b"s"
 _USER: Final = b"u"
@@ -146,10 +147,17 @@ class AuthTables:
 class WritableAuthTables(AuthTables):
     """The same in a write transaction; implements `zetcd.auth.WritableRecords`."""
 
-    def __init__(self, transaction: WriteTransaction) -> None:
-        """Read and write in ``transaction``."""
+    def __init__(self, transaction: WriteTransaction, slicer: Slicer | None = None) -> None:
+        """Read and write in ``transaction``; ``slicer`` counts the users that are read and written."""
         super().__init__(transaction)
         self._table = transaction.table(Table.AUTH)
+        self._slicer = slicer or Slicer()
+
+    def users(self) -> Iterator[User]:
+        """See `Records.users`."""
+        for _, packed in self._stored.scan(_USER, _USERS_STOP):
+            self._slicer.worked(1)
+            yield _USER_DECODER.decode(packed)
 
     def save_state(self, state: AuthState) -> None:
         """See `WritableRecords.save_state`."""
@@ -158,6 +166,7 @@ class WritableAuthTables(AuthTables):
     def save_user(self, user: User) -> None:
         """See `WritableRecords.save_user`."""
         self._table.put(_USER + user.name.encode(), encode(user))
+        self._slicer.worked(1)
 
     def save_role(self, role: Role) -> None:
         """See `WritableRecords.save_role`."""

@@ -203,6 +203,10 @@ class BatchExecution:
         self._writer.room.is_exceeded = False
         self._writer.slicer.worked(requests)
 
+    def give_up_responses(self) -> None:
+        """Leave no room for further keys in the responses to this batch."""
+        self._writer.room.left = 0
+
     def execute(self, request: Proposal, position: int = 0) -> tuple[bytes, bool]:
         """Execute one request, the one at ``position`` of its batch.
 
@@ -447,7 +451,7 @@ class BatchExecution:
 
     def _auth_change(self, proposal: Proposal) -> bytes:
         request = cast(AuthChange, proposal)
-        stored = WritableAuthTables(self._transaction)
+        stored = WritableAuthTables(self._transaction, self._writer.slicer)
         before = stored.state()
         change(stored, request)
         if stored.state() != before:

@@ -4,7 +4,13 @@ import pytest
 
 from tests.unit.apply.machine import OTHER_NODE_ID, Machine
 from zetcd.errors import LimitReached
-from zetcd.messages.auth import Caller
+from zetcd.messages.auth import (
+    Caller,
+    RoleAddRequest,
+    RoleDeleteRequest,
+    UserAddRequest,
+    UserGrantRoleRequest,
+)
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.kv import (
     CompactionRequest,
@@ -98,3 +104,24 @@ def test_a_lease_that_is_granted_after_a_long_deletion_counts_from_then():
     assert member.lessor.leases[7].expiry == 110.0
     # The transaction has ended with the long entry.
     assert (output.counts.entries, member.applier.state.consistent_index) == (1, first.index)
+
+
+def test_the_deletion_of_a_role_pauses_between_users():
+    member, pauses = Machine(slice_keys=10), []
+    member.ask(
+        RoleAddRequest("r"), *[UserAddRequest(f"u{it}", password_hash=b"h") for it in range(99)]
+    )
+    member.ask(*[UserGrantRoleRequest(f"u{it}", "r") for it in range(99)])
+    entry = member.entry(RoleDeleteRequest("r"))
+    output = member.applier.apply_entries([entry], 0.0, lambda: pauses.append(1) or 0.0)
+    assert (output.counts.errors, len(pauses)) == (0, (1 + 2 * 99) // 10)
+
+
+def test_a_response_that_nobody_waits_for_any_more_is_not_built():
+    member = machine(slice_keys=4)
+    entry = member.entry(DeleteRangeRequest(b"/a/", b"/a0", prev_kv=True))
+    output = member.applier.apply_entries(
+        [entry], 0.0, lambda: member.applier.give_up_responses() or 0.0
+    )
+    assert output.counts.deletes == 20
+    assert b"/a/" not in bytes(output.results[0].results.bodies[0])

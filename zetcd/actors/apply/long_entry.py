@@ -29,8 +29,11 @@ class Interrupted(Exception):
 class LongEntry:
     """What is known of the open transaction at its pauses."""
 
-    def __init__(self, applier: Applier, mark: EntryMark, keys: EncryptionKeys | None) -> None:
-        """Take over the mark of an earlier process."""
+    def __init__(
+        self, applier: Applier, mark: EntryMark, keys: EncryptionKeys | None, timeout_seconds: float
+    ) -> None:
+        """Take over the mark of an earlier process; after ``timeout_seconds`` gateways give a request up."""
+        self._timeout_seconds = timeout_seconds
         self._applier = applier
         self._mark = mark
         self._keys = keys
@@ -61,6 +64,8 @@ class LongEntry:
             self._began, self._next_log = now, now + _LOG_SECONDS
         if self.pauses == _LONG_PAUSES:
             self._mark_entry()
+        if now > self._began + self._timeout_seconds:
+            self._applier.give_up_responses()
         if now >= self._next_log:
             self._next_log = now + _LOG_SECONDS
             structlog.get_logger().info(
