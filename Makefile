@@ -73,8 +73,8 @@ test-all: ## run everything that CI runs
 	$(MAKE) --no-print-directory test-rest
 
 .PHONY: test-long
-test-long: ## run what is too long for CI, before a release: planted bugs, every fault, clients that must be built
-	@for target in mutants robustness clients test-install; do $(MAKE) --no-print-directory $$target; done
+test-long: ## run what is too long for CI, before a release: planted bugs, every fault, search, lives, fuzzing, S3, built clients
+	@for target in mutants robustness search life fuzz test-s3 clients test-install; do $(MAKE) --no-print-directory $$target; done
 
 .PHONY: wheel
 wheel: $(RELEASE)/.stamp ## build dist/*.whl with the busiest modules compiled: for production, and what `make bench` measures

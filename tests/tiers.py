@@ -16,6 +16,7 @@ _ORDER = (
     "manual",
     "simulation",
     "search",
+    "life",
 )
 
 _REAL = "tests/integration"
@@ -35,6 +36,7 @@ STORIES = {
     "histories": f"{_REAL}/test_histories.py::test_a_second_founding_stops_at_the_first_contact_until_a_person_decides",
     "catching up": f"{_REAL}/test_snapshot_transfer.py::test_a_follower_that_got_a_snapshot_restarts_from_it",
     "quota": f"{_REAL}/test_maintenance.py::test_a_full_store_refuses_until_there_is_room_and_somebody_disarms_it",
+    "runbooks": f"{_REAL}/test_runbooks.py::test_a_restore_by_exchanging_member_is_refused_until_it_is_whole",
     "snapshots": f"{_REAL}/test_etcd_snapshots.py::test_three_members_restore_one_file_and_form_a_cluster",
     "backups": f"{_REAL}/test_backup.py::test_everything_is_deleted_and_a_revision_before_comes_back",
     "backup commands": f"{_REAL}/test_backup_endpoints.py::test_every_command_works",
