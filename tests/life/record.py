@@ -16,7 +16,7 @@ PREFIX: Final = b"app/"
 #: Every value begins so; no disk may show it.
 SECRET: Final = b"secret value of "
 #: Between two writes of one client, so that the load leaves room for the members.
-_PAUSE_SECONDS: Final = 0.1
+_PAUSE_SECONDS: Final = 0.2
 _CLIENTS: Final = 2
 
 #: Value and revision, by key.

@@ -9,7 +9,8 @@ import shutil
 import signal
 import subprocess
 import sys
-from collections.abc import Callable, Iterator, Sequence
+import time
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from random import Random
 from typing import Final, TypeVar
@@ -17,7 +18,7 @@ from typing import Final, TypeVar
 import psutil
 
 from tests.certificates import Authority
-from tests.integration.cluster import Node, wait_until
+from tests.integration.cluster import Node
 from tests.peer_security import member_certificate, peer_security
 from tests.ports import free_ports
 from zetcd.client import Client, ClientOptions
@@ -28,11 +29,13 @@ from zetcd.runtime.files.runtime_directory import remove_runtime_dir
 PASSWORDS: Final = {"root": "password of root", "app": "password of app"}
 #: Only a life that is stuck waits this long.
 PATIENCE_SECONDS: Final = 120.0
+#: Most conditions cost a connection and a log-in.
+_POLL_SECONDS: Final = 0.15
 #: Small, so that a short life has checkpoints, released segments and snapshots between members.
 _SETTINGS: Final = """
 bcrypt-cost = 4
 max-request-bytes = 131072
-snapshot-count = 100
+snapshot-count = 50
 snapshot-catchup-entries = 20
 [wal]
 segment-bytes = 262144
@@ -201,19 +204,17 @@ key-file = "{self.certificate.key}"
 
     def wait(self, condition: Callable[[], bool], what: str) -> None:
         """Return when ``condition`` holds. Its errors count as "not yet"; a member that exits ends the life."""
-        errors: list[Exception] = []
-
-        def holds() -> bool:
+        deadline, last = time.monotonic() + PATIENCE_SECONDS, ""
+        while True:
             for member in self.up:
                 member.assert_running()
             try:
-                return condition()
+                if condition():
+                    return
             except (ZetcdError, NotYet) as error:
-                errors[:] = [error]
-                return False
-
-        with _noting(errors):
-            wait_until(holds, what, PATIENCE_SECONDS)
+                last = f"; last: {error}"
+            assert time.monotonic() < deadline, f"not within {PATIENCE_SECONDS} s: {what}{last}"
+            time.sleep(_POLL_SECONDS)
 
     def run(self, program: str, *arguments: object) -> str:
         """Run one of today's programs; return what it prints.
@@ -248,13 +249,3 @@ def _is_ready(member: Member) -> bool:
     member.assert_running()
     status = member.status()
     return status is not None and status.state == "ready"
-
-
-@contextlib.contextmanager
-def _noting(errors: list[Exception]) -> Iterator[None]:
-    try:
-        yield
-    except AssertionError as failure:
-        for error in errors:
-            failure.add_note(f"last: {error}")
-        raise
