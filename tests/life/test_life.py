@@ -12,7 +12,7 @@ from tests.life.record import Record, value_of
 
 @pytest.mark.integration
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("number", [1, 2])
+@pytest.mark.parametrize("number", [6, 7])
 def test_a_life_keeps_every_promise(number: int, tmp_path: Path) -> None:
     live(number, tmp_path, print)
 
