@@ -173,10 +173,10 @@ class GatewayConfig:
     #: Bytes of keys and values in the response to one read. gRPC carries no more than the default.
     response_bytes_max: int = setting(2 * GIB, "bytes", low=1 * KIB, high=1024 * GIB)
     #: The same for a request that goes through the log, such as a deletion with ``prev_kv``. Its response is built in
-    #: memory as a whole.
+    #: memory as a whole. It also limits read-only transactions, and lists of leases or of their keys.
     write_response_bytes_max: int = setting(1 * GIB, "bytes", low=1 * KIB, high=2 * GIB)
-    #: Memory of one read at a gateway. A sort that needs more takes several passes. A read-only transaction or a list
-    #: of leases with a larger response is refused.
+    #: Memory of one sort at a gateway; one that needs more takes several passes. While all reads hold half of it,
+    #: only the largest goes on.
     read_memory_bytes_max: int = setting(256 * MIB, "bytes", low=64 * KIB, high=2 * GIB)
     #: Transactions within transactions.
     txn_depth_max: int = setting(32, "levels", low=1, high=64)

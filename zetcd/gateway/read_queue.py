@@ -1,6 +1,6 @@
 """Decides whose answer is read next: connections take turns, and so do the answers of each.
 
-It also keeps the memory of all answers together bounded. From half of the memory of one read on, memory is *short*:
+It also keeps the memory of all answers together bounded. From half of `read-memory-bytes-max` on, memory is *short*:
 only the answer that holds most goes on growing, and the others wait for it.
 """
 
@@ -48,7 +48,7 @@ class ReadQueue:
     """
 
     def __init__(self, memory_bytes_max: int) -> None:
-        """Start empty; one answer may hold ``memory_bytes_max``."""
+        """Start empty; all answers but the largest may hold ``memory_bytes_max``."""
         self._memory_bytes_max = memory_bytes_max
         self._lanes: dict[int, deque[Answer]] = {}
         self._order: deque[int] = deque()
@@ -132,7 +132,8 @@ class ReadQueue:
 
     def is_over_limit(self, answer: Answer) -> bool:
         """Whether an answer must be refused: so many have begun at once that waiting does not help."""
-        is_too_much = self.held_bytes > 2 * self._memory_bytes_max
+        others_bytes = self.held_bytes - (0 if self._largest is None else self._largest.held_bytes)
+        is_too_much = others_bytes > self._memory_bytes_max
         return is_too_much and answer.held_bytes > _SMALL_BYTES and answer is not self._largest
 
 

@@ -47,7 +47,7 @@ from zetcd.messages.node import ApplyWait
 from zetcd.mvcc.backend import Backend, BackendSize
 from zetcd.mvcc.budget import Meter, response_bytes
 from zetcd.mvcc.key_blocks import KeyBlocks
-from zetcd.mvcc.range import ListCounts, execute_range
+from zetcd.mvcc.range import ListCounts, execute_range, needs_all_keys
 from zetcd.mvcc.recent import RecentKeys
 from zetcd.mvcc.state import load_state
 from zetcd.mvcc.view import View
@@ -94,7 +94,7 @@ class ReadServer:
         self._replies = replies
         self._stall_seconds = options.dead_after_seconds
         limits = options.limits
-        self._turn = Turn(limits.fragment_bytes, limits.read_memory_bytes_max)
+        self._turn = Turn(limits)
         self._blocks = KeyBlocks()
         self._ready: deque[Pending] = deque()
         self._queue = ReadQueue(limits.read_memory_bytes_max)
@@ -279,7 +279,10 @@ class ReadServer:
             return 0
         cost = 0
         if answer.part is None:
-            if self._queue.must_wait(answer, self._replies.unsent_bytes()):
+            request = pending.request
+            # A range in key order sends what it holds instead.
+            is_streamed = type(request) is RangeRequest and not needs_all_keys(request)
+            if not is_streamed and self._queue.must_wait(answer, self._replies.unsent_bytes()):
                 if self._queue.is_largest_advancing:
                     self._extend(pending, now)
                 self._queue.add_later(answer, now)

@@ -33,6 +33,8 @@ from zetcd.runtime.sockets.pyzmq_calls import has_input, origin_of
 _SEND_FRAMES_MAX: Final = 1_024
 #: Requests of one client that wait unread in its pipe; TCP then pushes back on that client alone.
 _RECEIVE_FRAMES_MAX: Final = 1_024
+#: A larger frame is sent without a copy, which would hold up the turn. pyzmq frees it in a thread.
+_COPIED_BYTES_MAX: Final = 16 * 1024 * 1024
 #: Connections the kernel keeps until they are accepted: a reconnect storm of a few thousand
 #: clients.
 _BACKLOG_CONNECTIONS: Final = 4_096
@@ -234,7 +236,12 @@ class ZmqClientSocket:
         if routing_id in self.connections.closing:
             return SendResult.GONE
         try:
+            if len(frame) > _COPIED_BYTES_MAX:
+                self._socket.send_multipart((routing_id, frame), _NOBLOCK, copy=False)
+                return SendResult.SENT
             is_sent = send_routed(self._socket, routing_id, frame)
+        except zmq.Again:
+            return SendResult.FULL
         except zmq.ZMQError as error:
             if error.errno == zmq.EHOSTUNREACH:
                 return SendResult.GONE

@@ -40,6 +40,8 @@ def test_when_memory_is_short_only_the_largest_grows_and_small_ones_pass():
     queue.hold(large, 4 * MIB)
     assert [queue.must_wait(each, 0) for each in answers] == [False, True, False]
     queue.hold(large, 16 * MIB)
+    assert [queue.is_over_limit(each) for each in answers] == [False, False, False]
+    queue.hold(middle, 9 * MIB)
     assert [queue.is_over_limit(each) for each in answers] == [False, True, False]
     queue.hold(middle, 5 * MIB)
     queue.hold(large, 0)

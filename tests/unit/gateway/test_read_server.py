@@ -315,3 +315,28 @@ def test_a_long_read_outlasts_the_request_timeout_and_a_compaction(request_: Mes
 def test_a_transaction_refuses_a_revision_that_cannot_be_read(revision, error) -> None:
     request = TxnRequest(success=(RangeRequest(b"k"), RangeRequest(b"k", revision=revision)))
     assert filled(1, 1).do(request).number == error.number
+
+
+@pytest.mark.parametrize("writes", [(), (PutRequest(b"z"),)], ids=["read", "write"])
+def test_the_frame_of_a_very_large_response_is_built_over_turns(writes) -> None:
+    stage = filled(100, 90_000)
+    everything = RangeRequest(b"k", b"l")
+    request = TxnRequest(success=(RangeRequest(b"none"), everything, *writes))
+    asked = stage.request(request, BOB)
+    stage.request(request, ALICE)
+    stage.turn(0.1)
+    stage.commit()
+    stage.confirm_reads()
+    while stage.gateway.facts()["pending"]:
+        stage.turn()
+    assert not stage.gateway.is_idle
+    stage.frame(ALICE, pack_frame(FrameType.GOAWAY, 0))
+    while not stage.gateway.is_idle:
+        assert stage.gateway.wake_at() == 0
+        stage.turn()
+    none, listed = stage.answer(asked, BOB).responses[:2]
+    assert (none.count, listed.count) == (0, 100)
+    assert [(kv.key, len(kv.value)) for kv in listed.kvs] == [
+        (b"k%06d" % n, 90_000) for n in range(100)
+    ]
+    assert stage.received(ALICE) == []

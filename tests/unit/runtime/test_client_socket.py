@@ -78,6 +78,21 @@ def test_a_frame_comes_with_an_id_that_leads_back(
     assert bob.recv() == b"to bob"
 
 
+def test_a_very_large_frame_arrives_like_any_other(
+    server: ZmqClientSocket, clients: Clients
+) -> None:
+    client = clients.connect(server.endpoints[0])
+    client.send(b"hello")
+    (asked,) = receive(server)
+    large = bytes(range(256)) * 70_000
+    assert server.send(b"\0none", large) is SendResult.GONE
+    assert [server.send(asked.routing_id, each) for each in (large, b"after")] == [
+        SendResult.SENT
+    ] * 2
+    assert client.poll(PATIENCE_SECONDS * 1000)
+    assert [client.recv(), client.recv()] == [large, b"after"]
+
+
 def test_nothing_to_receive_does_not_wait(server: ZmqClientSocket) -> None:
     assert server.receive(10) == []
 

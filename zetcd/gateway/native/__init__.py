@@ -4,6 +4,7 @@ Files
     gateway        frames in, frames out
     session        what is known of one client
     replies        answers → frames
+    large_frames   builds a very large frame over several turns
     watch_router   frames ↔ the watch actor, also when it restarts
     watch_streams  where each client's watches stand
 

@@ -519,7 +519,7 @@ class NativeGateway(Gateway):
     @property
     def is_idle(self) -> bool:
         """Whether every request has its answer."""
-        return self._replies.pending_count == 0
+        return self._replies.pending_count == 0 and not self._replies.unsent_bytes()
 
     def say_goodbye(self) -> None:
         """End every session: the member stops."""
@@ -596,7 +596,8 @@ class NativeGateway(Gateway):
 
     def wake_at(self) -> float:
         """Return when `ready` has something to do, even without input."""
-        due_at = 0.0 if self._unauthorized else self.service.leader_absence.due_at
+        has_work = self._unauthorized or self._replies.unsent_bytes()
+        due_at = 0.0 if has_work else self.service.leader_absence.due_at
         wake_at = min(self._liveness_at, due_at, self.service.wake_at())
         if self._blocked:
             wake_at = min(wake_at, *self._blocked.values())

@@ -11,9 +11,10 @@ from zetcd.errors import ZetcdError
 from zetcd.gateway.audit.audit import Audit
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.auth.failure_log import FailureLog
+from zetcd.gateway.native.large_frames import TURN_BYTES_MAX, LargeFrames
 from zetcd.gateway.native.session import Session
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.reads.long_lists import LARGE_BYTES, large_response
+from zetcd.gateway.reads.long_lists import LARGE_BYTES, large_response, pieces_of
 from zetcd.messages.auth import AuthenticateResponse
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, FrameType, GoAway, UnaryResponse, pack_frame
@@ -69,6 +70,7 @@ class NativeReplies:
         self.now = 0.0
         #: (routing id, frame), in the order in which they must leave.
         self.frames: list[tuple[bytes, bytes]] = []
+        self._large = LargeFrames()
         #: Requests without an answer, over all sessions.
         self.pending_count = 0
         #: Figures for status.
@@ -97,9 +99,13 @@ class NativeReplies:
         """End the request with a response; who logs in with it is the session's user from now on."""
         if type(response) is AuthenticateResponse:
             cast(Session, pending.owner).token = response.token
-        if pending.is_open:
+        if not pending.is_open:
+            return
+        if pending.parts_bytes > TURN_BYTES_MAX and type(response) is not RangeResponse:
+            self._send_later(pending, pieces_of(response))
+        else:
             self._send(pending, encode(response))
-            self._note(pending, response)
+        self._note(pending, response)
 
     def answer_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
         """End the request with an encoded response."""
@@ -118,12 +124,20 @@ class NativeReplies:
             self._audit.answered_encoded(pending, body)
 
     def _send(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
+        if len(body) > TURN_BYTES_MAX:
+            self._send_later(pending, [memoryview(body)])
+            return
         routing_id = self._close(pending)
         # bytes + Raw copies the body once, straight behind the header.
         frame = pack_frame(_RES, pending.request_id, body)
         self.frames.append((routing_id, frame))
         if len(frame) >= _COUNTED_BYTES_MIN:
             self._count(cast(Session, pending.owner), len(frame))
+
+    def _send_later(self, pending: Pending, pieces: list[memoryview]) -> None:
+        self._close(pending)
+        header = memoryview(pack_frame(_RES, pending.request_id))
+        self._large.add(cast(Session, pending.owner), [header, *pieces])
 
     def _note(self, pending: Pending, response: Message) -> None:
         """Tell the audit log, and the log of slow requests."""
@@ -137,8 +151,8 @@ class NativeReplies:
         return cast(Session, pending.owner).session_id
 
     def unsent_bytes(self) -> int:
-        """Return 0: a response leaves as one frame, and each session has a window."""
-        return 0
+        """Return what is left of the large frames that are being built."""
+        return self._large.left_bytes
 
     def can_take(self, pending: Pending, now: float = 0.0) -> bool:
         """Whether the client reads its answers, so that one that may be big can be made for it."""
@@ -207,7 +221,11 @@ class NativeReplies:
         self.frames.append((session.routing_id, frame))
 
     def take(self) -> list[tuple[bytes, bytes]]:
-        """Return the frames since the last call."""
+        """Return the frames since the last call; go on with a large one first."""
+        built = self._large.step() if self._large.left_bytes else None
+        if built is not None:
+            self.send(built[0], built[1])
+            self._count(built[0], len(built[1]))
         frames = self.frames
         self.frames = []
         return frames

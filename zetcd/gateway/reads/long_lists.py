@@ -11,10 +11,11 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator, Sequence
-from typing import Final, Generic, TypeVar, cast
+from typing import Final, Generic, TypeVar, cast, get_args
 
 import msgpack  # type: ignore[import-untyped]
 import msgspec
+from msgspec.structs import astuple
 
 from zetcd.errors import LimitReached
 from zetcd.messages.base import Message
@@ -28,6 +29,7 @@ from zetcd.messages.kv import (
     ResponseOp,
     TxnResponse,
 )
+from zetcd.messages.lease import LeaseLeasesResponse, LeaseTimeToLiveResponse
 
 #: Bytes from which a response is large.
 LARGE_BYTES: Final = 32 * 1024
@@ -38,6 +40,9 @@ _SLICE_BYTES: Final = 256 * 1024
 #: The head of an array, in its longest form.
 _ARRAY: Final = struct.Struct(">BI")
 _ARRAY_MARK: Final = 0xDD
+#: That of an array of fewer than 16 items, less their number.
+_SHORT_ARRAY_MARK: Final = 0x90
+_WITH_LISTS: Final = (RangeResponse, TxnResponse, LeaseLeasesResponse, LeaseTimeToLiveResponse)
 _EMPTY: Final = msgspec.Raw(b"\x90")
 
 T = TypeVar("T")
@@ -62,8 +67,8 @@ class ResponseSize:
         self.bytes += size
         if self.bytes > self._bytes_max:
             raise LimitReached(
-                f"the response has at least {self.bytes} bytes, and a gateway holds at most {self._bytes_max} for one "
-                f"read ([gateway] read-memory-bytes-max); ask for less at a time, or use a plain range"
+                f"the response has at least {self.bytes} bytes, and one that is built whole may have at most "
+                f"{self._bytes_max} ([gateway] write-response-bytes-max); ask for less at a time, or use a plain range"
             )
 
 
@@ -96,6 +101,20 @@ class LongList(Generic[T]):
             return tuple(self._items)
         _ARRAY.pack_into(self._encoded, 0, _ARRAY_MARK, self._count)
         return cast(tuple[T, ...], msgspec.Raw(self._encoded))
+
+
+def pieces_of(value: object) -> list[memoryview]:
+    """Return what `encode` makes of a large response, in pieces and without copying its lists."""
+    if isinstance(value, msgspec.Raw):
+        return [memoryview(value)]
+    if isinstance(value, _WITH_LISTS):
+        items = (value.__struct_config__.tag, *astuple(value))
+        head = bytes([_SHORT_ARRAY_MARK + len(items)])
+    elif isinstance(value, tuple) and value and isinstance(value[0], get_args(ResponseOp)):
+        items, head = value, _ARRAY.pack(_ARRAY_MARK, len(value))
+    else:
+        return [memoryview(encode(value))]
+    return [memoryview(head), *[piece for item in items for piece in pieces_of(item)]]
 
 
 class _Source:

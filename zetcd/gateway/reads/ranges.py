@@ -1,7 +1,7 @@
 """Reads ranges and read-only transactions in steps, each at the revision of its first step.
 
 A range leaves in parts as it is read. The response to a transaction is one message in both protocols, so it is
-collected, within the memory of one read.
+collected, up to the size of any response that is built whole.
 """
 
 from __future__ import annotations
@@ -110,7 +110,7 @@ class _TxnReading:
         self._request = request
         self._meter = meter
         self._header = turn.header()
-        self._size = ResponseSize(turn.memory_bytes_max)
+        self._size = ResponseSize(turn.whole_bytes_max)
 
     def steps(self, pending: Pending) -> Iterator[Slice]:
         """Compare, then read the ranges of the chosen branch."""

@@ -96,7 +96,7 @@ def list_leases(turn: Turn, pending: Pending, meter: Meter, check: KeyCheck | No
             yield [_LEASE_ORDER.pack(each.granted_ttl, each.id + _ID_SHIFT) for each in leases]
 
     sorter = Sorter(records, reading, turn.memory_bytes_max)
-    size = ResponseSize(turn.memory_bytes_max)
+    size = ResponseSize(turn.whole_bytes_max)
     ids: LongList[LeaseID] = LongList(size)
     while not sorter.is_done:
         taken = [_LEASE_ORDER.unpack(each)[1] - _ID_SHIFT for each in sorter.take(STEP_RECORDS)]
@@ -128,7 +128,7 @@ def list_keys_of_lease(
     """Add the keys of a lease to what the leader has said of its time."""
     answer = pending.leader_answer
     assert isinstance(answer, LeaseTimeToLiveResponse)
-    size = ResponseSize(turn.memory_bytes_max)
+    size = ResponseSize(turn.whole_bytes_max)
     listed: LongList[bytes] = LongList(size)
     for keys, cost in _key_batches(turn, answer.id):
         if load_lease(turn.transaction, answer.id) is None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from zetcd.config.sections import GatewayConfig
 from zetcd.messages.base import Message
 from zetcd.messages.kv import ResponseHeader
 from zetcd.mvcc.backend import ReadTransaction
@@ -33,15 +34,16 @@ Slices = Iterator[Slice]
 class Turn:
     """What the reads of one gateway share. The view and the transaction are valid until the turn ends."""
 
-    def __init__(self, fragment_bytes: int, memory_bytes_max: int) -> None:
+    def __init__(self, limits: GatewayConfig) -> None:
         """Start without a view."""
         self.term: Term = 0
         self.transaction: ReadTransaction
         self.view: View
         #: Of one part of a range.
-        self.fragment_bytes = fragment_bytes
-        #: Of one answer.
-        self.memory_bytes_max = memory_bytes_max
+        self.fragment_bytes = limits.fragment_bytes
+        #: Of one sort, and of a response that is built whole.
+        self.memory_bytes_max = limits.read_memory_bytes_max
+        self.whole_bytes_max = limits.write_response_bytes_max
         #: All answers together hold much: send what can be sent.
         self.is_memory_short = False
         self.list_counts = ListCounts()

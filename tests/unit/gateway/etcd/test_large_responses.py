@@ -98,12 +98,12 @@ def test_a_read_only_transaction_sees_one_revision_while_others_write():
     assert stage.messages(peer, stream, pb.TxnResponse) == [at_once(READ)]
 
 
-def test_a_transaction_beyond_the_memory_of_a_read_is_refused_and_a_range_is_not():
-    stage = filled(read_memory_bytes_max=65_536)
+def test_a_transaction_beyond_the_size_of_a_whole_response_is_refused_and_a_range_is_not():
+    stage = filled(read_memory_bytes_max=65_536, write_response_bytes_max=65_536)
     code, text = stage.call("KV/Txn", READ, pb.TxnResponse)
     assert code == Code.RESOURCE_EXHAUSTED
     assert "at most 65536" in text
-    assert "read-memory-bytes-max" in text
+    assert "write-response-bytes-max" in text
     by_age = pb.RangeRequest(**ALL, sort_order=2, sort_target=pb.RangeRequest.CREATE)
     response = stage.call("KV/Range", by_age, pb.RangeResponse)
     assert [kv.key for kv in response.kvs] == [
