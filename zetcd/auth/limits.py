@@ -118,5 +118,7 @@ def check_limit(limit: Limit) -> bool:
         if not 0 <= number <= NUMBER_MAX:
             raise InvalidArgument(field=name, value=number, limit=f"in 0..{NUMBER_MAX}")
         if number and limit.prefix and name in _USER_NUMBERS:
-            raise InvalidArgument(field=name, value=number, limit="given for a user")
+            raise InvalidArgument(
+                field=name, value=number, limit="given for a user, not for a prefix"
+            )
     return not any(numbers.values())

@@ -32,6 +32,8 @@ _GROUP_END: Final = b"\xff" * (LONG_BYTES - PLAIN_BYTES_MAX + 1)
 #: Keys that are counted for one unit of work: by visiting them, and by adding up blocks.
 _COUNTED_KEYS_PER_WORK: Final = 16
 _ADDED_KEYS_PER_WORK: Final = 16 * BLOCK_KEYS
+#: Keys that one step visits to count them at an earlier revision.
+_PAST_KEYS_MAX: Final = 4 * BLOCK_KEYS
 
 
 class KeyScan:
@@ -86,16 +88,26 @@ class KeyScan:
         if not self._range_end or not self._is_plain or self._group is not None:
             self.take(keys_max // SCANNED_KEYS_PER_WORK + 1)
             return
+        is_past = self._is_past()
+        if is_past:
+            keys_max = min(keys_max, _PAST_KEYS_MAX)
         counted, following = reading.view.count_some(
             self._start, self._stop, reading.revision, keys_max
         )
         self.live_count += counted
         visited = keys_max if following is not None else min(counted, keys_max)
-        reading.work += 1 + visited // _COUNTED_KEYS_PER_WORK + counted // _ADDED_KEYS_PER_WORK
+        if not is_past:
+            visited //= _COUNTED_KEYS_PER_WORK
+        reading.work += 1 + visited + counted // _ADDED_KEYS_PER_WORK
         if following is None:
             self._is_index_done = True
         else:
             self._start = following
+
+    def _is_past(self) -> bool:
+        """Whether the store has changed since the revision, so that each key may need a search of its own."""
+        revision = self._reading.revision
+        return revision is not None and revision < self._reading.view.state.current_revision
 
     def _is_within(self, key: bytes) -> bool:
         return key >= self._key and (self._range_end == TO_END or key < self._range_end)
@@ -108,7 +120,7 @@ class KeyScan:
             items = index.last_items(self._start, self._stop, wanted)
         else:
             items = index.first_items(self._start, self._stop, wanted)
-        reading.work += len(items) // SCANNED_KEYS_PER_WORK
+        reading.work += len(items) if self._is_past() else len(items) // SCANNED_KEYS_PER_WORK
         is_end = len(items) < wanted
         self._has_long_keys = bool(items) and max([len(i[0]) for i in items]) > PLAIN_BYTES_MAX
         if self._has_long_keys:

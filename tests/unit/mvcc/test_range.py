@@ -282,3 +282,11 @@ def test_deleted_keys_are_passed_in_steps(large):
     answer, work, _, _ = drained(large, RangeRequest(b"k05", b"k15"))
     assert answer == ([], False, 0)
     assert len(work) > 2
+
+
+@pytest.mark.parametrize("count_only", [False, True])
+def test_keys_that_are_newer_than_the_revision_count_as_work(large, count_only):
+    answer, work, _, _ = drained(large, RangeRequest(b"k", b"l", revision=1, count_only=count_only))
+    assert answer == ([], False, 0)
+    assert sum(work) > 17_000
+    assert max(work) < 3_000
