@@ -219,7 +219,7 @@ class _Replacement:
         answers = survey(self._cli)
         verdict = concluded(answers)
         if verdict.writes in (Writes.STOPPED, Writes.UNKNOWN):
-            found = [each.text for each in verdict.findings if not verdict.members]
+            found = [each.text for each in verdict.findings if not verdict.seen_by]
             reason = " ".join([verdict.summary, *found])
             code = Exit.ERROR if any(each.verdict for each in answers) else Exit.BAD_CONNECTION
             raise self._refusal(f"no member with a quorum answers. {reason}", code)

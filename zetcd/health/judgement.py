@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+
+from msgspec.structs import replace
 
 from zetcd.health.findings import STALLED_SECONDS, findings_of
 from zetcd.health.roster import Roster, roster_of
@@ -58,7 +60,31 @@ def unknown(reason: str, findings: Sequence[Finding] = ()) -> Verdict:
 
 def most_informed(verdicts: Sequence[Verdict]) -> Verdict:
     """Return the verdict of the newest leader, else that of the member that reaches the most others."""
-    best = max(
+    best = _best(verdicts)
+    clusters = sorted({each.cluster_id for each in verdicts if each.cluster_id})
+    histories = sorted({each.history for each in verdicts if each.history})
+    if len(clusters) > 1:
+        sides = {
+            f"Cluster {one}": [each for each in verdicts if each.cluster_id == one]
+            for one in clusters
+        }
+        step = Step("Give --endpoints the members of one cluster. Keep the data of all of them.")
+        return unknown("More than one cluster answered.", (_split("clusters", sides, step),))
+    if len(histories) > 1:
+        sides = {
+            f"History {one}": [each for each in verdicts if each.history == one]
+            for one in histories
+        }
+        step = Step('Keep the data of all of them. See "Two histories" in docs/troubleshooting.md.')
+        foreign = [each for each in best.findings if each.code == "foreign-history"]
+        reason = f"More than one history answered. The table is that of history {best.history}."
+        both = unknown(reason, (_split("histories", sides, step), *foreign))
+        return replace(both, members=best.members)
+    return best
+
+
+def _best(verdicts: Sequence[Verdict]) -> Verdict:
+    return max(
         verdicts,
         key=lambda each: (
             each.writes in (Writes.WORK, Writes.REFUSED),
@@ -67,15 +93,21 @@ def most_informed(verdicts: Sequence[Verdict]) -> Verdict:
             sum(member.answers for member in each.members),
         ),
     )
-    clusters = sorted({each.cluster_id for each in verdicts if each.cluster_id})
-    histories = sorted({each.history for each in verdicts if each.history})
-    if len(clusters) <= 1 and len(histories) <= 1:
-        return best
-    what, ids = ("clusters", clusters) if len(clusters) > 1 else ("histories", histories)
-    text = f"The members that were asked belong to different {what}: {', '.join(ids)}."
-    step = Step("Ask each of them alone to see which is which. Keep the data of all of them.")
-    split = Finding("different-clusters", Severity.CRITICAL, text, (step,))
-    return unknown("More than one cluster answered.", (split,))
+
+
+def _split(what: str, sides: Mapping[str, Sequence[Verdict]], last: Step) -> Finding:
+    """Return a finding with a line for each side: who answered for it, and its own conclusion."""
+    lines = []
+    for name, verdicts in sides.items():
+        judges = {
+            label(member)
+            for each in verdicts
+            for member in each.members
+            if member.id == each.seen_by
+        }
+        lines.append(Step(f"{name} ({', '.join(sorted(judges))}): {_best(verdicts).summary}"))
+    text = f"The members that were asked belong to different {what}."
+    return Finding("different-clusters", Severity.CRITICAL, text, (*lines, last))
 
 
 def _writes(roster: Roster) -> Writes:

@@ -99,6 +99,23 @@ def test_members_of_two_clusters_give_no_common_verdict(field):
     assert (both.status, both.findings[0].code) == (Status.UNKNOWN, "different-clusters")
 
 
+def test_each_history_is_shown_with_its_members_and_its_own_conclusion():
+    alone = judge(view_of(described("a\nb down\nc down")), NOW)
+    majority = described("a down\nb\nc leader")
+    others = [judge(view_of(majority, at), NOW) for at in (1, 2)]
+    both = most_informed(
+        [
+            msgspec.structs.replace(each, history=history)
+            for each, history in zip([alone, *others], ("01", "02", "02"), strict=True)
+        ]
+    )
+    first, second, advice = both.findings[0].steps
+    assert first.text == f"History 01 (a): {alone.summary}"
+    assert second.text == f"History 02 (b, c): {others[1].summary}"
+    assert "Two histories" in advice.text
+    assert (both.status, both.members) == (Status.UNKNOWN, others[1].members)
+
+
 def test_a_member_that_knows_no_members_does_not_judge():
     assert judge(ClusterView(1, MemberReport(1, "a", "0.3.0")), NOW).status is Status.UNKNOWN
 
