@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from zetcd.apply.tables import load_conf_state, load_members
 from zetcd.config.loading import holds_log
 from zetcd.config.urls import PEER_SCHEMES, parse_url
-from zetcd.errors import DataDirMismatch
+from zetcd.errors import DataDirMismatch, ForceRefused
 from zetcd.messages.cluster import Member
 from zetcd.messages.raft import ConfState, SnapshotMetadata
 from zetcd.mvcc.state import load_state
@@ -75,6 +75,7 @@ def make_lone(paths: MemberPaths) -> LoneMember:
 
     Raises:
         DataDirMismatch: it runs, was removed, or there is nothing of a member that may be believed.
+        ForceRefused: enough other members run to be a majority with it.
         WalCorruption, NothingToRestore: what is there is damaged.
         DiskFailed, OSError: the disk failed.
     """
@@ -137,15 +138,16 @@ def _refuse_majority(conf: ConfState, own: NodeID, members: Mapping[NodeID, Memb
     """Refuse to remove members that could serve: they would be told so, and stop.
 
     Raises:
-        DataDirMismatch: enough of them answer, together with this one.
+        ForceRefused: enough of them answer, together with this one.
     """
     voters = [each for each in conf.voters if each != own and each in members]
     there = [each for each in voters if any(map(_is_answered, members[each].peer_urls))]
     if there and quorum.has_majority(conf.voters, {own, *there}):
         shown = ", ".join(f"{members[each].name} ({members[each].peer_urls[0]})" for each in there)
-        raise DataDirMismatch(
-            f"the majority is not lost: {shown} and this member are a majority. Start this member as it is; "
-            "if they cannot serve together, stop the others first: they would be removed"
+        raise ForceRefused(
+            f"other members still run: {shown}. They would be removed. If they have lost their data "
+            "(zetcdctl status shows them as recovering), stop them and try again. If they have it, "
+            "they are a majority with this member: start this member as it is"
         )
 
 

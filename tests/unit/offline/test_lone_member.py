@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.unit.offline.check.member_files import CLUSTER_ID, MEMBER_ID, MemberFiles, entry
-from zetcd.errors import DataDirMismatch, ExitCode, NothingToRestore, WalCorruption
+from zetcd.errors import DataDirMismatch, ExitCode, ForceRefused, NothingToRestore, WalCorruption
 from zetcd.messages.cluster import Member
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.raft import ConfState, Life, LogEntry
@@ -165,9 +165,9 @@ def test_members_that_could_serve_are_not_removed(tmp_path: Path) -> None:
         log = log_of(*MEMBERS[:2], Member(0xC3, "c", (url,)))
         files = files_of(tmp_path, log)
         files.write_store(log)
-        assert f"the majority is not lost: c ({url}) and this member" in refusal(
-            files, DataDirMismatch
-        )
+        said = refusal(files, ForceRefused)
+        assert f"other members still run: c ({url})" in said
+        assert "stop them and try again" in said, "they may run without their data"
     make_lone(files.paths)
 
 
