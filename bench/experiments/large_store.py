@@ -86,6 +86,9 @@ def measure(member: LoneMember, call: Call, keys: int) -> Result:
             prober.keep_alive(_SMALL_LEASE)
             prober.read_one()
 
+        # The first renewal of a lease that was checkpointed goes through the log.
+        probe()
+        writer.put_one()
         with (
             longest_wait(writer.put_one) as put,
             longest_wait(probe) as probed,
