@@ -102,6 +102,7 @@ from zetcd.messages.storage import (
     LivenessQuery,
     StorageApply,
 )
+from zetcd.metrics import figure
 from zetcd.mvcc.backend import Backend
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
@@ -740,6 +741,7 @@ class ApplyActor(Actor):
         """Return counts and sizes for /metrics."""
         open_reads = self._backend.open_reads()
         figures = self._figures.figures(self._applier, self._size, open_reads=open_reads)
+        figures = (*figures, figure("zetcd_apply_long_entry_seconds", self._long.seconds))
         return figures if self._encryption is None else (*figures, self._encryption.figure())
 
     def facts(self) -> tuple[tuple[str, str], ...]:

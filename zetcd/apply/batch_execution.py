@@ -99,7 +99,7 @@ from zetcd.mvcc.backend import Table, WriteTransaction
 from zetcd.mvcc.budget import Meter
 from zetcd.mvcc.compaction import schedule_compaction
 from zetcd.mvcc.compares import Compares
-from zetcd.mvcc.cost import check_cost
+from zetcd.mvcc.cost import check_cost, check_revocation
 from zetcd.mvcc.lease_key import pack_lease
 from zetcd.mvcc.lease_keys import deciding_keys
 from zetcd.mvcc.responses import range_response
@@ -397,6 +397,9 @@ class BatchExecution:
         request = cast(LeaseRevokeRequest, proposal)
         if request.id not in self._lessor.leases:
             raise LeaseNotFound
+        if (meter := self._meter()) is not None:
+            attached = self._transaction.table(Table.LEASE_KEYS)
+            check_revocation(attached, request.id, meter, self._writer.slicer)
         self._revoke(request.id)
         return encode(LeaseRevokeResponse(self._header()))
 

@@ -34,6 +34,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *_leadership(roster),
         *_alarms(roster),
         *(each for member in roster.members for each in _of_member(member, roster)),
+        *_long_entries(roster),
         *_space(roster),
         *_encryption(roster),
         *_disks(roster),
@@ -208,6 +209,27 @@ def _not_counting(member: MemberHealth) -> Finding:
 
 
 # --- what members report about their nodes ----------------------------------------------------------
+
+
+def is_leader_busy(roster: Roster) -> bool:
+    """Return whether the leader has been executing one entry for so long that writes time out."""
+    lead = roster.leader_report
+    return lead is not None and lead.condition.long_entry_seconds >= STALLED_SECONDS
+
+
+def _long_entries(roster: Roster) -> Iterator[Finding]:
+    busy = {
+        each: seconds
+        for each in roster.members
+        if each.id in roster.reports
+        and (seconds := roster.reports[each.id].condition.long_entry_seconds) >= STALLED_SECONDS
+    }
+    if busy:
+        times = ", ".join(f"{label(each)} {seconds} s" for each, seconds in busy.items())
+        text = f"Writes and linearizable reads wait for one large request: {times} so far."
+        step = Step("Wait, and restart no member: it would begin the request again.")
+        severity = Severity.CRITICAL if is_leader_busy(roster) else Severity.WARNING
+        yield Finding("long-entry", severity, text, (step,), _ids(list(busy)))
 
 
 def _space(roster: Roster) -> Iterator[Finding]:

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from zetcd.health.findings import STALLED_SECONDS, findings_of
+from zetcd.health.findings import STALLED_SECONDS, findings_of, is_leader_busy
 from zetcd.health.roster import Roster, roster_of
 from zetcd.health.verdict import Finding, Severity, Status, Step, Verdict, Writes
 from zetcd.health.words import counted, label, printable
@@ -117,7 +117,7 @@ def _writes(roster: Roster) -> Writes:
     if not roster.has_quorum:
         # A leader that has not reported may hear members that the judging one does not.
         return Writes.UNKNOWN if lead is None else Writes.STOPPED
-    if lead is not None and lead.stalled_seconds >= STALLED_SECONDS:
+    if is_leader_busy(roster) or (lead is not None and lead.stalled_seconds >= STALLED_SECONDS):
         return Writes.STOPPED
     return Writes.REFUSED if roster.alarms or roster.waits_for_keys else Writes.WORK
 
@@ -165,6 +165,8 @@ def _failing(roster: Roster, writes: Writes) -> str:
     leader = label(roster.leader)
     if writes is Writes.UNKNOWN:
         return f"Not known whether writes work. {name} follows {leader}, but {reach}; {needed}."
+    if roster.has_quorum and is_leader_busy(roster):
+        return f"Writes wait. The leader {leader} is executing a large request."
     if roster.has_quorum:
         return f"Writes are stopped. The leader {leader} cannot commit them."
     # The members that it does not reach may have elected another leader.

@@ -26,6 +26,8 @@ class NodeCondition(Message, frozen=True, tag=253):
     members_without_key: int = 0
     #: It refuses writes while there are such members.
     requires_encryption: bool = False
+    #: For this time its apply has been executing one entry.
+    long_entry_seconds: int = 0
 
 
 class Follower(Message, frozen=True):

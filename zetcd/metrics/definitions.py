@@ -169,6 +169,7 @@ _TABLE: Final = (
     ),
     _gauge("zetcd_certificate_expiry_time_seconds", "Expiry of a certificate in use, since 1970.", "listener", "file"),
     _gauge("zetcd_encryption_members_without_key", "Members whose missing key keeps the log unencrypted."),
+    _gauge("zetcd_apply_long_entry_seconds", "Time for which apply has been executing the current long entry."),
     _counter("zetcd_auth_logins_total", "Logins by password, by result.", "result"),
     _histogram("zetcd_auth_bcrypt_seconds", "Time to check or hash one password.", exponential(0.01, 2, 12)),
     _counter("zetcd_contained_errors_total", "Unexpected errors that ended one connection or call."),

@@ -4,6 +4,7 @@ These rules belong to version 3 of the log: every member must refuse the same re
 
     put              nothing; one key if it reads the value that it replaces
     delete           the keys that it deletes; their bytes with ``prev_kv``
+    revocation       the keys of the lease. An expiry has no budget
     range            the keys that it returns, and one for every 512 that it only counts. All keys of the range if it
                      is sorted, filtered or at a given revision. The bytes that it returns
     compare          the keys up to the first one for which it fails (`zetcd.mvcc.txn`)
@@ -27,11 +28,14 @@ from zetcd.messages.kv import (
     SortOrder,
     SortTarget,
 )
+from zetcd.mvcc.backend import ReadTable
 from zetcd.mvcc.budget import KV_OVERHEAD_BYTES, Meter, response_bytes
 from zetcd.mvcc.index_key import TO_END
+from zetcd.mvcc.lease_key import pack_lease
 from zetcd.mvcc.responses import range_chunks
-from zetcd.mvcc.slices import Slicer, count_live, live_slices, value_portions
+from zetcd.mvcc.slices import STEP_KEYS_MAX, Slicer, count_live, live_slices, value_portions
 from zetcd.mvcc.view import View
+from zetcd.scalars import LeaseID
 
 #: Bytes of a value that count as one more key.
 VALUE_BYTES_PER_KEY: Final = 16 * 1024
@@ -57,6 +61,20 @@ def check_cost(view: View, operations: Sequence[RequestOp], meter: Meter, slicer
             _count_range(view, operation, meter, slicer)
             if written and operation.revision <= 0 and not operation.count_only:
                 _count_written(written, operation, meter, slicer)
+
+
+def check_revocation(attached: ReadTable, lease: LeaseID, meter: Meter, slicer: Slicer) -> None:
+    """Count the keys of a lease; ``attached`` is the table LEASE_KEYS.
+
+    Raises:
+        LimitReached: they exceed the budget.
+    """
+    places = attached.values_from(pack_lease(lease), b"\0", STEP_KEYS_MAX)
+    meter.visit(len(places))
+    while len(places) == STEP_KEYS_MAX:
+        slicer.worked(len(places))
+        places = attached.values_from(pack_lease(lease), places[-1] + b"\0", STEP_KEYS_MAX)
+        meter.visit(len(places))
 
 
 def _count_put(view: View, request: PutRequest, meter: Meter, slicer: Slicer) -> int:

@@ -20,6 +20,7 @@ _ALARMS: Final = "etcd_debugging_server_alarms"
 _STORE: Final = "etcd_mvcc_db_total_size_in_use_in_bytes"
 _FSYNC: Final = "etcd_disk_wal_fsync_duration_seconds"
 _CERTIFICATES: Final = "zetcd_certificate_expiry_time_seconds"
+_LONG_ENTRY: Final = "zetcd_apply_long_entry_seconds"
 _WITHOUT_KEY: Final = "zetcd_encryption_members_without_key"
 _FSYNC_SECONDS: Final = 60.0
 #: One slow fdatasync of an idle member makes no slow disk.
@@ -74,7 +75,7 @@ class NodeHealth:
     ) -> NodeCondition:
         alarms: list[AlarmMember] = []
         certificates: dict[str, int] = {}
-        store_bytes = without_key = 0
+        store_bytes = without_key = long_entry_seconds = 0
         for each in figures:
             if each.name == _ALARMS:
                 alarms.append(AlarmMember(int(each.labels[0], 16), AlarmType[each.labels[1]]))
@@ -82,6 +83,8 @@ class NodeHealth:
                 store_bytes = int(each.value)
             elif each.name == _WITHOUT_KEY:
                 without_key = int(each.value)
+            elif each.name == _LONG_ENTRY:
+                long_entry_seconds = int(each.value)
             elif each.name == _FSYNC:
                 self._fsync_seconds.note(each.value, now)
                 self._fsync_count.note(sum(each.counts), now)
@@ -100,6 +103,7 @@ class NodeHealth:
             tuple((name, int(each.growth)) for name, each in self._restarts.items() if each.growth),
             without_key,
             self._requires_encryption,
+            long_entry_seconds,
         )
 
 

@@ -22,7 +22,7 @@ from zetcd.messages.kv import (
     RangeRequest,
     TxnRequest,
 )
-from zetcd.messages.lease import LeaseGrantRequest, LeaseRevokeRequest
+from zetcd.messages.lease import LeaseExpireRequest, LeaseGrantRequest, LeaseRevokeRequest
 from zetcd.messages.limits import Budget
 
 UNCHANGED = Compare(CompareResult.EQUAL, CompareTarget.VALUE, b"/a/", b"v", b"/a0")
@@ -89,11 +89,17 @@ def test_without_a_budget_too_large_a_response_is_given_up_and_the_request_execu
     assert following.prev_kv.version == 1
 
 
-def test_the_end_of_a_lease_is_never_refused():
+def test_the_keys_of_a_lease_count_for_its_revocation_and_not_for_its_expiry():
     member = Machine()
-    member.ask(LeaseGrantRequest(60, 7), *[PutRequest(b"%d" % it, lease=7) for it in range(9)])
-    member.ask(LeaseRevokeRequest(7), budgets=(Budget(1, 1),))
-    assert member.output.counts.deletes == 9
+    for lease in (7, 8):
+        puts = [PutRequest(b"%d/%d" % (lease, it), lease=lease) for it in range(1_500)]
+        member.ask(LeaseGrantRequest(60, lease), *puts)
+    (refused,) = member.ask(LeaseRevokeRequest(7), budgets=(Budget(keys=1_499),))
+    assert (refused.number, sorted(member.lessor.leases)) == (LimitReached.number, [7, 8])
+    member.ask(LeaseRevokeRequest(7), budgets=(Budget(keys=1_500),))
+    assert member.output.counts.deletes == 1_500
+    member.apply(member.entry(LeaseExpireRequest((8,), member.term), budgets=(Budget(keys=1),)))
+    assert member.output.counts.deletes == 1_500
 
 
 def test_a_lease_that_is_granted_after_a_long_deletion_counts_from_then():

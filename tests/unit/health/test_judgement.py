@@ -84,6 +84,15 @@ def test_a_change_of_the_members_is_advised_only_if_a_quorum_remains():
     assert advised == {"promote", "remove", "replace"}
 
 
+def test_writes_are_not_said_to_work_while_the_leader_executes_a_long_entry():
+    view, replace = view_of(described("a leader\nb\nc")), msgspec.structs.replace
+    for seconds, writes, codes in ((4, Writes.WORK, []), (5, Writes.STOPPED, ["long-entry"])):
+        own = replace(view.own, condition=replace(view.own.condition, long_entry_seconds=seconds))
+        verdict = judge(replace(view, own=own), NOW)
+        assert (verdict.writes, [each.code for each in verdict.findings]) == (writes, codes)
+    assert verdict.summary.startswith("Writes wait.")
+
+
 def test_the_word_of_a_leader_counts_more_than_that_of_a_member_that_is_cut_off():
     alone = judge(view_of(described("a\nb down\nc down")), NOW)
     majority = described("a down\nb\nc leader")

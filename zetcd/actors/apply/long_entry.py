@@ -42,6 +42,8 @@ class LongEntry:
         #: Of the open transaction, decrypted.
         self.entries: Sequence[LogEntry] = ()
         self.pauses = 0
+        #: From the first pause to the last one.
+        self.seconds = 0.0
         self._began = 0.0
         self._next_log = 0.0
         self._backlog: Backlog | None = None
@@ -62,17 +64,18 @@ class LongEntry:
         self.pauses += 1
         if self.pauses == 1:
             self._began, self._next_log = now, now + _LOG_SECONDS
+        self.seconds = now - self._began
         if self.pauses == _LONG_PAUSES:
             self._mark_entry()
-        if now > self._began + self._timeout_seconds:
+        if self.seconds > self._timeout_seconds:
             self._applier.give_up_responses()
         if now >= self._next_log:
             self._next_log = now + _LOG_SECONDS
-            structlog.get_logger().info(
+            structlog.get_logger().warning(
                 "still executing a long entry: writes and linearizable reads wait for it",
                 index=self._applier.executing,
                 revision_before=self._applier.revision_before,
-                seconds=round(now - self._began, 1),
+                seconds=round(self.seconds, 1),
             )
         return self.pauses == _LONG_PAUSES
 
@@ -99,7 +102,7 @@ class LongEntry:
 
     def ended(self) -> None:
         """Note that a transaction is committed and answered."""
-        self.entries, self.pauses, self._backlog = (), 0, None
+        self.entries, self.pauses, self.seconds, self._backlog = (), 0, 0.0, None
         if 0 < self._marked <= self._applier.state.consistent_index:
             self._marked = 0
             self._mark.clear()
