@@ -18,7 +18,7 @@ import structlog
 from msgspec.structs import replace
 
 from zetcd.archive.committed import committed_index
-from zetcd.archive.cover import Contents
+from zetcd.archive.cover import Contents, routes
 from zetcd.archive.hold import HOLD_NAME, Hold
 from zetcd.archive.joining import PIECES_KEPT
 from zetcd.archive.object_names import PieceName, short
@@ -109,6 +109,8 @@ class Archiver:
         #: The last entry that is known to be committed, and what the member reported last.
         self.committed: Index = 0
         self.seen = Seen()
+        #: How often this archiver has found that nothing of what was archived before can be restored.
+        self.losses = 0
         self._digest = DIGEST_AT_START
         self._sightings = Sightings()
         #: Before the next segment, check for another member that has begun its own running digest.
@@ -175,7 +177,16 @@ class Archiver:
         """Continue where the archive ends, or begin again behind a base backup."""
         if self._history and not claim(self.archive, self._history):
             raise LogReplaced("another history has taken the archive's folder")
-        compare(self.archive, self.archive.contents(), self._facts())
+        contents, facts = self.archive.contents(), self._facts()
+        compare(self.archive, contents, facts)
+        # A forced new history has a new folder, and the log of the old one.
+        is_expected = self.archive.is_later_history and not self.index
+        if facts.was_archived and not is_expected and not any(routes(contents)):
+            self.losses += 1
+            self._log.error(
+                "this log was archived before, but nothing of that can be restored from the archive; beginning "
+                "again. If the archive is not meant to be new, check its URL and its mount, and who removes its files"
+            )
         repair(self.archive, self.paths.wal_dir)
         last = self._end_of(self.archive.contents())
         if last is not None and last.parts and self.archive.keys.seal is None:

@@ -119,7 +119,7 @@ class Maintenance:
             self._log.warning("cannot check the archive; will try again", error=str(error))
             return
         self._failures.pop(_LISTING, None)
-        self._summary = found.summary
+        self._summary = replace(found.summary, gaps=found.summary.gaps + archiver.losses)
         self._review_at += found.pieces * _REVIEW_SECONDS_PER_PIECE
         last = found.restorable[-1].last_time if found.restorable else ""
         if last and parse_time(last, "") / 1000 > time.time() + _CLOCK_SECONDS_MAX:

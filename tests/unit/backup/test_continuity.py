@@ -6,6 +6,7 @@ import errno
 import json
 import os
 import shutil
+import tempfile
 from contextlib import closing
 from pathlib import Path
 
@@ -16,13 +17,15 @@ from tests.unit.backup.history import History
 from tests.unit.backup.test_restore import archive, archive_of
 from tests.unit.backup.test_run import config_of
 from tests.unit.commands.backup.test_commands import run
+from zetcd.backup.archiver import Archiver
 from zetcd.backup.continuity import AnotherHistory, NotYet
+from zetcd.backup.maintenance import Maintenance
 from zetcd.backup.run import Following, opened_archiver
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.errors import DataDirMismatch
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.raft import HistoryOrigin
-from zetcd.runtime.files.archive_hold import read_hold
+from zetcd.runtime.files.archive_hold import read_hold, read_summary
 
 FIRST, LATER = "00000000000000c1", "00000000000000c1-000000000000000b"
 
@@ -161,3 +164,46 @@ def test_a_read_only_data_directory_ends_the_archiver(
         pytest.raises(DataDirMismatch, match="mount the data directory read-write"),
     ):
         running.turn(is_last=False)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_an_archive_that_was_emptied_counts_as_a_gap(tmp_path: Path, history, restarts) -> None:
+    stored = archive_of(tmp_path / "archive")
+    history.go_on(3)
+    archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0)
+    archiver.step(1.0)
+    shutil.rmtree(tmp_path / "archive" / FIRST)
+    with capture_logs() as logs, closing(Maintenance(0, None, None)) as maintenance:
+        if restarts:
+            archiver.close()
+            archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0)
+        with closing(archiver):
+            for now in (100.0, 200.0):
+                history.go_on(1)
+                archiver.step(now)
+                maintenance.step(archiver, now, waits=True)
+    assert any("archived before" in each["event"] for each in logs)
+    assert read_summary(history.paths.wal_dir).gaps == 1
+    assert run("verify", tmp_path / "archive").exit_code == 0
+
+
+def test_nothing_is_written_into_a_bare_mount_point(tmp_path: Path) -> None:
+    if (
+        not os.access("/dev/shm", os.W_OK)
+        or Path("/dev/shm").stat().st_dev == tmp_path.stat().st_dev
+    ):
+        pytest.skip("there is no second file system")
+    link, bare = tmp_path / "archive", tmp_path / "bare"
+    bare.mkdir()
+    store = DirectoryStore(link)
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as disk:
+        link.symlink_to(disk)
+        store.put("c1/a", [b"1"])
+        link.unlink()
+        link.symlink_to(bare)
+        for use in (lambda: store.put("c1/b", [b"1"]), lambda: store.listed("c1/")):
+            with pytest.raises(OSError, match="mount its disk again"):
+                use()
+        link.unlink()
+        link.symlink_to(disk)
+        assert (store.put("c1/b", [b"1"]), list(bare.iterdir())) == (True, [])

@@ -38,6 +38,22 @@ class DirectoryStore:
         """Use an existing directory: one that is missing is more often a disk that is not mounted."""
         self._root = root
         self._files = OSFileSystem()
+        #: The file system that the directory was last seen on; None = it has not been seen.
+        self._device: int | None = None
+
+    def _require_disk(self, name: str) -> None:
+        """Return unless the directory is missing, or is now the bare mount point of its disk."""
+        device = self._root.stat().st_dev
+        # A network file system may have another number after it was mounted again.
+        if (
+            self._device not in (None, device)
+            and not (self._root / name.split("/", maxsplit=1)[0]).is_dir()
+        ):
+            raise OSError(
+                f"{self._root} is on another file system now, which does not have the archive: mount its disk "
+                "again, or restart this process to begin a new archive there"
+            )
+        self._device = device
 
     def check(self, name: str) -> None:
         """See `ObjectStore.check`."""
@@ -51,6 +67,7 @@ class DirectoryStore:
 
     def put(self, name: str, parts: Iterable[bytes]) -> bool:
         """See `ObjectStore.put`."""
+        self._require_disk(name)
         try:
             return self._put(self._root / name, parts)
         except OSError as error:
@@ -63,8 +80,6 @@ class DirectoryStore:
         if path.exists():
             return False
         if not path.parent.is_dir():
-            # Never the root itself, whose disk may be gone.
-            self._root.stat()
             self._files.make_directory(str(path.parent))
             self._give_to_owner(path.parent)
         partial = path.with_name(f"{path.name}.{secrets.token_hex(8)}{_PARTIAL_SUFFIX}")
@@ -100,7 +115,7 @@ class DirectoryStore:
 
     def listed(self, prefix: str = "") -> list[StoredObject]:
         """See `ObjectStore.listed`."""
-        self._root.stat()
+        self._require_disk(prefix)
         folder = self._root / prefix.rpartition("/")[0]
         found = []
         for directory, _, names in os.walk(folder, onerror=_raise):
