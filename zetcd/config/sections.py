@@ -176,7 +176,7 @@ class GatewayConfig:
     #: memory as a whole. It also limits read-only transactions, and lists of leases or of their keys.
     write_response_bytes_max: int = setting(1 * GIB, "bytes", low=1 * KIB, high=2 * GIB)
     #: Memory of one sort at a gateway; one that needs more takes several passes. While all reads hold half of it,
-    #: only the largest goes on.
+    #: only the largest continues.
     read_memory_bytes_max: int = setting(256 * MIB, "bytes", low=64 * KIB, high=2 * GIB)
     #: Transactions within transactions.
     txn_depth_max: int = setting(32, "levels", low=1, high=64)
