@@ -11,6 +11,7 @@ import pytest
 from tests.integration.cluster import Cluster, Node, assert_same_history, wait_until
 from tests.integration.test_lost_disks import is_mute, keys, put
 from tests.integration.test_membership import new_node, write_joining_config
+from tests.unit.etcd_snapshot.stores import exported, sample
 from zetcd.client import Client
 from zetcd.errors import ExitCode, ZetcdError
 from zetcd.runtime.files.durable import OSFileSystem
@@ -109,3 +110,33 @@ def test_after_founding_until_a_member_without_a_log_founds_nothing(tmp_path: Pa
         code, said = node.run_refused()
         assert code == ExitCode.JOIN
         assert "founding-until has passed" in said
+
+
+def test_a_member_restored_beside_empty_ones_is_not_told_to_give_up_its_data(
+    tmp_path: Path,
+) -> None:
+    file = tmp_path / "backup.db"
+    file.write_bytes(exported(sample()))
+    cluster = Cluster(tmp_path, size=2)
+    restored, empty = cluster.nodes
+    config = restored.config
+    options = (
+        "--data-dir",
+        config.data_dir,
+        "--name",
+        config.name,
+        "--initial-cluster",
+        config.initial_cluster,
+    )
+    urls = ("--initial-advertise-peer-urls", restored.peer_url)
+    assert run(["snapshot", "restore", str(file), "--skip-hash-check", *options, *urls]) == 0
+    advice = "not all restored from the same backup"
+    try:
+        for node in cluster.nodes:
+            node.start()
+        for node in cluster.nodes:
+            wait_until(lambda node=node: advice in node.log(), f"{node.name} explains")
+            assert re.search(f"{advice}.*empty.{{1,5}}{empty.name}", node.log())
+            assert "move this member's data directory aside" not in node.log()
+    finally:
+        cluster.kill_all()

@@ -308,6 +308,12 @@ class RawNode:
         """Whether ``sender`` belongs to another history, by what it sent last."""
         return sender in self._raft.histories.foreign
 
+    def greeting_of(self, sender: NodeID) -> Greeting | None:
+        """Return what ``sender`` last told about a history that is foreign or has no id; None = nothing."""
+        known = self._raft.histories
+        foreign = known.foreign.get(sender)
+        return known.accepted.get(sender) if foreign is None else foreign.greeting
+
     def greeting_for(self, peer: NodeID) -> Greeting:
         """Return what this member tells ``peer`` about its history."""
         return history.greeting_for(self._raft, peer)

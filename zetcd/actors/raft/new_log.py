@@ -52,12 +52,22 @@ _NO_LEADER_MEND: Final = (
     "with one that has its data (zetcdutl force-new-cluster) or with a backup (zetcdutl snapshot restore)"
 )
 _RESTORED_ALONE: Final = (
-    "this member was restored from a backup, and other members have other data: it serves nobody"
+    "this member was restored from a backup, and other members have other data, with which they have served. "
+    "This one takes no writes and no linearizable reads"
 )
 _RESTORED_ALONE_MEND: Final = (
     "to go back to the backup, stop the other members and restore the same file there, with the same options, "
-    "into new data directories. To join the running cluster instead, move this member's data directory aside "
-    "and start it again"
+    "into new data directories. Only if they have a leader (zetcdctl status) and you want their data: "
+    "move this member's data directory aside and start it again"
+)
+_RESTORED_DIFFERENTLY: Final = (
+    "the members were not all restored from the same backup: they found no cluster, and take no writes. "
+    "A restored member does not fill an empty one"
+)
+_RESTORED_DIFFERENTLY_MEND: Final = (
+    "stop the members that are empty or have the wrong backup, and restore or import the same file there, "
+    "with the same options, into new data directories. Do not start a restored member without its data: "
+    "empty members would found an empty cluster"
 )
 _NOT_ADMITTED: Final = (
     "this member's log is new, and the leader has not admitted it yet: it has no vote"
@@ -66,6 +76,12 @@ _NOT_ADMITTED_MEND: Final = (
     "wait while it is catching up. If that does not help, start the members that are down, and upgrade a "
     "leader of version 0.1.0"
 )
+
+
+def _is_any_restored(core: RawNode, waiting: NewLog) -> bool:
+    """Return whether a founder that refuses this log was restored, and waits for the others itself."""
+    heard = [each for each in map(core.greeting_of, waiting.refusing) if each is not None]
+    return any(each.history.digest and not each.history.logs for each in heard)
 
 
 class NewLogNotice:
@@ -105,14 +121,30 @@ class NewLogNotice:
                 mend=f"{_NO_LEADER_MEND}. {_JOIN_INSTEAD}. To found an empty cluster all the same, "
                 f"stop that member and this one, and run {dismiss}",
             )
-        elif waiting.restored_revision and waiting.refusing:
-            others = self._names(waiting.refusing)
-            self._log.warning(_RESTORED_ALONE, others=others, mend=_RESTORED_ALONE_MEND)
+        elif waiting.refusing and (waiting.restored_revision or _is_any_restored(core, waiting)):
+            self._explain_restore(core, waiting)
         elif waiting.is_founding and not waiting.refusing:
             advice = _FOUNDERS_MEND + ("" if waiting.restored_revision else f". {_JOIN_INSTEAD}")
             self._log.warning(_FOUNDERS_MISSING, missing=missing, mend=advice)
         else:
             self._log.warning(_NO_LEADER, missing=missing, mend=_NO_LEADER_MEND)
+
+    def _explain_restore(self, core: RawNode, waiting: NewLog) -> None:
+        """Log why restored founders and others refuse each other. Only a history that has served can be joined."""
+        heard = [each for each in map(core.greeting_of, waiting.refusing) if each is not None]
+        others = self._names(waiting.refusing)
+        if waiting.restored_revision and any(each.has_begun for each in heard):
+            self._log.warning(_RESTORED_ALONE, others=others, mend=_RESTORED_ALONE_MEND)
+            return
+        empty = [each.sender for each in heard if each.is_empty]
+        if not waiting.restored_revision:
+            empty.append(core.node_id)
+        self._log.warning(
+            _RESTORED_DIFFERENTLY,
+            others=others,
+            empty=self._names(tuple(empty)),
+            mend=_RESTORED_DIFFERENTLY_MEND,
+        )
 
     def _missing(self, core: RawNode, waiting: NewLog | None, now: float) -> tuple[str, ...]:
         """Return the founders that have not accepted a log that may found; else the voters that are not heard."""

@@ -318,6 +318,10 @@ class Peers:
         is_silent = (
             is_due and now - self.heard_at.get(node_id, 0.0) >= _INTRODUCTION_INTERVAL_SECONDS
         )
+        core = self._core
+        if is_due and core is not None and (core.is_foreign(node_id) or core.new_log() is not None):
+            # It may be heard without knowing this member's history, which explains why it is refused.
+            return True
         if not self._links.is_connected(node_id):
             self._greeted.discard(node_id)
             return is_silent
