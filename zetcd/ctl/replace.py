@@ -108,6 +108,7 @@ class _Replacement:
         self._has_begun = False
         #: From here on, a member of this name is the new one, and is never removed.
         self._is_old_gone = False
+        self._has_added = False
         self._has_shown_settings = False
         #: The last step that was found, and since when it has been the same.
         self._found: tuple[Action | None, float] = (None, 0.0)
@@ -183,6 +184,7 @@ class _Replacement:
         """Take a step that concerns the new member; return whether it was the last one."""
         member, name = move.member, printable(move.member.name)
         if move.action is Action.ADD:
+            self._has_added = True
             self._change(lambda: client.member_add(member.peer_urls, is_learner=True))
             self._say(f"Added a learner for the new {name}.")
             return False
@@ -208,6 +210,8 @@ class _Replacement:
         has_started = any(each.id == move.member.id and each.name for each in added.members)
         if not (has_started or self._has_shown_settings):
             self._has_shown_settings = True
+            if not self._has_added:
+                self._say(f"Resuming: the learner for {printable(name)} was added before.")
             urls = ",".join(move.member.peer_urls)
             self._cli.show(MemberAdded(name, urls, cluster_id, added, sys.stdout.isatty()))
             self._say(f"Start {printable(name)} with these settings and an empty data directory.")

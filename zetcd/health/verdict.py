@@ -157,6 +157,10 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     findings: tuple[Finding, ...] = ()
 
 
+#: Built at import. msgspec crashes if threads decode a type for the first time together, as ``status`` would.
+_DECODER: Final = msgspec.json.Decoder(Verdict)
+
+
 def from_json(text: str) -> Verdict:
     """Return the verdict that a member has sent.
 
@@ -164,7 +168,7 @@ def from_json(text: str) -> Verdict:
         BadFrame: it is none.
     """
     try:
-        return msgspec.json.decode(text, type=Verdict)
+        return _DECODER.decode(text)
     except msgspec.DecodeError as error:
         raise BadFrame(f"the member's verdict cannot be read: {error}") from None
 

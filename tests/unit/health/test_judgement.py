@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import itertools
+import subprocess
+import sys
 
 import msgspec
 import pytest
@@ -134,3 +136,16 @@ def test_a_verdict_survives_json():
     assert from_json(msgspec.json.encode(verdict).decode()) == verdict
     with pytest.raises(BadFrame, match="verdict cannot be read"):
         from_json("{}")
+
+
+def test_decoding_a_verdict_prepares_no_type():
+    """msgspec inspects types by calling Python. Another thread that runs meanwhile can crash the process."""
+    program = """
+import sys
+from zetcd.health.verdict import from_json
+calls = []
+sys.setprofile(lambda frame, event, _: event == "call" and calls.append(frame.f_code.co_name))
+from_json('{"status":"healthy","writes":"work","summary":""}')
+assert calls == ["from_json"], calls[:5]
+"""
+    subprocess.run([sys.executable, "-c", program], check=True)
