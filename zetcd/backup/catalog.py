@@ -98,6 +98,11 @@ def archive_of(client: Client, store: ObjectStore, url: str, keys: Keys | None) 
         history = client.health().history
     client.status()
     found = selected(store, url, f"{client.cluster_id:x}", keys)
+    if not history and len(found) > 1:
+        raise NotArchived(
+            f"{url} has several histories of the cluster, which does not report its own: name it with "
+            f"--cluster{_overview(found)}"
+        )
     for _, archive in reversed(found):
         record = archive.records.history()
         if not history or record is None or record.history_id == history:

@@ -48,7 +48,8 @@ class ArchiveAhead(NotYet):
     def __init__(self, last: Index, committed: Index, *, agrees: bool) -> None:
         """``agrees``: the newest entries that both have were compared, and are equal."""
         super().__init__(
-            f"the archive has entries up to {last}, and this member up to {committed} so far"
+            f"the archive has entries up to {last}, and this member up to {committed} so far: it is behind, "
+            "or its disk is an old copy"
         )
         self.committed = committed
         self.agrees = agrees

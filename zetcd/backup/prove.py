@@ -226,7 +226,8 @@ def _compared(replay: Replay, revision: Revision, theirs: int) -> Proof:
     found = hash_of(replay.backend, revision).hash
     if found != theirs:
         raise CorruptArchive(
-            f"the restored store differs from the cluster at revision {revision}: hash {found}, not {theirs}"
+            f"the restored store differs from the cluster at revision {revision}: hash {found}, not {theirs}. "
+            "If zetcd backup verify passes, the cluster may run on an old copy of its disk"
         )
     return Proof(revision, found)
 

@@ -102,7 +102,8 @@ def opened_archiver(
         ) from None
     if identity is None:
         raise NoLogYet(
-            f"there is no log of a member in {config.wal_dir}; it comes with its first start"
+            f"there is no log of a member in {config.wal_dir}; it comes with its first start. If the member runs, "
+            "check --data-dir and --wal-dir"
         )
     return Archiver(
         MemberPaths.of_config(config),
@@ -123,12 +124,12 @@ def archive_once(
         ZetcdError, OSError: see `opened_archiver`; or one of those tasks failed.
     """
     try:
-        archiver = opened_archiver(
-            config, store, _LAST_SECONDS, keys, base_seconds=options.base_seconds
-        )
+        archiver = _opened_once(config, store, keys, options)
     except ArchiveAhead as ahead:
-        if not ahead.agrees:
+        is_all_done = not (options.base_seconds or options.prove_every)
+        if not (ahead.agrees and is_all_done) or poll(config).is_running:
             raise
+        structlog.get_logger().warning("nothing to archive", reason=str(ahead))
         return Archived(ahead.committed, 0)
     with closing(archiver), closing(options.maintenance()) as maintenance:
         _finish(archiver)
@@ -144,6 +145,21 @@ def archive_once(
             structlog.get_logger().warning("a base backup is due and not written", error=reason)
         maintenance.raise_failure()
         return Archived(archiver.index, archiver.revision)
+
+
+def _opened_once(
+    config: Config, store: ObjectStore, keys: Keys | None, options: RunOptions
+) -> Archiver:
+    """Give a running member a moment to reach the end of the archive: only then is it known to continue it."""
+    until = time.monotonic() + _LAST_SECONDS
+    while True:
+        try:
+            seconds = options.base_seconds
+            return opened_archiver(config, store, _LAST_SECONDS, keys, base_seconds=seconds)
+        except ArchiveAhead:
+            if time.monotonic() >= until or not poll(config).is_running:
+                raise
+        time.sleep(POLL_SECONDS)
 
 
 def _maintain_once(archiver: Archiver, maintenance: Maintenance) -> None:

@@ -119,6 +119,9 @@ def test_an_old_copy_of_a_disk_is_noticed_although_it_was_behind(tmp_path: Path)
             ).exit_code
             == 0
         )
+        once = ("run", "--data-dir", tmp_path / "copy", "--to", tmp_path / "archive", "--once")
+        asked = run(*once, "--base-every", "1s")
+        assert (asked.exit_code, "its disk is an old copy" in asked.output) == (1, True)
         copy.go_on(9)
         with pytest.raises(AnotherHistory):
             archive(copy, stored)

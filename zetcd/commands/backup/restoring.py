@@ -255,7 +255,7 @@ def restore_command(
 
     It is for a new cluster. Do this for each of its members, with the same revision or time.
     """
-    from zetcd.backup.listing import listed, ranges_text  # noqa: PLC0415
+    from zetcd.archive.times import time_text  # noqa: PLC0415
     from zetcd.backup.points import Target, find  # noqa: PLC0415
     from zetcd.backup.restore import restore  # noqa: PLC0415
 
@@ -270,7 +270,9 @@ def restore_command(
         revision = restore(archive, point, config, bump, progress)
     report_point(target, point, revision)
     if target == Target():
-        note(f"this is the end of the archive, which has {ranges_text(listed(archive))}")
+        last_ms = archive.time_of(point.index, archive.contents())
+        when = f"; its last change is from {time_text(last_ms)}" if last_ms else ""
+        note(f"this is the end of the archive{when}")
     if to_time is not None and len(config.initial_members()) > 1:
         note("restore the other members with exactly that --to-time")
     click.echo(
