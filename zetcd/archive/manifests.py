@@ -12,7 +12,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Iterable, Sequence
-from typing import Annotated, Final, NamedTuple, TypeVar
+from typing import Annotated, Final, NamedTuple, TypeVar, cast
 
 import msgspec
 
@@ -77,6 +77,12 @@ class KeyPeriod(msgspec.Struct, frozen=True):
         """The name of its file."""
         digest = hashlib.sha256(encode_record(self)).hexdigest()[:16]
         return f"keys/{self.first:016x}-{digest}.json"
+
+
+#: Made at import: msgspec can crash if two threads use a type for the first time together.
+_DECODERS: Final[dict[type, msgspec.json.Decoder[object]]] = {
+    each: msgspec.json.Decoder(each) for each in (HistoryRecord, Manifest, KeyPeriod)
+}
 
 
 class NeededKeys(NamedTuple):
@@ -155,6 +161,6 @@ def decode_record(content: bytes, kind: type[_Record], name: str) -> _Record:
         CorruptArchive: the file is damaged.
     """
     try:
-        return msgspec.json.decode(content, type=kind)
+        return cast(_Record, _DECODERS[kind].decode(content))
     except (msgspec.MsgspecError, ValueError) as error:
         raise CorruptArchive(f"{name} does not decode: {error}") from None

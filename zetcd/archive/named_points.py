@@ -29,6 +29,9 @@ class NamedPoint(msgspec.Struct, frozen=True):
     index: Index = 0
 
 
+_DECODER: Final = msgspec.json.Decoder(NamedPoint)
+
+
 def object_of(name: str) -> str:
     """Return the object of a name, within the cluster's part of the archive.
 
@@ -59,6 +62,6 @@ def decode_point(content: bytes, name: str) -> NamedPoint:
         CorruptArchive: it is damaged.
     """
     try:
-        return msgspec.json.decode(content, type=NamedPoint)
+        return _DECODER.decode(content)
     except msgspec.MsgspecError as error:
         raise CorruptArchive(f"the mark {name} does not decode: {error}") from None

@@ -16,6 +16,7 @@ from zetcd.scalars import Index
 
 #: The file has one line, which is shorter.
 _READ_BYTES = 128
+_SUMMARY_DECODER = msgspec.json.Decoder(Summary)
 
 
 def read_hold(path: str) -> Hold | None:
@@ -38,7 +39,7 @@ def read_summary(wal_dir: Path) -> Summary | None:
     """Return the last summary of the archive; None: there is no archive, or no readable summary."""
     try:
         (wal_dir / HOLD_NAME).stat()
-        return msgspec.json.decode((wal_dir / SUMMARY_NAME).read_bytes(), type=Summary)
+        return _SUMMARY_DECODER.decode((wal_dir / SUMMARY_NAME).read_bytes())
     except (OSError, ValueError, msgspec.MsgspecError):
         return None
 
