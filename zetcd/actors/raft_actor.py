@@ -546,6 +546,8 @@ class RaftActor(Actor):
     def _on_rejected(self, rejected: PeerRejected) -> None:
         """Stop if this member was removed; the supervisor does not start it again."""
         if rejected.error == MemberRemoved.number:
+            if self._core is not None:
+                self._history_log.removed(self._core, rejected.greeting)
             self._log.error(MemberRemoved.text, reason=rejected.reason)
             self.exit_code = ExitCode.REMOVED
             self.is_running = False

@@ -33,6 +33,8 @@ def handle_append(r: Raft, m: Append) -> None:
         return
     last_new = log.try_merge(m.prev_index, m.prev_term, m.entries)
     if last_new is None:
+        if m.prev_index == log.committed:
+            r.histories.conflict_index = m.prev_index
         # The last of our entries that could agree, so that the leader skips the whole term.
         hint_index, hint_term = log.find_conflict_by_term(m.prev_index, m.prev_term)
         refusal = AppendResp(

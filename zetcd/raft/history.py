@@ -77,6 +77,7 @@ class Histories:
     __slots__ = (
         "accepted",
         "answers",
+        "conflict_index",
         "foreign",
         "held",
         "id",
@@ -105,6 +106,8 @@ class Histories:
         self.next_greeting: dict[NodeID, Ticks] = {}
         #: Leader of a history without an id: the log ids that have answered in this term.
         self.answers: dict[NodeID, int] = {}
+        #: A leader has another entry here than this member has committed; 0 = none has. Only reported.
+        self.conflict_index = 0
         self.now: Ticks = 0
 
 

@@ -300,6 +300,12 @@ class RawNode:
         r = self._raft
         return history.must_stop(r) and r.persistence.is_state_durable(r)
 
+    @property
+    def is_in_conflict(self) -> bool:
+        """Whether the leader has another entry where this member's last committed one is."""
+        r = self._raft
+        return 0 < r.histories.conflict_index == r.log.committed
+
     def foreign(self) -> tuple[Greeting, ...]:
         """Return the greetings of the members of other histories that were heard lately."""
         return tuple([each.greeting for each in self._raft.histories.foreign.values()])

@@ -9,6 +9,7 @@ import structlog
 from zetcd.actors.raft.history_text import describe, why_stopped
 from zetcd.config import Config
 from zetcd.errors import ForeignHistory
+from zetcd.messages.raft import Greeting, HistoryOrigin
 from zetcd.raft.raw_node import RawNode
 
 #: A member that is merely behind takes a new member of an old version for foreign, for a moment.
@@ -24,7 +25,7 @@ class HistoryLog:
         self._config = config
         self._log = structlog.get_logger()
         self._logged_id = 0
-        #: None while no foreign member is heard.
+        #: None while there is nothing to warn of.
         self._next_warning: float | None = None
 
     def check(self, core: RawNode, now: float) -> None:
@@ -41,7 +42,7 @@ class HistoryLog:
         if state.history.id != self._logged_id:
             self._logged_id = state.history.id
             self._log.info("belongs to a history", history=describe(state.history))
-        if not core.foreign():
+        if not core.foreign() and not core.is_in_conflict:
             self._next_warning = None
         elif self._next_warning is None:
             self._next_warning = now + _PATIENCE_SECONDS
@@ -49,7 +50,30 @@ class HistoryLog:
             self._next_warning = now + _INTERVAL_SECONDS
             self._warn(core)
 
+    def removed(self, core: RawNode, sender: Greeting | None) -> None:
+        """Warn if this member was removed by force, and has committed entries that the forced cluster lacks."""
+        if sender is None or sender.history.origin is not HistoryOrigin.FORCED:
+            return
+        is_left_behind = sender.history.id != core.history.history.id
+        if is_left_behind and core.committed > sender.history.fork_index:
+            self._log.warning(
+                "this member has continued after a new cluster was forced without it: "
+                "it may hold acknowledged writes that the new cluster lacks",
+                commit_index=core.committed,
+                fork_index=sender.history.fork_index,
+                its_history=describe(sender.history),
+                mend="keep its data directory; zetcdutl export saves its keys",
+            )
+
     def _warn(self, core: RawNode) -> None:
+        if core.is_in_conflict:
+            self._log.error(
+                "the leader's log contradicts what this member has committed, so it cannot catch up. "
+                "Another member was probably started from an old copy of its data directory",
+                commit_index=core.committed,
+                mend="stop this member and keep its data directory: it may hold the only copy of "
+                "acknowledged writes (zetcdutl export). Then start it with an empty one",
+            )
         for each in core.foreign():
             self._log.warning(
                 "ignores a member of another history: the two have different data",
