@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import Final
 
 import structlog
@@ -26,13 +27,21 @@ from zetcd.keys.encryption import CLEAR, key_name, key_of
 from zetcd.messages.raft import LogEntry
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.scalars import Index, Revision
-from zetcd.snapshot.checkpoint_format import CheckpointName
+from zetcd.snapshot.checkpoint_format import PARTIAL_SUFFIX, CheckpointName
 
 #: Between two base backups for the same change of keys; doubles, because members may disagree about keys for days.
 _KEY_PAUSE_SECONDS_MIN: Final = 5.0
 _KEY_PAUSE_SECONDS_MAX: Final = 6 * 3600.0
-#: A member that runs and has not made the wanted checkpoint in this time is reported.
-_CHECKPOINT_SECONDS_MAX: Final = 900.0
+#: A member that runs and has not begun the wanted checkpoint in this time is reported.
+_CHECKPOINT_SECONDS_MAX: Final = 60.0
+NO_CHECKPOINT: Final = (
+    "the member makes no checkpoint: it must be running version 0.3.0 or later, and have disk space"
+)
+
+
+def is_checkpointing(files: CheckpointFiles) -> bool:
+    """Return whether the member is making a checkpoint."""
+    return any(Path(files.directory).glob(f"own*{PARTIAL_SUFFIX}"))
 
 
 def staggered(seconds: float) -> float:
@@ -76,7 +85,7 @@ class BaseSchedule:
     @property
     def failure(self) -> str:
         """Why a base backup that is due has not been written; empty = nothing is wrong."""
-        overdue = "the member has not made a checkpoint: check its log, version and disk space"
+        overdue = NO_CHECKPOINT
         return self._upload.failure or (overdue if self._is_overdue else "")
 
     def refresh(self, sizes: Mapping[str, int]) -> None:
@@ -155,7 +164,9 @@ class BaseSchedule:
             fitting = [each for each in self._checkpoints.names() if low <= each.index <= index]
             if fitting:
                 self._upload.offer(fitting[-1], now)
-            elif self.wanted and seen.is_running and not self._is_overdue:
+            elif not seen.is_running or is_checkpointing(self._checkpoints):
+                self._wanted_since = now
+            elif self.wanted and not self._is_overdue:
                 self._is_overdue = now - self._wanted_since > _CHECKPOINT_SECONDS_MAX
                 if self._is_overdue:
                     self._log.warning("cannot write a base backup", error=self.failure)

@@ -81,6 +81,12 @@ def opened(
             f"{url} has several clusters: name one of them with --cluster{_overview(found)}"
         )
     if older:
+        *ends, end = (_last_time(each.archive) for each in found)
+        if max(ends) > end > 0:
+            raise NotArchived(
+                f"{url} has several histories of the cluster, and an earlier one was continued after the newest: "
+                f"name one with --cluster{_overview(found)}"
+            )
         names = ", ".join(each.name for each in older)
         note(f"using the newest history, {newest.name}; --cluster selects an older one: {names}")
     return newest.archive
@@ -111,6 +117,11 @@ def archive_of(client: Client, store: ObjectStore, url: str, keys: Keys | None) 
         f"{url} has only earlier histories of the running cluster, which was restored since: check that zetcd backup "
         f"run is running for it. It has:{_overview(found)}"
     )
+
+
+def _last_time(archive: StoredArchive) -> int:
+    contents = archive.contents()
+    return archive.time_of(contents.newest.last, contents) if contents.newest else 0
 
 
 def _overview(found: list[Named]) -> str:

@@ -12,6 +12,8 @@ from pathlib import Path
 from threading import Event
 from typing import Final, NamedTuple
 
+import structlog
+
 from zetcd.archive.cover import Contents, Route, path_from
 from zetcd.archive.joining import joined_parts
 from zetcd.archive.manifests import KeySet, Manifest, manifest_name
@@ -91,6 +93,8 @@ class StoredArchive:
         self._folder = folder_of(cluster_id, history)
         self.cluster_id = cluster_id
         self.is_later_history = bool(history)
+        #: Told of damage that a restore has worked around.
+        self.note: Callable[[str], None] = structlog.get_logger().warning
         self.records = Records(store, self._folder)
 
     @property

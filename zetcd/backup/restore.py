@@ -85,7 +85,10 @@ def begun(
                 shutil.rmtree(directory)
                 directory.mkdir(mode=0o700)
                 with suppress(CorruptArchive, ArchiveMismatch, MissingEncryptionKey):
-                    return route, opened_store(archive, route, directory, point.revision, progress)
+                    replay = opened_store(archive, route, directory, point.revision, progress)
+                    if isinstance(error, CorruptArchive):
+                        archive.note(f"a damaged base backup was skipped: {error.detail}")
+                    return route, replay
         raise
 
 

@@ -14,6 +14,7 @@ import structlog
 
 from zetcd.archive.retention import Retention
 from zetcd.backup.archiver import Archiver, LogReplaced
+from zetcd.backup.base_schedule import NO_CHECKPOINT, is_checkpointing
 from zetcd.backup.continuity import ArchiveAhead, NotYet
 from zetcd.backup.maintenance import Maintenance
 from zetcd.backup.member_state import poll
@@ -24,7 +25,6 @@ from zetcd.errors import DataDirMismatch, NothingToRestore
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.runtime.processes.stop_signals import stop_signals
 from zetcd.scalars import Index, Revision
-from zetcd.snapshot.checkpoint_format import PARTIAL_SUFFIX
 from zetcd.supervision.identity import log_identity
 
 #: Between two polls of the log: as exactly a time can be restored.
@@ -137,9 +137,7 @@ def archive_once(
             pass
         _maintain_once(archiver, maintenance)
         if archiver.bases.wanted:
-            reason = (
-                archiver.bases.failure or "the member has made no checkpoint: it must be running"
-            )
+            reason = archiver.bases.failure or NO_CHECKPOINT
             if options.base_seconds:
                 raise OSError(f"the changes are archived, but not the base backup: {reason}")
             structlog.get_logger().warning("a base backup is due and not written", error=reason)
@@ -166,7 +164,7 @@ def _maintain_once(archiver: Archiver, maintenance: Maintenance) -> None:
     """Do what is due, and wait for the checkpoints that it needs as long as the member works on one."""
     until = 0.0
     while maintenance.step(archiver, time.monotonic(), waits=True) and archiver.seen.is_running:
-        if not until or any(archiver.paths.checkpoint_dir.glob(f"own*{PARTIAL_SUFFIX}")):
+        if not until or is_checkpointing(archiver.checkpoints):
             until = time.monotonic() + _CHECKPOINT_SECONDS
         if time.monotonic() > until or archiver.bases.failure:
             return

@@ -210,3 +210,15 @@ def test_nothing_is_written_into_a_bare_mount_point(tmp_path: Path) -> None:
         link.unlink()
         link.symlink_to(disk)
         assert (store.put("c1/b", [b"1"]), list(bare.iterdir())) == (True, [])
+
+
+def test_a_stray_history_is_not_taken_for_the_newest_state(tmp_path: Path) -> None:
+    stored = archive_of(tmp_path / "archive")
+    with closing(member(tmp_path / "one", b"a", 3, 0xA)) as real:
+        archive(real, stored, 10)
+        with closing(member(tmp_path / "stray", b"b", 1, 0xB)) as stray:
+            archive(stray, stored, 20)
+        real.go_on(1)
+        archive(real, stored, 30)
+    done = run("get", tmp_path / "archive", "--cluster", "c1")
+    assert (done.exit_code, "name one with --cluster" in done.stderr) == (1, True)

@@ -235,3 +235,20 @@ def test_pruning_by_hand_warns_of_daily_base_backups(tmp_path: Path, history: Hi
     prune(stored, Retention(0, daily=3), MONDAY + 6 * DAY, ignored, removes=True)
     done = run("prune", tmp_path / "archive", "--keep", "1h")
     assert "3 of them are daily or weekly base backups" in done.stderr
+
+
+def test_a_member_that_makes_no_checkpoint_is_reported(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0, base_seconds=1.0)
+    with closing(archiver):
+        archiver.step(100.0)
+        assert not archiver.bases.failure
+        archiver.step(170.0)
+        assert "version 0.3.0" in archiver.bases.failure
+
+
+def test_a_damaged_base_backup_that_is_skipped_is_named(tmp_path: Path, history: History) -> None:
+    days_of(history, archive_of(tmp_path / "archive"), 2)
+    flip(damaged := max(tmp_path.glob("archive/*/base/*.checkpoint")))
+    done = run("get", tmp_path / "archive")
+    assert (done.exit_code, done.stdout[:2], damaged.name in done.stderr) == (0, "k\n", True)

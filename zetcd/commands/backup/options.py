@@ -123,7 +123,9 @@ class Source(NamedTuple):
         """Open the one archive that is meant."""
         from zetcd.backup.catalog import opened  # noqa: PLC0415
 
-        return opened(self.store(field), self.url, self.cluster, self.keys(), note)
+        archive = opened(self.store(field), self.url, self.cluster, self.keys(), note)
+        archive.note = note
+        return archive
 
     def archives(self) -> list[Named]:
         """Open all archives, or those that ``--cluster`` names."""
@@ -137,7 +139,9 @@ class Source(NamedTuple):
 
         if self.cluster:
             return self.archive()
-        return archive_of(client, self.store(), self.url, self.keys())
+        archive = archive_of(client, self.store(), self.url, self.keys())
+        archive.note = note
+        return archive
 
     def of(self, client: Client) -> Source:
         """Return the same for the cluster of ``client``, which has answered, unless ``--cluster`` names another."""
