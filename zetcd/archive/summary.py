@@ -34,6 +34,8 @@ class Summary(msgspec.Struct, frozen=True):
     failing: tuple[str, ...] = ()
     #: The member is asked for a checkpoint at this entry or a later one; 0 = for none.
     checkpoint_wanted: Index = 0
+    #: The archive for which the member keeps its log; empty = unknown.
+    destination: str = ""
 
     @property
     def proof_text(self) -> str:

@@ -77,6 +77,7 @@ class Archiver:
         pieces_kept: int = PIECES_KEPT,
         waits_for_bases: bool = True,
         base_seconds: float = 0.0,
+        is_extra: bool = False,
     ) -> None:
         """Find out where to continue; from then on the log waits for the archive.
 
@@ -88,6 +89,7 @@ class Archiver:
             pieces_kept: newest segments that are not joined yet.
             waits_for_bases: False = a step returns while a base backup is being uploaded.
             base_seconds: between two scheduled base backups; 0 = there is no schedule.
+            is_extra: the member keeps its log for another archive, so none of it is released.
 
         Raises:
             DataDirMismatch: another process archives this log, or its directory is read-only.
@@ -97,6 +99,7 @@ class Archiver:
         """
         self.paths = paths
         self._poll = poll
+        self._is_extra = is_extra
         self._seconds_max = seconds_max
         self._waits_for_bases = waits_for_bases
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
@@ -162,7 +165,7 @@ class Archiver:
     def _facts(self) -> LogFacts:
         self._note(self._poll())
         hold = read_hold(str(self.paths.wal_dir / HOLD_NAME))
-        was_archived = hold is not None and hold.archived > 0
+        was_archived = hold is not None and hold.archived > 0 and not self._is_extra
         return LogFacts(self.paths.wal_dir, self.committed, self._history, was_archived)
 
     def _chosen(self, first: StoredArchive) -> StoredArchive:
@@ -225,9 +228,7 @@ class Archiver:
         """Write a base backup from which the log continues, unless the log begins at the first entry."""
         first = self._tail.index.first_index
         if before is not None:
-            self._log.error(
-                "the archive has a gap", first_entry=before.last + 1, last_entry=first - 1
-            )
+            self._log.error("the archive has a gap", first_entry=before.last + 1)
         mark = None if before is None else before.marks[-1]
         if first == 1:
             self._continue(0, DIGEST_AT_START, mark, held_from=0)
@@ -248,8 +249,12 @@ class Archiver:
         self.index, self._digest = index, digest
         self._sightings = Sightings(None if last is None else replace(last, index=index))
         self.revision = 0 if last is None else last.revision
-        self._hold.write(Hold(held_from, index))
+        self._release(Hold(held_from, index))
         self._log.info("archiving", folder=self.archive.name, from_entry=index + 1)
+
+    def _release(self, hold: Hold) -> None:
+        if not self._is_extra:
+            self._hold.write(hold)
 
     # --- following -----------------------------------------------------------------------------------
 
@@ -416,7 +421,7 @@ class Archiver:
         self.index, self._digest = piece.last, digest
         self.revision = max(self.revision, *(each.revision for each in marks))
         # The newest segment stays in the log, too: it shows later that both have the same history.
-        self._hold.write(Hold(piece.first - 1, piece.last))
+        self._release(Hold(piece.first - 1, piece.last))
         self._tail.forget(piece.first - 1)
 
 

@@ -48,12 +48,17 @@ class Maintenance:
     """Looks after the archive of one `Archiver`."""
 
     def __init__(
-        self, proof_seconds: float, retention: Retention | None, scratch: Path | None
+        self,
+        proof_seconds: float,
+        retention: Retention | None,
+        scratch: Path | None,
+        destination: str = "",
     ) -> None:
         """Prove every ``proof_seconds`` (0 = never), and prune unless ``retention`` is None."""
         self._proof_seconds = staggered(proof_seconds)
         self._retention = retention
         self._scratch = scratch
+        self._destination = destination
         self._thread = ThreadPoolExecutor(1)
         self._stop = Event()
         self._running: tuple[str, Future[None]] | None = None
@@ -199,6 +204,7 @@ class Maintenance:
         failing = (*self._failures, *([_BASE] if archiver.bases.failure else []))
         summary = replace(
             self._summary or read_summary(directory) or Summary(),
+            destination=self._destination,
             failing=tuple(sorted(failing)),
             checkpoint_wanted=max(archiver.bases.wanted, self._proof_index),
         )

@@ -23,6 +23,7 @@ from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.config import Config
 from zetcd.errors import DataDirMismatch, NothingToRestore
 from zetcd.offline.check.member_lock import MemberPaths
+from zetcd.runtime.files.archive_hold import read_summary
 from zetcd.runtime.processes.stop_signals import stop_signals
 from zetcd.scalars import Index, Revision
 from zetcd.supervision.identity import log_identity
@@ -58,6 +59,8 @@ class RunOptions(NamedTuple):
     retention: Retention | None = None
     #: For the temporary store of a proof; None = the system's temporary directory.
     scratch: Path | None = None
+    #: Names the archive, as `opening.destination_of` does.
+    destination: str = ""
 
     @property
     def base_seconds(self) -> float:
@@ -68,7 +71,7 @@ class RunOptions(NamedTuple):
 
     def maintenance(self) -> Maintenance:
         """Return what proves and prunes."""
-        return Maintenance(self.prove_every, self.retention, self.scratch)
+        return Maintenance(self.prove_every, self.retention, self.scratch, self.destination)
 
 
 class Archived(NamedTuple):
@@ -79,7 +82,7 @@ class Archived(NamedTuple):
     revision: Revision
 
 
-def opened_archiver(
+def opened_archiver(  # noqa: PLR0913 - as `Archiver`
     config: Config,
     store: ObjectStore,
     seconds_max: float,
@@ -87,6 +90,7 @@ def opened_archiver(
     *,
     waits_for_bases: bool = True,
     base_seconds: float = 0.0,
+    is_extra: bool = False,
 ) -> Archiver:
     """Begin to follow the log of a member.
 
@@ -112,6 +116,7 @@ def opened_archiver(
         seconds_max=seconds_max,
         waits_for_bases=waits_for_bases,
         base_seconds=base_seconds,
+        is_extra=is_extra,
     )
 
 
@@ -123,8 +128,15 @@ def archive_once(
     Raises:
         ZetcdError, OSError: see `opened_archiver`; or one of those tasks failed.
     """
+    if other := _other_destination(config, options):
+        structlog.get_logger().warning(
+            "this is an extra copy: the member still keeps its log for another archive. To switch for good, remove "
+            "the file archived beside the log",
+            archive=other,
+        )
+        options = options._replace(destination=other)
     try:
-        archiver = _opened_once(config, store, keys, options)
+        archiver = _opened_once(config, store, keys, options, is_extra=bool(other))
     except ArchiveAhead as ahead:
         is_all_done = not (options.base_seconds or options.prove_every)
         if not (ahead.agrees and is_all_done) or poll(config).is_running:
@@ -145,15 +157,23 @@ def archive_once(
         return Archived(archiver.index, archiver.revision)
 
 
+def _other_destination(config: Config, options: RunOptions) -> str:
+    """Return the archive for which the member keeps its log, if that is another one."""
+    summary = read_summary(Path(config.wal_dir))
+    return summary.destination if summary and summary.destination != options.destination else ""
+
+
 def _opened_once(
-    config: Config, store: ObjectStore, keys: Keys | None, options: RunOptions
+    config: Config, store: ObjectStore, keys: Keys | None, options: RunOptions, *, is_extra: bool
 ) -> Archiver:
     """Give a running member a moment to reach the end of the archive: only then is it known to continue it."""
     until = time.monotonic() + _LAST_SECONDS
     while True:
         try:
             seconds = options.base_seconds
-            return opened_archiver(config, store, _LAST_SECONDS, keys, base_seconds=seconds)
+            return opened_archiver(
+                config, store, _LAST_SECONDS, keys, base_seconds=seconds, is_extra=is_extra
+            )
         except ArchiveAhead:
             if time.monotonic() >= until or not poll(config).is_running:
                 raise
@@ -223,6 +243,11 @@ def follow(config: Config, store: ObjectStore, keys: Keys | None, options: RunOp
             config, store, seconds, keys, waits_for_bases=False, base_seconds=bases
         )
 
+    if other := _other_destination(config, options):
+        structlog.get_logger().warning(
+            "the member no longer keeps its log for its former archive, which may get a gap",
+            archive=other,
+        )
     # On busy cores the member runs first.
     os.nice(_NICE)
     with stop_signals() as signals, closing(Following(begin, options)) as following:

@@ -222,3 +222,20 @@ def test_a_stray_history_is_not_taken_for_the_newest_state(tmp_path: Path) -> No
         archive(real, stored, 30)
     done = run("get", tmp_path / "archive", "--cluster", "c1")
     assert (done.exit_code, "name one with --cluster" in done.stderr) == (1, True)
+
+
+def test_an_extra_copy_does_not_release_the_log_of_the_real_archive(
+    tmp_path: Path, history
+) -> None:
+    def once(place: Path | str) -> int:
+        done = run("run", "--data-dir", tmp_path / "member", "--to", place, "--once")
+        assert done.exit_code == 0, done.output
+        return read_hold(str(history.paths.wal_dir / "archived")).archived
+
+    real, extra = tmp_path / "real", tmp_path / "extra"
+    real.mkdir()
+    extra.mkdir()
+    assert once(real) == 1
+    history.execute(PutRequest(b"a"))
+    assert [once(extra), once(extra), len(keys_in(extra))] == [1, 1, 1]
+    assert once(f"{real.as_uri()}/") == 2

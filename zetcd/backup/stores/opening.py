@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import Final
 from urllib.parse import unquote, urlsplit
@@ -42,6 +43,15 @@ def open_store(url: str, field: str, *, may_ask_metadata: bool = False) -> Objec
             f"{field} is {url!r}, and there is no directory {path}: mount its disk, or make it"
         )
     return DirectoryStore(path)
+
+
+def destination_of(url: str) -> str:
+    """Return one text for all spellings of a URL that `open_store` has accepted."""
+    parts = urlsplit(url)
+    if parts.scheme in _CLOUDS and "://" in url:
+        return url.rstrip("/")
+    path = Path(unquote(parts.path) if url.startswith("file:") else url).resolve()
+    return os.fsencode(path).decode(errors="replace")
 
 
 def _cloud(url: str, field: str, *, may_ask_metadata: bool) -> ObjectStore:

@@ -86,6 +86,7 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
     --data-dir if it is started with etcd's flags or YAML. The member need not run.
     """
     from zetcd.backup.run import RunOptions, archive_once, follow  # noqa: PLC0415
+    from zetcd.backup.stores.opening import destination_of  # noqa: PLC0415
     from zetcd.telemetry import log as telemetry  # noqa: PLC0415
 
     with refusing():
@@ -105,6 +106,7 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
         key_file = given["disk_key_file"] or (Path(own) if own else None)
         source = Source(given["url"], "", given["identity"], key_file, given["may_ask_metadata"])
         store, keys = source.store("--to"), source.keys(given["recipients"])
+        options = options._replace(destination=destination_of(source.url))
         level = "warn" if given["once"] else config.log_level
         telemetry.configure_process(
             level=level, log_format=config.log_format, node=config.name, actor="backup"
