@@ -269,7 +269,7 @@ def test_parts_make_one_message() -> None:
     assert peer.body(1) == message(b"x" * 300_000)
     (token,) = opened(peer, 3)
     transport.begin_message(token, 1)
-    with pytest.raises(AssertionError, match="more octets"):
+    with pytest.raises(AssertionError, match="more bytes"):
         transport.send_part(token, b"xx")
 
 
