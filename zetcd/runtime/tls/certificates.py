@@ -54,8 +54,9 @@ def _with_client_certificates(config: Config) -> Config:
     is_needed = security.client_cert_auth or bool(security.trusted_ca_file)
     if is_needed and config.gateway.native_processes and not config.native_client_keys_file:
         log.warning(
-            "clients of the native protocol need no certificate: everybody who reaches its port can read and write "
-            "everything; native-client-keys-file says who may connect, gateway.native-processes = 0 closes it",
+            "clients of the native protocol need no certificate: unless authentication is on, anyone who reaches its "
+            "port can read and write everything; native-client-keys-file lists who may connect, and "
+            "gateway.native-processes = 0 closes the port",
             listen_native_client_urls=config.listen_native_client_urls,
         )
     return config
