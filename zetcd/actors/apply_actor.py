@@ -666,6 +666,9 @@ class ApplyActor(Actor):
 
     def _propose_as_leader(self, now: float) -> None:
         self._next_lease_look = now + self._config.apply.lease_expiry_interval
+        if self._applier.state.applied_term < self._info.term:
+            # An entry of a former leader may still give a lease more time.
+            return
         proposals = lease_proposals(
             self._applier.lessor, term=self._info.term, now=now, limits=self._lease_limits
         )

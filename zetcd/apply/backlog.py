@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, get_args
 
-from zetcd.lease import Lease
+from zetcd.lease.lease import least_ttl
 from zetcd.messages.auth import AuthChange
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of
-from zetcd.messages.kv import PutTTLRequest
+from zetcd.messages.kv import DeleteRangeRequest, PutRequest, PutTTLRequest, RequestOp, TxnRequest
 from zetcd.messages.lease import (
     LeaseCheckpointRequest,
     LeaseExpireRequest,
@@ -21,24 +21,46 @@ from zetcd.messages.lease import (
 )
 from zetcd.messages.node import Proposal, ProposalBatch
 from zetcd.messages.raft import EntryType, LogEntry
-from zetcd.scalars import Index, LeaseID
+from zetcd.scalars import Index, LeaseID, Term
 
 _BATCH_DECODER: Final = decoder_of(ProposalBatch)
 _AUTH_CHANGES: Final = frozenset(get_args(AuthChange))
+#: Deleted ranges that are told apart; with more of them, any key may be deleted.
+RANGES_MAX: Final = 256
 
 
 class Backlog:
-    """What the entries from the open transaction up to ``last_index`` may do."""
+    """What the entries from the one that is being executed up to ``last_index`` may do."""
 
-    __slots__ = ("_changed", "_granted", "_is_opaque", "last_index")
+    __slots__ = (
+        "_keys",
+        "_ranges",
+        "changes_rights",
+        "checkpoints",
+        "cleared",
+        "ended",
+        "granted",
+        "is_unreadable",
+        "last_index",
+    )
 
     def __init__(self, applied: Index) -> None:
         """Start after the entry ``applied``."""
         self.last_index = applied
-        self._granted: set[LeaseID] = set()
-        self._changed: set[LeaseID] = set()
-        #: Users or roles change, or an entry cannot be read: no answer is certain.
-        self._is_opaque = False
+        self.granted: set[LeaseID] = set()
+        #: Revoked or expired.
+        self.ended: set[LeaseID] = set()
+        #: The least remaining TTL that is written for a lease; 0 = its checkpoint is only cleared.
+        self.checkpoints: dict[LeaseID, int] = {}
+        #: Their last checkpoint is one of 0.
+        self.cleared: set[LeaseID] = set()
+        #: Users or roles change.
+        self.changes_rights = False
+        #: An entry cannot be read: no answer is certain.
+        self.is_unreadable = False
+        #: Single keys that are written or deleted, and ranges that are deleted.
+        self._keys: set[bytes] = set()
+        self._ranges: dict[tuple[bytes, bytes], None] = {}
 
     def add(self, entries: Iterable[LogEntry]) -> None:
         """Take in the next entries, decrypted."""
@@ -47,24 +69,51 @@ class Backlog:
             if entry.type is EntryType.NORMAL and entry.data:
                 try:
                     for request in _BATCH_DECODER.decode(entry.data).requests:
-                        self._add(request)
+                        self._add(request, entry.term)
                 except DECODE_ERRORS:
-                    self._is_opaque = True
+                    self.is_unreadable = True
 
-    def leaves_alone(self, lease_id: LeaseID, lease: Lease | None) -> bool:
-        """Return whether the lessor's answer about a lease is final; ``lease`` is what it has under that id."""
-        if self._is_opaque or lease_id in self._granted:
-            return False
-        return lease is None or not (lease.ends_with_keys or lease_id in self._changed)
+    def may_change(self, key: bytes) -> bool:
+        """Return whether a key may be written or deleted, other than with its lease."""
+        if key in self._keys or len(self._ranges) > RANGES_MAX:
+            return True
+        return any(start <= key and (end == b"\0" or key < end) for start, end in self._ranges)
 
-    def _add(self, request: Proposal) -> None:
-        if isinstance(request, (LeaseGrantRequest, PutTTLRequest)):
-            self._granted.add(request.id)
+    def _add(self, request: Proposal, term: Term) -> None:
+        if isinstance(request, (PutRequest, DeleteRangeRequest, TxnRequest)):
+            self._add_keys(request)
+        elif isinstance(request, PutTTLRequest):
+            self.granted.add(request.id)
+            self._keys.add(request.key)
+        elif isinstance(request, LeaseGrantRequest):
+            self.granted.add(request.id)
         elif isinstance(request, LeaseRevokeRequest):
-            self._changed.add(request.id)
+            self.ended.add(request.id)
         elif isinstance(request, LeaseExpireRequest):
-            self._changed.update(request.ids)
-        elif isinstance(request, LeaseCheckpointRequest):
-            self._changed.update([each.id for each in request.checkpoints])
+            self.ended.update(request.ids)
+        elif isinstance(request, LeaseCheckpointRequest) and request.term == term:
+            for each in request.checkpoints:
+                self._add_checkpoint(each.id, each.remaining_ttl)
         elif type(request) in _AUTH_CHANGES:
-            self._is_opaque = True
+            self.changes_rights = True
+
+    def _add_checkpoint(self, lease_id: LeaseID, remaining_ttl: int) -> None:
+        self.checkpoints[lease_id] = least_ttl(self.checkpoints.get(lease_id, 0), remaining_ttl)
+        if remaining_ttl > 0:
+            self.cleared.discard(lease_id)
+        else:
+            self.cleared.add(lease_id)
+
+    def _add_keys(self, request: RequestOp) -> None:
+        """Note the keys that a request may change, in either branch of a transaction."""
+        operations: list[RequestOp] = [request]
+        while operations:
+            operation = operations.pop()
+            if isinstance(operation, TxnRequest):
+                operations.extend(operation.success)
+                operations.extend(operation.failure)
+            elif isinstance(operation, DeleteRangeRequest) and operation.range_end:
+                if len(self._ranges) <= RANGES_MAX:
+                    self._ranges[operation.key, operation.range_end] = None
+            elif isinstance(operation, (PutRequest, DeleteRangeRequest)):
+                self._keys.add(operation.key)

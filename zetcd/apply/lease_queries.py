@@ -10,8 +10,9 @@ applied.
    Otherwise the next leader would count from the old checkpoint and end the lease earlier than
    the answer promised.
 
-During a long entry, step 1 is left out if the entries that wait cannot change the answer (`Backlog`). If they can, the
-lease is renewed all the same, so that it does not expire for the wait.
+During a long entry nothing else is applied, so for 1 and 3 it is enough that the entries are committed. A question is
+answered if those that wait (`Backlog`) cannot make the answer untrue. The other questions of the query are left open,
+and the gateway asks them again. Their leases are renewed all the same, so that they do not expire for the wait.
 
 While authentication is on, each question is authorized with the keys that its lease has in the leader's store at that
 moment. A keep-alive costs the same however many they are.
@@ -31,7 +32,7 @@ import msgspec
 from zetcd.apply.applier import Applier
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.apply.backlog import Backlog
-from zetcd.apply.batch_execution import caller_at, error_body
+from zetcd.apply.batch_execution import NIL, caller_at, error_body
 from zetcd.errors import (
     BadFrame,
     LeaderChanged,
@@ -40,6 +41,7 @@ from zetcd.errors import (
     RequestTooManyRequests,
     ZetcdError,
 )
+from zetcd.lease.lease import least_ttl
 from zetcd.messages.auth import Caller
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
 from zetcd.messages.kv import ResponseHeader
@@ -52,7 +54,7 @@ from zetcd.messages.lease import (
 )
 from zetcd.messages.node import LeaderAnswer, LeaderInfo, LeaderQuery, Role
 from zetcd.mvcc.backend import Backend, ReadTransaction, Table, WriteTransaction
-from zetcd.mvcc.lease_keys import deciding_keys, lease_slices
+from zetcd.mvcc.lease_keys import deciding_keys, first_keys, lease_slices
 from zetcd.mvcc.slices import Slicer
 from zetcd.mvcc.view import View
 from zetcd.scalars import LeaseID, Revision, Term
@@ -100,8 +102,8 @@ class LeaseQueries:
         self._applier = applier
         self._backend = backend
         self._waiting: list[LeaderQuery] = []
-        #: Those that must wait for the end of a long entry.
-        self._held: list[LeaderQuery] = []
+        #: So many of them, the first ones, have been looked at.
+        self._seen = 0
         self._unsettled: list[_Unsettled] = []
         self._keys_bytes_max = keys_bytes_max
         #: Bytes of keys that the current answer may still list, and that the current turn has listed.
@@ -110,7 +112,7 @@ class LeaseQueries:
         self._answers: list[LeaderAnswer] = []
 
     def __len__(self) -> int:
-        return len(self._waiting) + len(self._held) + len(self._unsettled)
+        return len(self._waiting) + len(self._unsettled)
 
     def step(self, query: LeaderQuery) -> None:
         """Take a query in."""
@@ -136,11 +138,14 @@ class LeaseQueries:
         """
         checkpoints: dict[LeaseID, LeaseCheckpoint] = {}
         waiting, self._waiting = self._waiting, []
-        if backlog is None and self._held:
-            waiting, self._held = self._held + waiting, []
         self._keys_listed = 0
-        for query in waiting:
+        for position, query in enumerate(waiting):
+            kept = len(self._waiting)
             self._consider(query, leader, now, checkpoints, backlog)
+            is_new_and_kept = position >= self._seen and len(self._waiting) > kept
+            if is_new_and_kept and backlog is not None and query.term == leader.term:
+                self._renew_only(query, now)
+        self._seen = len(self._waiting)
         unsettled, self._unsettled = self._unsettled, []
         for item in unsettled:
             self._settle(item, leader)
@@ -170,12 +175,12 @@ class LeaseQueries:
         except DECODE_ERRORS:
             self._refuse(query, BadFrame("question about leases"))
             return
-        if backlog is not None and not all(self._is_final(each, backlog) for each in questions):
-            self._held.append(query)
-            self._renew_only(query, questions, now)
-            return
         self._keys_room = self._keys_bytes_max
-        bodies = self._prepare(query, questions, ResponseHeader(self._revision, leader.term), now)
+        header = ResponseHeader(self._revision, leader.term)
+        if backlog is not None:
+            self._answer_in_pause(query, questions, header, now, checkpoints, backlog=backlog)
+            return
+        bodies = self._prepare(query, questions, header, now)
         body, unsettled = self._answer_all(questions, bodies, leader.term, now)
         for lease_id in unsettled:
             checkpoints[lease_id] = LeaseCheckpoint(lease_id, 0)
@@ -196,15 +201,90 @@ class LeaseQueries:
     def _revision(self) -> Revision:
         return self._applier.state.current_revision
 
-    def _is_final(self, question: _Question, backlog: Backlog) -> bool:
-        """Return whether a question can be answered before ``backlog`` is applied."""
-        lease = self._applier.lessor.leases.get(question.id)
-        return not _lists_keys(question) and backlog.leaves_alone(question.id, lease)
-
-    def _renew_only(self, query: LeaderQuery, questions: tuple[_Question, ...], now: float) -> None:
-        """Renew the leases of a query whose answer must wait."""
+    def _answer_in_pause(
+        self,
+        query: LeaderQuery,
+        questions: tuple[_Question, ...],
+        header: ResponseHeader,
+        now: float,
+        checkpoints: dict[LeaseID, LeaseCheckpoint],
+        *,
+        backlog: Backlog,
+    ) -> None:
+        """Answer what is certain before ``backlog`` is applied, and leave the other questions open."""
         transaction = self._applier.transaction
-        assert transaction is not None, "only a pause holds queries"
+        assert transaction is not None, "a pause is within a transaction"
+        bodies: list[bytes] = []
+        for position, question in enumerate(questions):
+            if _lists_keys(question):
+                bodies.append(NIL)
+                continue
+            caller = caller_at(query.callers, query.caller_of, position)
+            try:
+                self._authorize(transaction, caller, question)
+            except ZetcdError as error:
+                is_final = not backlog.changes_rights and self._stays(question.id, backlog)
+                bodies.append(error_body(error) if is_final else NIL)
+                continue
+            if isinstance(question, LeaseKeepAliveRequest):
+                bodies.append(self._renew_in_pause(question.id, header, now, checkpoints, backlog))
+            elif backlog.changes_rights or question.id in backlog.checkpoints:
+                bodies.append(NIL)
+            else:
+                response = self._time_to_live(question.id, header, now, [])
+                bodies.append(encode(response) if self._stays(question.id, backlog) else NIL)
+        # With an error, a gateway that does not know of open questions asks all of them again.
+        number = RequestTooManyRequests.number if NIL in bodies else 0
+        body = encode([msgspec.Raw(each) for each in bodies])
+        self._answers.append(LeaderAnswer(query.origin, query.request_id, body, number))
+
+    def _renew_in_pause(
+        self,
+        lease_id: LeaseID,
+        header: ResponseHeader,
+        now: float,
+        checkpoints: dict[LeaseID, LeaseCheckpoint],
+        backlog: Backlog,
+    ) -> bytes:
+        """Renew a lease; return the encoded answer, or `NIL` if none is certain."""
+        lessor = self._applier.lessor
+        ttl, lease = lessor.renew(lease_id, now).ttl, lessor.leases.get(lease_id)
+        if not self._stays(lease_id, backlog):
+            return NIL
+        if lease is not None and ttl:
+            # No more than the checkpoint: a next leader of version 0.2.0 counts from it until it has applied the 0.
+            ttl = least_ttl(lease.assured_ttl, backlog.checkpoints.get(lease_id, 0))
+            if ttl < lease.granted_ttl and lease_id not in backlog.cleared:
+                # Some clients count with the granted TTL whatever the answer says: the 0 must be committed.
+                checkpoints[lease_id] = LeaseCheckpoint(lease_id, 0)
+                return NIL
+        elif lease is not None and lease_id in backlog.checkpoints:
+            # A former leader's checkpoint may still give it more time.
+            return NIL
+        return encode(LeaseKeepAliveResponse(header, lease_id, ttl))
+
+    def _stays(self, lease_id: LeaseID, backlog: Backlog) -> bool:
+        """Return whether ``backlog`` neither makes nor ends a lease."""
+        lease, transaction = self._applier.lessor.leases.get(lease_id), self._applier.transaction
+        if backlog.is_unreadable or transaction is None:
+            return False
+        if lease is None:
+            return lease_id not in backlog.granted
+        if lease_id in backlog.ended:
+            return False
+        if not lease.ends_with_keys:
+            return True
+        keys = first_keys(View(transaction, self._applier.state), transaction, lease_id)
+        return not all(map(backlog.may_change, keys))
+
+    def _renew_only(self, query: LeaderQuery, now: float) -> None:
+        """Renew the leases of a query that waits, in a pause, for entries that raft has not handed out yet."""
+        transaction = self._applier.transaction
+        assert transaction is not None, "a pause is within a transaction"
+        try:
+            questions = _QUESTIONS.decode(query.body)
+        except DECODE_ERRORS:
+            return
         for position, question in enumerate(questions):
             if isinstance(question, LeaseKeepAliveRequest):
                 caller = caller_at(query.callers, query.caller_of, position)
@@ -223,8 +303,6 @@ class LeaseQueries:
         rights = self._applier.rights
         if not rights.is_enabled and not any(_lists_keys(each) for each in questions):
             return {}
-        if self._applier.transaction is not None:
-            return self._from_store(self._applier.transaction, query, questions, header, now)
         with self._backend.read() as transaction:
             rights.refresh(AuthTables(transaction))
             return self._from_store(transaction, query, questions, header, now)

@@ -28,10 +28,13 @@ from zetcd.messages.node import LeaderAnswer, LeaderRequest
 RESEND_SECONDS: Final = 0.5
 #: A question refused because there is no leader is asked again.
 RETRY_SECONDS: Final = 0.05
+#: A question that the leader has left open during a long entry is asked again.
+OPEN_SECONDS: Final = 0.25
 #: Questions in one message; the leader's lessor answers them in one turn.
 QUESTIONS_PER_MESSAGE_MAX: Final = 1_000
 
 _BODIES: Final = msgspec.msgpack.Decoder(tuple[msgspec.Raw, ...])
+_OPEN: Final = encode(None)
 _TIME_TO_LIVE: Final = decoder_of(LeaseTimeToLiveResponse)
 #: First bytes of an encoded `ErrorBody`: an array of six, then its tag.
 _ERROR_START: Final = encode(ErrorBody(0, 0, "", 0))[:2]
@@ -87,7 +90,7 @@ class LeaderQuestions:
         asked = self._asked.get(answer.request_id)
         if asked is None:
             return
-        if answer.error:
+        if answer.error and not answer.body:
             asked.ask_at = now + RETRY_SECONDS
             return
         del self._asked[answer.request_id]
@@ -98,13 +101,20 @@ class LeaderQuestions:
             for pending in asked.pendings:
                 self._replies.fail(pending, error)
             return
+        left_open: list[Pending] = []
         for pending, body in zip(asked.pendings, bodies, strict=True):
-            if memoryview(body)[:2] != _ERROR_START:
+            if answer.error and bytes(body) == _OPEN:
+                left_open.append(pending)
+            elif memoryview(body)[:2] != _ERROR_START:
                 self._answer(pending, body)
             elif wants_user(pending, body):
                 self._ask_again(pending)
             else:
                 self._replies.fail_encoded(pending, body)
+        if left_open:
+            # Under an id that was never sent: a second copy of this answer would not fit them.
+            self._last_request_id += 1
+            self._asked[self._last_request_id] = _Asked(left_open, now + OPEN_SECONDS)
 
     def _answer(self, pending: Pending, body: msgspec.Raw) -> None:
         request = pending.request

@@ -19,7 +19,7 @@ from math import ceil
 from typing import Final, NamedTuple
 
 from zetcd.errors import InvalidArgument, LeaseExist, LeaseNotFound, LeaseTTLTooLarge
-from zetcd.lease.lease import Lease
+from zetcd.lease.lease import Lease, least_ttl
 from zetcd.lease.lease_queue import LeaseQueue
 from zetcd.messages.lease import LeaseCheckpoint
 from zetcd.scalars import LeaseID
@@ -81,6 +81,7 @@ class Lessor:
     __slots__ = (
         "_checkpoint_queue",
         "_expiry_queue",
+        "_started",
         "is_primary",
         "leases",
         "options",
@@ -98,6 +99,8 @@ class Lessor:
         self.is_primary = False
         self._expiry_queue = LeaseQueue()
         self._checkpoint_queue = LeaseQueue()
+        #: From when the last promotion counted the leases.
+        self._started = 0.0
         #: Renewals granted here, for figures.
         self.renewed_count = 0
 
@@ -171,12 +174,19 @@ class Lessor:
     def checkpoint(self, lease_id: LeaseID, remaining_ttl: int) -> Lease | None:
         """Note the replicated remaining TTL (0 = none); return the lease, or None if it is gone.
 
-        A running lease keeps its expiry: the leader knows better than its own checkpoint.
+        A running lease never loses time by it: the leader knows better than its own checkpoint. It gains time if
+        this member was promoted before it had applied a former leader's checkpoint that gives more.
         """
         lease = self.leases.get(lease_id)
-        if lease is not None:
-            lease.remaining_ttl = max(0, min(remaining_ttl, lease.granted_ttl))
-            lease.is_checkpointing = False
+        if lease is None:
+            return None
+        before = lease.ttl_after_promotion
+        lease.remaining_ttl = max(0, min(remaining_ttl, lease.granted_ttl))
+        lease.is_checkpointing, lease.checkpointing_ttl = False, 0
+        if lease.expiry is not None and not lease.is_expiring:
+            seconds = lease.ttl_after_promotion
+            if seconds > before and self._started + seconds > lease.expiry:
+                self._run(lease, seconds, self._started)
         return lease
 
     # --- local, on the leader ---
@@ -190,6 +200,7 @@ class Lessor:
             timeout).
         """
         self.is_primary = True
+        self._started = now + extend_seconds
         self._expiry_queue.clear()
         self._checkpoint_queue.clear()
         for lease in self.leases.values():
@@ -206,7 +217,7 @@ class Lessor:
         for lease in self.leases.values():
             lease.expiry = None
             lease.is_expiring = False
-            lease.is_checkpointing = False
+            lease.is_checkpointing, lease.checkpointing_ttl = False, 0
 
     def renew(self, lease_id: LeaseID, now: float) -> Renewal:
         """Give a lease its granted TTL again; only while primary."""
@@ -254,7 +265,9 @@ class Lessor:
             if lease.expiry is None or lease.is_expiring or _has_expired(lease, now):
                 continue
             # Rounded up: a new leader must never count less than is left.
-            checkpoints.append(LeaseCheckpoint(lease_id, ceil(lease.expiry - now)))
+            remaining_ttl = ceil(lease.expiry - now)
+            checkpoints.append(LeaseCheckpoint(lease_id, remaining_ttl))
+            lease.checkpointing_ttl = least_ttl(lease.checkpointing_ttl, remaining_ttl)
             lease.is_checkpointing = True
             self._schedule_checkpoint(lease, now)
         return tuple(checkpoints)

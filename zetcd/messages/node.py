@@ -281,7 +281,8 @@ class LeaderAnswer(Message, frozen=True, tag=180):
 
     origin: Origin
     request_id: RequestID
-    #: Encoded ``tuple[Raw, ...]``, one response or `ErrorBody` per question; empty if ``error``.
+    #: Encoded ``tuple[Raw, ...]``, one response or `ErrorBody` per question. With ``error`` it is empty, or has
+    #: nil for each question that is left open during a long entry.
     body: bytes
     #: `zetcd.errors` number for the whole request; 0 = none.
     error: int = 0

@@ -41,6 +41,14 @@ def lease_slices(
             return
 
 
+def first_keys(
+    view: View, transaction: ReadTransaction | WriteTransaction, lease: LeaseID
+) -> list[bytes]:
+    """Return a few keys of a lease; ``view`` is of ``transaction``."""
+    places = transaction.table(Table.LEASE_KEYS).values_from(pack_lease(lease), _FIRST, _FEW_KEYS)
+    return [view.whole_key(place) for place in places]
+
+
 def deciding_keys(
     view: View,
     transaction: ReadTransaction | WriteTransaction,

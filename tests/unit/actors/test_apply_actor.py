@@ -17,6 +17,7 @@ from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL
 from zetcd.actors.apply.store_failures import note_death, store_failed
 from zetcd.actors.apply_actor import ApplyActor, own_member
 from zetcd.actors.run import ActorSetting
+from zetcd.apply import Applier, ApplierOptions
 from zetcd.apply.tables import LOG_VERSION_PREFIX
 from zetcd.errors import ExitCode, LeaseNotFound
 from zetcd.messages.auth import UserAddRequest
@@ -450,7 +451,7 @@ def test_a_defragmentation_first_finishes_a_compaction_however_slow_that_is(tmp_
 class Alone:
     """An apply actor whose raft is played by the test."""
 
-    def __init__(self, node: MemoryNode, map_bytes: int = 1 << 30) -> None:
+    def __init__(self, node: MemoryNode, map_bytes: int = 1 << 30, slice_keys: int = 0) -> None:
         self.post = MemoryPost(apply_actor.INBOX)
         self.raft = MemoryMailbox(self.post, RAFT, 1)
         self.supervisor = MemoryMailbox(self.post, SUPERVISOR, 1)
@@ -460,6 +461,9 @@ class Alone:
         lmdb_trust.open_directory(directory, "boot")
         self.backend = LmdbBackend(directory, map_bytes=map_bytes)
         applier = apply_actor.open_applier(node.config, self.backend)
+        if slice_keys:
+            options = ApplierOptions(node.id, slice_keys=slice_keys)
+            applier = Applier(self.backend, applier.lessor, options)
         store = DefragmentableStore(self.backend, directory, map_bytes)
         self.actor = ApplyActor(setting, store, applier)
         for each in (self.raft, self.supervisor):

@@ -80,10 +80,10 @@ class LongEntry:
         return self.pauses == _LONG_PAUSES
 
     def backlog(self, queued: Sequence[LogEntry]) -> Backlog:
-        """Return what the open transaction and the ``queued`` entries may do to leases."""
+        """Return what the rest of the open transaction and the ``queued`` entries may do to leases."""
         if self._backlog is None:
             self._backlog = Backlog(self._applier.state.consistent_index)
-            self._backlog.add(self.entries)
+            self._backlog.add([it for it in self.entries if it.index >= self._applier.executing])
         last = self._backlog.last_index
         if queued and queued[-1].index > last:
             self._backlog.add(decrypted([it for it in queued if it.index > last], self._keys))
