@@ -56,6 +56,8 @@ class PeerTable:
         self._table = MemberTable(())
         #: What members said of themselves, unless the log has said something newer.
         self._introduced: dict[NodeID, _Search] = {}
+        #: What `members` returns; None = it may have changed.
+        self._members: tuple[Member, ...] | None = None
 
     @property
     def table(self) -> MemberTable:
@@ -65,7 +67,7 @@ class PeerTable:
     def update(self, table: MemberTable) -> None:
         """Take a new member table; what it says anew of a member counts more than its introduction."""
         before = {each.id: each.peer_urls for each in self._table.members}
-        self._table = table
+        self._table, self._members = table, None
         for member in table.members:
             if member.peer_urls != before.get(member.id):
                 self._introduced.pop(member.id, None)
@@ -77,7 +79,7 @@ class PeerTable:
         sender = introduction.sender
         if not introduction.peer_urls or self.removed(sender) is not None:
             return False
-        before = self.urls_of(sender)
+        before, self._members = self.urls_of(sender), None
         search = self._introduced.get(sender)
         if search is not None and search.introduction == introduction:
             search.observe(is_connected=is_connected)
@@ -97,6 +99,11 @@ class PeerTable:
 
     def members(self) -> tuple[Member, ...]:
         """Return every member that can be reached, where it is reached, sorted by id."""
+        if self._members is None:
+            self._members = self._merged()
+        return self._members
+
+    def _merged(self) -> tuple[Member, ...]:
         members = {each.id: each for each in self._table.members}
         for node_id, search in self._introduced.items():
             known = members.get(node_id, Member(node_id))
@@ -109,4 +116,5 @@ class PeerTable:
 
     def check(self) -> None:
         """Assert the invariant."""
+        assert self.members() == self._merged()
         assert not {each.id for each in self.members()} & {each.id for each in self._table.removed}

@@ -231,7 +231,9 @@ class ZmqMailbox:
             if sender is not None:
                 message = self._decode(memoryview(frame)[_ENVELOPE_BYTES:])
                 if type(message) is not Hello:
-                    received.append(Received(sender.address, sender.incarnation, message))
+                    # Calling `Received` would run interpreted code for every message.
+                    fields = (sender.address, sender.incarnation, message)
+                    received.append(tuple.__new__(Received, fields))
         self.has_more = self.inlet.has_more
         return received
 

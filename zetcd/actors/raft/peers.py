@@ -113,8 +113,8 @@ class Peers:
         self._awaits_core = False
         #: The members that were sent this member's address since they became reachable.
         self._greeted: set[NodeID] = set()
-        #: What they were told.
-        self._introduction: PeerIntroduction | None = None
+        #: What they are told.
+        self._introduction = self._own_introduction()
         self._next_rejection = now
         self._next_answer = now
         #: Frames that could not be decoded since they were last complained of, and the last one.
@@ -165,6 +165,10 @@ class Peers:
         """Take apply's word; return whom to send to, and where, for wal."""
         peers = {each.id for each in self.table.members()}
         self.table.update(table)
+        own = self._own_introduction()
+        if own != self._introduction:
+            self._introduction = own
+            self._greeted.clear()
         self.removed = frozenset(each.id for each in table.removed)
         for gone in table.removed:
             if gone.id in peers and gone.id in self.last_news:
@@ -292,15 +296,11 @@ class Peers:
         is_due = now >= self._next_introduction
         if is_due:
             self._next_introduction = now + _INTRODUCTION_INTERVAL_SECONDS
-        own = replace(self._own_introduction(), release=__version__)
-        if own != self._introduction:
-            self._introduction = own
-            self._greeted.clear()
         for member in self.table.members():
             if member.id != self._node_id and self._needs_introduction(
                 member.id, now, is_due=is_due
             ):
-                introduction = replace(own, greeting=self._greeting_for(member.id))
+                introduction = replace(self._introduction, greeting=self._greeting_for(member.id))
                 self._links.send(member.id, encode(introduction), kind=KIND_CONTROL)
 
     def _own_introduction(self) -> PeerIntroduction:
@@ -308,10 +308,10 @@ class Peers:
         configured = self._config.initial_advertise_peer_urls
         logged = self.table.logged_urls_of(self._node_id)
         if not logged or sorted(logged) == sorted(configured):
-            return PeerIntroduction(self._node_id, configured)
+            return PeerIntroduction(self._node_id, configured, release=__version__)
         if not _advertises_a_place(self._config):
-            return PeerIntroduction(self._node_id, logged)
-        return PeerIntroduction(self._node_id, configured, logged)
+            return PeerIntroduction(self._node_id, logged, release=__version__)
+        return PeerIntroduction(self._node_id, configured, logged, release=__version__)
 
     def _needs_introduction(self, node_id: NodeID, now: float, *, is_due: bool) -> bool:
         """Return whether a member may not know where this one is; a silent one only if ``is_due``."""

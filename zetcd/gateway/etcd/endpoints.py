@@ -339,6 +339,8 @@ class Endpoints:
 
     def advance(self, now: float) -> None:
         """Give up what the supervisor does not answer."""
+        if not self._scrapes:
+            return
         for token in [token for token, (until, _) in self._scrapes.items() if until <= now]:
             del self._scrapes[token]
             self._http.respond(token, text_error(503, "the supervisor does not answer\n"))

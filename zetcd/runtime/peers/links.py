@@ -151,9 +151,9 @@ class _Peer:
         )
 
     def is_connected(self) -> bool:
-        return all(
-            int(each.getsockopt(zmq.EVENTS)) & _POLLOUT for each in (self.urgent, self.entries)
-        )
+        # Asked twenty times a second. pyzmq's getsockopt takes four times the instructions.
+        lanes = [(self.urgent, _POLLOUT), (self.entries, _POLLOUT)]
+        return len(zmq.zmq_poll(lanes, 0)) == len(lanes)
 
     def close(self, linger_ms: int) -> None:
         self.urgent.close(linger_ms)
