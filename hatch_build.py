@@ -1,4 +1,4 @@
-"""Responsible for what is made when zetcd is built or installed: protobuf modules, and machine code if possible.
+"""What is made when zetcd is built or installed: protobuf modules, and machine code if possible.
 
 The modules of the .proto files lie beside their sources, in an editable install too, and are not in version control.
 A wheel also holds the busiest modules as machine code, made by mypyc from their types, and the extension for libzmq.

@@ -1,4 +1,4 @@
-"""Responsible for commands of tests that must end, with whatever they start."""
+"""Commands of tests that must end, with whatever they start."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for `python -m zetcd`."""
+"""`python -m zetcd`."""
 
 from zetcd.commands.main import main
 

@@ -1,4 +1,4 @@
-"""Responsible for knowing whether this zetcd is a compiled one."""
+"""Tells whether this zetcd is a compiled one."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the addresses of names, looked up in threads: a name server may never answer.
+"""The addresses of names, looked up in threads: a name server may never answer.
 
 ZeroMQ would look names up in the thread that carries every connection of a process, heartbeats included.
 So nobody gives it a name: it gets addresses from here.

@@ -1,4 +1,4 @@
-"""Responsible for the process list: reads the fields of a process, and sets this one's command line.
+"""The process list: reads the fields of a process, and sets this one's command line.
 
 Linux only.
 """

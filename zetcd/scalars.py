@@ -1,4 +1,4 @@
-"""Responsible for the names of zetcd's plain numbers."""
+"""The names of zetcd's plain numbers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for protobuf's wire format: numbers, seven bits to an octet, and the fields of a message."""
+"""protobuf's wire format: numbers, seven bits to an octet, and the fields of a message."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for finding what zetcd refuses and etcd accepts: a nested put, deleted by a later nested delete.
+"""Finds what zetcd refuses and etcd accepts: a nested put, deleted by a later nested delete.
 
 etcd compares the puts of a nested transaction with deletes of those before it and not of those behind it.
 """

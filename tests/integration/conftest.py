@@ -1,4 +1,4 @@
-"""Responsible for showing the logs of the nodes of a test that failed."""
+"""Shows the logs of the nodes of a test that failed."""
 
 from __future__ import annotations
 

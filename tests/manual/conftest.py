@@ -1,4 +1,4 @@
-"""Responsible for the machines of the manual, with what its reader has: a checkout, and packages that pip can find."""
+"""The machines of the manual, with what its reader has: a checkout, and packages that pip can find."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for machines that the manual's commands are typed on.
+"""Machines that the manual's commands are typed on.
 
 Each is a set of namespaces of its own: processes, mounts, host name and network. Its file system is this
 machine's, seen through an overlay, so whatever a command writes, installs or deletes stays there.

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Responsible for what the manual asks of systemd, on machines that have none: starts services as their units say.
+"""What the manual asks of systemd, on machines that have none: starts services as their units say.
 
 Understands start, stop, restart, reload, enable, daemon-reload and is-active of one service, and `journalctl -u`.
 The service is run with the unit's user, directories and limits, and `start` returns when it has said READY=1.

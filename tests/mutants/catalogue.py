@@ -1,4 +1,4 @@
-"""Responsible for the list of all planted bugs."""
+"""The list of all planted bugs."""
 
 from __future__ import annotations
 

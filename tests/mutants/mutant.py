@@ -1,4 +1,4 @@
-"""Responsible for what a planted bug is: an edit of the real code, and who has to notice it."""
+"""What a planted bug is: an edit of the real code, and who has to notice it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for ``make robustness``: rounds, progress, and a table of what they have shown."""
+"""``make robustness``: rounds, progress, and a table of what they have shown."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for a cluster that can be hurt: nodes behind proxies, on mounts, with other clocks."""
+"""A cluster that can be hurt: nodes behind proxies, on mounts, with other clocks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the list of all faults, by row of the fault table."""
+"""The list of all faults, by row of the fault table."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the history of the store itself: what each revision changed, and the state there."""
+"""The history of the store itself: what each revision changed, and the state there."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what clients did and saw in one round: the input of every checker.
+"""What clients did and saw in one round: the input of every checker.
 
 Times are monotonic seconds of the one process that runs the load, so they can be compared.
 """

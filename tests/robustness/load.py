@@ -1,4 +1,4 @@
-"""Responsible for the clients of a round: a mixed load over all members, every answer recorded.
+"""The clients of a round: a mixed load over all members, every answer recorded.
 
 Some clients use one member only, some fail over. Values are unique, keys are few, so that clients
 meet. All clients live in one event loop; whoever steers the round looks at the counters.

@@ -1,4 +1,4 @@
-"""Responsible for one event loop in a thread of its own, for what runs beside a round."""
+"""One event loop in a thread of its own, for what runs beside a round."""
 
 from __future__ import annotations
 

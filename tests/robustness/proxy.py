@@ -1,4 +1,4 @@
-"""Responsible for the network between members: a TCP proxy per member that knows frames of peers.
+"""The network between members: a TCP proxy per member that knows frames of peers.
 
 Every member advertises its proxy's address, so everything that members tell each other comes through
 here. A connection's sender is known from the header of its first message; from then on the link

@@ -1,4 +1,4 @@
-"""Responsible for one round: load, fault, mending, recovery, end of load, stop, checks, verdict.
+"""One round: load, fault, mending, recovery, end of load, stop, checks, verdict.
 
 A round passes only if clients were served before the fault, the fault struck, and no check has
 anything to say. Without traffic or without a fault it is void, which is not passed.

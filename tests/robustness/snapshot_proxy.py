@@ -1,4 +1,4 @@
-"""Responsible for the connections on which snapshots travel: a TCP proxy per member that hurts streams.
+"""The connections on which snapshots travel: a TCP proxy per member that hurts streams.
 
 A member tells the others the host that it advertises and the port of its snapshots. So a member that
 advertises another loopback address than it listens on is fetched from through here.

@@ -1,4 +1,4 @@
-"""Responsible for one run: a cluster from a seed, a phase with faults, a phase without, and the checks.
+"""One run: a cluster from a seed, a phase with faults, a phase without, and the checks.
 
 Safety is checked all the time. After the faults have ended the cluster must become whole again
 within `LIVENESS_SECONDS`: every member serves a write and a read, and all stores are equal.

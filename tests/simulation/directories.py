@@ -1,4 +1,4 @@
-"""Responsible for what happens to the directories of members: one of two is lost, an old copy comes back.
+"""What happens to the directories of members: one of two is lost, an old copy comes back.
 
 A member that has forgotten something and still counts can do harm, so nobody may do this to a cluster that needs
 what is forgotten. What must hold is what such a member is promised: it gets everything back, or it stops

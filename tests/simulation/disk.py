@@ -1,4 +1,4 @@
-"""Responsible for what disks do to a node: slow, failing, dying in the middle of a call, losing pages."""
+"""What disks do to a node: slow, failing, dying in the middle of a call, losing pages."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what goes wrong, when and where: drawn from the seed, a different mixture for each."""
+"""What goes wrong, when and where: drawn from the seed, a different mixture for each."""
 
 from __future__ import annotations
 

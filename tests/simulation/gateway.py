@@ -1,4 +1,4 @@
-"""Responsible for what stands in the place of a node's gateway: it speaks its language to raft, apply, watch.
+"""What stands in the place of a node's gateway: it speaks its language to raft, apply, watch.
 
 Reads and watch streams go through the gateway's own cores (`ReadRounds`, `WatchStream`); batches are made
 here, so that a client knows which of its requests share one.

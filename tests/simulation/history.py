@@ -1,4 +1,4 @@
-"""Responsible for what the clients did and saw: the input of the linearizability check."""
+"""What the clients did and saw: the input of the linearizability check."""
 
 from __future__ import annotations
 

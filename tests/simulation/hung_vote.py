@@ -1,4 +1,4 @@
-"""Responsible for a disk that hangs at the worst moment of an election: after the pre-vote, before the vote is on it.
+"""A disk that hangs at the worst moment of an election: after the pre-vote, before the vote is on it.
 
 The candidate has entered the next term, and nobody knows. It hears the leader no more, which is well, and deposes
 it when the disk returns.

@@ -1,4 +1,4 @@
-"""Responsible for how a simulated machine without a log finds out which member it is: it asks the running ones.
+"""How a simulated machine without a log finds out which member it is: it asks the running ones.
 
 As `zetcd.runtime.peers.member_query` does with sockets: the same question, the same judgement of the answers,
 again and again until they name this machine.

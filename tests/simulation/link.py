@@ -1,4 +1,4 @@
-"""Responsible for the state of one direction between two machines."""
+"""The state of one direction between two machines."""
 
 from __future__ import annotations
 

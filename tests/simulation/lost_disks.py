@@ -1,4 +1,4 @@
-"""Responsible for whose disk may be lost: no cluster survives the loss of more than the others can replace."""
+"""Whose disk may be lost: no cluster survives the loss of more than the others can replace."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for changing who is a member while the cluster runs, as an operator would: one step at a time.
+"""Changes who is a member while the cluster runs, as an operator would: one step at a time.
 
 What was asked for may happen late, twice or never; the committed log says who is a member, and machines
 are started and stopped after it.

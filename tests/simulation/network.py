@@ -1,4 +1,4 @@
-"""Responsible for the network between nodes: loses, delays, duplicates, re-orders, and is cut.
+"""The network between nodes: loses, delays, duplicates, re-orders, and is cut.
 
 Each direction between two nodes has its own state, so that a partition can be one-way.
 """

@@ -1,4 +1,4 @@
-"""Responsible for one simulated machine: its disk, its clock, its actors, and who restarts them.
+"""One simulated machine: its disk, its clock, its actors, and who restarts them.
 
 The actors are the real ones. Around them: mailboxes in memory, a process that takes turns when a
 message or a timer is due, and the supervisor's rules for restarts (raft and wal share their fate).

@@ -1,4 +1,4 @@
-"""Responsible for how the actors of a simulated machine take turns, and how what they say reaches each other."""
+"""How the actors of a simulated machine take turns, and how what they say reaches each other."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for silence: thousands of simulated elections are not worth a log line each."""
+"""silence: thousands of simulated elections are not worth a log line each."""
 
 from __future__ import annotations
 

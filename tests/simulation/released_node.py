@@ -1,4 +1,4 @@
-"""Responsible for a machine on which the released version runs until it is upgraded.
+"""A machine on which the released version runs until it is upgraded.
 
 Its actors are those of the released version, with their own cores, on a disk in their own format.
 `released_wire` joins them to the simulator, and to members of today's version.

@@ -1,4 +1,4 @@
-"""Responsible for what the released version and today's say to each other in one simulation: each decodes the other.
+"""What the released version and today's say to each other in one simulation: each decodes the other.
 
 Whatever passes between them is encoded and decoded again, as on a wire. So nobody sees an object of the other version.
 """

@@ -1,4 +1,4 @@
-"""Responsible for the connections on which simulated members send each other checkpoints.
+"""The connections on which simulated members send each other checkpoints.
 
 They use the links of the network: cut, lossy and slow as these are. A connection keeps order, as TCP does,
 but for links that duplicate: there, frames of one connection overtake each other. What is on its way when

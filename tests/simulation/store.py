@@ -1,4 +1,4 @@
-"""Responsible for the store of a simulated member: the file that LMDB keeps, and its tables while they live.
+"""The store of a simulated member: the file that LMDB keeps, and its tables while they live.
 
 LMDB without syncs, as zetcd uses it: what a process has written is there for the next one, but after a
 power loss the file holds what was synced or restored last, or less. So the tables live here as long as

@@ -1,4 +1,4 @@
-"""Responsible for a rolling upgrade: one machine after the other gets today's version, and everything else goes on."""
+"""A rolling upgrade: one machine after the other gets today's version, and everything else goes on."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for clients that watch all keys from the first revision on, across every reconnect."""
+"""Clients that watch all keys from the first revision on, across every reconnect."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the clients: batches of puts, deletes, transactions, leases, and linearizable reads.
+"""The clients: batches of puts, deletes, transactions, leases, and linearizable reads.
 
 They use the gateways of all nodes.
 """

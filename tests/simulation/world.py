@@ -1,4 +1,4 @@
-"""Responsible for simulated time: a queue of events, one source of randomness per concern, the trace.
+"""Simulated time: a queue of events, one source of randomness per concern, the trace.
 
 Everything that happens is an event of this queue, and everything random comes from the seed, so the
 same seed gives the same run, event for event.

@@ -1,4 +1,4 @@
-"""Responsible for how long an actor rests between the slices of long work.
+"""How long an actor rests between the slices of long work.
 
 A thread that waits for a core makes others wait too, and those serve clients. So long work rests on a crowded
 machine. It runs at full speed where a core is free.

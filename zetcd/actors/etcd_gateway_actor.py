@@ -1,4 +1,4 @@
-"""Responsible for the gateway process of the etcd API: sockets around `EtcdGateway`.
+"""The gateway process of the etcd API: sockets around `EtcdGateway`.
 
 A connection of the client port belongs to gRPC until its first bytes show that it speaks HTTP/1.1; then
 its socket is handed to the other server. Both servers fill the same turns.

@@ -1,4 +1,4 @@
-"""Responsible for the event loop of the actors whose connections are asyncio's transports."""
+"""The event loop of the actors whose connections are asyncio's transports."""
 
 from __future__ import annotations
 

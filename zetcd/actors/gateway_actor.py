@@ -1,4 +1,4 @@
-"""Responsible for the gateway process of the native protocol: clients' frames in, answers out, around `NativeGateway`.
+"""The gateway process of the native protocol: clients' frames in, answers out, around `NativeGateway`.
 
 Clients and node have separate limits per turn, so that neither keeps the other waiting.
 """

@@ -1,4 +1,4 @@
-"""Responsible for connecting the raft core to its peers, its wal, its apply and the gateways of its node.
+"""Connects the raft core to its peers, its wal, its apply and the gateways of its node.
 
 Must never touch a disk or LMDB, decode a payload or wait: heartbeats leave from this loop.
 

@@ -1,4 +1,4 @@
-"""Responsible for turning a freshly forked process into one actor, running it, and its exit code."""
+"""Turns a freshly forked process into one actor, runs it, and returns its exit code."""
 
 from __future__ import annotations
 

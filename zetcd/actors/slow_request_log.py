@@ -1,4 +1,4 @@
-"""Responsible for the lines of the log about requests that took long: etcd's messages and fields."""
+"""The lines of the log about requests that took long: etcd's messages and fields."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for a member's bulk work that must hold up nobody: checkpoints, snapshots, comparisons.
+"""A member's bulk work that must hold up nobody: checkpoints, snapshots, comparisons.
 
 Beside these it compacts history as ``auto-compaction-retention`` says.
 Reads the store in transactions beside apply, which alone writes it. Whatever it does is done in

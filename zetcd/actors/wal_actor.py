@@ -1,4 +1,4 @@
-"""Responsible for connecting the log on disk to raft: group commit, then the attached responses.
+"""Connects the log on disk to raft: group commit, then the attached responses.
 
 The only actor that waits for fdatasync. What raft has sent until then becomes one batch: one
 pwrite, one fdatasync. Then the responses leave: those for other members straight from here, which

@@ -1,4 +1,4 @@
-"""Responsible for how users and roles lie in the table AUTH; gateways read them from there, too.
+"""How users and roles lie in the table AUTH; gateways read them from there, too.
 
 s          → encoded `AuthState`; missing = the default one
 u + name   → encoded `User`

@@ -1,4 +1,4 @@
-"""Responsible for what the leader's lessor has to propose: revocations and checkpoints."""
+"""What the leader's lessor has to propose: revocations and checkpoints."""
 
 from __future__ import annotations
 

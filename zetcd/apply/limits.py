@@ -1,4 +1,4 @@
-"""Responsible for what the log may not exceed: keys and bytes of prefixes and users, and leases of users.
+"""What the log may not exceed: keys and bytes of prefixes and users, and leases of users.
 
 How much there is comes from the log alone, so every member refuses the same requests. It is stored in the transaction
 that changes it. How many requests somebody makes, and how many watches he has, is the gateways' matter.

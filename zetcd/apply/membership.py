@@ -1,4 +1,4 @@
-"""Responsible for what a membership change does to the member table; pure.
+"""What a membership change does to the member table; pure.
 
 Raft's own rule (`zetcd.raft.membership.next_conf_state`) decides who votes afterwards. It knows ids only.
 The table follows it, whatever was proposed: what that rule does not take changes nothing here either.

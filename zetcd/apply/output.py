@@ -1,4 +1,4 @@
-"""Responsible for what one call of the applier hands to its actor."""
+"""What one call of the applier hands to its actor."""
 
 from __future__ import annotations
 

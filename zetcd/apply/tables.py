@@ -1,4 +1,4 @@
-"""Responsible for what is stored beside keys: leases, members, membership, identity."""
+"""What is stored beside keys: leases, members, membership, identity."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what each kind of request demands of a user; `zetcd.auth.rules` says which check is whose.
+"""What each kind of request demands of a user; `zetcd.auth.rules` says which check is whose.
 
 A check raises `PermissionDenied`, or returns. Admins pass without one.
 """

@@ -1,4 +1,4 @@
-"""Responsible for one number over all users, roles and limits: equal on all members that hold the same."""
+"""One number over all users, roles and limits: equal on all members that hold the same."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what one user may do, all his roles together."""
+"""What one user may do, all his roles together."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what sets and removes limits of users and prefixes, and for what is wrong with one.
+"""What sets and removes limits of users and prefixes, and what is wrong with one.
 
 Users and prefixes have the same limits, except that a prefix has no leases, connections or budget.
 Keys have no owner. The keys of a user are those that the user's roles may write.

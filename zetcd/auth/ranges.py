@@ -1,4 +1,4 @@
-"""Responsible for the union of ranges that a user was granted: which requests it covers."""
+"""The union of ranges that a user was granted: which requests it covers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for judging requests: who asks, and may he?"""
+"""Authorizes requests: who is the caller, and is the request permitted?"""
 
 from __future__ import annotations
 

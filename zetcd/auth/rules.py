@@ -1,4 +1,4 @@
-"""Responsible for the table that says what each kind of request demands; one that is missing is refused to everybody.
+"""The table that says what each kind of request demands; one that is missing is refused to everybody.
 
 Requests of the node itself (`ProposalBatch.is_internal`) are not judged, so those that no client makes are missing.
 """

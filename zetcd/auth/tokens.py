@@ -1,4 +1,4 @@
-"""Responsible for simple tokens, by which every member knows who has logged in at another one.
+"""Simple tokens, by which every member knows who has logged in at another one.
 
 A token says what it proves, and nothing is stored of it:
 

@@ -1,4 +1,4 @@
-"""Responsible for what changes users and roles: etcd's checks in their order, and what is stored then.
+"""What changes users and roles: etcd's checks in their order, and what is stored then.
 
 A check that fails leaves everything as it was.
 """

@@ -1,4 +1,4 @@
-"""Responsible for reading a bbolt file that may be damaged: whatever it says is checked before it is used."""
+"""Reads a bbolt file that may be damaged: whatever it says is checked before it is used."""
 
 from __future__ import annotations
 

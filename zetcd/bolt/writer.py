@@ -1,4 +1,4 @@
-"""Responsible for writing a bbolt file in one go, from sorted keys, with memory for one page a level."""
+"""Writes a bbolt file in one go, from sorted keys, with memory for one page a level."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what every call of a client stands on: one session, and requests with their answers.
+"""What every call of a client stands on: one session, and requests with their answers.
 
 How a client waits is said by `AsyncClient`.
 """

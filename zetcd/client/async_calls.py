@@ -1,4 +1,4 @@
-"""Responsible for the calls of a client: keys, leases, the cluster, watches."""
+"""The calls of a client: keys, leases, the cluster, watches."""
 
 # ruff: noqa: ASYNC109 - a timeout travels with the request, so that the server gives up too
 

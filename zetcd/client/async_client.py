@@ -1,4 +1,4 @@
-"""Responsible for the asyncio client: one task's wait never holds up another's.
+"""The asyncio client: one task's wait never holds up another's.
 
 ZeroMQ tells of input through one edge-triggered file descriptor: it becomes readable once per change,
 and any send or receive may consume that change. So after every send this client also looks for input,

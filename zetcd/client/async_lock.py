@@ -1,4 +1,4 @@
-"""Responsible for lock and election of the asyncio client, and the lease they stand on.
+"""Lock and election of the asyncio client, and the lease they stand on.
 
 As `zetcd.client.lock`, with a task instead of a thread. Waiting is ended by canceling the task that
 waits, for example with ``asyncio.timeout``.

@@ -1,4 +1,4 @@
-"""Responsible for the calls about users, roles and authentication."""
+"""The calls about users, roles and authentication."""
 
 # ruff: noqa: ASYNC109 - a timeout travels with the request, so that the server gives up too
 

@@ -1,4 +1,4 @@
-"""Responsible for watches as a client's user sees them, and for recipes, which consist of them and of calls."""
+"""Watches as a client's user sees them, and recipes, which consist of them and of calls."""
 
 # ruff: noqa: ASYNC109 - a timeout travels with the request, so that the server gives up too
 

@@ -1,4 +1,4 @@
-"""Responsible for one request of a client, from the moment it is made until it has its answer."""
+"""One request of a client, from the moment it is made until it has its answer."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the calls of a client: keys, leases, the cluster, watches."""
+"""The calls of a client: keys, leases, the cluster, watches."""
 
 # Made from async_calls.py by tools/synchronous.py: change that file.
 

@@ -1,4 +1,4 @@
-"""Responsible for the synchronous client: waits for one thing at a time, serves its session meanwhile.
+"""The synchronous client: waits for one thing at a time, serves its session meanwhile.
 
 Invariants
     - One thread per client. Nothing happens between calls: a client that did nothing for longer than

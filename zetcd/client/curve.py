@@ -1,4 +1,4 @@
-"""Responsible for connections to native ports that are encrypted: which keys are shown, and what a refusal means.
+"""Connections to native ports that are encrypted: which keys are shown, and what a refusal means.
 
 A member has one key, and a client may know several: those of all members, and during a change of keys the old
 and the new ones. So at each endpoint the keys are tried in turn, beginning with the one that worked last.

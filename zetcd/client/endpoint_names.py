@@ -1,4 +1,4 @@
-"""Responsible for the addresses of endpoints that have names; each attempt to connect gets one of them.
+"""The addresses of endpoints that have names; each attempt to connect gets one of them.
 
 ZeroMQ would look names up in the thread of every connection, and take the first address only. Here a new attempt
 looks the name up again. What is known serves meanwhile, unless it has just failed.

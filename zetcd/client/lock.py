@@ -1,4 +1,4 @@
-"""Responsible for lock and election of the synchronous client, and the lease they stand on.
+"""Lock and election of the synchronous client, and the lease they stand on.
 
 A `LeaseSession` renews its lease from a thread with a client of its own, because a synchronous client
 does nothing between two calls. The holder of a lock must watch `LeaseSession.lost`, and pass the

@@ -1,4 +1,4 @@
-"""Responsible for who a session speaks for: user, password and token, and which refusals a new log-in mends."""
+"""Who a session speaks for: user, password and token, and which refusals a new log-in mends."""
 
 from __future__ import annotations
 

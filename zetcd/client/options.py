@@ -1,4 +1,4 @@
-"""Responsible for what a client is told once: endpoints, patience, and the limits it keeps by itself."""
+"""What a client is told once: endpoints, patience, and the limits it keeps by itself."""
 
 from __future__ import annotations
 

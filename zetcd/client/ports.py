@@ -1,4 +1,4 @@
-"""Responsible for telling what listens on a port where the client found something else than it wanted.
+"""Tells what listens on a port where the client found something else than it wanted.
 
 A member has three ports, and each is easily taken for another: etcd API, native protocol, other members.
 """

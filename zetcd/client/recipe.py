@@ -1,4 +1,4 @@
-"""Responsible for what a recipe (lock, election) does, step by step, without saying how to wait.
+"""What a recipe (lock, election) does, step by step, without saying how to wait.
 
 A recipe is a generator: it yields a step, is sent the step's result (or thrown its error), and returns
 its outcome. `Client` and `AsyncClient` each drive the same generators, so there is one of each recipe.

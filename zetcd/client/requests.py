@@ -1,4 +1,4 @@
-"""Responsible for building the requests of the API, for both clients and for transactions."""
+"""Builds the requests of the API, for both clients and transactions."""
 
 from __future__ import annotations
 

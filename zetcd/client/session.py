@@ -1,4 +1,4 @@
-"""Responsible for the client's side of the native protocol: bytes and time in, frames and results out.
+"""The client's side of the native protocol: bytes and time in, frames and results out.
 
 The core shared by `Client` and `AsyncClient`; it never waits, reads no clock and knows no socket.
 An adapter calls `submit`, `watch` and the like, feeds `receive`, `lost` and `handle_timer`, and does

@@ -1,4 +1,4 @@
-"""Responsible for putting the parts of a snapshot together, whatever client asks for them."""
+"""Puts the parts of a snapshot together, whatever client asks for them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the one socket of a client: a DEALER to one endpoint, and the news of its end.
+"""The one socket of a client: a DEALER to one endpoint, and the news of its end.
 
 Invariants
     - ZeroMQ never reconnects by itself: a new connection is a new session, which only the core begins.

@@ -1,4 +1,4 @@
-"""Responsible for writing transactions readably: conditions by comparison, then two lists of operations.
+"""Writes transactions readably: conditions by comparison, then two lists of operations.
 
 >>> from zetcd.client.requests import get, put
 >>> txn = Conditions((value(b"k") == b"v", version(b"k") > 0)).then(put(b"k", b"w"))

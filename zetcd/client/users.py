@@ -1,4 +1,4 @@
-"""Responsible for the calls about users, roles and authentication."""
+"""The calls about users, roles and authentication."""
 
 # Made from async_users.py by tools/synchronous.py: change that file.
 

@@ -1,4 +1,4 @@
-"""Responsible for watches as a client's user sees them, and for recipes, which consist of them and of calls."""
+"""Watches as a client's user sees them, and recipes, which consist of them and of calls."""
 
 # Made from async_watch.py by tools/synchronous.py: change that file.
 

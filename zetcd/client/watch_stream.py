@@ -1,4 +1,4 @@
-"""Responsible for one watch of a client across connections: position, order, credit, what is unread.
+"""One watch of a client across connections: position, order, credit, what is unread.
 
 Each watch has a stream of its own, so that a consumer that stops costs itself only.
 

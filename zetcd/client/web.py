@@ -1,4 +1,4 @@
-"""Responsible for endpoints of the etcd API: their addresses, and what TLS is told of them."""
+"""Endpoints of the etcd API: their addresses, and what TLS is told of them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for ``zetcd check`` on the command line: progress, the table, JSON, the exit code."""
+"""``zetcd check`` on the command line: progress, the table, JSON, the exit code."""
 
 from __future__ import annotations
 

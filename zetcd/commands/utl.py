@@ -1,4 +1,4 @@
-"""Responsible for the program ``zetcdutl``: `zetcd.utl`, and ``restore``, which needs the archive."""
+"""The program ``zetcdutl``: `zetcd.utl`, and ``restore``, which needs the archive."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for ``zetcd wal dump``: shows and verifies a log without changing it.
+"""``zetcd wal dump``: shows and verifies a log without changing it.
 
 Works on a stopped member's log, on a copy, and on the log of a running member (whose last batch may
 look torn while it is being written). Never prints what clients stored, only sizes and counts.

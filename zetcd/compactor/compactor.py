@@ -1,4 +1,4 @@
-"""Responsible for what both modes of automatic compaction have in common: their face, and what they see."""
+"""What both modes of automatic compaction have in common: their face, and what they see."""
 
 from __future__ import annotations
 

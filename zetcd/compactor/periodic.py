@@ -1,4 +1,4 @@
-"""Responsible for ``auto-compaction-mode = "periodic"``: the history of a period is kept."""
+"""``auto-compaction-mode = "periodic"``: the history of a period is kept."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for ``auto-compaction-mode = "revision"``: a number of revisions is kept."""
+"""``auto-compaction-mode = "revision"``: a number of revisions is kept."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the commands about zetcdctl itself: version, help, options, completion."""
+"""The commands about zetcdctl itself: version, help, options, completion."""
 
 from __future__ import annotations
 

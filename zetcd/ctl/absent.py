@@ -1,4 +1,4 @@
-"""Responsible for the commands that etcdctl has and zetcdctl does not have yet: they say so."""
+"""The commands that etcdctl has and zetcdctl does not have yet: they say so."""
 
 from __future__ import annotations
 

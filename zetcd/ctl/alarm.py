@@ -1,4 +1,4 @@
-"""Responsible for the commands about alarms."""
+"""The commands about alarms."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the commands that turn authentication on and off."""
+"""The commands that turn authentication on and off."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for ``check perf``: whether the cluster keeps up with a load for a minute, as etcdctl asks."""
+"""``check perf``: whether the cluster keeps up with a load for a minute, as etcdctl asks."""
 
 from __future__ import annotations
 

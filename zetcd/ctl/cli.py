@@ -1,4 +1,4 @@
-"""Responsible for what every command needs: the global flags, a client, and a way to print.
+"""What every command needs: the global flags, a client, and a way to print.
 
 As with etcdctl, global flags may stand anywhere on the command line, and each may come from a variable
 ``ETCDCTL_<FLAG>``; the command line wins.

@@ -1,4 +1,4 @@
-"""Responsible for the command that gives free pages of members' stores back to their file systems."""
+"""The command that gives free pages of members' stores back to their file systems."""
 
 from __future__ import annotations
 

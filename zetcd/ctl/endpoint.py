@@ -1,4 +1,4 @@
-"""Responsible for the commands about endpoints: each is asked by itself, one after the other."""
+"""The commands about endpoints: each is asked by itself, one after the other."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for how zetcdctl ends: etcdctl's exit codes, and the error that carries one."""
+"""How zetcdctl ends: etcdctl's exit codes, and the error that carries one."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the format "fields": one name and value per line, bytes quoted as Go does."""
+"""The format "fields": one name and value per line, bytes quoted as Go does."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-r"""Responsible for text as Go's library writes and reads it: strings, numbers, durations, sizes, errors.
+r"""Text as Go's library writes and reads it: strings, numbers, durations, sizes, errors.
 
 >>> quote(b"a\n\xff\x00"), unquote('"a\\n\\xff\\x00"')
 ('"a\\n\\xff\\x00"', b'a\n\xff\x00')

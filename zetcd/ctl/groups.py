@@ -1,4 +1,4 @@
-"""Responsible for finding the command that is meant: by its name, or by an unambiguous beginning of it."""
+"""Finds the command that is meant: by its name, or by an unambiguous beginning of it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the format "json": the encoding that etcdctl's JSON has, name for name.
+"""The format "json": the encoding that etcdctl's JSON has, name for name.
 
 Bytes are base64, numbers are plain JSON numbers, zero values are left out where etcd leaves them out.
 Answers about leases and watches are shaped by etcd's Go client, not by its proto files, and so here.

@@ -1,4 +1,4 @@
-"""Responsible for put, get, del and compaction, alone and as lines of a transaction."""
+"""put, get, del and compaction, alone and as lines of a transaction."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the commands about leases."""
+"""The commands about leases."""
 
 from __future__ import annotations
 

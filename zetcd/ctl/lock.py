@@ -1,4 +1,4 @@
-"""Responsible for the commands lock and elect: both hold something until they are told to stop."""
+"""The commands lock and elect: both hold something until they are told to stop."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the command make-mirror: copies keys into another cluster, then every change of them."""
+"""The command make-mirror: copies keys into another cluster, then every change of them."""
 
 from __future__ import annotations
 

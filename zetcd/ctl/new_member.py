@@ -1,4 +1,4 @@
-"""Responsible for what a new member is to be started with: variables of etcd, and a configuration of zetcd's."""
+"""What a new member is to be started with: variables of etcd, and a configuration of zetcd's."""
 
 from __future__ import annotations
 

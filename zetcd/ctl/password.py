@@ -1,4 +1,4 @@
-"""Responsible for passwords that are typed or come from stdin; none is shown.
+"""Passwords that are typed or come from stdin; none is shown.
 
 Questions go to stderr, so that the output of a command holds its answer alone.
 """

@@ -1,4 +1,4 @@
-"""Responsible for what every output format has in common: what is printed, and the choice of a format."""
+"""What every output format has in common: what is printed, and the choice of a format."""
 
 from __future__ import annotations
 

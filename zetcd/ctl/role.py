@@ -1,4 +1,4 @@
-"""Responsible for the commands about roles and their permissions."""
+"""The commands about roles and their permissions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for keeping passwords and tokens of zetcdctl out of the process list and out of core files.
+"""Keeps passwords and tokens of zetcdctl out of the process list and out of core files.
 
 Programs that zetcdctl starts inherit nothing of this.
 """

@@ -1,4 +1,4 @@
-"""Responsible for the format "simple": what people read, and what scripts cut with head and tail."""
+"""The format "simple": what people read, and what scripts cut with head and tail."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for saving snapshots."""
+"""Saves snapshots."""
 
 from __future__ import annotations
 

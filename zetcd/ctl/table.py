@@ -1,4 +1,4 @@
-"""Responsible for the format "table": boxes of ASCII for members and endpoints, nothing else."""
+"""The format "table": boxes of ASCII for members and endpoints, nothing else."""
 
 from __future__ import annotations
 

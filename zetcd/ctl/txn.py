@@ -1,4 +1,4 @@
-"""Responsible for the command txn: three sections of lines, each ended by an empty one."""
+"""The command txn: three sections of lines, each ended by an empty one."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-r"""Responsible for the lines of an interactive transaction, as etcdctl reads them.
+r"""The lines of an interactive transaction, as etcdctl reads them.
 
 >>> compare = parse_compare('mod("k") > "0"')
 >>> compare.target.name, compare.result.name, compare.key, compare.operand

@@ -1,4 +1,4 @@
-"""Responsible for the commands about users."""
+"""The commands about users."""
 
 from __future__ import annotations
 

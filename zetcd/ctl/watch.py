@@ -1,4 +1,4 @@
-"""Responsible for the command watch: one watch or, interactively, many, printed and handed to a program."""
+"""The command watch: one watch or, interactively, many, printed and handed to a program."""
 
 from __future__ import annotations
 

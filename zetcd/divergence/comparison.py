@@ -1,4 +1,4 @@
-"""Responsible for saying from the members' hashes whether they agree, and who does not."""
+"""Decides from the members' hashes whether they agree, and who does not."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for one comparison of all members: whom to ask, whom to give up, what came of it."""
+"""One comparison of all members: whom to ask, whom to give up, what came of it."""
 
 from __future__ import annotations
 

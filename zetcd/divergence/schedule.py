@@ -1,4 +1,4 @@
-"""Responsible for when rounds begin, and for remembering what came of them."""
+"""When rounds begin, and remembering what came of them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the names of etcd's buckets and keys, and for how revisions are written there."""
+"""The names of etcd's buckets and keys, and how revisions are written there."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for writing our tables as etcd's buckets."""
+"""Writes our tables as etcd's buckets."""
 
 from __future__ import annotations
 

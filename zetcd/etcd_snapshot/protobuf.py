@@ -1,4 +1,4 @@
-"""Responsible for the three protobuf messages in etcd's buckets: KeyValue, Lease, AlarmMember.
+"""The three protobuf messages in etcd's buckets: KeyValue, Lease, AlarmMember.
 
 By hand rather than with protobuf's library: there are three, each of numbers and bytes, and code that
 exports or imports need not load a gateway's modules for them.

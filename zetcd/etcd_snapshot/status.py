@@ -1,4 +1,4 @@
-"""Responsible for what can be said of a snapshot file without restoring it."""
+"""What can be said of a snapshot file without restoring it."""
 
 from __future__ import annotations
 

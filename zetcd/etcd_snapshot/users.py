@@ -1,4 +1,4 @@
-"""Responsible for users and roles as etcd's buckets ``auth``, ``authUsers`` and ``authRoles`` have them.
+"""Users and roles as etcd's buckets ``auth``, ``authUsers`` and ``authRoles`` have them.
 
 Limits have a bucket of our own.
 Neither the key that signs tokens nor `User.since` is there: an import makes every earlier token void.

@@ -1,4 +1,4 @@
-"""Responsible for guessing whether a request that could leave now will soon have company.
+"""Guesses whether a request that could leave now will soon have company.
 
 Clients in closed loops send their next request as soon as they have an answer. Answers come in batches,
 so the next requests trickle in one after the other, and the first of them would leave alone: batches of

@@ -1,4 +1,4 @@
-"""Responsible for turning many mutations into few proposals, and one answer back into many.
+"""Turns many mutations into few proposals, and one answer back into many.
 
 Requests collect until `ProposalQueue.take` is called, once per turn of the actor. While fewer than
 ``batches_inflight_max`` proposals are unanswered, whatever has collected leaves at once, or as soon

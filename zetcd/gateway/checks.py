@@ -1,4 +1,4 @@
-"""Responsible for refusing requests that no state of the store could accept, before they cost much.
+"""Refuses requests that no state of the store could accept, before they cost much.
 
 The rules themselves are `zetcd.mvcc.validation`'s; here they are applied to whole requests,
 together with the limits that only a member's configuration knows.

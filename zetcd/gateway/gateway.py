@@ -1,4 +1,4 @@
-"""Responsible for what a gateway's actor may ask of its core, whatever protocol the clients speak."""
+"""What a gateway's actor may ask of its core, whatever protocol the clients speak."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for when streams that want a leader end: some time after their member has lost it, as in etcd."""
+"""When streams that want a leader end: some time after their member has lost it, as in etcd."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for questions that only the leader's lessor can answer: keep-alive and time-to-live.
+"""Questions that only the leader's lessor can answer: keep-alive and time-to-live.
 
 The questions of one turn travel together. They change nothing that a repetition would spoil, so
 they are asked again until someone answers or the client's patience ends: no leader, a lost message

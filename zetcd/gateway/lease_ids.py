@@ -1,4 +1,4 @@
-"""Responsible for choosing the ids of leases whose client left the choice to the server."""
+"""Chooses the ids of leases whose client left the choice to the server."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what operators ask of one member: its status, another leader, a defragmentation, a snapshot.
+"""What operators ask of one member: its status, another leader, a defragmentation, a snapshot.
 
 Each is a question to another actor of the node. `Service` sends the messages that are returned here and hands
 over the answers.

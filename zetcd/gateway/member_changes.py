@@ -1,4 +1,4 @@
-"""Responsible for membership changes on their way from a client to the leader, and for their answers.
+"""Membership changes on their way from a client to the leader, and their answers.
 
 The leader's raft decides whether a change may be proposed; this member's apply says that it is done. A
 refusal for want of a leader, or because another change is on its way, is no answer: nothing was

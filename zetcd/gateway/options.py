@@ -1,4 +1,4 @@
-"""Responsible for what a gateway is told once, at its start: who it is, and its limits."""
+"""What a gateway is told once, at its start: who it is, and its limits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the table entry of a request that waits for its answer."""
+"""The table entry of a request that waits for its answer."""
 
 from __future__ import annotations
 

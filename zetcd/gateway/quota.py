@@ -1,4 +1,4 @@
-"""Responsible for the quota: refuses what would grow a full store, and says when its alarm is due.
+"""The quota: refuses what would grow a full store, and says when its alarm is due.
 
 Unlike in etcd, used pages are counted and not the size of the file: compaction makes room without a
 defragmentation. The alarm makes every member refuse. It stays until somebody disarms it, as in etcd.

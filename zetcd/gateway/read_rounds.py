@@ -1,4 +1,4 @@
-"""Responsible for making reads linearizable: one ReadIndex for all reads that arrived before it.
+"""Makes reads linearizable: one ReadIndex for all reads that arrived before it.
 
 A round's index is asked for after each of its reads has arrived, so reading once that index is
 applied sees everything acknowledged before the read began (Raft §8). Reads that arrive while a

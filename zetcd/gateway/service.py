@@ -1,4 +1,4 @@
-"""Responsible for what becomes of a request, whatever protocol it came in: the gateway's core.
+"""What becomes of a request, whatever protocol it came in: the gateway's core.
 
 A request is checked, then takes the route that `request_kinds` names:
 

@@ -1,4 +1,4 @@
-"""Responsible for HTTP/2's error codes, and the ways in which a connection or a stream can be at fault."""
+"""HTTP/2's error codes, and the ways in which a connection or a stream can be at fault."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the outline of HTTP/2 frames: types, flags, settings, and how frames are packed.
+"""The outline of HTTP/2 frames: types, flags, settings, and how frames are packed.
 
 Reading is inlined in `receiving`, which sees every frame there is; RFC 9113 §4 and §6.
 """

@@ -1,4 +1,4 @@
-"""Responsible for header blocks: decoding a peer's (RFC 7541), and packing our own without state.
+"""Header blocks: decoding a peer's (RFC 7541), and packing our own without state.
 
 What we send never enters the peer's dynamic table: literals without indexing and entries of the
 static table mean the same whatever the table's size. So header blocks of answers are constants.

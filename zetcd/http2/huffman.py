@@ -1,4 +1,4 @@
-"""Responsible for HPACK's Huffman code (RFC 7541 §5.2 and Appendix B), octet by octet.
+"""HPACK's Huffman code (RFC 7541 §5.2 and Appendix B), octet by octet.
 
 The code is canonical: the lengths of its words say everything. Decoding walks a table with one row
 for each inner node of the code's tree and one column for each octet; a row is made when it is first

@@ -1,4 +1,4 @@
-"""Responsible for gRPC's length-prefixed messages: taken out of DATA, decompressed, limited."""
+"""gRPC's length-prefixed messages: taken out of DATA, decompressed, limited."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the files with keys of the native protocol's encryption: making them, reading them.
+"""The files with keys of the native protocol's encryption: making them, reading them.
 
 A key is a line of text, and whose it is stands behind it; a line that begins with ``#`` is a remark.
 

@@ -1,4 +1,4 @@
-"""Responsible for saying what to do about a file that cannot be opened; client and member say the same."""
+"""Advises what to do about a file that cannot be opened; client and member say the same."""
 
 from __future__ import annotations
 

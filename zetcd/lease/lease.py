@@ -1,4 +1,4 @@
-"""Responsible for what is known of one lease."""
+"""What is known of one lease."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the addresses at which other members are connected to, where their URLs have names.
+"""The addresses at which other members are connected to, where their URLs have names.
 
 ZeroMQ is given addresses only (`zetcd.name_lookup`). This decides which one, and when a name is looked up
 again: every second while it leads to no connection, otherwise now and then. A new answer moves the

@@ -1,4 +1,4 @@
-"""Responsible for finding out who a node is that a running cluster was told of, from what its members say.
+"""Finds out who a node is that a running cluster was told of, from what its members say.
 
 As in etcd, the cluster must have been told of the node first (`member add`). The node is the member that has its
 peer URLs, written as a name or as an address. Its ``initial-cluster`` only says whom to ask, so it may be outdated.

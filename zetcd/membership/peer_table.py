@@ -1,4 +1,4 @@
-"""Responsible for knowing where every other member is reached, and which members were removed.
+"""Tracks where every other member is reached, and which members were removed.
 
 The member table, which apply makes of the log, is the rule. It is not enough for a member that is behind:
 who leads it may be a member that it has not heard of yet, or one that has moved. It could not answer,

@@ -1,4 +1,4 @@
-"""Responsible for when a member proposes its name and client URLs, as etcd does after each start; pure.
+"""When a member proposes its name and client URLs, as etcd does after each start; pure.
 
 A member serves and says that it is ready once this is done: then it knows its place in the cluster, and
 the way to the leader and back has worked.

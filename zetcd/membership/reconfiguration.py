@@ -1,4 +1,4 @@
-"""Responsible for saying whether the leader may propose a change of one member, and why not.
+"""Decides whether the leader may propose a change of one member, and why not.
 
 Errors and their order are etcd's. Two things are meant as there and measured otherwise: a member is
 *connected* if the leader has heard it within an election timeout (etcd: if a stream to it has been open

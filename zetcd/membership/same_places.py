@@ -1,4 +1,4 @@
-"""Responsible for whether peer URLs lead to the same places although they are written differently; pure.
+"""Whether peer URLs lead to the same places although they are written differently; pure.
 
 As in etcd, a host name and its address are the same place. Scheme and port must be equal.
 """

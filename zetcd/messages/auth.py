@@ -1,4 +1,4 @@
-"""Responsible for users, roles and permissions: etcd's Auth requests and responses, and what is stored of them.
+"""users, roles and permissions: etcd's Auth requests and responses, and what is stored of them.
 
 Fields marked *secret* hold passwords, their hashes, tokens or keys: `zetcd.messages.base` hides them.
 """

@@ -1,4 +1,4 @@
-"""Responsible for the shape every message shares; must never know a particular message.
+"""The shape every message shares; must never know a particular message.
 
 A message is a frozen ``msgspec`` struct encoded as a MessagePack array ``[tag, field, field, ...]``.
 Decoding *is* validation: a decoder is built for one union of structs and refuses everything else.

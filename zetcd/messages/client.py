@@ -1,4 +1,4 @@
-"""Responsible for the frames of the native client protocol (`docs/protocol.md`).
+"""The frames of the native client protocol (`docs/protocol.md`).
 
 One ZeroMQ message (after the routing id) is one frame: a fixed 16-byte header and a MessagePack body.
 

@@ -1,4 +1,4 @@
-"""Responsible for the cluster and maintenance API, and what membership stores about a member."""
+"""The cluster and maintenance API, and what membership stores about a member."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for turning messages into bytes and back; holds the only encoder and the tag registry."""
+"""Turns messages into bytes and back; holds the only encoder and the tag registry."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the key-value API: etcd's KV requests and responses as typed arrays.
+"""The key-value API: etcd's KV requests and responses as typed arrays.
 
 Fields are in the order of etcd's proto fields and have its defaults, so that an etcd engineer finds
 each of them in one guess. A tag in 1..63 is a request, 64..127 its response.

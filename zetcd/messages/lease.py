@@ -1,4 +1,4 @@
-"""Responsible for the lease API: etcd's Lease requests and responses as typed arrays."""
+"""The lease API: etcd's Lease requests and responses as typed arrays."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what the actors of one node say to each other, apart from raft's storage messages.
+"""What the actors of one node say to each other, apart from raft's storage messages.
 
 Each of these travels in an envelope (`zetcd.runtime.mailbox`) that carries the sender's role, instance
 and incarnation and the receiver's incarnation, so that nothing meant for, or sent by, a dead

@@ -1,4 +1,4 @@
-"""Responsible for what raft cores say to each other and the log entry they agree on.
+"""What raft cores say to each other and the log entry they agree on.
 
 Every peer message names its ``sender``, its receiver ``to`` and the sender's ``term``. All of them
 may be lost, duplicated or re-ordered; raft tolerates each of these, but for a `ForwardProposal` that

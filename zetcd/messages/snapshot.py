@@ -1,4 +1,4 @@
-"""Responsible for what is said about checkpoints: making them, marking them, and sending them to a peer.
+"""What is said about checkpoints: making them, marking them, and sending them to a peer.
 
 A checkpoint is a file that holds the whole state machine at one applied index. It counts from the
 moment its mark is durable in the log. The same file is what a lagging peer fetches as a snapshot

@@ -1,4 +1,4 @@
-"""Responsible for what raft says to wal and apply, and what they answer.
+"""What raft says to wal and apply, and what they answer.
 
 The shape is etcd-raft's asynchronous storage: raft names what must become durable and attaches the
 answers that may leave only then. Messages to the same target are handled in order and never dropped;

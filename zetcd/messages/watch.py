@@ -1,4 +1,4 @@
-"""Responsible for the watch API: streams of watchers, as etcd's Watch service.
+"""The watch API: streams of watchers, as etcd's Watch service.
 
 A client opens any number of streams (``stream_id``, chosen by the client, unique in its session), each
 with any number of watchers. Everything about one stream is answered in order, numbered from 1 by

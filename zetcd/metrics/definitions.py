@@ -1,4 +1,4 @@
-"""Responsible for the list of metrics: names, types, labels and buckets, etcd's where etcd has them."""
+"""The list of metrics: names, types, labels and buckets, etcd's where etcd has them."""
 
 from __future__ import annotations
 

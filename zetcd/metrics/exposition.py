@@ -1,4 +1,4 @@
-"""Responsible for Prometheus' text format, version 0.0.4, from the figures of all actors."""
+"""Prometheus' text format, version 0.0.4, from the figures of all actors."""
 
 from __future__ import annotations
 

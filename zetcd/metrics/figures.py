@@ -1,4 +1,4 @@
-"""Responsible for turning counts into what is sent; a name that is not defined is a defect."""
+"""Turns counts into what is sent; a name that is not defined is a defect."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for counting observations into buckets."""
+"""Counts observations into buckets."""
 
 from __future__ import annotations
 

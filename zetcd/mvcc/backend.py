@@ -1,4 +1,4 @@
-"""Responsible for what the store asks of whatever keeps its tables; must never know which it is.
+"""What the store asks of whatever keeps its tables; must never know which it is.
 
 Two kinds of table: a plain one maps a key to one value; a multi-value one maps a key to a sorted
 set of values (LMDB's DUPSORT). `zetcd.runtime.lmdb.backend` keeps tables in LMDB, and

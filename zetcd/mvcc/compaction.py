@@ -1,4 +1,4 @@
-"""Responsible for dropping history; not to be confused with log compaction.
+"""Drops history; not to be confused with log compaction.
 
 `schedule_compaction` makes the history before a revision unreadable at once. `compact_step` then
 removes it, a bounded slice at a time, each in a write transaction that may also hold other work.

@@ -1,4 +1,4 @@
-"""Responsible for HashKV: one number over the history up to a revision, equal on all members.
+"""HashKV: one number over the history up to a revision, equal on all members.
 
 The hash is CRC-32C over the table's name and then key and record of every surviving change up to
 the revision, in revision order. "Surviving" is decided by the compact revision alone: a change that

@@ -1,4 +1,4 @@
-"""Responsible for how a user's key of any length becomes a key of the index.
+"""How a user's key of any length becomes a key of the index.
 
 LMDB's keys have at most 511 bytes. A key of up to `PLAIN_BYTES_MAX` bytes is its own index key. A
 longer one is indexed by its first `PLAIN_BYTES_MAX` bytes and the SHA-256 of the whole key; the

@@ -1,4 +1,4 @@
-"""Responsible for sets of key ranges; used to find keys that a transaction writes twice."""
+"""Sets of key ranges; used to find keys that a transaction writes twice."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for counting keys without visiting them: what is known of blocks of neighbouring keys; pure.
+"""Counts keys without visiting them: what is known of blocks of neighbouring keys; pure.
 
 Table COUNT divides the index into blocks of some hundred index keys. Each has a record under its first possible key:
 

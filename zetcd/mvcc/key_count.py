@@ -1,4 +1,4 @@
-"""Responsible for keeping the counts of `zetcd.mvcc.key_blocks` right; pure.
+"""Keeps the counts of `zetcd.mvcc.key_blocks` right; pure.
 
 The one writer of the store has a `KeyCounts`. It is told of each key that is created or deleted, and saves the blocks
 that changed in the transaction of the change. Everything else is done in steps between other work:

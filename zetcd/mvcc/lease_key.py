@@ -1,4 +1,4 @@
-"""Responsible for the bytes of a lease id as the key of a table."""
+"""The bytes of a lease id as the key of a table."""
 
 from __future__ import annotations
 

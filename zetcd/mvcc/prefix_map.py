@@ -1,4 +1,4 @@
-"""Responsible for finding what is said of the prefixes of a key.
+"""Finds what is said of the prefixes of a key.
 
 The cost is one look for each different length of a prefix, however many prefixes there are.
 """

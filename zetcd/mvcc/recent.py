@@ -1,4 +1,4 @@
-"""Responsible for remembering what lists have read, because most lists read what another one has just read; pure.
+"""Remembers what lists have read, because most lists read what another one has just read; pure.
 
 An index entry names one change, for ever. So what it stands for never changes, and the entry is all that must be read
 of a key that is known. One object serves the readers of one store.

@@ -1,4 +1,4 @@
-"""Responsible for the bytes of one change: what the table `rev` keeps for each revision.
+"""The bytes of one change: what the table `rev` keeps for each revision.
 
     0                8         16      24      25            29
     +----------------+---------+-------+-------+-------------+-----+-------+

@@ -1,4 +1,4 @@
-"""Responsible for the bytes that name a change: the key of its record and its entry in the index.
+"""The bytes that name a change: the key of its record and its entry in the index.
 
 A change is named by its main revision (one per transaction) and its sub-revision (counted from 0
 within it). Records are sorted by revision, so that history is read forwards; index entries are

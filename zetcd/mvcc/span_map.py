@@ -1,4 +1,4 @@
-"""Responsible for finding the items whose parts of the index hold a key.
+"""Finds the items whose parts of the index hold a key.
 
 The cost is one binary search, however many items there are.
 """

@@ -1,4 +1,4 @@
-"""Responsible for the one record that says how far the store is; written with every transaction.
+"""The one record that says how far the store is; written with every transaction.
 
 It sits in table META under `STATE_KEY`, so that the consistent index and the changes it stands for
 are one transaction, and so that the current revision does not depend on which keys survive.

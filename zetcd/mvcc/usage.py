@@ -1,4 +1,4 @@
-"""Responsible for how many keys and bytes count for each limit, and for refusing what would be too much.
+"""How many keys and bytes count for each limit, and refusing what would be too much.
 
 A limit counts all keys in its spans, no matter who wrote them. The limit of a prefix refuses the writes of everybody.
 The limit of a user refuses only the writes of that user.

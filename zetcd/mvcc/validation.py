@@ -1,4 +1,4 @@
-"""Responsible for what is wrong with a request whatever the state of the store.
+"""What is wrong with a request whatever the state of the store.
 
 Gateways call these before they propose, and the applier again before it executes: both must come to
 the same result on every member. Errors and their texts are etcd's; see etcd's v3rpc key checks.

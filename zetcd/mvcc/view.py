@@ -1,4 +1,4 @@
-"""Responsible for finding keys: which are live in a range at a revision, and what they hold.
+"""Finds keys: which are live in a range at a revision, and what they hold.
 
 The one place that knows how the index is read. It reads the index only; records are fetched by
 the caller that needs values, after filters and limits have thrown out what is not asked for.

@@ -1,4 +1,4 @@
-"""Responsible for files that root writes in a member's directories: they must stay the member's."""
+"""Files that root writes in a member's directories: they must stay the member's."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for everything that a stopped member has, wherever it is: in its store, its log, its checkpoints.
+"""Everything that a stopped member has, wherever it is: in its store, its log, its checkpoints.
 
     store                   log               checkpoints                 what is read
     believed                ends with it      -                           the store

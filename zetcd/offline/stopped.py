@@ -1,4 +1,4 @@
-"""Responsible for the store of a member that does not run: writing it out, making its file small."""
+"""The store of a member that does not run: writing it out, making its file small."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for handing committed entries to apply, in order and once, and for its reports."""
+"""Hands committed entries to apply, in order and once, and takes its reports."""
 
 from __future__ import annotations
 

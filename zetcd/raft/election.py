@@ -1,4 +1,4 @@
-"""Responsible for how leaders come and go: campaigns, votes, check-quorum, leadership transfer."""
+"""How leaders come and go: campaigns, votes, check-quorum, leadership transfer."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for judging whether this member could do a leader's work, apart from what consensus asks.
+"""Decides whether this member could do a leader's work, apart from what consensus asks.
 
 Consensus needs only a quorum of disks: a leader whose own disk, or own state machine, has stopped
 still commits through the others. But its clients get no answers, its memory fills with what the disk

@@ -1,4 +1,4 @@
-"""Responsible for what a follower does at its leader's word: append, commit, install a snapshot."""
+"""What a follower does at its leader's word: append, commit, install a snapshot."""
 
 from __future__ import annotations
 

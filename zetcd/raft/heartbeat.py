@@ -1,4 +1,4 @@
-"""Responsible for the leader's heartbeats, which keep it in office and wait for no disk."""
+"""The leader's heartbeats, which keep it in office and wait for no disk."""
 
 from __future__ import annotations
 

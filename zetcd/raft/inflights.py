@@ -1,4 +1,4 @@
-"""Responsible for the window of `Append` messages that one peer has not answered yet."""
+"""The window of `Append` messages that one peer has not answered yet."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for keeping a new log mute until it cannot contradict what an older log of its member promised.
+"""Keeps a member with a new log from voting until it cannot contradict what an older log of its member promised.
 
 A member that has lost its disk comes back under its old id with an empty log. It has forgotten its votes and
 the entries that it acknowledged. Were it to vote, it could elect a leader without them. So every new log has a

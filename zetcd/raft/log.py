@@ -1,4 +1,4 @@
-"""Responsible for the replicated log as one member sees it: terms, cursors, newest entries.
+"""The replicated log as one member sees it: terms, cursors, newest entries.
 
 Positions, in ascending order where all of them are apart::
 

@@ -1,4 +1,4 @@
-"""Responsible for how much of its log a leader keeps for peers that it has sent a snapshot.
+"""How much of its log a leader keeps for peers that it has sent a snapshot.
 
 A snapshot helps only together with the entries behind it. Were they released while it is on its way, because
 a newer checkpoint has come, its receiver would need that one as well, and under load the next, for ever::

@@ -1,4 +1,4 @@
-"""Responsible for the newest entries of the log, the only ones in memory."""
+"""The newest entries of the log, the only ones in memory."""
 
 from __future__ import annotations
 

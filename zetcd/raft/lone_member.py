@@ -1,4 +1,4 @@
-"""Responsible for the entries that leave one member alone in its cluster, after the others are lost for good.
+"""The entries that leave one member alone in its cluster, after the others are lost for good.
 
 No quorum agrees to them. They are written as if this member had been elected in a new term and had committed
 everything in its log: what was acknowledged may be at the end of it, and nobody else can say so any more.

@@ -1,4 +1,4 @@
-"""Responsible for who is a member: changes of one member at a time, through the log (thesis §4).
+"""Who is a member: changes of one member at a time, through the log (thesis §4).
 
 A change takes effect on a member when its entry is *committed and handed to apply*, in log order,
 rather than when it is appended as in the thesis. What keeps this safe:

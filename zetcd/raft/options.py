@@ -1,4 +1,4 @@
-"""Responsible for what a raft core is started with: fixed options, and what its disk remembers."""
+"""What a raft core is started with: fixed options, and what its disk remembers."""
 
 from __future__ import annotations
 

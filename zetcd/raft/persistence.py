@@ -1,4 +1,4 @@
-"""Responsible for what must be durable before what: hard state, entries, answers that wait.
+"""What must be durable before what: hard state, entries, answers that wait.
 
 The rules, from which everything here follows:
 

@@ -1,4 +1,4 @@
-"""Responsible for what the leader knows of one other member, and how it may send to it."""
+"""What the leader knows of one other member, and how it may send to it."""
 
 from __future__ import annotations
 

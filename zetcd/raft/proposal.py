@@ -1,4 +1,4 @@
-"""Responsible for how proposals enter the log: checked, refused, appended, or forwarded."""
+"""How proposals enter the log: checked, refused, appended, or forwarded."""
 
 from __future__ import annotations
 

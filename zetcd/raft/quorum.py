@@ -1,4 +1,4 @@
-"""Responsible for the arithmetic of majorities; knows ids and numbers, nothing of messages."""
+"""The arithmetic of majorities; knows ids and numbers, nothing of messages."""
 
 from __future__ import annotations
 

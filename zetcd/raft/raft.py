@@ -1,4 +1,4 @@
-"""Responsible for the state of one member, its changes of role, its clock, and who handles what.
+"""The state of one member, its changes of role, its clock, and who handles what.
 
 The rules themselves are free functions over `Raft`, one module for each family of messages. None of
 them sends or stores anything: they append to the outboxes of `Raft`, which `RawNode.ready` empties.

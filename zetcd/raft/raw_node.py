@@ -1,4 +1,4 @@
-"""Responsible for the face of the core: the verbs an actor calls, and `Ready` as the only output.
+"""The face of the core: the verbs an actor calls, and `Ready` as the only output.
 
 Nothing here waits, and nothing takes effect outside the core before `ready` is called. One caller,
 one thread: feed any number of inputs, then call `ready` once and carry out what it says.

@@ -1,4 +1,4 @@
-"""Responsible for linearizable reads without the log: ReadIndex (Raft §8, thesis §6.4).
+"""Linearizable reads without the log: ReadIndex (Raft §8, thesis §6.4).
 
 A read is linearizable if it sees everything that was committed when it was asked for. The leader
 notes its commit index, makes sure with one round of heartbeats that no other leader had taken over

@@ -1,4 +1,4 @@
-"""Responsible for the shape of a core's output: everything to persist, send, apply and report.
+"""The shape of a core's output: everything to persist, send, apply and report.
 
 The effects of one `Ready` may be carried out in any order and concurrently, except that
 ``snapshot`` is loaded before ``apply`` is applied, that the wal and apply each see their messages

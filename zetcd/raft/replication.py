@@ -1,4 +1,4 @@
-"""Responsible for the leader's side of replication: entries, commit index and snapshots.
+"""The leader's side of replication: entries, commit index and snapshots.
 
 Inputs only change the state of a peer's `Progress`; the messages are made once a turn by
 `send_appends`, so that everything that arrived in the turn travels together.

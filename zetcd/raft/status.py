@@ -1,4 +1,4 @@
-"""Responsible for the read-only picture of a core, for status calls, metrics and tests."""
+"""The read-only picture of a core, for status calls, metrics and tests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the term of every log index, in memory proportional to the number of terms."""
+"""The term of every log index, in memory proportional to the number of terms."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the sockets that the etcd API listens on; bound before anything else is done."""
+"""The sockets that the etcd API listens on; bound before anything else is done."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for telling the time; the only place that asks the operating system for it.
+"""The clock of the actors.
 
 Monotonic time decides, wall time is for display only: a clock that is stepped must not expire a
 lease or start an election.

@@ -1,4 +1,4 @@
-"""Responsible for finding out whether a node can listen where it wants, before it starts."""
+"""Finds out whether a node can listen where it wants, before it starts."""
 
 from __future__ import annotations
 

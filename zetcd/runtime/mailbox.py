@@ -1,4 +1,4 @@
-"""Responsible for carrying messages between the actors of one node: in order, bounded, never to the dead.
+"""Carries messages between the actors of one node: in order, bounded, never to the dead.
 
 Every actor owns one inbox. A message travels in an envelope of 12 bytes that names the sender (role,
 instance, incarnation) and the incarnation of the receiver it is meant for:

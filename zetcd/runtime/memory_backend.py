@@ -1,4 +1,4 @@
-"""Responsible for keeping the store's tables in sorted lists; implements `zetcd.mvcc.backend`.
+"""Keeps the store's tables in sorted lists; implements `zetcd.mvcc.backend`.
 
 For tests and for the simulator: pure Python, nothing on disk, the same results as LMDB. A
 transaction that fails is undone. One thread: a read transaction must not overlap the write

@@ -1,4 +1,4 @@
-"""Responsible for the bytes around the tables in a checkpoint file; must never open a file.
+"""The bytes around the tables in a checkpoint file; must never open a file.
 
     LMDB data file | description (MessagePack) | trailer (64 bytes)
 

@@ -1,4 +1,4 @@
-"""Responsible for deciding when the next checkpoint is due; never makes one.
+"""Decides when the next checkpoint is due; never makes one.
 
 A checkpoint costs a whole copy of the store, whatever little has changed since the last one. So it is
 due only after as much log as pays for it: at least half of the bytes that the copy will have. With L

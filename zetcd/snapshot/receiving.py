@@ -1,4 +1,4 @@
-"""Responsible for fetching one checkpoint from a peer, chunk by chunk; decides, and never touches a file or socket.
+"""Fetches one checkpoint from a peer, chunk by chunk; decides, and never touches a file or socket.
 
 The receiver asks, the sender answers: so the receiver sets the pace, an answer that is lost is asked for
 again, and a transfer that was interrupted goes on where it stopped. A few requests are always under way.

@@ -1,4 +1,4 @@
-"""Responsible for deciding which chunk of a checkpoint is sent to whom, and when; never touches a file or socket.
+"""Decides which chunk of a checkpoint is sent to whom, and when; never touches a file or socket.
 
 A checkpoint is bulk: it must hold up neither the log, which shares the disk, nor heartbeats, which share
 the network. So requests wait here until a *token bucket* lets them go: it fills with the configured bytes

@@ -1,4 +1,4 @@
-"""Responsible for answering questions about a node on its control socket; never waits."""
+"""Answers questions about a node on its control socket; never waits."""
 
 from __future__ import annotations
 

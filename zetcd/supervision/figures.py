@@ -1,4 +1,4 @@
-"""Responsible for what the supervisor adds to /metrics: figures of processes, and the limits of the node."""
+"""What the supervisor adds to /metrics: figures of processes, and the limits of the node."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for finding out who this node is, before anything of it starts.
+"""Finds out who this node is, before anything of it starts.
 
     initial-cluster-state   the log on disk     who this node is
     any                     there is one        what the log says: configuration may have changed since

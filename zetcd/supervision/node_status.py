@@ -1,4 +1,4 @@
-"""Responsible for the shape of a node's status: what a supervisor answers on its control socket.
+"""The shape of a node's status: what a supervisor answers on its control socket.
 
 JSON both ways over a REQ/REP pair on ``ipc://<runtime-dir>/control``: ``{"command": "status"}`` is
 answered by a `NodeStatus`, anything else by ``{"error": "..."}``. Fields are only ever added.

@@ -1,4 +1,4 @@
-"""Responsible for the order in which the actors of a node stop, and for when waiting ends; pure.
+"""The order in which the actors of a node stop, and when waiting ends; pure.
 
     stage 1  gateways       answer what they accepted, and accept nothing new
     stage 2  raft           hands leadership over, so that nobody waits for an election

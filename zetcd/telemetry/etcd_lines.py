@@ -1,4 +1,4 @@
-"""Responsible for the lines of the log that tools wait for in etcd's; pure.
+"""The lines of the log that tools wait for in etcd's; pure.
 
 They are written beside zetcd's own where the configuration says ``logger = "zap"``.
 """

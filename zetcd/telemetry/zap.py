@@ -1,4 +1,4 @@
-"""Responsible for lines of the log in the shape that etcd's have (its logger is called zap); pure.
+"""Lines of the log in the shape that etcd's have (its logger is called zap); pure.
 
     {"level":"info","ts":"2026-01-02T03:04:05.123456Z","caller":"zetcd/supervisor.py:301","msg":"…", …}
     2026-01-02T03:04:05.123456Z	info	zetcd/supervisor.py:301	…	{…}

@@ -1,4 +1,4 @@
-"""Responsible for command lines as people type them for etcdutl: click is stricter about order and notation. Pure.
+"""Command lines as people type them for etcdutl: click is stricter about order and notation. Pure.
 
 Flags may stand before the command, a command may be shortened as long as it is unambiguous, ``help COMMAND``
 is ``COMMAND --help``, and a flag that is true or false may say so after an equals sign.

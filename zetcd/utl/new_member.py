@@ -1,4 +1,4 @@
-"""Responsible for the options that describe a member of a new cluster, and for saying how to start it."""
+"""The options that describe a member of a new cluster, and saying how to start it."""
 
 from __future__ import annotations
 

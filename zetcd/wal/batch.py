@@ -1,4 +1,4 @@
-"""Responsible for framing batches and for the scan from one batch to the next.
+"""Frames batches and scans from one batch to the next.
 
 A batch is what one pwrite writes and one fdatasync makes durable, and it counts as a whole or not
 at all. Invariants of the bytes:

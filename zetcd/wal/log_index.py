@@ -1,4 +1,4 @@
-"""Responsible for what the log means after replay, and for where on disk an entry is.
+"""What the log means after replay, and where on disk an entry is.
 
 Must never hold entries: memory grows with the number of terms and with one position per 64 KiB of
 log.

@@ -1,4 +1,4 @@
-"""Responsible for the cut rule: is a bad batch a torn write, or is the log corrupt?
+"""The cut rule: is a bad batch a torn write, or is the log corrupt?
 
 Only the last batch may wait for its fdatasync, and what a lost sector leaves behind is zeros,
 because segments start out as zeros and every cut restores them. Hence a torn write has both marks:

@@ -1,4 +1,4 @@
-"""Responsible for finding the ranges that contain a key without looking at all ranges.
+"""Finds the ranges that contain a key without looking at all ranges.
 
 `IntervalList` holds ranges sorted by start, cut into blocks; each block knows its largest end. A
 query visits the blocks that start at or before the key and skips each whose ends are all at or

@@ -1,4 +1,4 @@
-"""Responsible for progress notifications: periodic ones per watcher, and those a client asks for.
+"""Progress notifications: periodic ones per watcher, and those a client asks for.
 
 Both leave through the same ordered queue as events and only after everything up to their revision,
 so no event with a revision at or below them follows (etcd issues 15220 and 20221).

@@ -1,4 +1,4 @@
-"""Responsible for what clients say on watch streams: create, cancel, credit, progress, close.
+"""What clients say on watch streams: create, cancel, credit, progress, close.
 
 Texts and edge cases are etcd's; every refusal is an answer on the stream, never an error of the
 session.

@@ -1,4 +1,4 @@
-"""Responsible for the state of one watcher, and for what a watch request means as a range of keys.
+"""The state of one watcher, and what a watch request means as a range of keys.
 
 Must never know who receives its events or how they are encoded.
 """

@@ -1,4 +1,4 @@
-"""Responsible for a set of watchers and for finding those that want a key.
+"""A set of watchers and finding those that want a key.
 
 Watchers of the same range share a `Span`, so that a batch is matched and encoded once per range and
 not once per watcher. Spans are found by

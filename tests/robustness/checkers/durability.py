@@ -1,4 +1,4 @@
-"""Responsible for acknowledged writes: none is lost, none is done twice, nothing is invented."""
+"""Acknowledged writes: none is lost, none is done twice, nothing is invented."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what a fault must not leave behind: processes, descriptors, memory, secrets, defects."""
+"""What a fault must not leave behind: processes, descriptors, memory, secrets, defects."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for leases: none ends before its last confirmed time, and none stays for ever."""
+"""leases: none ends before its last confirmed time, and none stays for ever."""
 
 from __future__ import annotations
 

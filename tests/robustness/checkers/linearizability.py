@@ -1,4 +1,4 @@
-"""Responsible for strict serializability: operations took effect one by one, each within its interval.
+"""Strict serializability: operations took effect one by one, each within its interval.
 
 etcd's revisions give the order away, so it is checked and not searched: the store's history says what
 each revision did, and every answer must be right at its revision. An operation without an answer is

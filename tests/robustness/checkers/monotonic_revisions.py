@@ -1,4 +1,4 @@
-"""Responsible for revisions: for one client at one member they never decrease."""
+"""revisions: for one client at one member they never decrease."""
 
 from __future__ import annotations
 

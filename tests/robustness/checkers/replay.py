@@ -1,4 +1,4 @@
-"""Responsible for a stopped member's disk: its log, executed anew, gives exactly its store."""
+"""A stopped member's disk: its log, executed anew, gives exactly its store."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for members being equal: their hashes of the history up to one revision."""
+"""Members being equal: their hashes of the history up to one revision."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what watches promise, against the history of the store.
+"""What watches promise, against the history of the store.
 
 Ordered, unique, atomic per revision, gap-free from the first to the last revision seen, across
 reconnects and servers; and a response that says "complete up to here" is never ahead of its events.

@@ -1,4 +1,4 @@
-"""Responsible for row 9: clocks that jump, with libfaketime."""
+"""Row 9: clocks that jump, with libfaketime."""
 
 from __future__ import annotations
 

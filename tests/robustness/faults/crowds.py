@@ -1,4 +1,4 @@
-"""Responsible for rows 18 and 19: thousands of leases that end at once, and floods of watches."""
+"""Rows 18 and 19: thousands of leases that end at once, and floods of watches."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for rows 10 to 12: disks that are full, that fail, and that are slow."""
+"""Rows 10 to 12: disks that are full, that fail, and that are slow."""
 
 from __future__ import annotations
 

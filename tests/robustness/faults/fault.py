@@ -1,4 +1,4 @@
-"""Responsible for what every fault has in common, and for what a fault may use in its round."""
+"""What every fault has in common, and what a fault may use in its round."""
 
 from __future__ import annotations
 

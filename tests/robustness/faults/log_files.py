@@ -1,4 +1,4 @@
-"""Responsible for rows 14 to 16: what a crash or a bad disk does to the log files of a stopped member.
+"""Rows 14 to 16: what a crash or a bad disk does to the log files of a stopped member.
 
 The cluster is loaded and stopped; then the real log of one member is damaged in a copy, again and again,
 and recovered each time. What recovery returns is compared with what was there before.

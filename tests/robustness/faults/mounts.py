@@ -1,4 +1,4 @@
-"""Responsible for file systems of our own: a small tmpfs, and an ext4 that can lose its power."""
+"""File systems of our own: a small tmpfs, and an ext4 that can lose its power."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for rows 6 and 8: cut, one-way, bridged and flapping networks; slow and lossy ones."""
+"""Rows 6 and 8: cut, one-way, bridged and flapping networks; slow and lossy ones."""
 
 from __future__ import annotations
 

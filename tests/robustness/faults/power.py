@@ -1,4 +1,4 @@
-"""Responsible for row 13: the power of one machine, or of all, goes and comes back."""
+"""Row 13: the power of one machine, or of all, goes and comes back."""
 
 from __future__ import annotations
 

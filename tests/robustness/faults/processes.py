@@ -1,4 +1,4 @@
-"""Responsible for rows 1 to 4: processes that die, and processes that stand still."""
+"""Rows 1 to 4: processes that die, and processes that stand still."""
 
 from __future__ import annotations
 

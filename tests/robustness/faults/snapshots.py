@@ -1,4 +1,4 @@
-"""Responsible for rows 7 and 17: a follower that needs a snapshot, and a stream that is hurt on its way."""
+"""Rows 7 and 17: a follower that needs a snapshot, and a stream that is hurt on its way."""
 
 from __future__ import annotations
 

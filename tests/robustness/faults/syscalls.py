@@ -1,4 +1,4 @@
-"""Responsible for making system calls of a running process slow or failing, by strace."""
+"""Makes system calls of a running process slow or failing, by strace."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what a member would find on its disk, were the power to fail everywhere now."""
+"""What a member would find on its disk, were the power to fail everywhere now."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what an invariant may look at, and for showing everything to all of them."""
+"""What an invariant may look at, and showing everything to all of them."""
 
 from __future__ import annotations
 

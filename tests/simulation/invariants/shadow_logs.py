@@ -1,4 +1,4 @@
-"""Responsible for knowing the terms in the log of every member, from what raft and wal say to each other."""
+"""Tracks the terms in the log of every member, from what raft and wal say to each other."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for saying in the log of every member that an alarm was raised or disarmed, and what was full."""
+"""Logs on every member that an alarm was raised or disarmed, and what was full."""
 
 from __future__ import annotations
 

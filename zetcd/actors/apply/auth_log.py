@@ -1,4 +1,4 @@
-"""Responsible for saying in the log of every member who changed what of users, roles and limits, in etcd's words."""
+"""Logs on every member who changed what of users, roles and limits, in etcd's words."""
 
 from __future__ import annotations
 

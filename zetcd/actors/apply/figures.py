@@ -1,4 +1,4 @@
-"""Responsible for what apply adds to /metrics."""
+"""What apply adds to /metrics."""
 
 from __future__ import annotations
 

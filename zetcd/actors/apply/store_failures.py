@@ -1,4 +1,4 @@
-"""Responsible for what becomes of a store that fails: the next apply does not believe a damaged file.
+"""What becomes of a store that fails: the next apply does not believe a damaged file.
 
 Log and checkpoints have everything that the file has, so a member with a damaged one goes on.
 """

@@ -1,4 +1,4 @@
-"""Responsible for the store that apply starts with: the one on disk, a restored checkpoint, or an empty one.
+"""The store that apply starts with: the one on disk, a restored checkpoint, or an empty one.
 
     LMDB file trusted?      yes: use it as it is; it says itself how far it is
                             no:  newest checkpoint whose digest is right, an older one if that is

@@ -1,4 +1,4 @@
-"""Responsible for what both gateway processes do towards their node: messages, the store, readiness and draining.
+"""What both gateway processes do towards their node: messages, the store, readiness and draining.
 
 Order of one turn: messages of the node, what clients said, then everything the core wants sent. The node
 gets its messages before clients get answers, so that the cluster works meanwhile.

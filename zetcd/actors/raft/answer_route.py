@@ -1,4 +1,4 @@
-"""Responsible for the way of an answer back to the gateway that asked, at whatever member it is."""
+"""The way of an answer back to the gateway that asked, at whatever member it is."""
 
 from __future__ import annotations
 

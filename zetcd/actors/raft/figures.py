@@ -1,4 +1,4 @@
-"""Responsible for what raft adds to /metrics: counted on the path of heartbeats, so cheaply."""
+"""What raft adds to /metrics: counted on the path of heartbeats, so cheaply."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for carrying between wal and the core what may go of the log; part of the raft actor.
+"""Carries between wal and the core what may go of the log; part of the raft actor.
 
     wal: mark durable ──► the core offers it ──► `LogRelease`: what nobody needs ──► wal: segments gone
                                                                                            │

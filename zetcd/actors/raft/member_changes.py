@@ -1,4 +1,4 @@
-"""Responsible for what the raft actor of the leader does with a change of the membership that is asked for.
+"""What the raft actor of the leader does with a change of the membership that is asked for.
 
 It brings together what the rules (`zetcd.membership`) want to know: from the core, from apply's member
 table, and from the peers. Decided here, once, and then true for every member.

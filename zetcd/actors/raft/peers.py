@@ -1,4 +1,4 @@
-"""Responsible for a raft actor's dealings with other members that are not raft's: who, where, and who not.
+"""A raft actor's dealings with other members that are not raft's: who, where, and who not.
 
     links follow the member table, and what members say of themselves    `PeerTable`
     they lead to addresses, which the supervisor looks up                `AddressBook`

@@ -1,4 +1,4 @@
-"""Responsible for the proposals of one turn: they form one call of the core, and so one message to each peer."""
+"""The proposals of one turn: they form one call of the core, and so one message to each peer."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what needs a confirmed leader: reads of gateways, and questions to the leader's lessor.
+"""What needs a confirmed leader: reads of gateways, and questions to the leader's lessor.
 
 ReadIndex      gateway → own raft: `ask` → a quorum confirms → `confirmed` → gateway
 LeaderRequest  gateway → own raft → the leader's raft: `ask` → a quorum confirms → `confirmed` → its apply,

@@ -1,4 +1,4 @@
-"""Responsible for what the raft actor takes from its configuration, and the names of the core's refusals."""
+"""What the raft actor takes from its configuration, and the names of the core's refusals."""
 
 from __future__ import annotations
 

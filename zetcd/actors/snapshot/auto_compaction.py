@@ -1,4 +1,4 @@
-"""Responsible for connecting `zetcd.compactor` to a store and to the log.
+"""Connects `zetcd.compactor` to a store and to the log.
 
 Part of the snapshot actor. Samples on every member, proposes on the leader only.
 """

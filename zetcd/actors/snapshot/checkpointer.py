@@ -1,4 +1,4 @@
-"""Responsible for making this member's checkpoints and for having the log mark them.
+"""Makes this member's checkpoints and has the log mark them.
 
     LogSize ──► due? ──► copy of the store ──► hash and flush, slice by slice ──► name ──► CheckpointMark
                                                                                               │

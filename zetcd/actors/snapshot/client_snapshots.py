@@ -1,4 +1,4 @@
-"""Responsible for snapshots that clients save: made on request, kept while they are read.
+"""Snapshots that clients save: made on request, kept while they are read.
 
     SnapshotRead ──► copy of the store's pages ──► etcd's buckets, a slice a turn ──► digest ──► SnapshotPart ...
 

@@ -1,4 +1,4 @@
-"""Responsible for connecting `zetcd.divergence` to a store, to raft's links and to the log.
+"""Connects `zetcd.divergence` to a store, to raft's links and to the log.
 
 Part of the snapshot actor. On the leader it runs rounds; on every member it computes the hashes
 that a leader asks for. A difference becomes the alarm CORRUPT, proposed in every round until the

@@ -1,4 +1,4 @@
-"""Responsible for computing the hashes that members ask for, a slice at a time, mostly resting.
+"""Computes the hashes that members ask for, a slice at a time, throttled.
 
 Each slice has a read transaction of its own, so that no page is held up, and a rest of nine times
 its length follows it: a store of any size costs at most a tenth of the time of this process.

@@ -1,4 +1,4 @@
-"""Responsible for removing the file that a defragmentation has replaced.
+"""Removes the file that a defragmentation has replaced.
 
 The disk takes long to give up a large file: 0.4 s for 120 MB beside other writes. The process that closes it last
 waits for that. This actor may wait for the disk, so it removes the file when every reader has opened the new one.

@@ -1,4 +1,4 @@
-"""Responsible for sending checkpoints to peers that lag behind, and for fetching one from the leader.
+"""Sends checkpoints to peers that lag behind, and fetches one from the leader.
 
 Part of the snapshot actor. What is sent is read in chunks, what is received is written in chunks, and verified
 in slices: nothing here takes long. raft hears of a fetched checkpoint when it is verified, durable and

@@ -1,4 +1,4 @@
-"""Responsible for which request is which method of the etcd API, and for how its errors are ours."""
+"""Which request is which method of the etcd API, and how its errors are ours."""
 
 from __future__ import annotations
 

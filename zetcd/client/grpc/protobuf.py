@@ -1,4 +1,4 @@
-"""Responsible for our messages as the protobuf messages of the etcd API, in both directions.
+"""Our messages as the protobuf messages of the etcd API, in both directions.
 
 Our structs have the fields of etcd's messages in etcd's order, so the number of a field follows from its
 place. The few exceptions are in the tables below. Without protobuf's library a command starts 40 ms sooner.

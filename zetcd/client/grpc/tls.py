@@ -1,4 +1,4 @@
-"""Responsible for the rules by which a client checks ``https://`` endpoints: those of Go's TLS, as etcdctl's."""
+"""The rules by which a client checks ``https://`` endpoints: those of Go's TLS, as etcdctl's."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for letting a member's etcd API look like its native protocol: frames in, frames out.
+"""Lets a member's etcd API look like its native protocol: frames in, frames out.
 
 The session core (`zetcd.client.session`) speaks the native protocol only, and keeps deadlines, retries,
 fail-over and the positions of watches. So each of its frames becomes a call of the etcd API here, and each

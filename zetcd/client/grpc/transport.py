@@ -1,4 +1,4 @@
-"""Responsible for the connection of a client to the etcd API, used as `zetcd.client.transport` is."""
+"""The connection of a client to the etcd API, used as `zetcd.client.transport` is."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what etcd refuses about flags that contradict each other, in etcd's words and order; pure."""
+"""What etcd refuses about flags that contradict each other, in etcd's words and order; pure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for `zetcd etcd` as a command of `zetcd`; imports nothing before it is asked for."""
+"""`zetcd etcd` as a command of `zetcd`; imports nothing before it is asked for."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for reading a command line the way Go's flag package does; pure.
+"""Reads a command line the way Go's flag package does; pure.
 
 One or two dashes, ``--flag=value`` or ``--flag value``; a boolean flag takes its value only after an
 equals sign. The first argument that is no flag, or ``--``, ends the flags.

@@ -1,4 +1,4 @@
-"""Responsible for reading etcd's YAML file: flags by name, durations as nanoseconds, TLS in nested maps.
+"""Reads etcd's YAML file: flags by name, durations as nanoseconds, TLS in nested maps.
 
 Capitals do not matter in keys. A key that nobody knows is warned of and ignored (etcd ignores it without a word).
 """

@@ -1,4 +1,4 @@
-"""Responsible for reading etcd's variables: ``ETCD_`` and the flag in capitals with underscores; pure.
+"""Reads etcd's variables: ``ETCD_`` and the flag in capitals with underscores; pure.
 
 A flag on the command line goes before its variable, but to set both is fatal: one of them is a mistake.
 """

@@ -1,4 +1,4 @@
-"""Responsible for ``--feature-gates`` and the deprecated flags that became gates; pure."""
+"""``--feature-gates`` and the deprecated flags that became gates; pure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for `docs/etcd-flags.md`, which is made from the table of flags.
+"""`docs/etcd-flags.md`, which is made from the table of flags.
 
 python -m zetcd.commands.etcd.flag_document > docs/etcd-flags.md
 """

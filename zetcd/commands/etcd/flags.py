@@ -1,4 +1,4 @@
-"""Responsible for the table of etcd's flags: what each takes, and what zetcd does about it.
+"""The table of etcd's flags: what each takes, and what zetcd does about it.
 
 A flag that is set to etcd's default asks for nothing, so only other values are warned of or refused.
 What is dangerous to ignore is refused: security that is not there, a cluster other than the one meant.

@@ -1,4 +1,4 @@
-"""Responsible for doing what etcd does with its arguments, up to the end of the process."""
+"""Does what etcd does with its arguments, up to the end of the process."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what a person has set, wherever it was written: flags, variables or a file; pure.
+"""What a person has set, wherever it was written: flags, variables or a file; pure.
 
 Names are those of etcd's flags, without aliases: an ``experimental-`` flag is noted under the name that
 replaced it, or as a feature gate.

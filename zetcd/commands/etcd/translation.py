@@ -1,4 +1,4 @@
-"""Responsible for turning what was set as for etcd into a configuration of zetcd; pure."""
+"""Turns what was set as for etcd into a configuration of zetcd; pure."""
 
 from __future__ import annotations
 

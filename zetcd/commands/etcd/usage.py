@@ -1,4 +1,4 @@
-"""Responsible for what `zetcd etcd` prints about itself: usage, help and versions; pure."""
+"""What `zetcd etcd` prints about itself: usage, help and versions; pure."""
 
 from __future__ import annotations
 

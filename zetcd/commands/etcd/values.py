@@ -1,4 +1,4 @@
-"""Responsible for the values of flags: Go's notation to Python's values, with Go's and etcd's complaints; pure."""
+"""The values of flags: Go's notation to Python's values, with Go's and etcd's complaints; pure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for noticing requests that took long; the actor logs them, in etcd's words.
+"""Notices requests that took long; the actor logs them, in etcd's words.
 
 Each answer costs one subtraction and one comparison. What is slow is kept until the actor takes it; in an
 overload everything is slow, so only so many are kept in a second, and the others are counted.

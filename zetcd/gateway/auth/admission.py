@@ -1,4 +1,4 @@
-"""Responsible for letting a request go on once it is known who makes it, while authentication is on.
+"""Lets a request go on once it is known who makes it, while authentication is on.
 
     request ──► `Guard` ──► it may go on    → the way that its kind takes (`Service`)
                         └─► it is refused   → everything that is committed now gets applied first: this

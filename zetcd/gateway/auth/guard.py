@@ -1,4 +1,4 @@
-"""Responsible for who may do what at a gateway. It is asked only while authentication is on.
+"""Who may do what at a gateway. It is asked only while authentication is on.
 
     reads                      judged in the turn that reads them, by records as new as the keys
     writes                     judged by apply, at their place in the log; one that this member would refuse

@@ -1,4 +1,4 @@
-"""Responsible for finding out on whose behalf a request is made.
+"""Finds out on whose behalf a request is made.
 
 The answer is a `Caller`. What he may do is no matter of this module: `zetcd.auth.Rights` judges it by
 the records that are read with the keys, so a caller who was found a moment too early does no harm.

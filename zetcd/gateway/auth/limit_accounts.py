@@ -1,4 +1,4 @@
-"""Responsible for what one user, or everybody below a prefix, has used of a limit at one gateway."""
+"""What one user, or everybody below a prefix, has used of a limit at one gateway."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for answering what is asked about users, roles, permissions and limits, from one transaction."""
+"""Answers what is asked about users, roles, permissions and limits, from one transaction."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what writes take from write rates, from their proposal to their result.
+"""What writes take from write rates, from their proposal to their result.
 
 A write pays before it is proposed. It gets its bytes back if it certainly wrote nothing.
 

@@ -1,4 +1,4 @@
-"""Responsible for users, roles and permissions as etcd's messages have them, both ways. Pure."""
+"""users, roles and permissions as etcd's messages have them, both ways. Pure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for calls that came over gRPC and calls that came as JSON being answered alike."""
+"""Calls that came over gRPC and calls that came as JSON being answered alike."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what is served under ``/debug``, profiles where ``enable-pprof`` asks for them; pure.
+"""What is served under ``/debug``, profiles where ``enable-pprof`` asks for them; pure.
 
 ``/debug/vars`` has the shape of Go's expvar: one JSON object, the names of etcd's variables where there
 is something to say. ``/debug/pprof`` is there for tools that look for it: zetcd is no Go program, so each

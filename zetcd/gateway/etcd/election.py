@@ -1,4 +1,4 @@
-"""Responsible for v3election: campaigns queue as locks do, and the first key's value is proclaimed."""
+"""v3election: campaigns queue as locks do, and the first key's value is proclaimed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the etcd API: which call is which request, and which stream is whose.
+"""The etcd API: which call is which request, and which stream is whose.
 
 The core of an etcd gateway, without sockets: events of the transport and messages of the node go
 in, answers go to the `Transport` (which has no sockets either), messages come out of `ready`. What

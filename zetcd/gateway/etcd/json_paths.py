@@ -1,4 +1,4 @@
-"""Responsible for which path of the JSON gateway is which call, as etcd's .proto files bind them."""
+"""Which path of the JSON gateway is which call, as etcd's .proto files bind them."""
 
 from __future__ import annotations
 

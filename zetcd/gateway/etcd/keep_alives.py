@@ -1,4 +1,4 @@
-"""Responsible for streams of keep-alives: any number of leases on each, answered as the lessor answers.
+"""Streams of keep-alives: any number of leases on each, answered as the lessor answers.
 
 etcd answers one after the other; here those of a turn travel to the lessor together, from all
 streams, so that ten thousand leases cost a few messages.

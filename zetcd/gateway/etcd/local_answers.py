@@ -1,4 +1,4 @@
-"""Responsible for calls that are answered at once: health, what is not served, and why not.
+"""Calls that are answered at once: health, what is not served, and why not.
 
 Whatever a client may call is here or in `unary`: a method that cannot be served yet says so by
 itself, with UNIMPLEMENTED, rather than by a service that seems to be missing.

@@ -1,4 +1,4 @@
-"""Responsible for the list of methods served, taken from the descriptors that protoc made."""
+"""The list of methods served, taken from the descriptors that protoc made."""
 
 from __future__ import annotations
 

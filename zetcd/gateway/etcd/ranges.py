@@ -1,4 +1,4 @@
-"""Responsible for answers to ranges, which may be larger than what the gateway wants to hold.
+"""Answers to ranges, which may be larger than what the gateway wants to hold.
 
 A gRPC message announces its length, so a list cannot be sent while its end is unknown. Small ones,
 up to `KEPT_BYTES_MAX`, are collected and sent whole. Of larger ones the first reading only adds up

@@ -1,4 +1,4 @@
-"""Responsible for calls that take several steps: locks and elections that the server keeps for a client.
+"""Calls that take several steps: locks and elections that the server keeps for a client.
 
 A recipe is a generator: it yields what it needs next and is sent what came of it.
 

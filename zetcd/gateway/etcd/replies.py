@@ -1,4 +1,4 @@
-"""Responsible for the table of open requests, and for handing each answer to who waits for it.
+"""The table of open requests, and handing each answer to who waits for it.
 
 A request has an *asker*: a unary method, a stream, or a recipe of several steps. The asker knows
 what an answer becomes; this table knows which requests are open.

@@ -1,4 +1,4 @@
-"""Responsible for turning protobuf requests into ours. Pure; the checks come after.
+"""Turns protobuf requests into ours. Pure; the checks come after.
 
 Only what our types cannot express is refused here: values of enums that etcd does not have, and
 operations without content.

@@ -1,4 +1,4 @@
-"""Responsible for turning our responses into the bytes of protobuf ones. Pure.
+"""Turns our responses into the bytes of protobuf ones. Pure.
 
 A message of protobuf is the concatenation of its fields, so every response is made of two pieces:
 its header, whose bytes are kept because neighbours share it, and the rest. A put without a previous

@@ -1,4 +1,4 @@
-"""Responsible for Maintenance.Snapshot: a saved file as a stream of blobs, as etcd sends it."""
+"""Maintenance.Snapshot: a saved file as a stream of blobs, as etcd sends it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for turning errors into gRPC statuses as etcd's clients expect them.
+"""Turns errors into gRPC statuses as etcd's clients expect them.
 
 etcd's clients know an error by its code and *exact* text, so the detail that zetcd adds for people
 is part of the text only for errors that etcd does not have. ``not capable`` has it as a hint beside the text.

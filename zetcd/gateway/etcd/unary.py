@@ -1,4 +1,4 @@
-"""Responsible for the table of calls that are one request: how each is read and how it is answered.
+"""The table of calls that are one request: how each is read and how it is answered.
 
 Which methods take several steps (locks, elections) is here as well; those that need no request at
 all are in `local_answers`.

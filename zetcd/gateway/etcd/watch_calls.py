@@ -1,4 +1,4 @@
-"""Responsible for watch streams of the etcd API: calls on one side, the watch actor on the other.
+"""Watch streams of the etcd API: calls on one side, the watch actor on the other.
 
 Each call is a session of its own with one stream, so that nothing has to be told apart twice. What
 the client says is passed on in order; what watch answers is translated and sent. Credit, which the

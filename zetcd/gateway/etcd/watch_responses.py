@@ -1,4 +1,4 @@
-"""Responsible for turning bodies of watch into WatchResponses of the etcd API, the events once for all.
+"""Turns bodies of watch into WatchResponses of the etcd API, the events once for all.
 
 A thousand watchers of one key get the same events in bodies that differ only in their outline: the
 translated events are kept by the bytes they came as.

@@ -1,4 +1,4 @@
-"""Responsible for the native protocol (`docs/protocol.md`): sessions, and what each frame means.
+"""The native protocol (`docs/protocol.md`): sessions, and what each frame means.
 
 The core of a native gateway, without sockets: frames of clients and messages of the node go in
 through `step_client` and `step_node`, frames and messages come out of `ready`.

@@ -1,4 +1,4 @@
-"""Responsible for turning answers into frames of the native protocol."""
+"""Turns answers into frames of the native protocol."""
 
 from __future__ import annotations
 

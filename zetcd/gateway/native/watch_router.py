@@ -1,4 +1,4 @@
-"""Responsible for passing watch frames between clients and the watch actor, over its restarts."""
+"""Passes watch frames between clients and the watch actor, over its restarts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what a gateway must know of watch streams to bring them over a restart of watch.
+"""What a gateway must know of watch streams to bring them over a restart of watch.
 
 The watch actor does the watching; the gateway passes requests one way and bodies the other. It
 reads only the outline of a body (which watcher, up to which revision), never the events.

@@ -1,4 +1,4 @@
-"""Responsible for the sockets of HTTP/1.1: those that gRPC hands over, and those of listeners without it."""
+"""The sockets of HTTP/1.1: those that gRPC hands over, and those of listeners without it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for plain requests on streams of HTTP/2: each is served as a connection of HTTP/1.1 of its own.
+"""Plain requests on streams of HTTP/2: each is served as a connection of HTTP/1.1 of its own.
 
 Clients that offer both protocols with TLS are answered in HTTP/2: curl, Prometheus, browsers, proxies. What
 they ask beside gRPC is served by the same rules as without it, and written once, for HTTP/1.1. A stream looks

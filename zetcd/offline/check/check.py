@@ -1,4 +1,4 @@
-"""Responsible for checking one stopped member: log, checkpoints, store, and whether they agree."""
+"""Checks one stopped member: log, checkpoints, store, and whether they agree."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the checkpoints of a member: whether each is whole, and restoring one elsewhere."""
+"""The checkpoints of a member: whether each is whole, and restoring one elsewhere."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for comparing two stores table by table and saying readably where they differ.
+"""Compares two stores table by table and reports readably where they differ.
 
 Shows keys, and of values only sizes and checksums: a report may be passed on.
 """

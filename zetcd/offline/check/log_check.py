@@ -1,4 +1,4 @@
-"""Responsible for verifying a log and reading its entries without changing a byte of it."""
+"""Verifies a log and reads its entries without changing a byte of it."""
 
 from __future__ import annotations
 

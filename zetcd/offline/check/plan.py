@@ -1,4 +1,4 @@
-"""Responsible for deciding what a replay starts from, where it is compared, and where it ends."""
+"""Decides what a replay starts from, where it is compared, and where it ends."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for making a store from a checkpoint and the log, beside the member's own.
+"""Makes a store from a checkpoint and the log, beside the member's own.
 
 Uses the state machine that apply uses, on a temporary LMDB file.
 """

@@ -1,4 +1,4 @@
-"""Responsible for the shape of what a check has found; the same for people, JSON and tests."""
+"""The shape of what a check has found; the same for people, JSON and tests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for opening a member's store for reading without touching anything beside it.
+"""Opens a member's store for reading without touching anything beside it.
 
 A damaged LMDB file does not raise errors only: LMDB maps it into memory, so a wrong page number or
 a file that was cut short can end the process. Hence a process of its own reads everything once

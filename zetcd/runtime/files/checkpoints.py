@@ -1,4 +1,4 @@
-"""Responsible for checkpoint files: making, listing, verifying, restoring and removing them.
+"""Checkpoint files: making, listing, verifying, restoring and removing them.
 
 A checkpoint has its name only when all of it is durable: it is written under a name that ends in
 ``.partial``, synced, renamed, and then the directory is synced. So whatever has a checkpoint's name is

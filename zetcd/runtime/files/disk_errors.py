@@ -1,4 +1,4 @@
-"""Responsible for the words about a disk that refuses a write, or has no room for a copy: what, where, what to do."""
+"""The words about a disk that refuses a write, or has no room for a copy: what, where, what to do."""
 
 from __future__ import annotations
 

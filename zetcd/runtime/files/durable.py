@@ -1,4 +1,4 @@
-"""Responsible for files and directories; the log's only door to the operating system.
+"""Files and directories; the log's only door to the operating system.
 
 Must never retry: whatever fails raises `OSError`, and the caller ends the process. After a failed
 fdatasync Linux may call the pages clean although they are lost, so a second try would lie.

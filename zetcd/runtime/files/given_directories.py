@@ -1,4 +1,4 @@
-"""Responsible for directories that people name for data: whatever can be used is used.
+"""Directories that people name for data: whatever can be used is used.
 
 A missing directory is made for this user alone. One that is there may be a link, a volume with a group, or
 belong to somebody else: as long as this user can write to it, the member runs. Others who may enter it lose

@@ -1,4 +1,4 @@
-"""Responsible for giving the blocks of removed files back a few at a time.
+"""Gives the blocks of removed files back a few at a time.
 
 A file system frees all blocks of a file when its last user closes it. The log's fdatasync waits meanwhile: 30 ms for
 64 MiB on ext4 with ``discard``. So the name goes at once, but the file stays open and shrinks in steps.

@@ -1,4 +1,4 @@
-"""Responsible for the file of a checkpoint that a peer is sending: growing, kept for resumption, verified, named.
+"""The file of a checkpoint that a peer is sending: growing, kept for resumption, verified, named.
 
 Its name says which checkpoint and which content it is the beginning of, so that a later process goes on
 where this one stopped. What it holds after a crash of the operating system may be anything; the digest of

@@ -1,4 +1,4 @@
-"""Responsible for reading a range of entries from the log's segments, a window at a time.
+"""Reads a range of entries from the log's segments, a window at a time.
 
 Must never write, and never reads more than asked for, the distance between two positions of the
 `LogIndex`, and one batch.

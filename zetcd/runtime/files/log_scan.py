@@ -1,4 +1,4 @@
-"""Responsible for reading a log directory from its first byte to its last, verifying all of it.
+"""Reads a log directory from its first byte to its last, verifying all of it.
 
 Must never write. Recovery and `zetcd wal dump` are the two readers; both see the same events.
 Memory is bounded by one window, or by one batch if that is longer.

@@ -1,4 +1,4 @@
-"""Responsible for the log on disk: recovering, appending by batch, reading, releasing segments.
+"""The log on disk: recovering, appending by batch, reading, releasing segments.
 
 It does what `zetcd.wal` decides. Must never retry a failed write or sync: the first failure makes
 the storage refuse everything (`DiskFailed`), because nobody knows what the disk holds.

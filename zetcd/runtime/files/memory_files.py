@@ -1,4 +1,4 @@
-"""Responsible for a file system in memory that forgets what was not synced, for tests.
+"""A file system in memory that forgets what was not synced, for tests.
 
 It keeps, beside the content that a running process sees, what the disk is sure to hold. A crash
 mixes the two as a machine may: each page that was written and not synced is lost or kept on its

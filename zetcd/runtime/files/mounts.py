@@ -1,4 +1,4 @@
-"""Responsible for telling one mount of a file system from every other mount of the same boot.
+"""Tells one mount of a file system from every other mount of the same boot.
 
 Device, inode and the mount's number are the same again when a file system is unmounted and mounted once more.
 What was written in between, and never synced, is lost all the same.

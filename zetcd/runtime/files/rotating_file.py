@@ -1,4 +1,4 @@
-"""Responsible for a file of whole lines that is renamed when it is full: ``FILE`` becomes ``FILE.1``, that ``FILE.2``.
+"""A file of whole lines that is renamed when it is full: ``FILE`` becomes ``FILE.1``, that ``FILE.2``.
 
 One process writes it. If another process renames it, as logrotate does, the next lines begin a new file.
 """

@@ -1,4 +1,4 @@
-"""Responsible for a temporary file that only its process can read: it is encrypted with a key that is never written."""
+"""A temporary file that only its process can read: it is encrypted with a key that is never written."""
 
 from __future__ import annotations
 

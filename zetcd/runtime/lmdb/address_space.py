@@ -1,4 +1,4 @@
-"""Responsible for the address space that an LMDB file is mapped into: always far more than the file needs.
+"""The address space that an LMDB file is mapped into: always far more than the file needs.
 
 The map is a wall: LMDB cannot write behind it. The quota counts pages in use, and the file outgrows them, because a
 large value needs neighbouring pages. Address space costs neither memory nor disk, so the wall is far away.

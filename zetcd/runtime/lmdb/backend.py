@@ -1,4 +1,4 @@
-"""Responsible for keeping the store's tables in LMDB; implements `zetcd.mvcc.backend`.
+"""Keeps the store's tables in LMDB; implements `zetcd.mvcc.backend`.
 
 One process writes (apply); any number of others read through their own `LmdbBackend` of the same
 directory, opened with ``readonly=True``. A process must not open the same directory twice.

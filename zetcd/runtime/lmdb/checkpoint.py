@@ -1,4 +1,4 @@
-"""Responsible for the LMDB side of checkpoints: a hot copy of the store, and what the copy holds."""
+"""The LMDB side of checkpoints: a hot copy of the store, and what the copy holds."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for giving an LMDB store's free pages back to the file system while it is written.
+"""Gives an LMDB store's free pages back to the file system while it is written.
 
 The tables are copied into a new file, pair by pair and slice by slice, in key order. Between slices the
 writer goes on; whatever it changes in what is copied already is changed in the copy too:

@@ -1,4 +1,4 @@
-"""Responsible for telling what an error of LMDB means for the member, and for calling a full disk by its name.
+"""Tells what an error of LMDB means for the member, and calls a full disk by its name.
 
     the disk refused a write    the member stops, and says which file and why
     the file is damaged         nobody may believe it any more; it is rebuilt from checkpoint and log

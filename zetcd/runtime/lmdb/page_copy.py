@@ -1,4 +1,4 @@
-"""Responsible for copying an LMDB file while it is written, page by page."""
+"""Copies an LMDB file while it is written, page by page."""
 
 from __future__ import annotations
 

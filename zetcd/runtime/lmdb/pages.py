@@ -1,4 +1,4 @@
-"""Responsible for the pages of an LMDB file: counting the free ones, finding the meta page of a transaction.
+"""The pages of an LMDB file: counting the free ones, finding the meta page of a transaction.
 
 LMDB keeps the pages that were freed in a B+tree of its own: id of the transaction that freed them
 → list of page numbers, whose first word is their count. This reads that tree from the file, under

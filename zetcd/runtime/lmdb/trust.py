@@ -1,4 +1,4 @@
-"""Responsible for deciding whether the LMDB file on disk may be believed after a restart.
+"""Decides whether the LMDB file on disk may be believed after a restart.
 
 LMDB runs without sync: the log is the truth and LMDB its cache. The file is whole after a clean stop
 and after the death of a process (the kernel still has every page). It is not after the death of the operating system,

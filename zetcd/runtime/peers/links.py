@@ -1,4 +1,4 @@
-"""Responsible for the links between the raft actors of different nodes; knows frames, not their meaning.
+"""The links between the raft actors of different nodes; knows frames, not their meaning.
 
 Each node binds one PULL socket per peer listen URL and connects two PUSH sockets to the advertised URL
 of every peer: one lane for small urgent messages (heartbeats, votes, answers), one for entries, so that

@@ -1,4 +1,4 @@
-"""Responsible for asking the members of a running cluster who they are, before this node is one of them.
+"""Asks the members of a running cluster who they are, before this node is one of them.
 
 Over the peer links, as everything between members: a question to each peer URL of ``initial-cluster``, the
 answers to the own ones. Every running member answers. This node's identity is derived from the answers in

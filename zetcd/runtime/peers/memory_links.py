@@ -1,4 +1,4 @@
-"""Responsible for peer links in memory: the promises of `zetcd.runtime.peers.links` without sockets.
+"""Peer links in memory: the promises of `zetcd.runtime.peers.links` without sockets.
 
 For tests and simulation. What is sent stays in `MemoryNetwork.in_flight` until its owner delivers it,
 so the owner decides about order, delay, loss and duplication. Frames are handed over as bytes: what

@@ -1,4 +1,4 @@
-"""Responsible for lookups of names on an event loop: nobody waits long for a name server that was quick before.
+"""Lookups of names on an event loop: nobody waits long for a name server that was quick before.
 
 The event loop's own lookups share a few threads, so that a few names that hang would stop all others.
 """

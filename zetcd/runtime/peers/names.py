@@ -1,4 +1,4 @@
-"""Responsible for whether a member's certificate is for the address that it connects from, as etcd asks.
+"""Whether a member's certificate is for the address that it connects from, as etcd asks.
 
 One without alternative names is for any. Host names are looked up. While no name server answers, the last
 answer counts: members that were welcome before it fell silent stay so.

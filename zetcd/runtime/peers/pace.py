@@ -1,4 +1,4 @@
-"""Responsible for not storming a member that is down, or refuses this one: ZeroMQ connects again at once.
+"""Not storming a member that is down, or refuses this one: ZeroMQ connects again at once.
 
 For ZeroMQ a connection to the tunnel is a success, so it begins with its shortest pause each time.
 """

@@ -1,4 +1,4 @@
-"""Responsible for two connections that are joined: what comes in at one end leaves at the other.
+"""Two connections that are joined: what comes in at one end leaves at the other.
 
 Back-pressure goes through: an end that cannot write stops the reading of the other, so that each direction
 holds no more than two bounded buffers. The end of one is the end of the other.

@@ -1,4 +1,4 @@
-"""Responsible for where sockets of members bind and connect: directly, or by way of the peer-tls actor.
+"""Where sockets of members bind and connect: directly, or by way of the peer-tls actor.
 
     http, tcp   the address of the URL itself, in clear
     https       out: SOCKS5 at the tunnel of the node (`PeerTunnel`), which opens TLS to the address

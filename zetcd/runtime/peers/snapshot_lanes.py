@@ -1,4 +1,4 @@
-"""Responsible for snapshots that travel between the peer ports of members: no other port has to be open.
+"""Snapshots that travel between the peer ports of members: no other port has to be open.
 
     receiver's snapshot ──own socket──► sender's raft ──► sender's snapshot
     receiver's snapshot ◄── receiver's raft ◄──own socket── sender's snapshot

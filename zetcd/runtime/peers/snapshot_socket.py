@@ -1,4 +1,4 @@
-"""Responsible for the connection on which checkpoints travel between members, apart from raft's own.
+"""The connection on which checkpoints travel between members, apart from raft's own.
 
 A frame is one encoded message of `zetcd.messages.snapshot`, nothing around it. Malformed frames are dropped:
 their sender asks again, or gives up. Nothing here ever waits.

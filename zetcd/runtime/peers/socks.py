@@ -1,4 +1,4 @@
-"""Responsible for the server's half of SOCKS5's beginning (RFC 1928), as far as ZeroMQ speaks it; pure.
+"""The server's half of SOCKS5's beginning (RFC 1928), as far as ZeroMQ speaks it; pure.
 
 No authentication, CONNECT only. Octets go in, octets to send come out.
 """

@@ -1,4 +1,4 @@
-"""Responsible for the tunnel's socket, made before any process is forked, and for a relay in a thread.
+"""The tunnel's socket, made before any process is forked, and a relay in a thread.
 
 The socket listens as long as the supervisor lives: while peer-tls is started again, connections of the
 other actors wait in it, and nobody else can take its place.

@@ -1,4 +1,4 @@
-"""Responsible for keeping memory out of core files: it holds passwords, tokens and keys."""
+"""Keeps memory out of core files: it holds passwords, tokens and keys."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for what the kernel says of a process: CPU, memory, descriptors, threads."""
+"""What the kernel says of a process: CPU, memory, descriptors, threads."""
 
 from __future__ import annotations
 

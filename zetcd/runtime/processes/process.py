@@ -1,4 +1,4 @@
-"""Responsible for what a process asks of the kernel: a name, and not to outlive its parent.
+"""What a process asks of the kernel: a name, and not to outlive its parent.
 
 Linux only. Nothing here may fail a process: a name is for people.
 """

@@ -1,4 +1,4 @@
-"""Responsible for telling a service manager how the node is (the sd_notify protocol)."""
+"""Tells a service manager how the node is (the sd_notify protocol)."""
 
 from __future__ import annotations
 

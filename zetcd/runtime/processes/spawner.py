@@ -1,4 +1,4 @@
-"""Responsible for forking the actors of a node quickly and safely, and for reaping them.
+"""Forks the actors of a node quickly and safely, and reaps them.
 
 The supervisor has ZeroMQ sockets, and a process with a ZeroMQ context must not fork: its threads
 are missing in the copy, and its sockets shared. So before it makes one, the supervisor forks the

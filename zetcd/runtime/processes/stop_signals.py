@@ -1,4 +1,4 @@
-"""Responsible for turning the signals that stop a process into something a loop can read."""
+"""Turns the signals that stop a process into something a loop can read."""
 
 from __future__ import annotations
 

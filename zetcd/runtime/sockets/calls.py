@@ -1,4 +1,4 @@
-"""Responsible for choosing who makes the calls of a turn: the extension if it can be loaded, else pyzmq."""
+"""Chooses who makes the calls of a turn: the extension if it can be loaded, else pyzmq."""
 
 from __future__ import annotations
 

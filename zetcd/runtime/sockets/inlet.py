@@ -1,4 +1,4 @@
-"""Responsible for the start of a turn: one call waits for all sockets of an actor and reads those that only receive."""
+"""The start of a turn: one call waits for all sockets of an actor and reads those that only receive."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the calls of a turn where there is no extension; ``_libzmq.c`` has the same functions."""
+"""The calls of a turn where there is no extension; ``_libzmq.c`` has the same functions."""
 
 from __future__ import annotations
 

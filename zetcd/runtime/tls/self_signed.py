@@ -1,4 +1,4 @@
-"""Responsible for certificates that a member makes for itself (``auto-tls``): they encrypt and prove nothing."""
+"""Certificates that a member makes for itself (``auto-tls``): they encrypt and prove nothing."""
 
 from __future__ import annotations
 

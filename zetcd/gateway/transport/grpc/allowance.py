@@ -1,4 +1,4 @@
-"""Responsible for counting what a peer may do often, but not forever: a token bucket."""
+"""Counts what a peer may do often, but not forever: a token bucket."""
 
 from __future__ import annotations
 

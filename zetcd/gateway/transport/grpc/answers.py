@@ -1,4 +1,4 @@
-"""Responsible for the header blocks of answers: constants where possible, gRPC's percent encoding."""
+"""The header blocks of answers: constants where possible, gRPC's percent encoding."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for turning DATA into the messages of a call, within the limits of all three levels."""
+"""Turns DATA into the messages of a call, within the limits of all three levels."""
 
 from __future__ import annotations
 

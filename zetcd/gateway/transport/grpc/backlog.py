@@ -1,4 +1,4 @@
-"""Responsible for saying whether a client reads its answers, before one more that may be large is made for it.
+"""Tells whether a client reads its answers, before one more that may be large is made for it.
 
 An answer that was made must be kept until it has left, so the application asks first, and waits as long as
 the connection has too much to send. Streams that their own reader has left behind do not count: a proxy

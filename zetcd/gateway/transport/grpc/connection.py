@@ -1,4 +1,4 @@
-"""Responsible for the state of one connection, and of what all connections share.
+"""The state of one connection, and of what all connections share.
 
 State only: `receiving`, `sending` and `liveness` are the functions that change it.
 """

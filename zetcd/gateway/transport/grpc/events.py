@@ -1,4 +1,4 @@
-"""Responsible for what the application hears of: calls, messages of streams, and their ends.
+"""What the application hears of: calls, messages of streams, and their ends.
 
 A token names a call among all connections of a process and is never used again. Whatever is sent to
 a token whose call has ended is dropped; `Closed` has told or will tell.

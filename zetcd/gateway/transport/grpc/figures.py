@@ -1,4 +1,4 @@
-"""Responsible for what ``grpc_server_*`` reports of one method: counts, and how long calls take."""
+"""What ``grpc_server_*`` reports of one method: counts, and how long calls take."""
 
 from __future__ import annotations
 

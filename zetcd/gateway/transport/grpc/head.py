@@ -1,4 +1,4 @@
-"""Responsible for what a request's headers say: which method, how long, in which encoding.
+"""What a request's headers say: which method, how long, in which encoding.
 
 Checks are thorough because they are rare: heads are kept by the fields they were made of, and
 blocks by their octets (see `routes`). A request that cannot be served yields a `Refusal`.

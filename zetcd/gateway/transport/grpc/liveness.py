@@ -1,4 +1,4 @@
-"""Responsible for whether the peer is alive and well-behaved: pings of both sides, time-outs, farewell.
+"""Whether the peer is alive and well-behaved: pings of both sides, time-outs, farewell.
 
 A client that pings more often than agreed is a strike each time, and out after a few: gRPC's rule
 (proposal A8), with etcd's figures. Each connection has one timer, set to the next thing to check.

@@ -1,4 +1,4 @@
-"""Responsible for telling HTTP/2 from anything else by the first bytes of a connection."""
+"""Tells HTTP/2 from anything else by the first bytes of a connection."""
 
 from __future__ import annotations
 

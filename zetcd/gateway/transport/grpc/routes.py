@@ -1,4 +1,4 @@
-"""Responsible for knowing a request's headers again without reading them.
+"""Recognizes a request's headers without decoding them again.
 
 Two caches, both plain dictionaries that are emptied when full:
     by octets  per connection: block → head. A block may be kept only if decoding it left the dynamic

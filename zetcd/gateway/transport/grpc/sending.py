@@ -1,4 +1,4 @@
-"""Responsible for what goes out: answers, stream messages, and who is next when windows are short.
+"""What goes out: answers, stream messages, and who is next when windows are short.
 
 The short way is for answers that fit at once: headers, message and trailers leave together. What does
 not fit waits on its stream; `pump` gives each stream that has something and may send it one frame of

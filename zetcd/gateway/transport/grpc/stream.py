@@ -1,4 +1,4 @@
-"""Responsible for the state of one call on the wire."""
+"""The state of one call on the wire."""
 
 from __future__ import annotations
 

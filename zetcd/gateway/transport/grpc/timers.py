@@ -1,4 +1,4 @@
-"""Responsible for many deadlines of which few ever fall due: each is two dictionary entries.
+"""Many deadlines of which few ever fall due: each is two dictionary entries.
 
 Deadlines are rounded up to a slot: 50 ms when near, coarser when further than a minute or an hour.
 A client watches its own deadline exactly; the server's only frees what nobody waits for any more.

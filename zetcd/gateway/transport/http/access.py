@@ -1,4 +1,4 @@
-"""Responsible for who may ask over HTTP/1.1: hosts, origins, and whether a certificate says anything.
+"""Who may ask over HTTP/1.1: hosts, origins, and whether a certificate says anything.
 
     Host     a page that a browser loaded from elsewhere can point a name of its own at this address
              and then ask as if it were from here (DNS rebinding). With TLS the certificate prevents

@@ -1,4 +1,4 @@
-"""Responsible for what a path of the JSON gateway stands for."""
+"""What a path of the JSON gateway stands for."""
 
 from __future__ import annotations
 

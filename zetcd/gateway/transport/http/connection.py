@@ -1,4 +1,4 @@
-"""Responsible for the state of one HTTP/1.1 connection, and of what all connections share.
+"""The state of one HTTP/1.1 connection, and of what all connections share.
 
 State only: `reading` and `writing` are the functions that change it.
 """

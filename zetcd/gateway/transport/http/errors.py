@@ -1,4 +1,4 @@
-"""Responsible for how an error of a call looks in HTTP: its status and its body, as grpc-gateway's."""
+"""How an error of a call looks in HTTP: its status and its body, as grpc-gateway's."""
 
 from __future__ import annotations
 

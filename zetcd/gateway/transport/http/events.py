@@ -1,4 +1,4 @@
-"""Responsible for what the application hears of beside the calls of the JSON gateway."""
+"""What the application hears of beside the calls of the JSON gateway."""
 
 from __future__ import annotations
 

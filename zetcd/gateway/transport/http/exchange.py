@@ -1,4 +1,4 @@
-"""Responsible for one request and the answer to it: what was asked, and how far the answer is."""
+"""One request and the answer to it: what was asked, and how far the answer is."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for the frames of WebSocket (RFC 6455) in both directions, as a calculation.
+"""The frames of WebSocket (RFC 6455) in both directions, as a calculation.
 
 Payloads are handed on in the pieces they come in, so that nothing is kept here but a header cut in two
 and control frames, which are small. The reader of the pieces decides what they mean,

@@ -1,4 +1,4 @@
-"""Responsible for proto3's JSON mapping, both ways, as etcd's gateway sets it: pure.
+"""proto3's JSON mapping, both ways, as etcd's gateway sets it: pure.
 
     out    names as in the .proto file; fields at their default left out; 64-bit numbers as text, bytes
            in base64, enumerations by name

@@ -1,4 +1,4 @@
-"""Responsible for a client's stream of JSON objects: where one ends and the next begins.
+"""A client's stream of JSON objects: where one ends and the next begins.
 
 Knows nothing of what is in them. Each octet is looked at once, however small the pieces it comes in.
 """

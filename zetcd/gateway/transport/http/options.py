@@ -1,4 +1,4 @@
-"""Responsible for the limits of HTTP/1.1, each with its unit and its reason."""
+"""The limits of HTTP/1.1, each with its unit and its reason."""
 
 from __future__ import annotations
 

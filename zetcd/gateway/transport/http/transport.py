@@ -1,4 +1,4 @@
-"""Responsible for the interface of HTTP/1.1: the same turns as `zetcd.gateway.transport.grpc.Transport` has.
+"""The interface of HTTP/1.1: the same turns as `zetcd.gateway.transport.grpc.Transport` has.
 
 Calls of the JSON gateway are events as those of gRPC, and are answered with the same verbs: code that
 serves calls need not know how they came. Tokens here are above `HTTP_TOKENS`.

@@ -1,4 +1,4 @@
-"""Responsible for the handshake of WebSocket (RFC 6455): who asks for one, and who gets it."""
+"""The handshake of WebSocket (RFC 6455): who asks for one, and who gets it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Responsible for answers: whole ones, streams of lines, and lists that come in parts."""
+"""answers: whole ones, streams of lines, and lists that come in parts."""
 
 from __future__ import annotations
 
