@@ -9,7 +9,7 @@ import timeit
 
 from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
 from zetcd.auth import Rights
-from zetcd.gateway.auth.identity import Identity
+from zetcd.gateway.auth.identity import Authenticator
 from zetcd.gateway.auth.simple_tokens import SimpleTokens
 from zetcd.messages.auth import AuthState, Permission, PermissionType, Role, User
 from zetcd.messages.kv import RangeRequest
@@ -41,7 +41,7 @@ def store() -> MemoryBackend:
 def main() -> None:
     """Measure and print."""
     backend = store()
-    identity = Identity(SimpleTokens(300, lambda: 0, lambda: bytes(8)), lambda: 0)
+    identity = Authenticator(SimpleTokens(300, lambda: 0, lambda: bytes(8)), lambda: 0)
     identity.set_backend(backend)
     token = identity.issue("al", _STATE)
     names = {

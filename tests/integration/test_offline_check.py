@@ -14,7 +14,7 @@ from tests.integration.load import Writer
 from tests.integration.tampering import change_value, discard_store
 from zetcd.client import Client, put
 from zetcd.errors import ExitCode
-from zetcd.offline.check import CheckReport, MemberPaths, Verdict, check_member
+from zetcd.offline.check import CheckReport, CheckResult, MemberPaths, check_member
 
 pytestmark = pytest.mark.integration
 
@@ -57,8 +57,8 @@ def test_members_are_well_after_a_clean_stop_and_a_kill(tmp_path: Path) -> None:
         reports = [checked(node) for node in cluster.nodes]
     for report in reports:
         print(msgspec.json.format(msgspec.json.encode(report)).decode())
-        assert report.verdict is Verdict.OK, report
-        assert report.part("table rev").verdict is Verdict.OK
+        assert report.verdict is CheckResult.OK, report
+        assert report.part("table rev").verdict is CheckResult.OK
     assert len({report.cluster_id for report in reports}) == 1
     assert len({report.member_id for report in reports}) == 3
 
@@ -96,6 +96,6 @@ def test_a_store_ahead_of_its_log_is_well_as_far_as_the_log_goes(tmp_path: Path)
             writer.stop()
         report = checked(leader)
     print(msgspec.json.format(msgspec.json.encode(report)).decode())
-    assert report.verdict is Verdict.OK, report
+    assert report.verdict is CheckResult.OK, report
     assert "ahead of the log" in report.part("store").summary
-    assert report.part("hash").verdict is Verdict.OK
+    assert report.part("hash").verdict is CheckResult.OK

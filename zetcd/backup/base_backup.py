@@ -13,7 +13,7 @@ from typing import Final, cast
 
 from zetcd.apply.tables import keep_only_key, load_encryption_keys
 from zetcd.backup.points import Point
-from zetcd.backup.replay import Progress, Replay
+from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.restore import replayed
 from zetcd.config.tree import MAP_BYTES_MIN
@@ -70,7 +70,7 @@ def write_base(
         return revision, archive.put_base(files, info.name)
 
 
-def _use_one_key(replay: Replay, progress: Progress) -> bool:
+def _use_one_key(replay: ArchiveReplay, progress: Progress) -> bool:
     """Encrypt every record with the first disk key; return whether any needed another key, or none."""
     backend, keys = replay.backend, replay.backend.keys
     with backend.read() as transaction:

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from zetcd.archive.cover import routes, spans
 from zetcd.archive.times import time_text
 from zetcd.backup.points import Point, Target, find
-from zetcd.backup.replay import Progress, Replay
+from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.restore import (
     begun,
@@ -160,7 +160,7 @@ def _is_before_everything(archive: StoredArchive, wall_ms: int) -> bool:
 class _Times:
     """Executes entries, and notes when each revision had been seen."""
 
-    def __init__(self, replay: Replay, start: Point, end: Point) -> None:
+    def __init__(self, replay: ArchiveReplay, start: Point, end: Point) -> None:
         self._replay = replay
         self._start = start
         self._end = end

@@ -20,7 +20,7 @@ from zetcd.archive.piece import Mark
 from zetcd.backup.listing import listed
 from zetcd.backup.member_files import opened_checkpoint
 from zetcd.backup.points import Point, Target, find
-from zetcd.backup.replay import Progress, Replay, disk_keys
+from zetcd.backup.replay import ArchiveReplay, Progress, disk_keys
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.restore import replayed
 from zetcd.errors import (
@@ -208,7 +208,7 @@ def recording(
 @contextmanager
 def _restored(
     archive: StoredArchive, point: Point, scratch: Path | None, progress: Progress
-) -> Iterator[Replay]:
+) -> Iterator[ArchiveReplay]:
     with (
         tempfile.TemporaryDirectory(prefix="zetcd-prove-", dir=scratch) as name,
         closing(replayed(archive, point, Path(name), progress)) as replay,
@@ -216,7 +216,7 @@ def _restored(
         yield replay
 
 
-def _compared(replay: Replay, revision: Revision, theirs: int) -> Proof:
+def _compared(replay: ArchiveReplay, revision: Revision, theirs: int) -> Proof:
     state = replay.state
     if state.current_revision != revision:
         raise CorruptArchive(

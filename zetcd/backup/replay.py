@@ -97,7 +97,7 @@ class _BoundedBackend:
         return self._backend.size(exact_from)
 
 
-class Replay:
+class ArchiveReplay:
     """A store that goes forward in time."""
 
     def __init__(

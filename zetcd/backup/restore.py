@@ -10,7 +10,7 @@ from pathlib import Path
 from zetcd.apply import Identity
 from zetcd.archive.cover import Route, routes
 from zetcd.backup.points import Point
-from zetcd.backup.replay import Progress, Replay
+from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import StoredArchive
 from zetcd.config import Config
 from zetcd.errors import ArchiveMismatch, CorruptArchive, MissingEncryptionKey, NotArchived
@@ -51,7 +51,9 @@ def restore(
     return reached
 
 
-def replayed(archive: StoredArchive, point: Point, directory: Path, progress: Progress) -> Replay:
+def replayed(
+    archive: StoredArchive, point: Point, directory: Path, progress: Progress
+) -> ArchiveReplay:
     """Return the store as it was at a point, made in an empty directory; raises as `restore`."""
     route, replay = begun(archive, point, directory, progress)
     try:
@@ -68,7 +70,7 @@ def replayed(archive: StoredArchive, point: Point, directory: Path, progress: Pr
 
 def begun(
     archive: StoredArchive, point: Point, directory: Path, progress: Progress
-) -> tuple[Route, Replay]:
+) -> tuple[Route, ArchiveReplay]:
     """Return the store from which a point is reached, and the route from there.
 
     If the nearest base backup is damaged, or needs a key that is missing, an earlier one is used. Raises as `restore`.
@@ -98,17 +100,19 @@ def opened_store(
     directory: Path,
     revision_max: Revision | None,
     progress: Progress,
-) -> Replay:
+) -> ArchiveReplay:
     """Return the store at the beginning of a route, made in an empty directory; raises as `restore`."""
     if route.base is not None:
         _require_room(directory, archive.info(route.base).trailer.file_bytes)
         archive.write_tables(route.base, directory, progress)
     key_file = archive.keys.disk_key_file
-    return Replay(directory, archive.cluster_id, revision_max=revision_max, key_file=key_file)
+    return ArchiveReplay(
+        directory, archive.cluster_id, revision_max=revision_max, key_file=key_file
+    )
 
 
 @contextmanager
-def naming_the_last_good(replay: Replay, wanted: Revision | None = None) -> Iterator[None]:
+def naming_the_last_good(replay: ArchiveReplay, wanted: Revision | None = None) -> Iterator[None]:
     """Name the last good revision in errors about damage. What follows the ``wanted`` one raises no error.
 
     Raises:
@@ -128,7 +132,7 @@ def naming_the_last_good(replay: Replay, wanted: Revision | None = None) -> Iter
             raise
 
 
-def _check_end(replay: Replay, point: Point, *, is_whole: bool) -> None:
+def _check_end(replay: ArchiveReplay, point: Point, *, is_whole: bool) -> None:
     reached = replay.state.current_revision
     if point.revision is not None and reached < point.revision:
         assert is_whole, "a revision is never left out"

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from zetcd.archive.cover import Contents, Route, is_broken, routes
 from zetcd.archive.piece import Description
-from zetcd.backup.replay import Progress, Replay
+from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.restore import naming_the_last_good, opened_store
 from zetcd.errors import CorruptArchive, InvariantViolation, NotArchived
@@ -94,7 +94,7 @@ def _proved(
 
 
 def _execute(
-    replay: Replay, description: Description, entries: Sequence[LogEntry], progress: Progress
+    replay: ArchiveReplay, description: Description, entries: Sequence[LogEntry], progress: Progress
 ) -> int:
     """Execute a segment; return how many of its marks have a revision, which must be the one that comes out.
 

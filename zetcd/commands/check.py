@@ -76,11 +76,11 @@ def check_command(
 
 def exit_code_of_report(report: CheckReport) -> ExitCode:
     """Return 0 only if everything was looked at and is well."""
-    from zetcd.offline.check.report import Verdict  # noqa: PLC0415
+    from zetcd.offline.check.report import CheckResult  # noqa: PLC0415
 
-    if report.verdict is Verdict.CORRUPT:
+    if report.verdict is CheckResult.CORRUPT:
         return ExitCode.CORRUPTION
-    return ExitCode.OK if report.verdict is Verdict.OK else ExitCode.FAILED
+    return ExitCode.OK if report.verdict is CheckResult.OK else ExitCode.FAILED
 
 
 def to_json(report: CheckReport) -> str:

@@ -29,7 +29,7 @@ from zetcd.offline.check.log_check import LogContent, no_progress, read_log
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.check.plan import Base, plan_replay
 from zetcd.offline.check.replay import Replay
-from zetcd.offline.check.report import Verdict
+from zetcd.offline.check.report import CheckResult
 from zetcd.offline.check.store import open_store, probe
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
@@ -92,7 +92,7 @@ def base_of(paths: MemberPaths, log: LogContent) -> tuple[Checkpoints, Base]:
     damaged = [
         f"{each.name} is damaged: {each.summary}"
         for each in checkpoints.parts
-        if each.verdict is Verdict.CORRUPT
+        if each.verdict is CheckResult.CORRUPT
     ]
     found = "; ".join(damaged) or "there is none"
     raise NothingToRestore(

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from zetcd.config import Config
-from zetcd.offline.check import CheckOptions, MemberPaths, Verdict, check_member
+from zetcd.offline.check import CheckOptions, CheckResult, MemberPaths, check_member
 
 
 def check_replay(config: Config, scratch: Path) -> Iterator[str]:
@@ -16,6 +16,6 @@ def check_replay(config: Config, scratch: Path) -> Iterator[str]:
     """
     report = check_member(MemberPaths.of_config(config), CheckOptions(scratch=scratch))
     for part in report.parts:
-        if part.verdict is not Verdict.OK:
+        if part.verdict is not CheckResult.OK:
             details = "; ".join((part.summary, *part.differences))
             yield f"{config.name}: {part.name} is {part.verdict.value}: {details}"

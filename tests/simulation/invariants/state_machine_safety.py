@@ -12,7 +12,7 @@ from zetcd.mvcc.backend import Table
 from zetcd.mvcc.hash import HashKV
 from zetcd.mvcc.key_blocks import STAMP_KEY
 from zetcd.offline.check.comparison import check_counts
-from zetcd.offline.check.report import Verdict
+from zetcd.offline.check.report import CheckResult
 from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.scalars import Index
 
@@ -38,7 +38,7 @@ def whole_store(store: MemoryBackend) -> str:
     digest = hashlib.blake2b(digest_size=16)
     with store.read() as transaction:
         counts = check_counts(transaction)
-        require(counts.verdict is Verdict.OK, "state machine safety", counts.summary)
+        require(counts.verdict is CheckResult.OK, "state machine safety", counts.summary)
         for table in Table:
             if table is Table.COUNT:
                 continue

@@ -15,7 +15,7 @@ from zetcd.archive.times import parse_time
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.member_state import Seen
 from zetcd.backup.points import Target, find
-from zetcd.backup.replay import Replay
+from zetcd.backup.replay import ArchiveReplay
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.restore import replayed, restore
 from zetcd.backup.stores.directory import DirectoryStore
@@ -60,7 +60,7 @@ def history(tmp_path: Path) -> Iterator[History]:
     made.close()
 
 
-def at(stored: StoredArchive, directory: Path, target: Target) -> Replay:
+def at(stored: StoredArchive, directory: Path, target: Target) -> ArchiveReplay:
     directory.mkdir()
     return replayed(stored, find(stored, target), directory, ignored)
 
@@ -208,7 +208,7 @@ def test_a_new_cluster_begins_with_the_keys_and_without_the_members(
     (name,) = (tmp_path / "new/member/snap").glob("*.checkpoint")
     (tmp_path / "look").mkdir()
     (tmp_path / "look/data.mdb").write_bytes(name.read_bytes())
-    with closing(Replay(tmp_path / "look", config.cluster_id())) as replay:
+    with closing(ArchiveReplay(tmp_path / "look", config.cluster_id())) as replay:
         assert replay.state.current_revision == history.revision + 1000
         assert replay.state.compact_revision == history.revision + 1000
         assert replay.state.consistent_index == 3

@@ -14,7 +14,7 @@ from zetcd.errors import DataDirMismatch, ExitCode, ForceRefused, NothingToResto
 from zetcd.messages.cluster import Member
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.raft import ConfState, Life, LogEntry
-from zetcd.offline.check import CheckOptions, Verdict, check_member
+from zetcd.offline.check import CheckOptions, CheckResult, check_member
 from zetcd.offline.check.log_check import LogContent, read_log
 from zetcd.offline.lone_member import LoneMember, make_lone
 from zetcd.raft.lone_member import conf_after
@@ -106,7 +106,7 @@ def test_what_only_the_store_has_is_kept(tmp_path: Path) -> None:
         assert content.index.first_index == 17
     # The store may be discarded now: the checkpoint has everything.
     report = check_member(files.paths, CheckOptions(prefers_oldest=True))
-    assert report.verdict is Verdict.OK, report
+    assert report.verdict is CheckResult.OK, report
 
 
 def refusal(files: MemberFiles, kind: type[Exception]) -> str:

@@ -17,7 +17,7 @@ from zetcd.errors import UserEmpty, ZetcdError
 from zetcd.gateway import checks
 from zetcd.gateway.auth.budgets import Budgets
 from zetcd.gateway.auth.guard import Doubt, Guard, Verdict
-from zetcd.gateway.auth.identity import Identity
+from zetcd.gateway.auth.identity import Authenticator
 from zetcd.gateway.auth.limits import Limits
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials, Pending, Replies, begun_nothing
@@ -53,7 +53,7 @@ class Admission:
         self._rounds = rounds
         self._submit = submit
         self._go_on = go_on
-        self.identity = Identity(options.tokens, options.wall_seconds)
+        self.identity = Authenticator(options.tokens, options.wall_seconds)
         self.guard = Guard(self.identity, self._confirm)
         self.limits = Limits(self.identity, self.guard, replies, Budgets(options.limits))
         options.failures.user_of = self.identity.user_of

@@ -18,7 +18,7 @@ from typing import Final
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.auth import Rights
 from zetcd.errors import InvalidAuthToken, Timeout, UserEmpty, ZetcdError
-from zetcd.gateway.auth.identity import ANONYMOUS, Identity
+from zetcd.gateway.auth.identity import ANONYMOUS, Authenticator
 from zetcd.gateway.pending import Credentials, begun_nothing
 from zetcd.gateway.request_kinds import Authorized, kinds_with
 from zetcd.messages.auth import Caller
@@ -61,7 +61,7 @@ def _no_keys(_lease: LeaseID) -> Iterable[bytes]:
 class Guard:
     """The judge of one gateway."""
 
-    def __init__(self, identity: Identity, confirm: Confirm) -> None:
+    def __init__(self, identity: Authenticator, confirm: Confirm) -> None:
         """Start without a store: nobody may do anything."""
         self._identity = identity
         self._confirm = confirm

@@ -50,7 +50,7 @@ class _Known:
         self.valid_until = valid_until
 
 
-class Identity:
+class Authenticator:
     """The callers of one gateway; see the module."""
 
     def __init__(self, tokens: Tokens | None, wall_seconds: Callable[[], float]) -> None:

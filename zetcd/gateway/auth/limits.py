@@ -30,7 +30,7 @@ from zetcd.apply.tables import load_lease
 from zetcd.errors import LimitReached, ZetcdError
 from zetcd.gateway.auth.budgets import Budgets
 from zetcd.gateway.auth.guard import Guard
-from zetcd.gateway.auth.identity import Identity
+from zetcd.gateway.auth.identity import Authenticator
 from zetcd.gateway.auth.limit_accounts import Account, Rate
 from zetcd.gateway.auth.written_bytes import Payment, WrittenBytes, has_copy
 from zetcd.gateway.checks import check_request
@@ -82,7 +82,7 @@ class Limits:
     """The limits that one gateway keeps; see the module."""
 
     def __init__(
-        self, identity: Identity, guard: Guard, replies: Replies, budgets: Budgets
+        self, identity: Authenticator, guard: Guard, replies: Replies, budgets: Budgets
     ) -> None:
         """Start without limits, as without a store."""
         self._identity = identity

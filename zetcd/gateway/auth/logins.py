@@ -25,7 +25,7 @@ from zetcd.errors import (
     ZetcdError,
     error_of,
 )
-from zetcd.gateway.auth.identity import Identity
+from zetcd.gateway.auth.identity import Authenticator
 from zetcd.gateway.pending import Pending, Replies, begun_nothing
 from zetcd.messages.auth import (
     AuthenticateRequest,
@@ -61,7 +61,7 @@ class Logins:
 
     def __init__(
         self,
-        identity: Identity,
+        identity: Authenticator,
         replies: Replies,
         header: Callable[[], ResponseHeader],
         *,

@@ -46,7 +46,7 @@ from zetcd.gateway.etcd.local_answers import LOCAL_ANSWERS, LocalCall
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.etcd.ranges import RangeAsker, RangeStreamAsker
 from zetcd.gateway.etcd.recipes import Recipes
-from zetcd.gateway.etcd.replies import Asker, EtcdReplies
+from zetcd.gateway.etcd.replies import EtcdReplies, Recipient
 from zetcd.gateway.etcd.requests import read_large_txn
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import malformed, status_of
@@ -335,7 +335,7 @@ class EtcdGateway(Gateway):
         return read_large_txn(message, self._options.txn_ops_max)
 
     def _submit_step(
-        self, request_id: int, request: Message, asker: Asker, credentials: Credentials
+        self, request_id: int, request: Message, asker: Recipient, credentials: Credentials
     ) -> None:
         """Submit a request that the gateway has made for a call; it has the limits of any other."""
         self._submit(request_id, request, asker, credentials, len(encode(request)))
@@ -360,7 +360,7 @@ class EtcdGateway(Gateway):
         self,
         request_id: int,
         request: Message,
-        asker: Asker,
+        asker: Recipient,
         credentials: Credentials,
         body_bytes: int = 0,
         deadline: float | None = None,
@@ -488,7 +488,7 @@ class EtcdGateway(Gateway):
         """Return the alarms that are on."""
         return self.service.alarms()
 
-    def read(self, request_id: int, request: RangeRequest, asker: Asker) -> None:
+    def read(self, request_id: int, request: RangeRequest, asker: Recipient) -> None:
         """Read for the member itself: on a learner too, and with every right."""
         timeout = self._options.request_timeout_seconds
         now = self._now

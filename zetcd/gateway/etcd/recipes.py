@@ -23,7 +23,7 @@ from typing import Final, cast
 from zetcd.errors import Compacted, WatchCanceled, ZetcdError
 from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.outbox import Outbox
-from zetcd.gateway.etcd.replies import Asker, EtcdReplies
+from zetcd.gateway.etcd.replies import EtcdReplies, Recipient
 from zetcd.gateway.etcd.statuses import status_of
 from zetcd.gateway.etcd.watch_calls import Judge, WatchCalls
 from zetcd.gateway.etcd.watch_responses import WatchBody
@@ -65,7 +65,7 @@ Step = Message | Await | Emit
 Outcome = Message | tuple[Event, ...] | None
 Steps = Generator[Step, Outcome, bytes | None]
 #: Submits a request under an id of its own: (request id, request, asker, credentials).
-Submit = Callable[[int, Message, Asker, Credentials], None]
+Submit = Callable[[int, Message, Recipient, Credentials], None]
 
 
 @dataclass(slots=True)

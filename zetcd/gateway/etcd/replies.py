@@ -28,7 +28,7 @@ from zetcd.messages.kv import DeleteRangeRequest, RangeRequest, RangeResponse, T
 _decode_response: Final = UnionDecoder(UnaryResponse).decode
 
 
-class Asker(Protocol):
+class Recipient(Protocol):
     """The receiver of the answer to a request; the owner of its `Pending`."""
 
     def answered(self, pending: Pending, response: Message) -> None:
@@ -124,7 +124,7 @@ class EtcdReplies:
         try:
             if self._audit is not None:
                 self._audit.answered(pending, response)
-            cast(Asker, pending.owner).answered(pending, response)
+            cast(Recipient, pending.owner).answered(pending, response)
             if self.now - pending.started > self._slow.seconds_max and request_id >= 0:
                 self._slow.note(pending, self.now, response)
         except Exception as error:
@@ -168,7 +168,7 @@ class EtcdReplies:
 
     def answer_part(self, pending: Pending, part: RangeResponse) -> bool:
         """Send a part of a response; False: the client must read first, come back later."""
-        return not pending.is_open or cast(Asker, pending.owner).part(pending, part)
+        return not pending.is_open or cast(Recipient, pending.owner).part(pending, part)
 
     def fail(self, pending: Pending, error: ZetcdError) -> None:
         """End the request with an error."""
@@ -181,7 +181,7 @@ class EtcdReplies:
             self._failures.failed(pending, error, self.now)
             if self._audit is not None:
                 self._audit.failed(pending, error)
-            cast(Asker, pending.owner).failed(pending, error)
+            cast(Recipient, pending.owner).failed(pending, error)
             if self.now - pending.started > self._slow.seconds_max and pending.request_id >= 0:
                 self._slow.note(pending, self.now)
         except Exception as defect:

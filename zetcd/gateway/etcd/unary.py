@@ -22,7 +22,7 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.proto import v3election_pb2, v3lock_pb2
 from zetcd.gateway.etcd.ranges import RangeAsker, RangeStreamAsker, can_stream
 from zetcd.gateway.etcd.recipes import RecipeContext, Steps
-from zetcd.gateway.etcd.replies import Asker
+from zetcd.gateway.etcd.replies import Recipient
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import status_of
 from zetcd.gateway.pending import Pending
@@ -39,7 +39,7 @@ class Unary:
 
     #: Bytes of a call → request; raises `DecodeError` or `ZetcdError`.
     read: Callable[[bytes], Message]
-    asker: Asker
+    asker: Recipient
 
 
 class UnaryAsker:
@@ -89,8 +89,8 @@ def _streamable_range(message: pb.RangeRequest) -> RangeRequest:
 def unary_methods(
     transport: CallTransport,
     responses: Responses,
-    ranges: Asker,
-    range_streams: Asker,
+    ranges: Recipient,
+    range_streams: Recipient,
     large: LargeResponses,
 ) -> dict[str, Unary]:
     """Return the methods that are one request, by path."""

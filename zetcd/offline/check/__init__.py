@@ -47,6 +47,6 @@ Not implemented
 
 from zetcd.offline.check.check import CheckOptions, check_member
 from zetcd.offline.check.member_lock import MemberPaths
-from zetcd.offline.check.report import CheckReport, Part, Verdict
+from zetcd.offline.check.report import CheckReport, CheckResult, Part
 
-__all__ = ["CheckOptions", "CheckReport", "MemberPaths", "Part", "Verdict", "check_member"]
+__all__ = ["CheckOptions", "CheckReport", "CheckResult", "MemberPaths", "Part", "check_member"]

@@ -7,7 +7,7 @@ from pathlib import Path
 from zetcd.errors import CorruptCheckpoint
 from zetcd.offline.check.log_check import Progress
 from zetcd.offline.check.plan import Base
-from zetcd.offline.check.report import Part, Verdict
+from zetcd.offline.check.report import CheckResult, Part
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.scalars import Index
@@ -43,7 +43,7 @@ class Checkpoints:
         try:
             info = self._read(name)
         except CorruptCheckpoint as error:
-            return Part(title, Verdict.CORRUPT, error.detail)
+            return Part(title, CheckResult.CORRUPT, error.detail)
         snapshot = info.snapshot
         self._names[Base(snapshot.index, snapshot.term, str(name))] = name
         facts: dict[str, int | str] = {
@@ -55,7 +55,7 @@ class Checkpoints:
             "digest": info.digest.hex(),
         }
         summary = f"{info.trailer.file_bytes} bytes, revision {info.description.revision}"
-        return Part(title, Verdict.OK, f"{summary}, digest verified", facts)
+        return Part(title, CheckResult.OK, f"{summary}, digest verified", facts)
 
     def _read(self, name: CheckpointName) -> CheckpointInfo:
         info = self._files.info(name)
@@ -74,4 +74,4 @@ class Checkpoints:
         if not mark or any(base.index >= mark for base in self._names):
             return ()
         summary = f"the log is marked at index {mark}, but no intact checkpoint has that index or a later one"
-        return (Part(f"checkpoint {mark} or newer", Verdict.CORRUPT, summary),)
+        return (Part(f"checkpoint {mark} or newer", CheckResult.CORRUPT, summary),)

@@ -24,7 +24,7 @@ from zetcd.mvcc.key_blocks import STAMP_KEY, KeyBlocks, live_count
 from zetcd.mvcc.record import decode_record, unpack_header
 from zetcd.mvcc.revision import TOMBSTONE, decode_entry, unpack_key
 from zetcd.mvcc.state import STATE_KEY, load_state, unpack_state
-from zetcd.offline.check.report import DIFFERENCES_MAX, Part, Verdict
+from zetcd.offline.check.report import DIFFERENCES_MAX, CheckResult, Part
 
 #: Characters of a key or of bytes without a better form.
 _SHOWN_MAX: Final = 60
@@ -68,9 +68,9 @@ def compare_table(
     facts: dict[str, int | str] = {"keys": keys_count, "differences": differences_count}
     name = f"table {table.name.lower()}"
     if not differences_count:
-        return Part(name, Verdict.OK, f"{keys_count} keys, all as the log says", facts)
+        return Part(name, CheckResult.OK, f"{keys_count} keys, all as the log says", facts)
     summary = f"{differences_count} of {keys_count} keys differ from what the log says"
-    return Part(name, Verdict.CORRUPT, summary, facts, tuple(differences))
+    return Part(name, CheckResult.CORRUPT, summary, facts, tuple(differences))
 
 
 def _merged(
@@ -119,9 +119,9 @@ def check_counts(store: ReadTransaction) -> Part:
     facts: dict[str, int | str] = {"keys": blocks_count, "differences": len(wrong)}
     name = f"table {Table.COUNT.name.lower()}"
     if not wrong:
-        return Part(name, Verdict.OK, f"{blocks_count} counts, all of them right", facts)
+        return Part(name, CheckResult.OK, f"{blocks_count} counts, all of them right", facts)
     summary = f"{len(wrong)} of {blocks_count} counts are wrong"
-    return Part(name, Verdict.CORRUPT, summary, facts, tuple(wrong[:DIFFERENCES_MAX]))
+    return Part(name, CheckResult.CORRUPT, summary, facts, tuple(wrong[:DIFFERENCES_MAX]))
 
 
 # --- words -----------------------------------------------------------------------------------

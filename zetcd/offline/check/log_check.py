@@ -8,7 +8,7 @@ from typing import Final
 
 from zetcd.errors import WalCorruption
 from zetcd.messages.raft import LogEntry
-from zetcd.offline.check.report import Part, Verdict
+from zetcd.offline.check.report import CheckResult, Part
 from zetcd.runtime.files.durable import FileSystem
 from zetcd.runtime.files.log_reader import LogReader, Segment
 from zetcd.runtime.files.log_scan import (
@@ -151,7 +151,7 @@ def log_part(content: LogContent) -> Part:
         summary += f"; the last batch is torn and will be cut at the next start: {tail.reason}"
     return Part(
         "log",
-        Verdict.OK,
+        CheckResult.OK,
         summary,
         {
             "segments": content.segments_count,

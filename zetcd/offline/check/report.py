@@ -11,7 +11,7 @@ import msgspec
 DIFFERENCES_MAX: Final = 5
 
 
-class Verdict(Enum):
+class CheckResult(Enum):
     """What became of one part of a check."""
 
     OK = "ok"
@@ -25,7 +25,7 @@ class Part(msgspec.Struct, frozen=True):
     """One thing that was looked at, for example ``log`` or ``table rev``."""
 
     name: str
-    verdict: Verdict
+    verdict: CheckResult
     #: One sentence for people.
     summary: str
     #: Figures by name.
@@ -41,7 +41,7 @@ class CheckReport(msgspec.Struct, frozen=True):
     #: Hexadecimal; empty if the log does not say.
     cluster_id: str
     member_id: str
-    verdict: Verdict
+    verdict: CheckResult
     parts: tuple[Part, ...]
 
     def part(self, name: str) -> Part:
@@ -56,10 +56,10 @@ class CheckReport(msgspec.Struct, frozen=True):
         raise KeyError(name)
 
 
-def verdict_of(parts: tuple[Part, ...]) -> Verdict:
+def verdict_of(parts: tuple[Part, ...]) -> CheckResult:
     """Return the verdict of the whole: damage outweighs all, and what was skipped is not passed."""
     verdicts = [part.verdict for part in parts]
-    for verdict in (Verdict.CORRUPT, Verdict.SKIPPED):
+    for verdict in (CheckResult.CORRUPT, CheckResult.SKIPPED):
         if verdict in verdicts:
             return verdict
-    return Verdict.OK
+    return CheckResult.OK

@@ -7,7 +7,7 @@ import pytest
 from zetcd.apply.auth_tables import WritableAuthTables
 from zetcd.errors import AuthFailed, InvalidAuthToken, Unhealthy
 from zetcd.gateway.auth import identity as identity_module
-from zetcd.gateway.auth.identity import ANONYMOUS, Identity, token_in
+from zetcd.gateway.auth.identity import ANONYMOUS, Authenticator, token_in
 from zetcd.gateway.auth.simple_tokens import SimpleTokens
 from zetcd.messages.auth import AuthState, Caller, User
 from zetcd.runtime.memory_backend import MemoryBackend
@@ -28,9 +28,9 @@ class Stage:
         self.identity = self.gateway()
         self.identity.set_backend(self.backend)
 
-    def gateway(self) -> Identity:
+    def gateway(self) -> Authenticator:
         tokens = SimpleTokens(TTL, lambda: self.wall, lambda: b"12345678")
-        return Identity(tokens if self.has_tokens else None, lambda: self.wall)
+        return Authenticator(tokens if self.has_tokens else None, lambda: self.wall)
 
     def change(self, state: AuthState, *users: User) -> None:
         with self.backend.write() as transaction:

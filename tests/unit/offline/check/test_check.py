@@ -21,7 +21,7 @@ from zetcd.mvcc.backend import Table
 from zetcd.mvcc.key_blocks import BLOCK, FIRST
 from zetcd.mvcc.record import pack_header
 from zetcd.mvcc.revision import pack_key
-from zetcd.offline.check import CheckOptions, Verdict, check_member
+from zetcd.offline.check import CheckOptions, CheckResult, check_member
 
 ENTRIES = history()
 LAST = len(ENTRIES)
@@ -38,7 +38,7 @@ def files(tmp_path: Path) -> MemberFiles:
 
 def test_a_member_that_is_well_passes_in_every_part(files: MemberFiles) -> None:
     report = check_member(files.paths)
-    assert report.verdict is Verdict.OK, report
+    assert report.verdict is CheckResult.OK, report
     assert report.member_id == f"{MEMBER_ID:016x}"
     names = [part.name for part in report.parts]
     tables = [f"table {table.name.lower()}" for table in Table]
@@ -78,8 +78,8 @@ def test_a_changed_value_is_named(files: MemberFiles) -> None:
     record = pack_header(2, 2, 0, 0, 1) + b"a" + b"tampered"
     files.put_into_store(Table.REV, pack_key(5, 0), record)
     report = check_member(files.paths)
-    assert report.verdict is Verdict.CORRUPT
-    assert report.part("hash").verdict is Verdict.CORRUPT
+    assert report.verdict is CheckResult.CORRUPT
+    assert report.part("hash").verdict is CheckResult.CORRUPT
     part = report.part("table rev")
     assert part.facts["differences"] == 1
     (difference,) = part.differences
@@ -95,7 +95,7 @@ def test_a_lost_record_an_invented_one_and_a_lease_are_found(files: MemberFiles)
     files.put_into_store(Table.MEMBER, MEMBER_ID.to_bytes(8, "big"), None)
     files.put_into_store(Table.ALARM, b"x", b"y")
     report = check_member(files.paths)
-    corrupt = [part.name for part in report.parts if part.verdict is Verdict.CORRUPT]
+    corrupt = [part.name for part in report.parts if part.verdict is CheckResult.CORRUPT]
     assert corrupt == ["hash", "table rev", "table lease", "table member", "table alarm"]
     assert report.part("table rev").differences[0].startswith("revision 10.0: store has nothing")
     assert "log says nothing" in report.part("table lease").differences[0]
@@ -121,7 +121,7 @@ def test_what_version_0_1_0_did_not_store_is_no_damage(tmp_path: Path) -> None:
     files.write_log(entries, commit=LAST + 1)
     files.write_store(entries)
     files.put_into_store(Table.META, b"log_version/%016x" % MEMBER_ID, None)
-    assert check_member(files.paths).verdict is Verdict.OK
+    assert check_member(files.paths).verdict is CheckResult.OK
 
 
 def test_a_wrong_count_of_keys_is_named(files: MemberFiles) -> None:
@@ -145,7 +145,7 @@ def test_a_store_behind_the_log_is_compared_where_it_is(tmp_path: Path) -> None:
     files.write_log(ENTRIES, commit=LAST)
     files.write_store(ENTRIES[:20])
     report = check_member(files.paths)
-    assert report.verdict is Verdict.OK, report
+    assert report.verdict is CheckResult.OK, report
     assert f"{LAST - 20} committed entries behind the log" in report.part("store").summary
     assert report.part("replay").facts["index"] == LAST
 
@@ -155,7 +155,7 @@ def test_what_is_applied_is_committed_also_where_the_log_does_not_say_so(tmp_pat
     files.write_log(ENTRIES, commit=10)
     files.write_store(ENTRIES)
     report = check_member(files.paths)
-    assert report.verdict is Verdict.OK, report
+    assert report.verdict is CheckResult.OK, report
     assert report.part("replay").facts["index"] == LAST
 
 
@@ -170,7 +170,7 @@ def ahead(tmp_path: Path) -> MemberFiles:
 
 def test_a_store_ahead_of_the_log_is_compared_as_far_as_the_log_goes(tmp_path: Path) -> None:
     report = check_member(ahead(tmp_path).paths)
-    assert report.verdict is Verdict.OK, report
+    assert report.verdict is CheckResult.OK, report
     assert "ahead of the log" in report.part("store").summary
     assert [part.name for part in report.parts] == ["log", "store", "hash", "table rev", "replay"]
 
@@ -179,7 +179,7 @@ def test_a_difference_in_a_store_ahead_of_the_log_is_found(tmp_path: Path) -> No
     files = ahead(tmp_path)
     files.put_into_store(Table.REV, pack_key(30, 0), None)
     report = check_member(files.paths)
-    assert report.part("hash").verdict is Verdict.CORRUPT
+    assert report.part("hash").verdict is CheckResult.CORRUPT
     assert report.part("table rev").differences[0].startswith("revision 30.0: store has nothing")
 
 
@@ -188,7 +188,7 @@ def test_an_unfinished_compaction_is_no_difference(tmp_path: Path) -> None:
     files.write_log(ENTRIES, commit=LAST)
     files.write_store(ENTRIES, compacts=False)
     before = files.contents()
-    assert check_member(files.paths).verdict is Verdict.OK
+    assert check_member(files.paths).verdict is CheckResult.OK
     assert files.contents() == before
 
 
@@ -198,7 +198,7 @@ def test_an_entry_applied_with_another_term_than_was_committed(tmp_path: Path) -
     other = [*ENTRIES[:-1], entry(LAST, PutRequest(b"other"), term=2)]
     files.write_store(other)
     report = check_member(files.paths)
-    assert report.verdict is Verdict.CORRUPT
+    assert report.verdict is CheckResult.CORRUPT
     assert f"applied index {LAST} with term 2" in report.part("comparison").summary
 
 
@@ -206,9 +206,9 @@ def test_an_entry_applied_with_another_term_than_was_committed(tmp_path: Path) -
 def test_a_flipped_bit_in_the_log(files: MemberFiles, segment: int) -> None:
     files.flip_bit(files.segments()[segment], 1000)
     report = check_member(files.paths)
-    assert report.verdict is Verdict.CORRUPT
+    assert report.verdict is CheckResult.CORRUPT
     part = report.part("log")
-    assert part.verdict is Verdict.CORRUPT
+    assert part.verdict is CheckResult.CORRUPT
     assert files.segments()[segment].name in part.summary
     with pytest.raises(KeyError):
         report.part("replay")
@@ -217,7 +217,7 @@ def test_a_flipped_bit_in_the_log(files: MemberFiles, segment: int) -> None:
 def test_a_missing_segment(files: MemberFiles) -> None:
     files.segments()[1].unlink()
     part = check_member(files.paths).part("log")
-    assert part.verdict is Verdict.CORRUPT
+    assert part.verdict is CheckResult.CORRUPT
     assert "segment 1 is missing" in part.summary
 
 
@@ -237,7 +237,7 @@ def checkpointed(tmp_path: Path) -> MemberFiles:
 def test_the_newest_checkpoint_and_the_log_lead_to_the_store(checkpointed: MemberFiles) -> None:
     before = checkpointed.contents()
     report = check_member(checkpointed.paths)
-    assert report.verdict is Verdict.OK, report
+    assert report.verdict is CheckResult.OK, report
     assert checkpointed.contents() == before
     names = [part.name for part in report.parts[:4]]
     assert names == ["log", "checkpoint 20", "checkpoint 30", "store"]
@@ -245,7 +245,7 @@ def test_the_newest_checkpoint_and_the_log_lead_to_the_store(checkpointed: Membe
     assert report.part("replay").facts["from_index"] == 30
     oldest = check_member(checkpointed.paths, CheckOptions(prefers_oldest=True))
     assert oldest.part("replay").facts["from_index"] == 20
-    assert oldest.verdict is Verdict.OK
+    assert oldest.verdict is CheckResult.OK
 
 
 @pytest.mark.parametrize("offset", [5000, -10, -70])
@@ -253,11 +253,11 @@ def test_a_flipped_bit_in_a_checkpoint(checkpointed: MemberFiles, offset: int) -
     newest = max(checkpointed.paths.checkpoint_dir.iterdir())
     checkpointed.flip_bit(newest, offset % newest.stat().st_size)
     report = check_member(checkpointed.paths)
-    assert report.part("checkpoint 30").verdict is Verdict.CORRUPT
+    assert report.part("checkpoint 30").verdict is CheckResult.CORRUPT
     # The log says that there is one at 30, and the one before it is too old for that.
-    assert report.part("checkpoint 30 or newer").verdict is Verdict.CORRUPT
+    assert report.part("checkpoint 30 or newer").verdict is CheckResult.CORRUPT
     assert report.part("replay").facts["from_index"] == 20
-    assert report.part("table rev").verdict is Verdict.OK
+    assert report.part("table rev").verdict is CheckResult.OK
 
 
 def test_a_change_from_before_the_checkpoint_is_found_too(checkpointed: MemberFiles) -> None:
@@ -269,36 +269,36 @@ def test_a_change_from_before_the_checkpoint_is_found_too(checkpointed: MemberFi
 def test_checkpoints_beside_a_damaged_log_are_verified(checkpointed: MemberFiles) -> None:
     checkpointed.flip_bit(checkpointed.segments()[-1], 700)
     report = check_member(checkpointed.paths)
-    assert report.part("log").verdict is Verdict.CORRUPT
-    assert report.part("checkpoint 30").verdict is Verdict.OK
+    assert report.part("log").verdict is CheckResult.CORRUPT
+    assert report.part("checkpoint 30").verdict is CheckResult.OK
 
 
 def test_lost_checkpoints_are_missed(checkpointed: MemberFiles) -> None:
     for path in checkpointed.paths.checkpoint_dir.iterdir():
         path.unlink()
     report = check_member(checkpointed.paths)
-    assert report.part("checkpoint 30 or newer").verdict is Verdict.CORRUPT
+    assert report.part("checkpoint 30 or newer").verdict is CheckResult.CORRUPT
     assert "no checkpoint leads up to it" in report.part("replay").summary
 
 
 def test_a_log_that_begins_late_without_a_checkpoint(files: MemberFiles) -> None:
     files.segments()[0].unlink()
-    assert check_member(files.paths).verdict is Verdict.CORRUPT
+    assert check_member(files.paths).verdict is CheckResult.CORRUPT
 
 
 def test_a_store_that_a_start_would_discard_is_not_passed(files: MemberFiles) -> None:
     (files.paths.store_dir / "trust").write_text("another boot")
     report = check_member(files.paths)
-    assert report.verdict is Verdict.SKIPPED
-    assert report.part("replay").verdict is Verdict.OK
+    assert report.verdict is CheckResult.SKIPPED
+    assert report.part("replay").verdict is CheckResult.OK
 
 
 def test_a_store_file_that_was_cut_short(files: MemberFiles) -> None:
     path = files.paths.store_dir / "data.mdb"
     os.truncate(path, 8192)
     report = check_member(files.paths)
-    assert report.part("store").verdict is Verdict.CORRUPT
-    assert report.part("replay").verdict is Verdict.OK
+    assert report.part("store").verdict is CheckResult.CORRUPT
+    assert report.part("replay").verdict is CheckResult.OK
 
 
 def test_a_log_that_makes_no_sense(tmp_path: Path) -> None:
@@ -307,7 +307,7 @@ def test_a_log_that_makes_no_sense(tmp_path: Path) -> None:
     files.write_log([*ENTRIES, type(broken)(broken.type, 1, LAST + 1, b"\xff")], commit=LAST + 1)
     files.write_store(ENTRIES)
     report = check_member(files.paths)
-    assert report.part("replay").verdict is Verdict.CORRUPT
+    assert report.part("replay").verdict is CheckResult.CORRUPT
     assert f"entry {LAST + 1} cannot be decoded" in report.part("replay").summary
 
 

@@ -36,7 +36,7 @@ class WebSocketFault(Exception):
     """A peer broke the protocol; the text says how."""
 
 
-class Piece(NamedTuple):
+class FramePart(NamedTuple):
     """Octets of a message; where it ends is for JSON to say."""
 
     octets: bytes
@@ -91,7 +91,7 @@ class FrameReader:
         #: A message has begun whose last frame has not come.
         self._is_in_message = False
 
-    def feed(self, octets: bytes) -> Iterator[Piece | Control]:
+    def feed(self, octets: bytes) -> Iterator[FramePart | Control]:
         """Yield what ``octets`` bring.
 
         Raises:
@@ -103,7 +103,7 @@ class FrameReader:
             if self._left:
                 payload = octets[position : position + self._left]
                 position += len(payload)
-                yield Piece(unmask(payload, self._mask, self._offset))
+                yield FramePart(unmask(payload, self._mask, self._offset))
                 self._left -= len(payload)
                 self._offset = (self._offset + len(payload)) % 4
                 continue

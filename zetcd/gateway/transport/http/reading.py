@@ -47,8 +47,8 @@ from zetcd.gateway.transport.http.frames import (
     PONG,
     PROTOCOL_ERROR,
     Control,
+    FramePart,
     FrameReader,
-    Piece,
     WebSocketFault,
     frame,
 )
@@ -502,7 +502,7 @@ def _take_frames(connection: HttpConnection, reader: FrameReader, octets: bytes)
     assert exchange.splitter is not None
     try:
         for each in reader.feed(octets):
-            if type(each) is Piece:
+            if type(each) is FramePart:
                 _take_messages(connection, exchange, exchange.splitter, each.octets)
             elif type(each) is Control:
                 _take_control(connection, exchange, each)

@@ -16,8 +16,8 @@ from zetcd.gateway.transport.http.frames import (
     PING,
     TEXT_FRAME,
     Control,
+    FramePart,
     FrameReader,
-    Piece,
     WebSocketFault,
     close_frame,
     frame,
@@ -32,7 +32,7 @@ def read(octets: bytes, *, step: int = 1 << 30) -> tuple[bytes, list[Control]]:
     reader, content, controls = FrameReader(), b"", []
     for at in range(0, len(octets), step):
         for each in reader.feed(octets[at : at + step]):
-            if isinstance(each, Piece):
+            if isinstance(each, FramePart):
                 content += each.octets
             else:
                 controls.append(each)
