@@ -25,6 +25,11 @@ LIMITS: Final = ("low", "high")
 CORRECTED: Final[dict[str, str]] = {
     "supervisor.start-seconds-max.default was 60.0, is 300.0": "a large store is copied from its checkpoint",
     "gateway.txn-depth-max.default was 16, is 32": "deeper transactions are taken, as etcd takes them",
+    **{
+        f"zetcd.commands.backup.commands.{name}.parameters.key is gone": "only the code's name for KEY changed"
+        for name in ("get", "log", "revert")
+    },
+    "zetcd.commands.backup.commands.run.parameters.config_file.required is gone": "--data-dir may stand for the file",
 }
 
 
