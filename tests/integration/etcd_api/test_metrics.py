@@ -42,6 +42,8 @@ OF_TROUBLE = {
     "etcd_server_slow_apply_total",
     "etcd_server_slow_read_indexes_total",
     "zetcd_actor_restarts_total",
+    "zetcd_apply_long_entry_seconds",
+    "zetcd_contained_errors_total",
     "zetcd_copies_given_up_total",
     # `tests/unit/gateway/auth/test_limits.py` looks at it.
     "zetcd_limits_refused_total",
@@ -55,6 +57,7 @@ OF_TROUBLE = {
     # Nobody archives here, and nobody logs in.
     "zetcd_archive_lag_seconds",
     *OF_ARCHIVES,
+    "zetcd_backup_failing_tasks",
     "zetcd_auth_bcrypt_seconds",
 }
 
@@ -64,6 +67,7 @@ WITHOUT_SERIES = {
     "etcd_server_learner_promote_failures",
     "zetcd_archive_lag_seconds",
     *OF_ARCHIVES,
+    "zetcd_backup_failing_tasks",
     "zetcd_audit_lines_total",
     "zetcd_certificate_expiry_time_seconds",
     "zetcd_encryption_members_without_key",
