@@ -346,7 +346,7 @@ def test_apply_ahead_of_the_local_log(tmp_path: Path, *, is_reboot: bool) -> Non
         put_many(other.endpoint, 40)
 
         def is_ahead() -> bool:
-            return newest_checkpoint(ahead) > 300
+            return newest_checkpoint(ahead) >= 300
 
         wait_until(is_ahead, "the slow follower has a checkpoint")
         ahead.kill()

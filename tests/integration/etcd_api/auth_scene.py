@@ -21,6 +21,7 @@ from tests.integration.etcd_api.auth_cases import (
     EMPTY,
     FOREIGN,
     KEYS,
+    NO_LEASE,
     NOBODY,
     OK,
     OWN,
@@ -33,7 +34,7 @@ from tests.integration.etcd_api.auth_cases import (
     grant,
 )
 from tests.integration.etcd_api.auth_etcdctl import Etcdctl
-from tests.integration.etcd_api.auth_ways import Grpc, Json, Native, Ports, Way, Who
+from tests.integration.etcd_api.auth_ways import Grpc, Json, Native, Ports, Refused, Way, Who
 from tests.ports import free_ports
 from zetcd.gateway.etcd.proto import auth_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
@@ -93,7 +94,12 @@ def renew_keys(admin: Admin) -> None:
     """Make the keys and leases that the tables expect, and end all other leases."""
     leases = {each.ID for each in admin("Lease.LeaseLeases", pb.LeaseLeasesRequest()).leases}
     for lease in leases - {FOREIGN, OWN, EMPTY}:
-        admin("Lease.LeaseRevoke", pb.LeaseRevokeRequest(ID=lease))
+        try:
+            admin("Lease.LeaseRevoke", pb.LeaseRevokeRequest(ID=lease))
+        except Refused as refused:
+            # It may have expired since it was listed.
+            if refused.status != NO_LEASE:
+                raise
     for lease in {FOREIGN, OWN, EMPTY} - leases:
         admin("Lease.LeaseGrant", pb.LeaseGrantRequest(TTL=100_000, ID=lease))
     lease_of = {b"bar": FOREIGN, b"foo": OWN}
