@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import resource
 import sys
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, TypedDict, Unpack
 
@@ -46,6 +47,10 @@ def open_mapped(
     Raises:
         lmdb.Error: not even the file itself can be mapped, or it is no LMDB file.
     """
+    if options["create"] and options["subdir"] and not options["readonly"]:
+        # LMDB would give a new directory the mode of its files, and only root could enter it. It reports any failure.
+        with suppress(OSError):
+            path.mkdir(mode=0o700)
     file = path / "data.mdb" if options["subdir"] else path
     # A file that is larger than planned needs room to go on.
     size = min(max(map_bytes, 2 * _size_of(file)), _address_space())

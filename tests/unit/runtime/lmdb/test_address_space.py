@@ -29,6 +29,7 @@ def test_a_limit_on_address_space_leaves_a_quarter_to_the_process(tmp_path: Path
     assert first == 3 * GIB
     # A second map, as a defragmentation needs it, is as large as what is left allows.
     assert GIB // 4 <= second < GIB
+    assert (tmp_path / "copy").stat().st_mode & 0o777 == 0o700
 
 
 def test_a_copy_that_cannot_be_mapped_is_an_error_of_the_system(tmp_path: Path) -> None:
