@@ -1,4 +1,4 @@
-"""Who a session speaks for: user, password and token, and which refusals a new log-in mends."""
+"""Who a session speaks for: user, password and token, and which refusals a new log-in fixes."""
 
 from __future__ import annotations
 

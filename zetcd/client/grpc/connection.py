@@ -1,4 +1,4 @@
-"""The client's end of one gRPC connection: calls become octets, octets become messages.
+"""The client's end of one gRPC connection: calls become bytes, bytes become messages.
 
 Pure: octets go in and out, and the owner of the socket carries them. RFC 9113 and "gRPC over HTTP2".
 

@@ -1,4 +1,4 @@
-"""What an etcd gateway adds to /metrics: calls by method, octets, health checks."""
+"""What an etcd gateway adds to /metrics: calls by method, bytes, health checks."""
 
 from __future__ import annotations
 

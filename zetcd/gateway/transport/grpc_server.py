@@ -1,4 +1,4 @@
-"""The sockets of the gRPC transport: asyncio's callbacks to octets and time, and back.
+"""The sockets of the gRPC transport: asyncio's callbacks to bytes and time, and back.
 
 All that is decided is decided in `zetcd.gateway.transport.grpc`. A turn of the event loop collects what came on
 every socket, hands it to the application as one batch, and writes once to each connection.

@@ -1,4 +1,4 @@
-"""What comes in: octets to frames, frames to calls and messages (RFC 9113).
+"""What comes in: bytes to frames, frames to calls and messages (RFC 9113).
 
 `receive` takes octets cut anywhere. A `ConnectionFault` ends the connection, a `StreamFault` the
 stream; everything a peer can repeat without end costs it tokens of an allowance.

@@ -1,4 +1,4 @@
-"""All gRPC connections of a process: octets and time in, calls out, and back.
+"""All gRPC connections of a process: bytes and time in, calls out, and back.
 
 Pure: sockets and clocks belong to the driver. The order of one turn is
 `receive` (any number of times) → `take_events` → the application's answers → `take_output`.
