@@ -128,8 +128,8 @@ READS: Final = (
         (
             Edit(
                 _LESSOR,
-                "self._run(lease, lease.ttl_after_promotion + extend_seconds, now)",
-                "self._run(lease, extend_seconds, now)",
+                "self._expiring_in_second.take(lease.ttl_after_promotion)",
+                "self._expiring_in_second.take(0)",
             ),
         ),
     ),

@@ -665,6 +665,9 @@ class ApplyActor(Actor):
             self._propose(LeaseCheckpointRequest(ready.checkpoints, self._info.term))
 
     def _propose_as_leader(self, now: float) -> None:
+        if self._applier.lessor.start_more():
+            self._next_lease_look = now
+            return
         self._next_lease_look = now + self._config.apply.lease_expiry_interval
         if self._applier.state.applied_term < self._info.term:
             # An entry of a former leader may still give a lease more time.

@@ -16,8 +16,7 @@ class Lease:
     granted_ttl: int
     #: Seconds it had left at the last checkpoint, replicated; 0 = none, count from the granted TTL.
     remaining_ttl: int = 0
-    #: Monotonic time at which it expires; None on a member that does not lead: it never expires
-    #: there.
+    #: Monotonic time at which it expires, if it runs here; see ``promotion``.
     expiry: float | None = None
     #: It has expired and its revocation has been handed out; it is never renewed any more.
     is_expiring: bool = False
@@ -29,6 +28,8 @@ class Lease:
     ends_with_keys: bool = False
     #: The user that it was granted to; empty = nobody had to log in. Replicated.
     owner: str = ""
+    #: The promotion of this member to which ``expiry`` and the three fields after it belong.
+    promotion: int = 0
 
     @property
     def ttl_after_promotion(self) -> int:

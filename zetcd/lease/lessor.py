@@ -27,6 +27,8 @@ from zetcd.scalars import LeaseID
 #: Greatest TTL in seconds, as in etcd.
 TTL_SECONDS_MAX: Final = 9_000_000_000
 _LEASE_ID_MAX: Final = 2**63 - 1
+#: Leases that a new leader starts in one step: about ten milliseconds.
+START_SLICE: Final = 4_096
 
 
 def ttl_seconds_min(election_timeout_seconds: float) -> int:
@@ -68,20 +70,43 @@ class TimeToLive(NamedTuple):
     granted_ttl: int
 
 
+class _Seconds:
+    """Spreads expiries so that no second has too many; never brings one forward."""
+
+    def __init__(self, per_second: int) -> None:
+        self._per_second = per_second
+        self._taken: dict[int, int] = {}
+        #: By wanted second: all from there up to this one are full.
+        self._first_open: dict[int, int] = {}
+
+    def take(self, wanted: int) -> int:
+        """Return the first second from ``wanted`` on that has room, and count one more in it."""
+        second = self._first_open.get(wanted, wanted)
+        while self._taken.get(second, 0) >= self._per_second:
+            second = self._first_open[wanted] = second + 1
+        self._taken[second] = self._taken.get(second, 0) + 1
+        return second
+
+
 class Lessor:
     """All leases of the cluster, as one member knows them.
 
     Invariants:
         - ``leases`` holds exactly the leases granted and not revoked up to the applied index.
-        - While primary every lease has an expiry and is in the expiry queue or was handed out by
-          `expired`; while not primary no lease has an expiry and both queues are empty.
+        - While primary every lease runs, and is then in the expiry queue, or waits to be started.
+          While not primary no lease runs and both queues are empty.
+        - A lease counts from the promotion, whenever it is started.
         - A lease is never reported expired before its expiry.
     """
 
     __slots__ = (
         "_checkpoint_queue",
+        "_expiring_in_second",
         "_expiry_queue",
+        "_promoted",
+        "_promotion",
         "_started",
+        "_unstarted",
         "is_primary",
         "leases",
         "options",
@@ -99,8 +124,13 @@ class Lessor:
         self.is_primary = False
         self._expiry_queue = LeaseQueue()
         self._checkpoint_queue = LeaseQueue()
-        #: From when the last promotion counted the leases.
-        self._started = 0.0
+        #: Changes with each promotion and demotion: a lease with another number does not run.
+        self._promotion = 1
+        #: When the last promotion was, and from when it counts the leases.
+        self._promoted = self._started = 0.0
+        #: Leases that existed at the promotion and that `start_more` has not reached; the next is the last.
+        self._unstarted: list[LeaseID] = []
+        self._expiring_in_second = _Seconds(self.options.expirations_per_second_max)
         #: Renewals granted here, for figures.
         self.renewed_count = 0
 
@@ -149,6 +179,7 @@ class Lessor:
         if owner:
             self.owned[owner] = self.owned.get(owner, 0) + 1
         if self.is_primary:
+            lease.promotion = self._promotion
             self._run(lease, lease.granted_ttl, now)
         return lease
 
@@ -183,7 +214,7 @@ class Lessor:
         before = lease.ttl_after_promotion
         lease.remaining_ttl = max(0, min(remaining_ttl, lease.granted_ttl))
         lease.is_checkpointing, lease.checkpointing_ttl = False, 0
-        if lease.expiry is not None and not lease.is_expiring:
+        if self._is_running(lease) and lease.expiry is not None and not lease.is_expiring:
             seconds = lease.ttl_after_promotion
             if seconds > before and self._started + seconds > lease.expiry:
                 self._run(lease, seconds, self._started)
@@ -192,37 +223,38 @@ class Lessor:
     # --- local, on the leader ---
 
     def promote(self, now: float, extend_seconds: float) -> None:
-        """Start the leases: this member leads now.
+        """Start the first slice of the leases, and leave the rest to `start_more`: this member leads now.
 
         Args:
             now: Monotonic time.
             extend_seconds: Added to each, for the time in which nobody could renew (an election
             timeout).
         """
+        self.demote()
         self.is_primary = True
-        self._started = now + extend_seconds
-        self._expiry_queue.clear()
-        self._checkpoint_queue.clear()
-        for lease in self.leases.values():
-            self._run(lease, lease.ttl_after_promotion + extend_seconds, now)
-        self._spread(now)
+        self._promoted, self._started = now, now + extend_seconds
+        self._unstarted = list(reversed(self.leases))
+        self.start_more()
+
+    def start_more(self) -> bool:
+        """Start a slice of the leases that wait since the promotion; return whether some still wait."""
+        for _ in range(min(START_SLICE, len(self._unstarted))):
+            self._running(self._unstarted.pop())
+        return bool(self._unstarted)
 
     def demote(self) -> None:
         """Stop the leases: this member does not lead any more."""
-        if not self.is_primary:
-            return
         self.is_primary = False
+        self._promotion += 1
+        self._unstarted = []
+        self._expiring_in_second = _Seconds(self.options.expirations_per_second_max)
         self._expiry_queue.clear()
         self._checkpoint_queue.clear()
-        for lease in self.leases.values():
-            lease.expiry = None
-            lease.is_expiring = False
-            lease.is_checkpointing, lease.checkpointing_ttl = False, 0
 
     def renew(self, lease_id: LeaseID, now: float) -> Renewal:
         """Give a lease its granted TTL again; only while primary."""
         assert self.is_primary, "only the leader renews"
-        lease = self.leases.get(lease_id)
+        lease = self._running(lease_id)
         if lease is None or lease.is_expiring or _has_expired(lease, now):
             return Renewal(0)
         self.renewed_count += 1
@@ -232,12 +264,14 @@ class Lessor:
     def is_uncheckpointed(self, lease_id: LeaseID) -> bool:
         """Return whether a new leader would give a lease (or one that is gone) its granted TTL."""
         lease = self.leases.get(lease_id)
-        return lease is None or (lease.remaining_ttl == 0 and not lease.is_checkpointing)
+        if lease is None:
+            return True
+        return lease.remaining_ttl == 0 and not (self._is_running(lease) and lease.is_checkpointing)
 
     def time_to_live(self, lease_id: LeaseID, now: float) -> TimeToLive:
         """Return what is left of a lease; only while primary."""
         assert self.is_primary, "only the leader knows the remaining time"
-        lease = self.leases.get(lease_id)
+        lease = self._running(lease_id)
         if lease is None or lease.expiry is None or _has_expired(lease, now):
             return TimeToLive(-1, 0)
         return TimeToLive(int(lease.expiry - now), lease.granted_ttl)
@@ -286,14 +320,27 @@ class Lessor:
         """Assert the invariants."""
         self._expiry_queue.check()
         self._checkpoint_queue.check()
-        assert len(self._expiry_queue) == (len(self.leases) if self.is_primary else 0)
+        assert len(self._expiry_queue) == sum(map(self._is_running, self.leases.values()))
+        unstarted = set(self._unstarted)
         assert self.owned == Counter(each.owner for each in self.leases.values() if each.owner)
         for lease_id, lease in self.leases.items():
             assert lease.id == lease_id
             assert 0 <= lease.remaining_ttl <= lease.granted_ttl
-            assert (lease.expiry is not None) is self.is_primary
-            assert (lease_id in self._expiry_queue) is self.is_primary
-            assert self.is_primary or not lease.is_expiring
+            assert (lease_id in self._expiry_queue) is self._is_running(lease)
+            assert (self._is_running(lease) or lease_id in unstarted) is self.is_primary
+
+    def _is_running(self, lease: Lease) -> bool:
+        return lease.promotion == self._promotion
+
+    def _running(self, lease_id: LeaseID) -> Lease | None:
+        """Return a lease, or None if it is gone; start it if it still waits."""
+        lease = self.leases.get(lease_id)
+        if lease is not None and not self._is_running(lease):
+            lease.promotion = self._promotion
+            lease.is_expiring, lease.is_checkpointing, lease.checkpointing_ttl = False, False, 0
+            seconds = self._expiring_in_second.take(lease.ttl_after_promotion)
+            self._run(lease, self._started - self._promoted + seconds, self._promoted)
+        return lease
 
     def _run(self, lease: Lease, seconds: float, now: float) -> None:
         """Let a lease run for ``seconds`` from now."""
@@ -309,28 +356,7 @@ class Lessor:
         else:
             self._checkpoint_queue.remove(lease.id)
 
-    def _spread(self, now: float) -> None:
-        """Delay expiries so that no second has too many; never brings one forward."""
-        per_second = self.options.expirations_per_second_max
-        if len(self.leases) <= per_second:
-            return
-        slot_end, in_slot = now, 0
-        for lease in sorted(self.leases.values(), key=_expiry_order):
-            assert lease.expiry is not None, "only running leases are spread"
-            if lease.expiry >= slot_end:
-                slot_end, in_slot = lease.expiry + 1.0, 0
-            elif in_slot >= per_second:
-                slot_end, in_slot = slot_end + 1.0, 0
-            in_slot += 1
-            lease.expiry = max(lease.expiry, slot_end - 1.0)
-            self._expiry_queue.push(lease.id, lease.expiry)
-
 
 def _has_expired(lease: Lease, now: float) -> bool:
     """Return whether the time of a running lease is over."""
     return lease.expiry is not None and lease.expiry <= now
-
-
-def _expiry_order(lease: Lease) -> tuple[float, LeaseID]:
-    """Return the order in which leases expire."""
-    return (lease.expiry or 0.0, lease.id)

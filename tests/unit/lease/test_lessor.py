@@ -6,7 +6,7 @@ import pytest
 
 from zetcd.errors import InvalidArgument, LeaseExist, LeaseNotFound, LeaseTTLTooLarge
 from zetcd.lease import Lease, Lessor, LessorOptions, Renewal, TimeToLive, ttl_seconds_min
-from zetcd.lease.lessor import TTL_SECONDS_MAX
+from zetcd.lease.lessor import START_SLICE, TTL_SECONDS_MAX
 from zetcd.messages.lease import LeaseCheckpoint
 
 OPTIONS = LessorOptions(
@@ -142,6 +142,50 @@ def test_a_pile_is_spread_at_promotion_and_nothing_comes_early() -> None:
     assert lessor.expired(12.99, 99) == [7]
     assert lessor.expired(29.99, 99) == [1, 2, 3, 4, 5, 6, 7]
     assert 8 in lessor.expired(30.0, 99)
+
+
+def many_leases(count: int) -> Lessor:
+    lessor = Lessor(LessorOptions(expirations_per_second_max=count))
+    lessor.restore([Lease(lease_id, 10) for lease_id in range(1, count + 1)])
+    return lessor
+
+
+def test_a_new_leader_starts_leases_in_slices_and_all_count_from_the_promotion() -> None:
+    count = 2 * START_SLICE + 5
+    lessor = many_leases(count)
+    lessor.promote(100.0, 1.0)
+    lessor.check()
+    assert [lessor.start_more(), lessor.start_more(), lessor.start_more()] == [True, False, False]
+    lessor.check()
+    assert lessor.expired(110.99, count) == []
+    assert len(lessor.expired(111.0, count)) == count
+
+
+def test_a_lease_that_still_waits_is_renewed_asked_about_checkpointed_and_revoked() -> None:
+    last = START_SLICE + 4
+    lessor = many_leases(last)
+    lessor.promote(100.0, 1.0)
+    assert lessor.renew(last, 105.0) == Renewal(10)
+    assert lessor.time_to_live(last - 1, 105.0) == TimeToLive(6, 10)
+    lessor.checkpoint(last - 2, 4)
+    lessor.revoke(last - 3)
+    assert not lessor.start_more()
+    lessor.check()
+    assert lessor.expired(105.0, last) == [last - 2]
+    assert last not in lessor.expired(114.99, last)
+    assert last in lessor.expired(115.0, last)
+
+
+def test_nothing_of_an_earlier_term_holds_for_a_lease_that_still_waits() -> None:
+    last = START_SLICE + 1
+    lessor = many_leases(last)
+    lessor.promote(0.0, 0.0)
+    lessor.start_more()
+    assert last in lessor.expired(10.0, last)
+    lessor.demote()
+    lessor.check()
+    lessor.promote(20.0, 0.0)
+    assert lessor.renew(last, 21.0) == Renewal(10)
 
 
 def test_long_leases_are_checkpointed_every_interval_rounded_up(leader: Lessor) -> None:
