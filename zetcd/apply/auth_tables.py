@@ -115,14 +115,14 @@ class AuthTables:
         packed = self._stored.get(_ROLE + name.encode())
         return None if packed is None else _ROLE_DECODER.decode(packed)
 
-    def users(self) -> Iterator[User]:
+    def users(self, first: str = "") -> Iterator[User]:
         """See `Records.users`."""
-        for _, packed in self._stored.scan(_USER, _USERS_STOP):
+        for _, packed in self._stored.scan(_USER + first.encode(), _USERS_STOP):
             yield _USER_DECODER.decode(packed)
 
-    def roles(self) -> Iterator[Role]:
+    def roles(self, first: str = "") -> Iterator[Role]:
         """See `Records.roles`."""
-        for _, packed in self._stored.scan(_ROLE, _ROLES_STOP):
+        for _, packed in self._stored.scan(_ROLE + first.encode(), _ROLES_STOP):
             yield _ROLE_DECODER.decode(packed)
 
     def limits(self) -> Iterator[Limit]:
@@ -153,11 +153,11 @@ class WritableAuthTables(AuthTables):
         self._table = transaction.table(Table.AUTH)
         self._slicer = slicer or Slicer()
 
-    def users(self) -> Iterator[User]:
+    def users(self, first: str = "") -> Iterator[User]:
         """See `Records.users`."""
-        for _, packed in self._stored.scan(_USER, _USERS_STOP):
+        for user in super().users(first):
             self._slicer.worked(1)
-            yield _USER_DECODER.decode(packed)
+            yield user
 
     def save_state(self, state: AuthState) -> None:
         """See `WritableRecords.save_state`."""

@@ -24,7 +24,7 @@ Files
     rights   judges a request             users   changes users and roles
     digest   compares the members' users  tokens  prove who has logged in
     limits   sets and removes limits      password_queue   who waits for bcrypt
-    jwt      the claims of JSON web tokens
+    jwt      the claims of JSON web tokens        slices  walks over all users or roles
 
 Not implemented
     Groups, permissions to deny, permissions for leases or members: etcd has none either.

@@ -28,12 +28,12 @@ class Records(Protocol):
     def role(self, name: str) -> Role | None:
         """Return a role, or None."""
 
-    def users(self) -> Iterator[User]:
-        """Yield all users, sorted by name; nothing may be changed meanwhile."""
+    def users(self, first: str = "") -> Iterator[User]:
+        """Yield the users from the name ``first`` on, sorted by name; nothing may be changed meanwhile."""
         ...
 
-    def roles(self) -> Iterator[Role]:
-        """Yield all roles, sorted by name; nothing may be changed meanwhile."""
+    def roles(self, first: str = "") -> Iterator[Role]:
+        """Yield the roles from the name ``first`` on, sorted by name; nothing may be changed meanwhile."""
         ...
 
     def limits(self) -> Iterator[Limit]:

@@ -8,6 +8,8 @@ from msgspec.structs import replace
 from tests.unit.auth.cast import READ, records
 from zetcd.apply.auth_tables import WritableAuthTables
 from zetcd.auth import digest
+from zetcd.auth.digest import Digesting
+from zetcd.auth.slices import SLICE_RECORDS
 from zetcd.messages.auth import Permission, Role, User
 
 USER = User("al", b"hash", ("ra",), since=7)
@@ -50,3 +52,25 @@ def test_permissions_count() -> None:
         tables.save_role(Role("r", (permission,)))
         found.add(digest(tables))
     assert len(found) == 3
+
+
+def crowd() -> WritableAuthTables:
+    tables = records()
+    for number in range(2 * SLICE_RECORDS):
+        tables.save_user(replace(USER, name=f"user {number}"))
+    return tables
+
+
+def test_many_users_are_digested_in_slices() -> None:
+    tables = crowd()
+    digesting = Digesting(tables)
+    steps = [digesting.step(tables) for _ in range(3)]
+    assert steps == [None, None, (digest(tables), tables.state().revision)]
+
+
+def test_a_change_between_two_slices_leaves_nothing_to_compare() -> None:
+    tables = crowd()
+    digesting = Digesting(tables)
+    assert digesting.step(tables) is None
+    tables.save_state(replace(tables.state(), revision=tables.state().revision + 1))
+    assert digesting.step(tables) == (0, 0)

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from typing import Final
 
 from zetcd.apply.auth_tables import AuthTables
-from zetcd.auth import digest
+from zetcd.auth.digest import Digesting
 from zetcd.errors import Compacted, FutureRev
 from zetcd.messages.node import HashAnswer, HashProgress, HashQuery
-from zetcd.mvcc.backend import Backend
+from zetcd.mvcc.backend import Backend, ReadTransaction
 from zetcd.mvcc.hash import HashKV
 from zetcd.runtime.clock import Clock
 from zetcd.scalars import NodeID, Revision
@@ -42,10 +42,26 @@ class _Job:
     compact_revision: Revision = 0
     users_hash: int = 0
     users_revision: int = 0
+    #: Follows the hash of the history.
+    digesting: Digesting | None = None
 
     @property
     def is_over(self) -> bool:
         return self.progress in (HashProgress.DONE, HashProgress.COMPACTED)
+
+    def step(self, transaction: ReadTransaction) -> bool:
+        """Hash a slice of the history, or of the users; return whether all is hashed."""
+        users = AuthTables(transaction)
+        if self.digesting is None:
+            result = self.hashing.step(transaction, records_max=SLICE_RECORDS)
+            if result is None:
+                return False
+            self.hash, self.compact_revision = result.hash, result.compact_revision
+            self.digesting = Digesting(users)
+        digested = self.digesting.step(users)
+        if digested is not None:
+            self.users_hash, self.users_revision = digested
+        return digested is not None
 
     def answer(self) -> HashAnswer:
         query = self.query
@@ -105,19 +121,13 @@ class HashJobs:
     def _step(self, job: _Job, backend: Backend) -> None:
         try:
             with backend.read() as transaction:
-                result = job.hashing.step(transaction, records_max=SLICE_RECORDS)
-                if result is not None:
-                    users = AuthTables(transaction)
-                    job.users_hash, job.users_revision = digest(users), users.state().revision
+                is_done = job.step(transaction)
         except FutureRev:
             job.progress = HashProgress.BEHIND
         except Compacted:
             job.progress = HashProgress.COMPACTED
         else:
-            job.progress = HashProgress.WORKING
-            if result is not None:
-                job.progress = HashProgress.DONE
-                job.hash, job.compact_revision = result.hash, result.compact_revision
+            job.progress = HashProgress.DONE if is_done else HashProgress.WORKING
 
     def wake_at(self) -> float:
         """Return when `advance` has something to do, infinity = never without input."""

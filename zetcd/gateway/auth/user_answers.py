@@ -16,11 +16,9 @@ from zetcd.messages.auth import (
     RoleGetRequest,
     RoleGetResponse,
     RoleListRequest,
-    RoleListResponse,
     UserGetRequest,
     UserGetResponse,
     UserListRequest,
-    UserListResponse,
 )
 from zetcd.messages.base import Message
 from zetcd.messages.kv import ResponseHeader
@@ -33,7 +31,11 @@ Question = AuthStatusRequest | UserGetRequest | UserListRequest | RoleGetRequest
 _EVERYTHING: Final = Permission(PermissionType.READWRITE, b"", b"\0")
 
 
-def answer(records: Records, question: Question, header: ResponseHeader) -> Message:
+def answer(
+    records: Records,
+    question: AuthStatusRequest | UserGetRequest | RoleGetRequest,
+    header: ResponseHeader,
+) -> Message:
     """Return the answer.
 
     Raises:
@@ -42,10 +44,6 @@ def answer(records: Records, question: Question, header: ResponseHeader) -> Mess
     if isinstance(question, AuthStatusRequest):
         state = records.state()
         return AuthStatusResponse(header, state.is_enabled, state.revision)
-    if isinstance(question, UserListRequest):
-        return UserListResponse(header, tuple([user.name for user in records.users()]))
-    if isinstance(question, RoleListRequest):
-        return RoleListResponse(header, tuple([role.name for role in records.roles()]))
     if isinstance(question, UserGetRequest):
         user = records.user(question.name)
         if user is None:

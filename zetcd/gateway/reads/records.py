@@ -1,7 +1,7 @@
 """Reads what is not a range: hashes, leases and their keys, alarms, users, roles and limits.
 
-Only keys have a history. A list of leases, or of the keys of one, that takes several steps has everything that existed
-throughout; what came or went meanwhile may be in it or not.
+Only keys have a history. A list of leases, their keys, users or roles that takes several steps has everything
+that existed throughout; what came or went meanwhile may be in it or not.
 """
 
 from __future__ import annotations
@@ -17,11 +17,14 @@ from msgspec.structs import replace
 from zetcd.apply.alarms import load_alarms
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.apply.tables import load_lease
+from zetcd.auth.slices import Named, in_slices
 from zetcd.gateway.auth import user_answers
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.reads.long_lists import LongList, ResponseSize
 from zetcd.gateway.reads.turn import Slice, Slices, Turn
 from zetcd.lease import Lease
+from zetcd.messages.auth import RoleListRequest, RoleListResponse, UserListRequest, UserListResponse
+from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmRequest, AlarmResponse, AlarmType, HashKVRequest
 from zetcd.messages.lease import LeaseLeasesResponse, LeaseTimeToLiveResponse
 from zetcd.messages.limits import LimitListResponse
@@ -155,8 +158,24 @@ def list_alarms(turn: Turn, request: AlarmRequest) -> Slices:
 
 def answer_about_users(turn: Turn, question: user_answers.Question) -> Slices:
     """Answer what is asked about users and roles; only administrators make them, or list them all."""
-    response = user_answers.answer(AuthTables(turn.transaction), question, turn.header())
+    names: list[str] = []
+    response: Message
+    if isinstance(question, UserListRequest):
+        yield from _collect_names(lambda first: AuthTables(turn.transaction).users(first), names)
+        response = UserListResponse(turn.header(), tuple(names))
+    elif isinstance(question, RoleListRequest):
+        yield from _collect_names(lambda first: AuthTables(turn.transaction).roles(first), names)
+        response = RoleListResponse(turn.header(), tuple(names))
+    else:
+        response = user_answers.answer(AuthTables(turn.transaction), question, turn.header())
     yield Slice(STEP_RECORDS // 10, response, True)
+
+
+def _collect_names(read_from: Callable[[str], Iterator[Named]], names: list[str]) -> Slices:
+    for found, has_more in in_slices(read_from):
+        names += [each.name for each in found]
+        if has_more:
+            yield Slice(STEP_RECORDS)
 
 
 def list_limits(turn: Turn) -> Slices:

@@ -15,6 +15,7 @@ from zetcd.gateway.etcd.requests import txn_request
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.transport.http import writing
 from zetcd.gateway.transport.http.json_messages import to_json
+from zetcd.messages.auth import RoleAddRequest, UserAddRequest
 from zetcd.messages.client import UnaryResponse
 from zetcd.messages.codec import UnionDecoder, encode
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, ResponseHeader
@@ -120,6 +121,20 @@ def test_many_leases_are_listed_in_steps_by_their_ttl():
     (response,) = stage.messages(peer, stream, pb.LeaseLeasesResponse)
     expected = sorted(range(KEYS), key=lambda number: number % 7)
     assert [each.ID - 2**40 for each in response.leases] == expected
+
+
+def test_many_users_and_roles_are_listed_in_steps():
+    names = [f"n{number:05}" for number in range(5_000)]
+    stage = EtcdStage()
+    stage.store(UserAddRequest(name, password_hash=b"h") for name in names)
+    stage.store(RoleAddRequest(name) for name in names)
+    peer = stage.peer()
+    stream = stage.begin(peer, "Auth/UserList", pb.AuthUserListRequest())
+    assert stage.finish() > 1
+    assert stage.messages(peer, stream, pb.AuthUserListResponse)[0].users == names
+    stream = stage.begin(peer, "Auth/RoleList", pb.AuthRoleListRequest())
+    assert stage.finish() > 1
+    assert stage.messages(peer, stream, pb.AuthRoleListResponse)[0].roles == names
 
 
 def test_the_keys_of_a_lease_are_read_here_and_not_by_the_leader():

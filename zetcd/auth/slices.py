@@ -1,0 +1,26 @@
+"""Walks over all users or roles in slices, each of which may be read in another transaction."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from itertools import islice
+from typing import Final, TypeVar
+
+from zetcd.messages.auth import Role, User
+
+#: Users or roles of one slice.
+SLICE_RECORDS: Final = 1_000
+
+Named = TypeVar("Named", User, Role)
+
+
+def in_slices(read_from: Callable[[str], Iterator[Named]]) -> Iterator[tuple[list[Named], bool]]:
+    """Yield each slice, and whether more follow; ``read_from`` is called once for each, with its first name."""
+    first = ""
+    while True:
+        found = list(islice(read_from(first), SLICE_RECORDS + 1))
+        has_more = len(found) > SLICE_RECORDS
+        yield found[:SLICE_RECORDS], has_more
+        if not has_more:
+            return
+        first = found[-1].name
