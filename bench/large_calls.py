@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import queue
+import time
 from collections import deque
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -18,7 +19,8 @@ _PREFIX: Final = b"/events/"
 _END: Final = b"/events0"
 _VALUE: Final = b"v" * 50
 #: Has all keys of a leased store.
-_LEASE: Final = 7
+LEASE: Final = 7
+_LEASE_SECONDS: Final = 30
 _PATIENCE_SECONDS: Final = 1_800
 
 
@@ -54,9 +56,9 @@ class Api:
         body = self.call("KV/Range", pb.RangeRequest(key=b"/other", serializable=True))
         return pb.RangeResponse.FromString(body).header.revision
 
-    def grant(self, lease: int) -> None:
-        """Grant a lease that outlives the benchmark."""
-        self.call("Lease/LeaseGrant", pb.LeaseGrantRequest(ID=lease, TTL=1_000_000))
+    def grant(self, lease: int, seconds: int = 1_000_000) -> None:
+        """Grant a lease, by default one that outlives the benchmark."""
+        self.call("Lease/LeaseGrant", pb.LeaseGrantRequest(ID=lease, TTL=seconds))
 
     def keep_alive(self, lease: int) -> None:
         """Renew a lease."""
@@ -66,15 +68,17 @@ class Api:
 
 def fill(api: Api, keys: int, *, is_leased: bool) -> None:
     """Put the keys."""
-    lease = _LEASE if is_leased else 0
+    lease = LEASE if is_leased else 0
     if lease:
-        api.grant(lease)
+        api.grant(lease, _LEASE_SECONDS)
     for first in range(0, keys, TXN_OPS_MAX):
         request = pb.TxnRequest()
         for number in range(first, min(keys, first + TXN_OPS_MAX)):
             put = request.success.add().request_put
             put.key, put.value, put.lease = b"%s%09d" % (_PREFIX, number), _VALUE, lease
         api.call("KV/Txn", request)
+        if lease:
+            api.keep_alive(lease)
 
 
 class Call(NamedTuple):
@@ -85,6 +89,8 @@ class Call(NamedTuple):
     make: Callable[[Api, int], object]
     changes_store: bool = False
     needs_lease: bool = False
+    #: Nobody renews the lease, and the time counts from its end.
+    is_expiry: bool = False
 
 
 def _unary(method: str, request: Message) -> Callable[[Api, int], object]:
@@ -118,15 +124,28 @@ def _until_empty(change: Callable[[Api, int], object], api: Api, keys: int) -> N
     except grpc.RpcError as error:
         if error.code() is not grpc.StatusCode.UNAVAILABLE:
             raise
-        request = pb.RangeRequest(key=_PREFIX, range_end=_END, limit=1, keys_only=True)
-        for _ in range(_PATIENCE_SECONDS // 5):
-            try:
-                if not pb.RangeResponse.FromString(api.call("KV/Range", request)).count:
-                    return
-            except grpc.RpcError as again:
-                if "timed out" not in (again.details() or ""):
-                    raise
-        raise
+        _wait_until_empty(api, keys)
+
+
+def _wait_until_empty(api: Api, _: int) -> None:
+    """Return when a linearizable read no longer finds the first key: they all go at once."""
+    request = pb.RangeRequest(key=b"%s%09d" % (_PREFIX, 0))
+    deadline = time.monotonic() + _PATIENCE_SECONDS
+    while time.monotonic() < deadline:
+        try:
+            if not pb.RangeResponse.FromString(api.call("KV/Range", request)).count:
+                return
+        except grpc.RpcError as error:
+            if "timed out" not in (error.details() or ""):
+                raise
+        time.sleep(0.05)
+    raise TimeoutError(f"the keys are still there after {_PATIENCE_SECONDS} s")
+
+
+def wait_for_end_of_lease(api: Api) -> None:
+    """Renew the lease of the keys for the last time, and return when its time is over."""
+    api.keep_alive(LEASE)
+    time.sleep(_LEASE_SECONDS)
 
 
 def _delete_and_compact(api: Api, keys: int) -> None:
@@ -154,7 +173,7 @@ _DELETE: Final = _unary("KV/DeleteRange", pb.DeleteRangeRequest(key=_PREFIX, ran
 _DELETE_PREV: Final = _unary(
     "KV/DeleteRange", pb.DeleteRangeRequest(key=_PREFIX, range_end=_END, prev_kv=True)
 )
-_REVOKE: Final = _unary("Lease/LeaseRevoke", pb.LeaseRevokeRequest(ID=_LEASE))
+_REVOKE: Final = _unary("Lease/LeaseRevoke", pb.LeaseRevokeRequest(ID=LEASE))
 
 CALLS: Final = (
     Call("count", _unary("KV/Range", _range(count_only=True))),
@@ -178,10 +197,11 @@ CALLS: Final = (
         for name, make in (
             (
                 "lease-keys",
-                _unary("Lease/LeaseTimeToLive", pb.LeaseTimeToLiveRequest(ID=_LEASE, keys=True)),
+                _unary("Lease/LeaseTimeToLive", pb.LeaseTimeToLiveRequest(ID=LEASE, keys=True)),
             ),
             ("revoke", partial(_until_empty, _REVOKE)),
             ("revoke-watched-prev-kv", partial(_watched, _REVOKE, prev_kv=True)),
         )
     ),
+    Call("expire", _wait_until_empty, changes_store=True, needs_lease=True, is_expiry=True),
 )

@@ -24,7 +24,7 @@ import grpc
 from rich.console import Console
 from rich.table import Table
 
-from bench.large_calls import CALLS, Api, Call, fill
+from bench.large_calls import CALLS, LEASE, Api, Call, fill, wait_for_end_of_lease
 from bench.systems.lone_member import LoneMember
 
 _SMALL_LEASE: Final = 99
@@ -89,7 +89,11 @@ def measure(member: LoneMember, call: Call, keys: int) -> Result:
         # The first renewal of a lease that was checkpointed goes through the log.
         probe()
         writer.put_one()
+        if call.is_expiry:
+            wait_for_end_of_lease(api)
+        is_renewed = call.needs_lease and not call.is_expiry
         with (
+            longest_wait(lambda: is_renewed and writer.keep_alive(LEASE)),
             longest_wait(writer.put_one) as put,
             longest_wait(probe) as probed,
             longest_wait(lambda: peak.append(member.memory_bytes())),
