@@ -72,6 +72,7 @@ from zetcd.messages.cluster import (
     StatusRequest,
     StatusResponse,
 )
+from zetcd.messages.fence import FenceRequest, FenceResponse
 from zetcd.messages.kv import (
     CompactionRequest,
     CompactionResponse,
@@ -225,6 +226,7 @@ REQUESTS: dict[str, Message] = {
     "limit of a prefix, removed": LimitSetRequest(Limit(prefix=b"/a/")),
     "limits": LimitListRequest(),
     "health": HealthRequest(),
+    "fence": FenceRequest(bytes(range(24)), 9, 7, 41),
 }
 
 RESPONSES: dict[str, Message] = {
@@ -308,6 +310,7 @@ RESPONSES: dict[str, Message] = {
     "role loss of a permission": RoleRevokePermissionResponse(HEADER),
     "limit of a user": LimitSetResponse(HEADER),
     "limit of a prefix, removed": LimitSetResponse(HEADER, Limit(prefix=b"/a/", keys=9)),
+    "fence": FenceResponse(ResponseHeader(42, 3), is_known=True, executed=(7, 9)),
     "health": HealthResponse(
         HEADER, '{"status":"healthy"}', (Member(3, "node3", ("http://node3:2380",)),)
     ),

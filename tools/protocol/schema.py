@@ -10,7 +10,7 @@ from typing import Final, get_args
 
 import msgspec
 
-from zetcd.messages import auth, client, cluster, kv, lease, limits, watch
+from zetcd.messages import auth, client, cluster, fence, kv, lease, limits, watch
 from zetcd.messages.base import Message
 
 #: A field's type: a name, or one kind of type made of others.
@@ -18,8 +18,8 @@ Type = str | dict[str, object]
 
 _SCALARS: Final[dict[object, str]] = {int: "int", bool: "bool", bytes: "bin", str: "str"}
 #: Fields that have no sign, beside every `NodeID`.
-_UNSIGNED: Final = ("cluster_id", "stream_id")
-_MODULES: Final = (auth, client, cluster, kv, lease, limits, watch)
+_UNSIGNED: Final = ("cluster_id", "stream_id", "first_id", "last_id", "executed")
+_MODULES: Final = (auth, client, cluster, fence, kv, lease, limits, watch)
 CLASSES: Final[dict[str, type]] = {
     name: each
     for module in _MODULES
@@ -36,7 +36,7 @@ def type_of(hint: object, *, is_unsigned: bool = False) -> Type:
         return "uint" if is_unsigned else _SCALARS[hint]
     arguments = get_args(hint)
     if typing.get_origin(hint) is tuple:
-        return {"array": type_of(arguments[0])}
+        return {"array": type_of(arguments[0], is_unsigned=is_unsigned)}
     if types.NoneType in arguments:
         (other,) = (each for each in arguments if each is not types.NoneType)
         return {"nullable": type_of(other)}

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from zetcd.auth import checks
-from zetcd.messages import auth, cluster, kv, lease, limits, watch
+from zetcd.messages import auth, cluster, fence, kv, lease, limits, watch
 from zetcd.messages.base import Message
 
 RULES: Final[dict[type[Message], checks.Check]] = {
@@ -19,6 +19,7 @@ RULES: Final[dict[type[Message], checks.Check]] = {
     kv.DeleteRangeRequest: checks.delete_range,
     kv.TxnRequest: checks.txn,
     kv.CompactionRequest: checks.admin,
+    fence.FenceRequest: checks.somebody,
     # Leases. Listing them also demands every key of each; the gateway checks those as it reads them.
     lease.LeaseGrantRequest: checks.somebody,
     lease.LeaseRevokeRequest: checks.end_or_renew_lease,

@@ -23,6 +23,7 @@ from zetcd.messages.cluster import (
     MoveLeaderRequest,
     StatusRequest,
 )
+from zetcd.messages.fence import FenceRequest
 from zetcd.messages.kv import KeyValue, RangeRequest, TxnRequest
 from zetcd.messages.lease import (
     LeaseKeepAliveRequest,
@@ -39,6 +40,7 @@ REPEATABLE: Final = frozenset(
         AuthEnableRequest,
         AlarmRequest,
         RangeRequest,
+        FenceRequest,
         HashKVRequest,
         HealthRequest,
         LeaseKeepAliveRequest,

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from enum import Enum
 from typing import Final, NamedTuple, get_args
 
-from zetcd.messages import auth, cluster, kv, lease, limits
+from zetcd.messages import auth, cluster, fence, kv, lease, limits
 from zetcd.messages.base import Message
 
 
@@ -37,6 +37,8 @@ class Route(Enum):
     LOGIN = 7
     #: Another actor of this member.
     MAINTENANCE = 8
+    #: Apply too, but it travels beside the requests of an entry, where earlier versions skip it.
+    FENCE = 9
 
 
 class Authorized(Enum):
@@ -61,7 +63,7 @@ class Counted(Enum):
     UNLESS_ADMIN = 3
     #: That of its user, unless the user owns the lease, whose grant was counted.
     UNLESS_OWNER = 4
-    #: A renewal of a lease: see `zetcd.gateway.auth.limits`.
+    #: A renewal of a lease, or a fence: see `zetcd.gateway.auth.limits`.
     RENEWAL = 5
     #: None: the caller is not known yet. The queue of the password actor limits log-ins.
     LOGIN = 6
@@ -104,6 +106,7 @@ KINDS: Final[Mapping[type[Message], RequestKind]] = {
     kv.DeleteRangeRequest: _KEY_WRITE,
     kv.TxnRequest: _KEY_WRITE,
     kv.CompactionRequest: RequestKind(Route.LOG, Authorized.FIRST, Counted.UNLESS_ADMIN, Audited.ALWAYS),
+    fence.FenceRequest: RequestKind(Route.FENCE, Authorized.FIRST, Counted.RENEWAL, Audited.READ),
 
     lease.LeaseGrantRequest: RequestKind(Route.LOG, Authorized.LATER, Counted.USER, Audited.ALWAYS),
     lease.LeaseRevokeRequest: RequestKind(Route.LOG, Authorized.LATER, Counted.UNLESS_OWNER, Audited.ALWAYS),

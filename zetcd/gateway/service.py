@@ -30,6 +30,7 @@ from zetcd.errors import (
     CannotEncrypt,
     InvariantViolation,
     NoLeader,
+    NotCapable,
     NotSupportedForLearner,
     RequestTooManyRequests,
     Stopped,
@@ -202,6 +203,7 @@ class Service:
             Route.MEMBER_TABLE: self._member_list,
             Route.MEMBER_CHANGE: self._change_member,
             Route.LOGIN: self._linearizable,
+            Route.FENCE: self._fence,
         }
         own: dict[type[Message], Callable[[Pending], None]] = {
             PutRequest: self._put,
@@ -317,6 +319,9 @@ class Service:
         elif is_extended(limit) or (is_upgraded and (limit.keys or limit.stored_bytes)):
             pending.request = ExtendedLimitSetRequest(limit)
         self._propose(pending)
+
+    def _fence(self, pending: Pending) -> None:
+        raise NotCapable("no session of this member has a fence secret")
 
     def _propose(self, pending: Pending) -> None:
         if self._info.is_learner:

@@ -32,8 +32,8 @@ The map (sender → receiver: messages)
 
 Files
     A module for each family: `client`, `kv`, `lease`, `watch`, `auth`, `limits`, `cluster`, `raft`, `storage`,
-    `snapshot`, `node`, `health`. `base` has the shape that all share, `codec` the registry of tags, and `request_text`
-    shows a request in a log without its values.
+    `fence`, `snapshot`, `node`, `health`. `base` has the shape that all share, `codec` the registry of tags, and
+    `request_text` shows a request in a log without its values.
 
 Worked example
     A put of "a" = "1" on the wire, after the 16-byte frame header:

@@ -14,7 +14,9 @@ from typing import Final
 import msgspec
 
 #: Fields that hold passwords, their hashes, tokens or keys, in whatever message: nothing may show them.
-SECRET_FIELDS: Final = frozenset({"password", "password_hash", "token", "token_key"})
+SECRET_FIELDS: Final = frozenset(
+    {"fence_secret", "password", "password_hash", "token", "token_key"}
+)
 #: What is shown instead.
 HIDDEN: Final = "<hidden>"
 

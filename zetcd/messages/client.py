@@ -42,6 +42,7 @@ from zetcd.messages.cluster import (
     StatusRequest,
     StatusResponse,
 )
+from zetcd.messages.fence import FenceRequest, FenceResponse
 from zetcd.messages.kv import (
     CompactionRequest,
     CompactionResponse,
@@ -98,6 +99,8 @@ NEED_LEADER: Final = "need-leader"
 WRITE_RATE: Final = "write-rate"
 #: Feature of a server that also knows its ``request_keys``, ``response_bytes`` and ``connections``.
 BUDGETS: Final = "budgets"
+#: Feature of a cluster whose members all know `FenceRequest`. A client that names it gets a ``fence_secret``.
+FENCE: Final = "fence"
 
 
 class FrameType(IntEnum):
@@ -177,7 +180,7 @@ class ClientHello(ConfidentialMessage, frozen=True, tag=120):
     token: str = ""
 
 
-class Welcome(Message, frozen=True, tag=121):
+class Welcome(ConfidentialMessage, frozen=True, tag=121):
     """Accepts a session and states the limits the client must keep."""
 
     minor: int
@@ -193,6 +196,8 @@ class Welcome(Message, frozen=True, tag=121):
     ping_interval_ms: int
     #: Silence after which either side gives the session up.
     dead_after_ms: int
+    #: Names this session in a `FenceRequest`; empty = its writes cannot be fenced.
+    fence_secret: bytes = b""
 
 
 class ErrorBody(Message, frozen=True, tag=122):
@@ -245,6 +250,7 @@ UnaryRequest = (
     | LimitSetRequest
     | LimitListRequest
     | HealthRequest
+    | FenceRequest
 )
 
 UnaryResponse = (
@@ -274,12 +280,14 @@ UnaryResponse = (
     | LimitSetResponse
     | LimitListResponse
     | HealthResponse
+    | FenceResponse
 )
 
 WatchRequest = WatchCreateRequest | WatchCancelRequest | WatchProgressRequest | WatchCloseRequest
 
 __all__ = [
     "BUDGETS",
+    "FENCE",
     "HEADER_BYTES",
     "MAGIC",
     "MAJOR",

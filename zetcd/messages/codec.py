@@ -11,6 +11,7 @@ from zetcd.messages import (
     auth,
     client,
     cluster,
+    fence,
     health,
     kv,
     lease,
@@ -37,7 +38,20 @@ T = TypeVar("T")
 def _registry() -> dict[int, type[Message]]:
     """Return every tagged message class by its tag, refusing duplicates."""
     tags: dict[int, type[Message]] = {}
-    for module in (auth, client, cluster, health, kv, lease, node, raft, snapshot, storage, watch):
+    for module in (
+        auth,
+        client,
+        cluster,
+        fence,
+        health,
+        kv,
+        lease,
+        node,
+        raft,
+        snapshot,
+        storage,
+        watch,
+    ):
         for candidate in vars(module).values():
             if not (isinstance(candidate, type) and issubclass(candidate, Message)):
                 continue

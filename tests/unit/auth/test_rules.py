@@ -13,7 +13,7 @@ import pytest
 from zetcd.apply.auth_tables import WritableAuthTables
 from zetcd.auth import RULES, Rights
 from zetcd.errors import AuthOldRevision, PermissionDenied, UserEmpty, UserNotFound, ZetcdError
-from zetcd.messages import auth, cluster, kv, lease, limits, watch
+from zetcd.messages import auth, cluster, fence, kv, lease, limits, watch
 from zetcd.messages.auth import AuthState, Caller, Permission, PermissionType, Role, User
 from zetcd.messages.base import Message
 from zetcd.messages.client import UnaryRequest, WatchRequest
@@ -90,6 +90,7 @@ SHAPES: Final[list[tuple[_Make, str]]] = [
     (lambda _k, _e: cluster.MemberPromoteRequest(1), "+"),
     (lambda _k, _e: cluster.StatusRequest(), "-"),
     (lambda _k, _e: cluster.HealthRequest(), ""),
+    (lambda _k, _e: fence.FenceRequest(b"", 1), "-"),
     (lambda _k, _e: cluster.AlarmRequest(), "-"),
     (lambda _k, _e: cluster.AlarmRequest(cluster.AlarmAction.DEACTIVATE), "+"),
     (lambda _k, _e: cluster.AlarmRequest(cluster.AlarmAction.ACTIVATE), "+"),

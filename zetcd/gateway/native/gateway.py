@@ -43,6 +43,7 @@ from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
 from zetcd.messages.client import (
     BUDGETS,
+    FENCE,
     HEADER_BYTES,
     MAGIC,
     NEED_LEADER,
@@ -69,7 +70,7 @@ from zetcd.metrics import figure
 #: Minor versions this server speaks.
 MINORS: Final = (0,)
 #: Features both sides may rely on if both name them.
-FEATURES: Final = ("partial-range", NEED_LEADER, WRITE_RATE, BUDGETS)
+FEATURES: Final = ("partial-range", NEED_LEADER, WRITE_RATE, BUDGETS, FENCE)
 #: How often silent sessions are looked for, as a share of the ping interval.
 _LIVENESS_SHARE: Final = 0.25
 #: Frames kept for a client whose pipe is full are tried again.
