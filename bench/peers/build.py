@@ -62,7 +62,7 @@ PROGRAMS: Final[dict[str, Program]] = {
     "etcd": Program("bench/peers/etcd"),
     "etcdutl": Program("bench/peers/etcd", "go.etcd.io/etcd/etcdutl/v3"),
     "loadgen": Program("bench/peers/loadgen"),
-    "etcdctl": Program("tests/clients/etcdctl", "go.etcd.io/etcd/etcdctl/v3"),
+    "etcdctl": Program("bench/peers/etcd", "go.etcd.io/etcd/etcdctl/v3"),
     "goclient": Program("tests/clients/go"),
 }
 

@@ -1,6 +1,9 @@
 //go:build tools
 
-// Pins the version of etcdutl that the tests build.
+// Pins the versions of etcdctl and etcdutl that the tests build.
 package main
 
-import _ "go.etcd.io/etcd/etcdutl/v3"
+import (
+	_ "go.etcd.io/etcd/etcdctl/v3"
+	_ "go.etcd.io/etcd/etcdutl/v3"
+)
