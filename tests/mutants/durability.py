@@ -164,8 +164,8 @@ DURABILITY: Final = (
         "the results of a batch go to whoever now is in the place of its proposer",
         (
             Edit(
-                "zetcd/actors/apply_actor.py",
-                "if is_of_this_start and self.mailbox.incarnation_of(to) == origin.incarnation:",
+                "zetcd/actors/apply/answers.py",
+                "if is_of_this_start and self._mailbox.incarnation_of(to) == origin.incarnation:",
                 "if is_of_this_start:",
             ),
         ),

@@ -80,7 +80,7 @@ LOST_DISKS: Final = (
         "a member that counts incarnations anew is told the results of its old batches",
         (
             Edit(
-                "zetcd/actors/apply_actor.py",
+                "zetcd/actors/apply/answers.py",
                 "is_of_this_start = origin.start_id == self._config.start_id",
                 "is_of_this_start = True",
             ),

@@ -158,7 +158,7 @@ READS: Final = (
                 "",
             ),
             Edit(
-                "zetcd/actors/apply_actor.py",
+                "zetcd/actors/apply/leader_duties.py",
                 "        if info.role is not Role.LEADER:\n            lessor.demote()\n",
                 "        if info.role is not Role.LEADER:\n            pass\n",
             ),

@@ -29,11 +29,15 @@ from zetcd.actors.actor import (
     gateway_addresses,
 )
 from zetcd.actors.apply.alarm_log import AlarmLog
+from zetcd.actors.apply.answers import Answers
 from zetcd.actors.apply.auth_log import say_auth_changes
 from zetcd.actors.apply.entry_mark import EntryMark
 from zetcd.actors.apply.figures import ApplyFigures
+from zetcd.actors.apply.leader_duties import LeaderDuties
 from zetcd.actors.apply.long_entry import Interrupted, LongEntry
 from zetcd.actors.apply.maintenance import Maintenance, Store
+from zetcd.actors.apply.members import Members
+from zetcd.actors.apply.proposer import Proposer
 from zetcd.actors.apply.store_encryption import StoreEncryption, encryption_of
 from zetcd.actors.apply.store_opening import open_store
 from zetcd.actors.run import ActorSetting
@@ -43,54 +47,28 @@ from zetcd.apply import (
     ApplierOptions,
     ApplyOutput,
     Identity,
-    LeaseProposalLimits,
-    LeaseQueries,
-    ResultsDue,
     initialise,
-    lease_proposals,
 )
-from zetcd.apply.backlog import Backlog
 from zetcd.apply.encrypted_entries import decrypted
 from zetcd.config import Config
-from zetcd.config.native_urls import all_urls
-from zetcd.errors import ExitCode, MemberRemoved, RequestTooManyRequests
+from zetcd.errors import ExitCode, MemberRemoved
 from zetcd.keys.encryption import EncryptionKeys, read_keys
 from zetcd.lease import Lessor, LessorOptions
-from zetcd.membership import Publication
-from zetcd.membership.versions import corrections, older_than, versions_of
-from zetcd.messages.auth import AuthEnableRequest
 from zetcd.messages.base import Message
-from zetcd.messages.cluster import Member
-from zetcd.messages.codec import UnionDecoder, encode
-from zetcd.messages.lease import LeaseCheckpointRequest
+from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import (
     ActorGone,
-    ActorRole,
     ApplyBusy,
-    ApplyReached,
-    ApplyResults,
     ApplyWait,
     AuthChanged,
     Defragment,
-    Defragmented,
-    EventBatch,
     Figure,
     Hello,
     LeaderInfo,
     LeaderQuery,
-    MemberChanged,
-    MemberTable,
-    MemberVersion,
-    Origin,
-    Proposal,
-    ProposalBatch,
-    Propose,
     ProposeRefused,
-    RevisionEvents,
-    Role,
     RunningVersions,
     Shutdown,
-    StoreReplaced,
     WatchInterest,
 )
 from zetcd.messages.raft import LogEntry, SnapshotMetadata
@@ -111,10 +89,6 @@ from zetcd.runtime.mailbox import Address
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.scalars import Index
 from zetcd.telemetry import log as telemetry
-from zetcd.version import LOG_VERSION_LIMITS, LOG_VERSION_USERS
-
-#: As long as what it signs with.
-_TOKEN_KEY_BYTES: Final = 32
 
 _Inbox = (
     Hello
@@ -195,17 +169,6 @@ def open_applier(config: Config, backend: Backend) -> Applier:
     return Applier(backend, lessor, options)
 
 
-def own_member(config: Config) -> Member:
-    """Return what this member publishes of itself."""
-    return Member(
-        config.member_id(),
-        config.name,
-        config.initial_advertise_peer_urls,
-        config.advertise_client_urls,
-        native_urls=all_urls(config.advertise_native_client_urls, config.gateway.native_processes),
-    )
-
-
 class ApplyActor(Actor):
     """Drives one `Applier` and the lessor of the node."""
 
@@ -225,38 +188,22 @@ class ApplyActor(Actor):
         self._backend = backend
         self._files = files
         self._applier = applier
-        self._queries = LeaseQueries(applier, backend)
-        self._info = LeaderInfo(0, 0, Role.FOLLOWER)
         #: Committed and not yet applied, in order.
         self._entries: deque[LogEntry] = deque()
         self._committed: Index = 0
-        #: (index, gateway) that wait for the index to be applied.
-        self._waits: list[tuple[Index, Address]] = []
-        #: Results held back until history has been removed (physical compaction).
-        self._held: list[ResultsDue] = []
-        #: (gateway, its request) that wait for the end of the defragmentation.
-        self._defragment_waits: list[tuple[Address, int]] = []
-        self._next_batch_id = 0
-        self._next_lease_look = 0.0
         self._keys = keys
         self._encryption = encryption_of(config, backend, keys, self.clock.now)
-        self._running: tuple[MemberVersion, ...] = ()
-        self._publication = Publication(own_member(config), () if keys is None else keys.ids)
-        self._members_changed()
+        proposer = Proposer(config, self.mailbox, self._encryption)
+        self._answers = Answers(config, self.mailbox, applier)
+        self._duties = LeaderDuties(config, self.mailbox, applier, backend, proposer)
+        self._members = Members(
+            config, self.mailbox, applier, proposer, encryption=self._encryption, keys=keys
+        )
         #: When the process ends, because this member was removed.
         self._removed_end = float("inf")
-        self._lease_limits = LeaseProposalLimits(
-            expire_max=max(
-                1,
-                int(config.apply.lease_revokes_per_second_max * config.apply.lease_expiry_interval),
-            ),
-            checkpoint_max=config.apply.lease_checkpoint_leases_max,
-        )
         #: Applied index that raft was told last, and when it is told again.
         self._told_index: Index = 0
         self._next_tell = 0.0
-        #: Somebody watches, so watch wants to hear of every change.
-        self._is_watched = False
         self._figures = ApplyFigures()
         self._maintenance = Maintenance(
             config,
@@ -264,8 +211,8 @@ class ApplyActor(Actor):
             backend,
             applier,
             self._figures,
-            on_compacted=self._send_held,
-            on_defragmented=self._answer_defragment,
+            on_compacted=self._answers.compacted,
+            on_defragmented=self._on_defragmented,
         )
         self._long = LongEntry(
             applier, EntryMark(config.runtime_dir), keys, config.request_timeout_seconds()
@@ -286,26 +233,23 @@ class ApplyActor(Actor):
         if neighbour == RAFT:
             # A new raft hands out again whatever this store does not hold.
             self._entries.clear()
-            self._info = LeaderInfo(0, 0, Role.FOLLOWER)
-            self._publication.leader_changed(has_leader=False)
-            self._applier.lessor.demote()
+            self._duties.raft_started()
+            self._members.publication.leader_changed(has_leader=False)
             self.mailbox.send(
                 RAFT,
                 ApplyState(state.consistent_index, state.applied_term, self._applier.conf_state),
             )
             self._told_index = state.consistent_index
         elif neighbour == WATCH:
-            self._is_watched = False
-            # Vouches for the store: watch does not open it before.
-            self._send_events(())
+            self._answers.watch_started()
         elif neighbour == SUPERVISOR:
             # It could not tell of readers that died while this process was starting.
             self._backend.reader_check()
         elif neighbour.role in GATEWAY_ROLES:
-            self._waits = [wait for wait in self._waits if wait[1] != neighbour]
+            self._answers.gateway_started(neighbour)
             self.mailbox.send(neighbour, AuthChanged(self._applier.rights.revision))
         if neighbour not in (SUPERVISOR, WATCH):
-            self.mailbox.send(neighbour, self._member_table())
+            self.mailbox.send(neighbour, self._members.table())
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
         """Take one message in."""
@@ -315,13 +259,11 @@ class ApplyActor(Actor):
         elif type(message) is LeaderInfo:
             self._on_leader_info(message, now)
         elif type(message) is LeaderQuery:
-            self._queries.step(message)
+            self._duties.queries.step(message)
         elif type(message) is ApplyWait:
-            self._waits.append((message.index, sender))
+            self._answers.waits.append((message.index, sender))
         elif type(message) is WatchInterest:
-            self._is_watched = message.is_wanted
-            if message.is_wanted:
-                self._send_events(())
+            self._answers.watch(is_wanted=message.is_wanted)
         elif type(message) is SnapshotLoad:
             self._load(message.snapshot)
         elif type(message) is Defragment:
@@ -329,7 +271,7 @@ class ApplyActor(Actor):
         elif type(message) is LivenessQuery:
             self.mailbox.send(RAFT, LivenessAnswer(os.getpid()))
         elif type(message) is RunningVersions:
-            self._on_running_versions(message)
+            self._members.note_running(message)
         elif type(message) is ActorGone:
             self._note_dead_reader()
 
@@ -343,40 +285,53 @@ class ApplyActor(Actor):
             if self.is_draining or self.exit_code is not ExitCode.OK:
                 # A message that came during the transaction has ended the actor.
                 return
-        if self._waits:
-            self._answer_waits()
-        if len(self._queries):
-            self._answer_queries(now)
+        if self._answers.waits:
+            self._answers.answer_waits()
+        if len(self._duties.queries):
+            self._duties.answer(now)
         self._maintenance.advance(now)
         if self._encryption is not None:
             self._encrypt(self._encryption, now)
-        if now >= self._next_lease_look:
-            self._propose_as_leader(now)
-        if now >= self._publication.next_timer():
-            self._publication.proposed(now)
-            self._propose(self._publication.request())
+        if now >= self._duties.propose_at:
+            self._duties.propose(now)
+        if now >= self._members.publication.next_timer():
+            self._members.publish(now)
         if now >= self._next_tell:
             self._tell_applied(now)
         if self._applier.is_removed:
             self._end_removed(now)
         if not self.is_ready and self._may_serve():
             self.become_ready()
-            self._say_published()
+            self._members.log_published()
             if self._encryption is not None:
-                self._members_changed()
-                self._send_member_table()
+                self._members.changed(is_caught_up=self.is_ready)
+                self._members.send_table()
 
     def wait_seconds(self, now: float) -> float:
         """Return the seconds until the next timer, 0 while entries wait."""
-        if self._entries or self._queries.has_more:
+        if self._entries or self._duties.queries.has_more:
             return 0.0
-        due = [self._next_lease_look, self._publication.next_timer(), self._maintenance.wake_at()]
+        due = [
+            self._duties.propose_at,
+            self._members.publication.next_timer(),
+            self._maintenance.wake_at(),
+        ]
         if self._told_index != self._applier.state.consistent_index:
             due.append(self._next_tell)
         due.append(self._removed_end)
         if self._encryption is not None:
             due.append(self._encryption.wake_at())
         return max(0.0, min(due) - now)
+
+    def _on_leader_info(self, info: LeaderInfo, now: float) -> None:
+        self._members.publication.leader_changed(has_leader=info.leader != 0)
+        telemetry.set_term(info.term)
+        self._duties.leader_changed(info, now)
+
+    def _may_serve(self) -> bool:
+        """Return whether the store is as new as the log, and the cluster knows this member's name."""
+        is_current = self._applier.state.consistent_index >= self._committed
+        return self._duties.info.leader != 0 and is_current and self._members.publication.is_done
 
     def _end_removed(self, now: float) -> None:
         """End this removed member once the others have had time to notice."""
@@ -430,7 +385,7 @@ class ApplyActor(Actor):
             self._long.failed(error)
             raise
         if self._long.is_long:
-            self._tell_gateways(ApplyBusy(is_busy=False))
+            self._answers.tell_gateways(ApplyBusy(is_busy=False))
         if self._long.pauses:
             now = self.clock.now()
         self._long.ended()
@@ -448,14 +403,14 @@ class ApplyActor(Actor):
         """
         now = self.clock.now()
         if self._long.paused(now):
-            self._tell_gateways(ApplyBusy(is_busy=True))
+            self._answers.tell_gateways(ApplyBusy(is_busy=True))
         if len(self._deferred) < _DEFERRED_MAX:
             for sender, _, message in self.mailbox.receive(self.messages_per_turn_max):
                 self._take_in_pause(sender, message, now)
         if self.is_draining and self._long.is_long:
             raise Interrupted
-        if len(self._queries):
-            self._answer_queries(now, self._long.backlog(self._entries))
+        if len(self._duties.queries):
+            self._duties.answer(now, self._long.backlog(self._entries))
         self.mailbox.flush()
         if now >= self._next_report:
             self.report(now)
@@ -498,54 +453,13 @@ class ApplyActor(Actor):
             # Before a large response is copied for its gateway.
             self._backend.release_memory()
         self._maintenance.did_batch(output.counts, size)
-        if self._is_watched and (output.counts.events or output.compactions):
-            self._send_events(output.revisions)
-        for due in output.results:
-            if due.compact_revision > self._applier.state.compact_finished_revision:
-                self._held.append(due)
-                self._maintenance.compaction_pace.hurry_from(now)
-            else:
-                self._send_results(due)
+        if self._answers.committed(output):
+            self._maintenance.compaction_pace.hurry_from(now)
         self._note(output)
         for change in output.changes_due:
-            self._send_to_origin(change.origin, change.changed)
+            self._answers.send_to_origin(change.origin, change.changed)
         if self._applier.state.consistent_index - self._told_index >= _APPLIED_ENTRIES_MAX:
             self._tell_applied(now)
-
-    def _member_table(self) -> MemberTable:
-        applier = self._applier
-        versions = versions_of(applier.members, applier.published_version, self._running)
-        agreed = None if self._encryption is None else self._encryption.agreement
-        return MemberTable(
-            applier.members,
-            applier.removed,
-            older_than(LOG_VERSION_USERS, versions),
-            (agreed.log_key,) if agreed is not None and agreed.log_key else (),
-            older_than(LOG_VERSION_LIMITS, versions),
-            write_refusal="" if agreed is None else agreed.refusal,
-            log_version=min((each.log_version for each in versions), default=0),
-            versions=versions,
-        )
-
-    def _send_member_table(self) -> None:
-        for each in neighbours(self._config, 0):
-            if each not in (SUPERVISOR, WATCH):
-                self.mailbox.send(each, self._member_table())
-
-    def _on_running_versions(self, running: RunningVersions) -> None:
-        applier, before, self._running = self._applier, self._member_table(), running.versions
-        if self._member_table() != before:
-            self._send_member_table()
-        for request in corrections(applier.members, applier.published_version, running.oldest):
-            self._propose(request)
-
-    def _members_changed(self) -> None:
-        """Follow the member table: what is published of this one, and which key all have."""
-        applier = self._applier
-        own = applier.abilities_of(self._publication.wanted.id)
-        self._publication.members_changed(applier.members, applier.outdated, own.encryption_keys)
-        if self._encryption is not None:
-            self._encryption.follow(applier.keys_of_others, is_caught_up=self.is_ready)
 
     def _tell_applied(self, now: float) -> None:
         """Tell raft how far the store is; raft needs it for its limits only, so not after each batch."""
@@ -558,62 +472,19 @@ class ApplyActor(Actor):
         """Log changes of alarms and users, and spread new members and rights."""
         self._alarm_log.note(self._applier.alarms.listed())
         if output.has_new_members:
-            self._members_changed()
+            self._members.changed(is_caught_up=self.is_ready)
             for request in output.publications:
-                self._publication.published(request)
-            self._send_member_table()
+                self._members.publication.published(request)
+            self._members.send_table()
         if output.auth_changes:
             say_auth_changes(output.auth_changes)
-            self._tell_gateways(AuthChanged(self._applier.rights.revision))
-
-    def _tell_gateways(self, message: Message) -> None:
-        for each in gateway_addresses(self._config):
-            self.mailbox.send(each, message)
-
-    def _send_events(self, revisions: Sequence[RevisionEvents]) -> None:
-        state = self._applier.state
-        self.mailbox.send(
-            WATCH,
-            EventBatch(
-                tuple(revisions),
-                state.current_revision,
-                state.compact_revision,
-                state.applied_term,
-            ),
-        )
-
-    def _send_results(self, due: ResultsDue) -> None:
-        """Answer the gateway that proposed the batch. Other actors see their results in the store."""
-        if due.origin.role in GATEWAY_ROLES:
-            self._send_to_origin(due.origin, due.results)
-
-    def _send_to_origin(self, origin: Origin, message: ApplyResults | MemberChanged) -> None:
-        to = Address(origin.role, origin.instance)
-        is_of_this_start = origin.start_id == self._config.start_id
-        if is_of_this_start and self.mailbox.incarnation_of(to) == origin.incarnation:
-            self.mailbox.send(to, message)
-
-    def _answer_waits(self) -> None:
-        applied = self._applier.state.consistent_index
-        still: list[tuple[Index, Address]] = []
-        for wait in self._waits:
-            if wait[0] <= applied:
-                self.mailbox.send(wait[1], ApplyReached(applied))
-            else:
-                still.append(wait)
-        self._waits = still
-
-    def _send_held(self) -> None:
-        """Release the answers that waited for the end of a compaction."""
-        held, self._held = self._held, []
-        for due in held:
-            self._send_results(due)
+            self._answers.tell_gateways(AuthChanged(self._applier.rights.revision))
 
     # --- the file -----------------------------------------------------------------------------------
 
     def _defragment(self, sender: Address, message: Defragment) -> None:
         """Begin, or join those who wait already."""
-        self._defragment_waits.append((sender, message.request_id))
+        self._answers.defragment_waits.append((sender, message.request_id))
         self._maintenance.copy_pace.hurry_from(self.clock.now() + message.rest_seconds)
         if not self._backend.is_defragmenting:
             self._maintenance.begin_defragmentation()
@@ -626,89 +497,10 @@ class ApplyActor(Actor):
             encryption.file_begun()
             self._maintenance.begin_defragmentation()
 
-    def _tell_replaced(self, reader: Address) -> None:
-        """Tell a reader; one that cannot be told would read an old store for ever."""
-        if not self.mailbox.send(reader, StoreReplaced()):
-            raise RequestTooManyRequests(f"{reader} does not accept messages")
-
-    def _answer_defragment(self, failure: str) -> None:
-        """Tell the readers that the store is in its new file, if it is; then those who asked."""
-        if not failure:
-            for each in neighbours(self._config, 0):
-                if each not in (SUPERVISOR, RAFT) and self.mailbox.incarnation_of(each):
-                    self._tell_replaced(each)
+    def _on_defragmented(self, failure: str) -> None:
+        self._answers.defragmented(failure)
         if self._encryption is not None:
             self._encryption.file_ended(failure)
-        waits, self._defragment_waits = self._defragment_waits, []
-        for gateway, request_id in waits:
-            self.mailbox.send(gateway, Defragmented(request_id, failure))
-
-    # --- leases -------------------------------------------------------------------------------------
-
-    def _on_leader_info(self, info: LeaderInfo, now: float) -> None:
-        was_primary, lessor = self._applier.lessor.is_primary, self._applier.lessor
-        is_new_term = info.term != self._info.term
-        self._info = info
-        self._publication.leader_changed(has_leader=info.leader != 0)
-        telemetry.set_term(info.term)
-        if info.role is not Role.LEADER:
-            lessor.demote()
-        elif is_new_term or not was_primary:
-            # For the time in which nobody led, nobody could renew.
-            lessor.promote(now, self._config.election_timeout / 1000)
-
-    def _answer_queries(self, now: float, backlog: Backlog | None = None) -> None:
-        ready = self._queries.ready(self._info, now, backlog)
-        for answer in ready.answers:
-            self.mailbox.send(RAFT, answer)
-        if ready.checkpoints:
-            self._propose(LeaseCheckpointRequest(ready.checkpoints, self._info.term))
-
-    def _propose_as_leader(self, now: float) -> None:
-        if self._applier.lessor.start_more():
-            self._next_lease_look = now
-            return
-        self._next_lease_look = now + self._config.apply.lease_expiry_interval
-        if self._applier.state.applied_term < self._info.term:
-            # An entry of a former leader may still give a lease more time.
-            return
-        proposals = lease_proposals(
-            self._applier.lessor, term=self._info.term, now=now, limits=self._lease_limits
-        )
-        for request in proposals:
-            self._propose(request)
-        if self._applier.lessor.is_primary and self._applier.lacks_token_key:
-            self._propose(AuthEnableRequest(os.urandom(_TOKEN_KEY_BYTES)))
-
-    def _may_serve(self) -> bool:
-        """Return whether the store is as new as the log, and the cluster knows this member's name."""
-        is_current = self._applier.state.consistent_index >= self._committed
-        return self._info.leader != 0 and is_current and self._publication.is_done
-
-    def _say_published(self) -> None:
-        """Say it in etcd's words: tools wait for them."""
-        member = self._publication.wanted
-        structlog.get_logger().info(
-            "published local member to cluster through raft",
-            local_member_id=f"{member.id:x}",
-            local_member_attributes=f"{member.name} {list(member.client_urls)}",
-            cluster_id=f"{self._config.cluster_id():x}",
-        )
-
-    def _propose(self, request: Proposal) -> None:
-        """Propose one request as a batch of its own; if it is lost it becomes due again."""
-        self._next_batch_id += 1
-        config = self._config
-        origin = Origin(
-            config.member_id(), ActorRole.APPLY, 0, self.mailbox.incarnation, config.start_id
-        )
-        batch = ProposalBatch(origin, self._next_batch_id, (request,), is_internal=True)
-        data: bytes | None = encode(batch)
-        # The other requests hold no secret, and a member without the key must read the publications.
-        if self._encryption is not None and type(request) is AuthEnableRequest:
-            data = self._encryption.for_log(encode(batch))
-        if data is not None:
-            self.mailbox.send(RAFT, Propose(self._next_batch_id, data))
 
     # --- end ----------------------------------------------------------------------------------------
 

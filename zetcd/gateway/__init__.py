@@ -35,15 +35,16 @@ When something dies
     the gateway     clients reconnect; it keeps nothing worth saving
 
 Files
-    service           routes each kind of request     gateway           what both protocols' cores offer
+    service           requests and the node's news    gateway           what both protocols' cores offer
     batching          mutations → proposals           native            the native protocol
     batch_wait        waits for a larger batch        etcd              the etcd API
     read_rounds       reads → ReadIndex               transport         gRPC and HTTP
     read_server       reads in bounded slices         auth              callers, permissions, limits
     leader_questions  keep-alive, time-to-live        audit             who did what; slow requests
-    member_changes    changes of the members
-    maintenance       status, snapshots, ...
+    member_changes    changes of the members          routing           checks and routes each request
+    maintenance       status, snapshots, ...          destinations      the parts that routes lead to
     quota             refuses what a full store cannot take
+    timeouts          ends requests whose time is up
     leader_absence    ends streams that want a leader
     reads             the steps of each kind of read  read_queue        whose step is next
     request_kinds     the table of requests: route, authorization, limit, audit

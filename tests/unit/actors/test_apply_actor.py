@@ -14,8 +14,9 @@ from tests.unit.actors.crowded_clock import CrowdedClock
 from tests.unit.actors.memory_cluster import GATEWAY, MemoryCluster, MemoryNode
 from zetcd.actors import apply_actor
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL
+from zetcd.actors.apply.members import own_member
 from zetcd.actors.apply.store_failures import note_death, store_failed
-from zetcd.actors.apply_actor import ApplyActor, own_member
+from zetcd.actors.apply_actor import ApplyActor
 from zetcd.actors.run import ActorSetting
 from zetcd.apply import Applier, ApplierOptions
 from zetcd.apply.tables import LOG_VERSION_PREFIX

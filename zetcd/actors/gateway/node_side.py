@@ -30,10 +30,10 @@ from zetcd.actors.run import ActorSetting
 from zetcd.actors.slow_request_log import SlowRequestLog, slow_request_seconds
 from zetcd.config import Config
 from zetcd.errors import NotCapable
+from zetcd.gateway.destinations import ToApply, ToRaft
 from zetcd.gateway.gateway import Gateway, ToWatch
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials
-from zetcd.gateway.service import ToApply, ToRaft
 from zetcd.keys.encryption import read_keys
 from zetcd.membership import is_started
 from zetcd.messages.base import Message

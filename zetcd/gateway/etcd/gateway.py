@@ -29,6 +29,7 @@ from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.auth.guard import Verdict
 from zetcd.gateway.auth.identity import ANONYMOUS
 from zetcd.gateway.checks import check_size
+from zetcd.gateway.destinations import ToApply, ToRaft
 from zetcd.gateway.etcd.call_transport import SplitTransport
 from zetcd.gateway.etcd.debug import this_process, vars_answer
 from zetcd.gateway.etcd.endpoints import Endpoints, endpoints
@@ -55,7 +56,7 @@ from zetcd.gateway.etcd.watch_calls import WatchCalls
 from zetcd.gateway.gateway import Gateway, ToWatch
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials, Pending, begun_nothing
-from zetcd.gateway.service import Service, ToApply, ToRaft
+from zetcd.gateway.service import Service
 from zetcd.gateway.transport.grpc import (
     Call,
     Closed,
@@ -603,18 +604,15 @@ class EtcdGateway(Gateway):
         watch.end_turn()
         for token in self._outbox.advance(now):
             self._on_writable(token)
-        ready = EtcdReady(service.to_raft, service.to_apply, watch.to_watch, self._to_supervisor)
-        self._to_supervisor = []
-        service.to_raft, service.to_apply, watch.to_watch = [], [], []
+        to_raft, to_apply = service.take_messages()
+        ready = EtcdReady(to_raft, to_apply, watch.to_watch, self._to_supervisor)
+        self._to_supervisor, watch.to_watch = [], []
         return ready
 
     @property
     def has_messages(self) -> bool:
         """Whether `ready` would return something even if it did nothing."""
-        service = self.service
-        return bool(
-            service.to_raft or service.to_apply or self._watch.to_watch or self._to_supervisor
-        )
+        return self.service.has_messages or bool(self._watch.to_watch or self._to_supervisor)
 
     def wake_at(self) -> float:
         """Return when `ready` has something to do, even without input."""

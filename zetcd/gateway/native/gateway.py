@@ -31,13 +31,14 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.gateway.audit.slow_requests import SlowRequests
+from zetcd.gateway.destinations import ToApply, ToRaft
 from zetcd.gateway.gateway import AUTHORIZED_WATCHERS_MAX, Gateway, ToWatch
 from zetcd.gateway.native.replies import NativeReplies, error_frame, goaway_frame
 from zetcd.gateway.native.session import Session
 from zetcd.gateway.native.watch_router import WatchRouter
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, begun_nothing
-from zetcd.gateway.service import Service, ToApply, ToRaft
+from zetcd.gateway.service import Service
 from zetcd.keys.curve import KeyOwner
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
@@ -545,8 +546,9 @@ class NativeGateway(Gateway):
         frames = self._replies.take()
         if self._blocked:
             frames = self._with_outboxes(frames, now)
-        ready = GatewayReady(frames, service.to_raft, service.to_apply, watch.to_watch)
-        service.to_raft, service.to_apply, watch.to_watch = [], [], []
+        to_raft, to_apply = service.take_messages()
+        ready = GatewayReady(frames, to_raft, to_apply, watch.to_watch)
+        watch.to_watch = []
         return ready
 
     def _with_outboxes(

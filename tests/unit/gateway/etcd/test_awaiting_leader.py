@@ -57,7 +57,7 @@ class Writer:
         self.now += seconds
         self.service.advance(self.now)
         self.service.check()
-        sent, self.service.to_raft = self.service.to_raft, []
+        sent, _ = self.service.take_messages()
         return [
             (each.batch_id, [put.key for put in _decode_batch(each.data).requests])  # type: ignore[union-attr]
             for each in sent

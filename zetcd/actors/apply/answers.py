@@ -1,0 +1,122 @@
+"""Tells gateways and watch what follows from a commit: results, events, reached indexes, a new file."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from zetcd.actors.actor import GATEWAY_ROLES, SNAPSHOT, WATCH, gateway_addresses
+from zetcd.apply import Applier, ApplyOutput, ResultsDue
+from zetcd.config import Config
+from zetcd.errors import RequestTooManyRequests
+from zetcd.messages.base import Message
+from zetcd.messages.node import (
+    ApplyReached,
+    Defragmented,
+    EventBatch,
+    Origin,
+    RevisionEvents,
+    StoreReplaced,
+)
+from zetcd.runtime.mailbox import Address, Mailbox
+from zetcd.scalars import Index
+
+
+class Answers:
+    """Who waits for what of apply."""
+
+    def __init__(self, config: Config, mailbox: Mailbox, applier: Applier) -> None:
+        """Start with nobody waiting."""
+        self._config = config
+        self._mailbox = mailbox
+        self._applier = applier
+        #: (index, gateway) that wait for the index to be applied.
+        self.waits: list[tuple[Index, Address]] = []
+        #: Results held back until history has been removed (physical compaction).
+        self._held: list[ResultsDue] = []
+        #: (gateway, its request) that wait for the end of the defragmentation.
+        self.defragment_waits: list[tuple[Address, int]] = []
+        #: There are watchers, so watch wants to hear of every change.
+        self._is_watched = False
+
+    def watch_started(self) -> None:
+        """Vouch for the store: a new watch does not open it before."""
+        self._is_watched = False
+        self._send_events(())
+
+    def watch(self, *, is_wanted: bool) -> None:
+        """Note whether there are watchers."""
+        self._is_watched = is_wanted
+        if is_wanted:
+            self._send_events(())
+
+    def gateway_started(self, gateway: Address) -> None:
+        """Forget the indexes that its predecessor waited for."""
+        self.waits = [wait for wait in self.waits if wait[1] != gateway]
+
+    def committed(self, output: ApplyOutput) -> bool:
+        """Send the events and results of a transaction; return whether results wait for a compaction."""
+        if self._is_watched and (output.counts.events or output.compactions):
+            self._send_events(output.revisions)
+        has_held = False
+        for due in output.results:
+            if due.compact_revision > self._applier.state.compact_finished_revision:
+                self._held.append(due)
+                has_held = True
+            else:
+                self._send_results(due)
+        return has_held
+
+    def _send_events(self, revisions: Sequence[RevisionEvents]) -> None:
+        state = self._applier.state
+        batch = EventBatch(
+            tuple(revisions), state.current_revision, state.compact_revision, state.applied_term
+        )
+        self._mailbox.send(WATCH, batch)
+
+    def _send_results(self, due: ResultsDue) -> None:
+        """Answer the gateway that proposed the batch. Other actors see their results in the store."""
+        if due.origin.role in GATEWAY_ROLES:
+            self.send_to_origin(due.origin, due.results)
+
+    def send_to_origin(self, origin: Origin, message: Message) -> None:
+        """Answer the process that proposed something, if it still lives."""
+        to = Address(origin.role, origin.instance)
+        is_of_this_start = origin.start_id == self._config.start_id
+        if is_of_this_start and self._mailbox.incarnation_of(to) == origin.incarnation:
+            self._mailbox.send(to, message)
+
+    def tell_gateways(self, message: Message) -> None:
+        """Send ``message`` to every gateway."""
+        for each in gateway_addresses(self._config):
+            self._mailbox.send(each, message)
+
+    def answer_waits(self) -> None:
+        """Answer the gateways whose index is applied."""
+        applied = self._applier.state.consistent_index
+        still: list[tuple[Index, Address]] = []
+        for wait in self.waits:
+            if wait[0] <= applied:
+                self._mailbox.send(wait[1], ApplyReached(applied))
+            else:
+                still.append(wait)
+        self.waits = still
+
+    def compacted(self) -> None:
+        """Release the results that waited for the end of a compaction."""
+        held, self._held = self._held, []
+        for due in held:
+            self._send_results(due)
+
+    def defragmented(self, failure: str) -> None:
+        """Tell the readers that the store is in its new file, if it is; then the gateways that asked.
+
+        Raises:
+            RequestTooManyRequests: a reader cannot be told, and would read an old store for ever.
+        """
+        readers = () if failure else (WATCH, SNAPSHOT, *gateway_addresses(self._config))
+        for each in readers:
+            if self._mailbox.incarnation_of(each) and not self._mailbox.send(each, StoreReplaced()):
+                raise RequestTooManyRequests(f"{each} does not accept messages")
+        waits, self.defragment_waits = self.defragment_waits, []
+        for gateway, request_id in waits:
+            self._mailbox.send(gateway, Defragmented(request_id, failure))

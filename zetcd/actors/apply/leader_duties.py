@@ -1,0 +1,89 @@
+"""Does what apply must do at the leader: runs the leases, answers questions about them, makes the token key."""
+
+from __future__ import annotations
+
+import os
+from typing import Final
+
+from zetcd.actors.actor import RAFT
+from zetcd.actors.apply.proposer import Proposer
+from zetcd.apply import Applier, LeaseProposalLimits, LeaseQueries, lease_proposals
+from zetcd.apply.backlog import Backlog
+from zetcd.config import Config
+from zetcd.messages.auth import AuthEnableRequest
+from zetcd.messages.lease import LeaseCheckpointRequest
+from zetcd.messages.node import LeaderInfo, Role
+from zetcd.mvcc.backend import Backend
+from zetcd.runtime.mailbox import Mailbox
+
+#: As long as what it signs with.
+_TOKEN_KEY_BYTES: Final = 32
+
+
+class LeaderDuties:
+    """The lessor of this node, as raft and the gateways use it."""
+
+    def __init__(
+        self,
+        config: Config,
+        mailbox: Mailbox,
+        applier: Applier,
+        backend: Backend,
+        proposer: Proposer,
+    ) -> None:
+        """Start as a follower that knows no leader."""
+        self._config = config
+        self._mailbox = mailbox
+        self._applier = applier
+        self._proposer = proposer
+        self.queries = LeaseQueries(applier, backend)
+        self.info = LeaderInfo(0, 0, Role.FOLLOWER)
+        #: When `propose` is due.
+        self.propose_at = 0.0
+        settings = config.apply
+        expire_max = int(settings.lease_revokes_per_second_max * settings.lease_expiry_interval)
+        self._limits = LeaseProposalLimits(
+            expire_max=max(1, expire_max), checkpoint_max=settings.lease_checkpoint_leases_max
+        )
+
+    def raft_started(self) -> None:
+        """Forget who leads."""
+        self.info = LeaderInfo(0, 0, Role.FOLLOWER)
+        self._applier.lessor.demote()
+
+    def leader_changed(self, info: LeaderInfo, now: float) -> None:
+        """Start or stop the leases."""
+        was_primary, lessor = self._applier.lessor.is_primary, self._applier.lessor
+        is_new_term = info.term != self.info.term
+        self.info = info
+        if info.role is not Role.LEADER:
+            lessor.demote()
+        elif is_new_term or not was_primary:
+            # For the time in which nobody led, nobody could renew.
+            lessor.promote(now, self._config.election_timeout / 1000)
+
+    def answer(self, now: float, backlog: Backlog | None = None) -> None:
+        """Answer the questions that can be answered; ``backlog`` is what waits behind a long entry."""
+        ready = self.queries.ready(self.info, now, backlog)
+        for answer in ready.answers:
+            self._mailbox.send(RAFT, answer)
+        if ready.checkpoints:
+            self._proposer.propose(LeaseCheckpointRequest(ready.checkpoints, self.info.term))
+
+    def propose(self, now: float) -> None:
+        """Propose the expiries and checkpoints that are due, and a missing token key."""
+        applier = self._applier
+        if applier.lessor.start_more():
+            self.propose_at = now
+            return
+        self.propose_at = now + self._config.apply.lease_expiry_interval
+        if applier.state.applied_term < self.info.term:
+            # An entry of a former leader may still give a lease more time.
+            return
+        proposals = lease_proposals(
+            applier.lessor, term=self.info.term, now=now, limits=self._limits
+        )
+        for request in proposals:
+            self._proposer.propose(request)
+        if applier.lessor.is_primary and applier.lacks_token_key:
+            self._proposer.propose(AuthEnableRequest(os.urandom(_TOKEN_KEY_BYTES)))

@@ -1,0 +1,37 @@
+"""Proposes the requests that apply makes itself: expiries, checkpoints of leases, publications."""
+
+from __future__ import annotations
+
+from zetcd.actors.actor import RAFT
+from zetcd.actors.apply.store_encryption import StoreEncryption
+from zetcd.config import Config
+from zetcd.messages.auth import AuthEnableRequest
+from zetcd.messages.codec import encode
+from zetcd.messages.node import ActorRole, Origin, Proposal, ProposalBatch, Propose
+from zetcd.runtime.mailbox import Mailbox
+
+
+class Proposer:
+    """Sends apply's own requests to raft."""
+
+    def __init__(
+        self, config: Config, mailbox: Mailbox, encryption: StoreEncryption | None
+    ) -> None:
+        """Start before the first batch."""
+        self._mailbox = mailbox
+        self._encryption = encryption
+        self._origin = Origin(
+            config.member_id(), ActorRole.APPLY, 0, mailbox.incarnation, config.start_id
+        )
+        self._last_batch_id = 0
+
+    def propose(self, request: Proposal) -> None:
+        """Propose one request as a batch of its own; if it is lost it becomes due again."""
+        self._last_batch_id += 1
+        batch = ProposalBatch(self._origin, self._last_batch_id, (request,), is_internal=True)
+        data: bytes | None = encode(batch)
+        # The other requests hold no secret, and a member without the key must read the publications.
+        if self._encryption is not None and type(request) is AuthEnableRequest:
+            data = self._encryption.for_log(encode(batch))
+        if data is not None:
+            self._mailbox.send(RAFT, Propose(self._last_batch_id, data))

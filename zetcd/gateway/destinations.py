@@ -1,0 +1,79 @@
+"""The parts of a gateway that a request can go to, and what they know of the member."""
+
+from __future__ import annotations
+
+from zetcd.gateway.auth.admission import Admission
+from zetcd.gateway.auth.logins import Logins
+from zetcd.gateway.batching import ProposalQueue
+from zetcd.gateway.leader_questions import LeaderQuestions
+from zetcd.gateway.maintenance import Maintenance
+from zetcd.gateway.member_changes import MemberChanges
+from zetcd.gateway.options import GatewayOptions
+from zetcd.gateway.pending import Replies
+from zetcd.gateway.quota import Quota
+from zetcd.gateway.read_rounds import ReadRounds
+from zetcd.gateway.read_server import ReadServer
+from zetcd.messages.kv import (
+    ResponseHeader,
+)
+from zetcd.messages.node import (
+    ApplyWait,
+    ChangeMember,
+    Defragment,
+    LeaderInfo,
+    LeaderRequest,
+    MemberTable,
+    PasswordCheck,
+    PasswordHash,
+    Propose,
+    RaftStatusRequest,
+    ReadIndex,
+    Role,
+    SnapshotRead,
+    TransferLeader,
+)
+
+ToRaft = Propose | ReadIndex | LeaderRequest | TransferLeader | RaftStatusRequest | ChangeMember
+#: Questions to apply, and those to snapshot and password.
+ToApply = ApplyWait | Defragment | SnapshotRead | PasswordCheck | PasswordHash
+
+
+class Destinations:
+    """What `Routing` fills and `Service` drives."""
+
+    def __init__(
+        self,
+        options: GatewayOptions,
+        replies: Replies,
+        admission: Admission,
+        rounds: ReadRounds,
+        *,
+        awaits_leader: bool,
+    ) -> None:
+        """Start without a leader, members and a store; for ``awaits_leader`` see `ProposalQueue`."""
+        self.awaits_leader = awaits_leader
+        self.admission = admission
+        self.rounds = rounds
+        ask_again = admission.ask_again
+        self.proposals = ProposalQueue(options, replies, ask_again, awaits_leader=awaits_leader)
+        self.questions = LeaderQuestions(replies, ask_again, rounds.add)
+        self.reads = ReadServer(options, replies, admission.guard, admission.limits.budgets.of_read)
+        self.quota = Quota(options, self.reads)
+        self.maintenance = Maintenance(options, replies, self.reads)
+        self.changes = MemberChanges(options, replies)
+        self.logins = Logins(
+            admission.identity,
+            replies,
+            self.header,
+            password_length_min=options.password_length_min,
+            host_of=options.failures.host_of,
+        )
+        self.info = LeaderInfo(0, 0, Role.FOLLOWER)
+        self.members = MemberTable(())
+        #: Since they were last taken from here, in order.
+        self.to_raft: list[ToRaft] = []
+        self.to_apply: list[ToApply] = []
+
+    def header(self) -> ResponseHeader:
+        """Return where this member stands now; for answers that read nothing else."""
+        return ResponseHeader(self.reads.current_revision(), self.info.term)

@@ -1,0 +1,261 @@
+"""Checks each kind of request, and hands it to the part that serves it: the log, a read, the lessor."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable
+from typing import Final, cast, get_args
+
+from msgspec.structs import replace
+
+from zetcd.auth import has_budget, is_extended
+from zetcd.errors import (
+    CannotEncrypt,
+    NotCapable,
+    NotSupportedForLearner,
+    Unhealthy,
+)
+from zetcd.gateway import checks
+from zetcd.gateway.destinations import Destinations
+from zetcd.gateway.lease_ids import LeaseIDs
+from zetcd.gateway.maintenance import NO_VOTE
+from zetcd.gateway.options import GatewayOptions
+from zetcd.gateway.pending import Pending, Replies
+from zetcd.gateway.request_kinds import KINDS, Route
+from zetcd.messages.auth import (
+    AuthChange,
+    AuthEnableRequest,
+    UserAddRequest,
+    UserChangePasswordRequest,
+)
+from zetcd.messages.base import Message
+from zetcd.messages.cluster import (
+    AlarmAction,
+    AlarmRequest,
+    DefragmentRequest,
+    HealthRequest,
+    MemberListRequest,
+    MemberListResponse,
+    MoveLeaderRequest,
+    SnapshotReadRequest,
+    StatusRequest,
+)
+from zetcd.messages.kv import (
+    PutRequest,
+    PutTTLRequest,
+    RangeRequest,
+    ResponseHeader,
+    TxnRequest,
+)
+from zetcd.messages.lease import (
+    LeaseGrantRequest,
+    LeaseLeasesRequest,
+)
+from zetcd.messages.limits import BudgetLimitSetRequest, ExtendedLimitSetRequest, LimitSetRequest
+from zetcd.scalars import Revision
+
+#: Signs tokens.
+_TOKEN_KEY_BYTES: Final = 32
+
+
+class Routing:
+    """The first step of every request. Each handler raises why its request is refused."""
+
+    def __init__(self, options: GatewayOptions, replies: Replies, to: Destinations) -> None:
+        """Hand requests to ``to``."""
+        self._options = options
+        self._replies = replies
+        self._to = to
+        self._identity = to.admission.identity
+        self._limits = to.admission.limits
+        self._lease_ids = LeaseIDs(options.node_id, options.start_id, options.incarnation)
+        self.handlers = self._handlers_by_kind()
+
+    def _handlers_by_kind(self) -> dict[type[Message], Callable[[Pending], None]]:
+        """Return what takes each request: its route, unless it needs checks or preparation of its own."""
+        routes: dict[Route, Callable[[Pending], None]] = {
+            Route.LOG: self._mutate,
+            Route.STORE: self._local,
+            Route.CONFIRMED: self._linearizable,
+            Route.LESSOR: self._question,
+            Route.MEMBER_TABLE: self._member_list,
+            Route.MEMBER_CHANGE: self._change_member,
+            Route.LOGIN: self._linearizable,
+            Route.FENCE: self._fence,
+        }
+        own: dict[type[Message], Callable[[Pending], None]] = {
+            PutRequest: self._put,
+            PutTTLRequest: self._put_ttl,
+            TxnRequest: self._txn,
+            RangeRequest: self._range,
+            LeaseGrantRequest: self._lease_grant,
+            # etcd answers it without asking anybody.
+            LeaseLeasesRequest: self._local if self._to.awaits_leader else self._linearizable,
+            AlarmRequest: self._alarm,
+            StatusRequest: self._to.maintenance.status,
+            HealthRequest: self._to.maintenance.status,
+            MoveLeaderRequest: self._move_leader,
+            DefragmentRequest: self._defragment,
+            SnapshotReadRequest: self._read_snapshot,
+            **dict.fromkeys(get_args(AuthChange), self._change_users),
+            LimitSetRequest: self._limit_set,
+        }
+        return {kind: own.get(kind) or routes[row.route] for kind, row in KINDS.items()}
+
+    def _put(self, pending: Pending) -> None:
+        request = cast(PutRequest, pending.request)
+        checks.check_put(request)
+        cost_bytes = checks.PUT_COST_BYTES + len(request.key) + len(request.value)
+        self._to.quota.check(cost_bytes, pending.started)
+        self._propose(pending)
+
+    def _put_ttl(self, pending: Pending) -> None:
+        request = cast(PutTTLRequest, pending.request)
+        self._to.quota.check(checks.check_put_ttl(request), pending.started)
+        ttl = max(request.ttl, self._options.lease_ttl_seconds_min)
+        pending.request = replace(request, ttl=ttl, id=request.id or self._lease_ids.take())
+        self._propose(pending)
+
+    def _mutate(self, pending: Pending) -> None:
+        checks.check_request(pending.request)
+        self._propose(pending)
+
+    def _txn(self, pending: Pending) -> None:
+        request = cast(TxnRequest, pending.request)
+        checks.check_txn(request, self._options.txn_ops_max, self._options.limits.txn_depth_max)
+        if not checks.is_read_only(request):
+            self._to.quota.check(checks.txn_cost_bytes(request), pending.started)
+            self._propose(pending)
+        elif checks.is_serializable(request) and not self._is_ahead(
+            checks.newest_revision(request)
+        ):
+            self._to.reads.add(pending)
+        else:
+            self._linearizable(pending)
+
+    def _lease_grant(self, pending: Pending) -> None:
+        request = cast(LeaseGrantRequest, pending.request)
+        checks.check_lease_grant(request)
+        self._to.quota.check(checks.LEASE_COST_BYTES, pending.started)
+        ttl = max(request.ttl, self._options.lease_ttl_seconds_min)
+        if request.id == 0 or ttl != request.ttl:
+            pending.request = LeaseGrantRequest(ttl, request.id or self._lease_ids.take())
+        self._propose(pending)
+
+    def _limit_set(self, pending: Pending) -> None:
+        limit = cast(LimitSetRequest, pending.request).limit
+        # Version 2 of the log also has the better rule for the first count: see `Use.skips_compacted`.
+        is_upgraded = bool(self._to.members.members) and not self._to.members.outdated
+        if has_budget(limit):
+            pending.request = BudgetLimitSetRequest(limit)
+            checks.check_versions(pending.request, self._to.members)
+        elif is_extended(limit) or (is_upgraded and (limit.keys or limit.stored_bytes)):
+            pending.request = ExtendedLimitSetRequest(limit)
+        self._propose(pending)
+
+    def _fence(self, pending: Pending) -> None:
+        raise NotCapable("no session of this member has a fence secret")
+
+    def _propose(self, pending: Pending) -> None:
+        if self._to.info.is_learner:
+            raise NotSupportedForLearner
+        if self._to.members.outdated:
+            checks.check_versions(pending.request, self._to.members)
+        if self._to.members.write_refusal:
+            raise CannotEncrypt(self._to.members.write_refusal)
+        if self._limits.is_active and not self._limits.admit_write(pending):
+            self._to.proposals.turned_away()
+            self._to.rounds.turned_away()
+        else:
+            self._to.proposals.add(pending)
+
+    def _range(self, pending: Pending) -> None:
+        request = cast(RangeRequest, pending.request)
+        checks.check_range(request)
+        if request.serializable and not self._is_ahead(request.revision):
+            self._to.reads.add(pending)
+        else:
+            self._linearizable(pending)
+
+    def _is_ahead(self, revision: Revision) -> bool:
+        """Whether a read wants a revision that this member may merely not have heard of yet.
+
+        A client that learned of the revision from another member must not be told that it lies in
+        the future (etcd's transactional memory reads so). Without a leader nobody can say.
+        """
+        if revision <= 0 or not self._to.info.leader or self._to.info.is_learner:
+            return False
+        return revision > self._to.reads.current_revision()
+
+    def _linearizable(self, pending: Pending) -> None:
+        if self._to.info.is_learner:
+            raise NotSupportedForLearner
+        self._to.rounds.add(pending)
+
+    def _local(self, pending: Pending) -> None:
+        checks.check_request(pending.request)
+        if self._identity.is_enabled and self._to.info.leader and not self._to.info.is_learner:
+            # A refusal must rest upon all that was committed.
+            self._linearizable(pending)
+        else:
+            self._to.reads.add(pending)
+
+    def _change_users(self, pending: Pending) -> None:
+        """Propose a change of users and roles; what only the gateway may say is said here."""
+        checks.check_versions(pending.request, self._to.members)
+        request = pending.request
+        if type(request) is AuthEnableRequest:
+            pending.request = AuthEnableRequest(secrets.token_bytes(_TOKEN_KEY_BYTES))
+        elif type(request) is UserAddRequest and request.no_password:
+            pending.request = UserAddRequest(request.name, no_password=True)
+        elif type(request) is UserAddRequest or (
+            type(request) is UserChangePasswordRequest and request.password
+        ):
+            self._to.logins.hash(pending, self._propose)
+            self._to.to_apply.extend(self._to.logins.take())
+            return
+        self._propose(pending)
+
+    def _question(self, pending: Pending) -> None:
+        checks.check_request(pending.request)
+        if self._to.info.is_learner:
+            raise NotSupportedForLearner
+        self._to.questions.add(pending)
+
+    def _member_list(self, pending: Pending) -> None:
+        if cast(MemberListRequest, pending.request).linearizable:
+            self._linearizable(pending)
+        else:
+            self.answer_members(pending)
+
+    def answer_members(self, pending: Pending) -> None:
+        """Answer with the member table."""
+        header = ResponseHeader(0, self._to.info.term)
+        self._replies.answer(pending, MemberListResponse(header, self._to.members.members))
+
+    def _change_member(self, pending: Pending) -> None:
+        if self._to.info.is_learner:
+            raise NotSupportedForLearner
+        self._to.changes.add(pending)
+
+    def _alarm(self, pending: Pending) -> None:
+        request = cast(AlarmRequest, pending.request)
+        if request.action is AlarmAction.GET:
+            if self._to.info.is_recovering and self._to.info.leader:
+                # `endpoint health` lists the alarms, and must not pass at a member without a vote.
+                raise Unhealthy(NO_VOTE)
+            self._linearizable(pending)
+        else:
+            checks.check_alarm(request)
+            self._propose(pending)
+
+    def _move_leader(self, pending: Pending) -> None:
+        transfer = self._to.maintenance.move_leader(pending, self._to.info, self._to.members)
+        if transfer is not None:
+            self._to.to_raft.append(transfer)
+
+    def _defragment(self, pending: Pending) -> None:
+        self._to.to_apply.append(self._to.maintenance.defragment(pending))
+
+    def _read_snapshot(self, pending: Pending) -> None:
+        self._to.to_apply.append(self._to.maintenance.read_snapshot(pending))

@@ -1,0 +1,91 @@
+"""Ends the requests whose time is up, each with the error that etcd has for it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from zetcd.errors import (
+    NoLeader,
+    Timeout,
+    TimeoutDueToLeaderFail,
+    TimeoutLeaderTransfer,
+    TimeoutWaitAppliedIndex,
+    Unhealthy,
+    WaitedForLeader,
+    ZetcdError,
+)
+from zetcd.gateway import checks
+from zetcd.gateway.destinations import Destinations
+from zetcd.gateway.pending import Pending, Replies, begun_nothing
+from zetcd.gateway.request_kinds import Route, kinds_with
+from zetcd.messages.base import Message
+from zetcd.messages.cluster import (
+    MemberAddRequest,
+    MoveLeaderRequest,
+)
+from zetcd.messages.kv import (
+    TxnRequest,
+)
+
+#: Timeouts are looked for no more often than this: a scan costs a look at every waiting request.
+EXPIRY_GRAIN_SECONDS: Final = 0.02
+
+_NEED_LESSOR: Final = kinds_with(Route.LESSOR)
+#: What etcd does not propose.
+_NOT_PROPOSED: Final = kinds_with(Route.STORE, Route.MEMBER_TABLE, Route.MAINTENANCE)
+
+
+class Timeouts:
+    """The deadlines of the open requests of one gateway."""
+
+    def __init__(self, replies: Replies, to: Destinations) -> None:
+        """Start without a deadline."""
+        self._replies = replies
+        self._to = to
+        #: When `expire` is due.
+        self.due_at = float("inf")
+        #: When a known leader was last lost.
+        self.leader_lost_at = float("-inf")
+
+    def note(self, pending: Pending) -> None:
+        """Note the deadline of a new request."""
+        self.due_at = min(self.due_at, pending.deadline)
+
+    def expire(self, now: float) -> None:
+        """Answer every request whose time is up."""
+        earliest = float("inf")
+        behind = self._to.reads.waiting_for_apply()
+        for pending in list(self._replies.waiting()):
+            if pending.deadline <= now:
+                self._replies.fail(pending, self._timeout_of(pending, pending in behind))
+            else:
+                earliest = min(earliest, pending.deadline)
+        self.due_at = max(earliest, now + EXPIRY_GRAIN_SECONDS)
+        self._to.proposals.forget_expired(now)
+        self._to.maintenance.forget_expired()
+
+    def _timeout_of(self, pending: Pending, waits_for_apply: bool) -> ZetcdError:
+        """Return etcd's text for a request that took too long; SAFE if it was not proposed."""
+        error: ZetcdError = Timeout()
+        kind = type(pending.request)
+        if kind is MoveLeaderRequest:
+            return TimeoutLeaderTransfer()
+        if self._to.awaits_leader and not self._to.info.leader and not pending.is_proposed:
+            if kind in _NEED_LESSOR:
+                return NoLeader()
+            if kind is MemberAddRequest:
+                return Unhealthy()
+            if _is_for_log(pending.request):
+                return WaitedForLeader()
+        if waits_for_apply:
+            error = TimeoutWaitAppliedIndex()
+        elif self.leader_lost_at >= pending.started:
+            error = TimeoutDueToLeaderFail()
+        return error if pending.is_proposed else begun_nothing(error)
+
+
+def _is_for_log(request: Message) -> bool:
+    """Whether etcd proposes a request, which needs a leader from the start."""
+    if type(request) is TxnRequest:
+        return not checks.is_read_only(request)
+    return type(request) not in _NOT_PROPOSED
