@@ -5,6 +5,8 @@
 
 /** Names a message where several are possible. */
 enum zetcd_tag {
+    ZETCD_FENCE_REQUEST = 18,
+    ZETCD_FENCE_RESPONSE = 82,
     ZETCD_RANGE_REQUEST = 1,
     ZETCD_RANGE_RESPONSE = 64,
     ZETCD_PUT_REQUEST = 2,
@@ -185,6 +187,7 @@ enum zetcd_error_number {
     ZETCD_ERROR_CORRUPT_SNAPSHOT = 141,
     ZETCD_ERROR_SNAPSHOT_UNAVAILABLE = 142,
     ZETCD_ERROR_PASSWORD_TOO_SHORT = 143,
+    ZETCD_ERROR_FENCED = 165,
     ZETCD_ERROR_LIMIT_REACHED = 170,
     ZETCD_ERROR_RATE_LIMITED = 171,
 };
@@ -258,6 +261,8 @@ enum zetcd_permission_type {
     ZETCD_PERMISSION_TYPE_READWRITE = 2,
 };
 
+typedef struct zetcd_fence_request zetcd_fence_request;
+typedef struct zetcd_fence_response zetcd_fence_response;
 typedef struct zetcd_key_value zetcd_key_value;
 typedef struct zetcd_response_header zetcd_response_header;
 typedef struct zetcd_range_request zetcd_range_request;
@@ -354,6 +359,46 @@ typedef struct zetcd_limit_list_response zetcd_limit_list_response;
 typedef struct zetcd_limit zetcd_limit;
 typedef struct zetcd_limit_use zetcd_limit_use;
 
+/**
+ * Keeps the writes of a session, up to a request id, from being executed from now on. Since zetcd
+ * 0.3.0.
+ */
+struct zetcd_fence_request {
+    /** From the WELCOME of the session that sent the writes. */
+    zetcd_bytes fence_secret;
+    /** Writes with this request id or a lower one are fenced. */
+    uint64_t last_id;
+    /** Not 0: asks which writes from this id to last_id were executed. */
+    uint64_t first_id;
+    /**
+     * With first_id: a header revision that the session had received before it sent that request;
+     * 0 = none.
+     */
+    int64_t revision;
+};
+
+/** Where the store stood. The cluster id and the member id are those of the session's WELCOME. */
+struct zetcd_response_header {
+    /** Current revision, or that of the change. */
+    int64_t revision;
+    /** Raft term of the serving member. */
+    int64_t raft_term;
+};
+
+/** Answers FenceRequest: each of these writes was executed before, or never will be. */
+struct zetcd_fence_response {
+    /** Where the store stood. */
+    zetcd_response_header header;
+    /**
+     * executed is complete. False if it was not asked for, or if the member does not remember that
+     * far back.
+     */
+    bool is_known;
+    /** Ids of the writes that were executed without an error, ascending. */
+    const uint64_t *executed;
+    size_t executed_count;
+};
+
 /** A key at some revision. */
 struct zetcd_key_value {
     /** Any bytes, not empty. */
@@ -368,14 +413,6 @@ struct zetcd_key_value {
     zetcd_bytes value;
     /** Lease the key is attached to; 0 = none. */
     int64_t lease;
-};
-
-/** Where the store stood. The cluster id and the member id are those of the session's WELCOME. */
-struct zetcd_response_header {
-    /** Current revision, or that of the change. */
-    int64_t revision;
-    /** Raft term of the serving member. */
-    int64_t raft_term;
 };
 
 /** Reads a key or the range [key, range_end). */
@@ -1404,6 +1441,11 @@ ZETCD_CALL(limit_list, ZETCD_LIMIT_LIST_REQUEST)
  * zetcd 0.3.0.
  */
 ZETCD_CALL(health, ZETCD_HEALTH_REQUEST)
+/**
+ * Keeps the writes of a session, up to a request id, from being executed from now on. Since zetcd
+ * 0.3.0.
+ */
+ZETCD_CALL(fence, ZETCD_FENCE_REQUEST)
 
 #undef ZETCD_CALL
 #endif

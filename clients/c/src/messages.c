@@ -31,8 +31,24 @@ static const message_field fields_welcome[] = {
     FIELD(zetcd_welcome, requests_inflight_max, REQUIRED, KIND_INT, SHAPE_ONE, NULL),
     FIELD(zetcd_welcome, ping_interval_ms, REQUIRED, KIND_INT, SHAPE_ONE, NULL),
     FIELD(zetcd_welcome, dead_after_ms, REQUIRED, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_welcome, fence_secret, OPTIONAL, KIND_BIN, SHAPE_ONE, NULL),
 };
-const message_type type_welcome = {"Welcome", 121, sizeof(zetcd_welcome), fields_welcome, 12};
+const message_type type_welcome = {"Welcome", 121, sizeof(zetcd_welcome), fields_welcome, 13};
+
+static const message_field fields_fence_request[] = {
+    FIELD(zetcd_fence_request, fence_secret, REQUIRED, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_fence_request, last_id, REQUIRED, KIND_UINT, SHAPE_ONE, NULL),
+    FIELD(zetcd_fence_request, first_id, OPTIONAL, KIND_UINT, SHAPE_ONE, NULL),
+    FIELD(zetcd_fence_request, revision, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+};
+const message_type type_fence_request = {"FenceRequest", 18, sizeof(zetcd_fence_request), fields_fence_request, 4};
+
+static const message_field fields_fence_response[] = {
+    FIELD(zetcd_fence_response, header, REQUIRED, KIND_MESSAGE, SHAPE_ONE, &type_response_header),
+    FIELD(zetcd_fence_response, is_known, OPTIONAL, KIND_BOOL, SHAPE_ONE, NULL),
+    ARRAY(zetcd_fence_response, executed, OPTIONAL, KIND_UINT, NULL),
+};
+const message_type type_fence_response = {"FenceResponse", 82, sizeof(zetcd_fence_response), fields_fence_response, 3};
 
 static const message_field fields_error_body[] = {
     FIELD(zetcd_error_body, number, REQUIRED, KIND_INT, SHAPE_ONE, NULL),
@@ -675,6 +691,8 @@ const message_type type_limit_use = {"LimitUse", 0, sizeof(zetcd_limit_use), fie
 const message_type *const message_types[] = {
     &type_client_hello,
     &type_welcome,
+    &type_fence_request,
+    &type_fence_response,
     &type_error_body,
     &type_go_away,
     &type_key_value,
@@ -822,6 +840,7 @@ const request_type request_types[] = {
     {&type_limit_set_request, &type_limit_set_response, REPEAT_NEVER},
     {&type_limit_list_request, &type_limit_list_response, REPEAT_NEVER},
     {&type_health_request, &type_health_response, REPEAT_ALWAYS},
+    {&type_fence_request, &type_fence_response, REPEAT_ALWAYS},
     {NULL, NULL, REPEAT_NEVER},
 };
 
@@ -916,6 +935,7 @@ const known_error known_errors[] = {
     {141, 15, "zetcd: a snapshot file is damaged"},
     {142, 14, "zetcd: no snapshot could be made"},
     {143, 3, "zetcd: the password is too short"},
+    {165, 9, "zetcd: the write was fenced"},
     {170, 8, "zetcd: limit reached"},
     {171, 8, "zetcd: too many requests a second"},
     {0, 0, NULL},

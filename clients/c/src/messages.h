@@ -95,6 +95,11 @@ struct zetcd_welcome {
     int64_t ping_interval_ms;
     /** Silence, in milliseconds, after which either side gives the session up. */
     int64_t dead_after_ms;
+    /**
+     * Opaque, at most 64 bytes; names this session in a FenceRequest. Empty = its writes cannot be
+     * fenced.
+     */
+    zetcd_bytes fence_secret;
 };
 
 /** Why a request failed; also the result of a failed request inside the node. */
@@ -153,6 +158,8 @@ struct zetcd_watch_close_request {
 
 extern const message_type type_client_hello;
 extern const message_type type_welcome;
+extern const message_type type_fence_request;
+extern const message_type type_fence_response;
 extern const message_type type_error_body;
 extern const message_type type_go_away;
 extern const message_type type_key_value;

@@ -375,6 +375,28 @@ messages! {
         detail: String = Default::default(),
     }
 
+    /// Keeps the writes of a session, up to a request id, from being executed from now on. Since zetcd 0.3.0.
+    FenceRequest = 18 {
+        /// From the WELCOME of the session that sent the writes.
+        fence_secret: Vec<u8>,
+        /// Writes with this request id or a lower one are fenced.
+        last_id: u64,
+        /// Not 0: asks which writes from this id to `last_id` were executed.
+        first_id: u64 = 0,
+        /// With `first_id`: a header revision that the session had received before it sent that request; 0 = none.
+        revision: i64 = 0,
+    }
+
+    /// Answers FenceRequest: each of these writes was executed before, or never will be.
+    FenceResponse = 82 {
+        /// Where the store stood.
+        header: ResponseHeader,
+        /// `executed` is complete. False if it was not asked for, or if the member does not remember that far back.
+        is_known: bool = false,
+        /// Ids of the writes that were executed without an error, ascending.
+        executed: Vec<u64> = Default::default(),
+    }
+
     /// Ends a session: the member stops, or the client is silent or does not read.
     GoAway = 123 {
         /// For people and logs.
@@ -1059,6 +1081,8 @@ messages! {
         ping_interval_ms: i64,
         /// Silence, in milliseconds, after which either side gives the session up.
         dead_after_ms: i64,
+        /// Opaque, at most 64 bytes; names this session in a FenceRequest. Empty = its writes cannot be fenced.
+        fence_secret: Vec<u8> = Default::default(),
     }
 }
 
@@ -1105,6 +1129,7 @@ requests! {
     LimitSetRequest => LimitSetResponse, |_| false;
     LimitListRequest => LimitListResponse, |_| false;
     HealthRequest => HealthResponse, |_| true;
+    FenceRequest => FenceResponse, |_| true;
 }
 
 catalogue! {
@@ -1198,6 +1223,7 @@ catalogue! {
     CorruptSnapshot = 141, "zetcd: a snapshot file is damaged",
     SnapshotUnavailable = 142, "zetcd: no snapshot could be made",
     PasswordTooShort = 143, "zetcd: the password is too short",
+    Fenced = 165, "zetcd: the write was fenced",
     LimitReached = 170, "zetcd: limit reached",
     RateLimited = 171, "zetcd: too many requests a second",
 }
