@@ -51,7 +51,7 @@ help: ## list the targets
 
 .PHONY: run
 run: $(VENV)/.run-stamp ## start a local cluster of three nodes, try it, and show what to type next (BASE_PORT=5000 moves its ports)
-	@exec $(BIN)/zetcd local --nodes $(NODES) $(if $(BASE_PORT),--base-port $(BASE_PORT)) --demo
+	@exec $(BIN)/zetcd local --nodes $(NODES) $(if $(BASE_PORT),--base-port $(BASE_PORT)) --demo --console edit
 
 .PHONY: test
 test: $(VENV)/.dev-stamp ## run linters, type checks, the tests without clusters, and one story for each feature (JOBS=1 runs them in turn)

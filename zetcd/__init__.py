@@ -9,6 +9,7 @@ One node
     supervisor     starts, restarts and stops the actors; supervision decides when
     actors         the processes of a node                  gateway    requests of clients
     runtime        sockets, files, LMDB, processes          telemetry  the log for people
+    console        the page that it serves to browsers
 
 Cores, which decide and never wait
     raft           consensus                                wal        the log's bytes and its recovery

@@ -38,6 +38,7 @@ from zetcd.messages.node import (
     NameFound,
     NamesWanted,
     NodeFigures,
+    OverviewQuery,
     Role,
     Shutdown,
 )
@@ -53,13 +54,23 @@ from zetcd.supervision.control import ControlServer
 from zetcd.supervision.figures import archive_figures, node_figures
 from zetcd.supervision.health import NodeHealth, verdict_figures
 from zetcd.supervision.node_status import NodeStatus
+from zetcd.supervision.overview import NodeOverview
 from zetcd.supervision.processes import ProcessTable
 from zetcd.supervision.restart_policy import ActorKey, RestartPolicy, Stop
 from zetcd.supervision.shutdown_plan import ShutdownPlan
 from zetcd.telemetry import etcd_lines
 from zetcd.telemetry import log as telemetry
 
-_Inbox = Hello | ActorReport | Drained | LeaderInfo | FiguresRequest | NamesWanted | ClusterView
+_Inbox = (
+    Hello
+    | ActorReport
+    | Drained
+    | LeaderInfo
+    | FiguresRequest
+    | NamesWanted
+    | ClusterView
+    | OverviewQuery
+)
 #: Decodes what the supervisor may receive.
 INBOX: Final = UnionDecoder(_Inbox)
 
@@ -142,6 +153,7 @@ class Supervisor:
         self._entry_mark = EntryMark(config.runtime_dir)
         self._entry_mark.clear()
         self._health = NodeHealth(config)
+        self._overview = NodeOverview(config.name, self._processes.reported_figures, self.status)
         self._names = NameLookups()
         #: What was said last of each name that could not be looked up.
         self._name_errors: dict[str, str] = {}
@@ -198,6 +210,9 @@ class Supervisor:
                 self._mailbox.send(sender, self._figures(message.request_id))
             elif isinstance(message, ClusterView):
                 self._take_view(message, now)
+            elif isinstance(message, OverviewQuery):
+                verdict = self._health.verdict(now, time.time())
+                self._mailbox.send(sender, self._overview.answer(message, verdict, now))
             elif isinstance(message, NamesWanted):
                 self._look_up(message)
         for answer in self._names.answers():
@@ -240,7 +255,9 @@ class Supervisor:
 
     def _take_view(self, view: ClusterView, now: float) -> None:
         restarts = {str(each): self._policy.restarts(each) for each in self._addresses}
-        condition = self._health.viewed(view, self._processes.reported_figures(), restarts, now)
+        details = self._overview.viewed(view, now, is_ready=self._is_ready)
+        figures = self._processes.reported_figures()
+        condition = self._health.viewed(view, figures, restarts, now, details)
         if condition is not None:
             self._mailbox.send(RAFT, condition)
 
@@ -368,6 +385,8 @@ class Supervisor:
             if self._was_ready:
                 self._log.info("ready again", **figures)
             else:
+                if url := self._config.console_url():
+                    figures["console"] = url
                 self._log.info("ready", seconds=round(now - self._began, 2), **figures)
                 telemetry.say_as_etcd(self._config, etcd_lines.ready(self._config))
             notify(self._notify_socket, "READY=1")

@@ -184,6 +184,8 @@ var (
 	ErrSnapshotUnavailable = &Error{Number: 142, Code: 14, Text: "zetcd: no snapshot could be made", retry: 0}
 	// ErrPasswordTooShort is "zetcd: the password is too short".
 	ErrPasswordTooShort = &Error{Number: 143, Code: 3, Text: "zetcd: the password is too short", retry: 2}
+	// ErrFenced is "zetcd: the write was fenced".
+	ErrFenced = &Error{Number: 165, Code: 9, Text: "zetcd: the write was fenced", retry: 0}
 	// ErrLimitReached is "zetcd: limit reached".
 	ErrLimitReached = &Error{Number: 170, Code: 8, Text: "zetcd: limit reached", retry: 2}
 	// ErrRateLimited is "zetcd: too many requests a second".
@@ -281,6 +283,7 @@ var catalogue = []*Error{
 	ErrCorruptSnapshot,
 	ErrSnapshotUnavailable,
 	ErrPasswordTooShort,
+	ErrFenced,
 	ErrLimitReached,
 	ErrRateLimited,
 }

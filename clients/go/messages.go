@@ -266,6 +266,72 @@ func (m *AuthenticateResponse) walk(c *coder) {
 	c.text(&m.Token)
 }
 
+// Child: a key, or a prefix that ends with the separator.
+type Child struct {
+	// The whole key or prefix.
+	Key []byte
+	// Keys with this prefix, at most 100; 0 = it is a key.
+	Count int64
+	// Counting stopped early, so there may be more.
+	IsPartial bool
+}
+
+func (*Child) layout() layout { return layout{0, 1, 3} }
+
+func (m *Child) walk(c *coder) {
+	c.bytes(&m.Key)
+	c.int(&m.Count)
+	c.bool(&m.IsPartial)
+}
+
+// ChildrenRequest: asks for one level of the keys below a prefix, as far as the caller may read them. Since zetcd 0.3.0.
+type ChildrenRequest struct {
+	// Empty = all keys.
+	Prefix []byte
+	// At most 8 bytes. Keys that have it behind the prefix are listed as one longer prefix; empty = every key is listed.
+	Separator []byte
+	// Only keys that have this right behind the prefix.
+	Beginning []byte
+	// `next` of the previous page.
+	Start []byte
+	// At most 500; 0 = 100.
+	Limit int64
+	// 0 = current.
+	Revision int64
+	// Answer from this member's store, which may be old.
+	Serializable bool
+}
+
+func (*ChildrenRequest) layout() layout { return layout{61, 0, 7} }
+
+func (m *ChildrenRequest) walk(c *coder) {
+	c.bytes(&m.Prefix)
+	c.bytes(&m.Separator)
+	c.bytes(&m.Beginning)
+	c.bytes(&m.Start)
+	c.int(&m.Limit)
+	c.int(&m.Revision)
+	c.bool(&m.Serializable)
+}
+
+// ChildrenResponse: answers ChildrenRequest.
+type ChildrenResponse struct {
+	// Where the store stood.
+	Header ResponseHeader
+	// In the order of the keys.
+	Children []Child
+	// Where the next page starts; empty = this is the last one. A page that is not the last may be empty.
+	Next []byte
+}
+
+func (*ChildrenResponse) layout() layout { return layout{86, 1, 3} }
+
+func (m *ChildrenResponse) walk(c *coder) {
+	c.message(&m.Header)
+	list(c, &m.Children, part)
+	c.bytes(&m.Next)
+}
+
 // clientHello: opens a session.
 type clientHello struct {
 	// Minor versions the client speaks, ascending.
@@ -437,6 +503,45 @@ func (m *Event) walk(c *coder) {
 	optional(c, &m.PrevKV)
 }
 
+// FenceRequest: keeps the writes of a session, up to a request id, from being executed from now on. Since zetcd 0.3.0.
+type FenceRequest struct {
+	// From the WELCOME of the session that sent the writes.
+	FenceSecret []byte
+	// Writes with this request id or a lower one are fenced.
+	LastID uint64
+	// Not 0: asks which writes from this id to `last_id` were executed.
+	FirstID uint64
+	// With `first_id`: a header revision that the session had received before it sent that request; 0 = none.
+	Revision int64
+}
+
+func (*FenceRequest) layout() layout { return layout{18, 2, 4} }
+
+func (m *FenceRequest) walk(c *coder) {
+	c.bytes(&m.FenceSecret)
+	c.uint(&m.LastID)
+	c.uint(&m.FirstID)
+	c.int(&m.Revision)
+}
+
+// FenceResponse: answers FenceRequest: each of these writes was executed before, or never will be.
+type FenceResponse struct {
+	// Where the store stood.
+	Header ResponseHeader
+	// `executed` is complete. False if it was not asked for, or if the member does not remember that far back.
+	IsKnown bool
+	// Ids of the writes that were executed without an error, ascending.
+	Executed []uint64
+}
+
+func (*FenceResponse) layout() layout { return layout{82, 1, 3} }
+
+func (m *FenceResponse) walk(c *coder) {
+	c.message(&m.Header)
+	c.bool(&m.IsKnown)
+	list(c, &m.Executed, (*coder).uint)
+}
+
 // goAway: ends a session: the member stops, or the client is silent or does not read.
 type goAway struct {
 	// For people and logs.
@@ -510,6 +615,75 @@ func (m *HealthResponse) walk(c *coder) {
 	c.message(&m.Header)
 	c.text(&m.Verdict)
 	list(c, &m.Removed, part)
+}
+
+// HistoryRequest: asks for the changes of one key, the newest first. Since zetcd 0.3.0.
+type HistoryRequest struct {
+	// Not empty.
+	Key []byte
+	// Only changes before this revision; 0 = all.
+	Before int64
+	// At most 500; 0 = 100.
+	Limit int64
+	// Answer from this member's store, which may be old.
+	Serializable bool
+}
+
+func (*HistoryRequest) layout() layout { return layout{62, 1, 4} }
+
+func (m *HistoryRequest) walk(c *coder) {
+	c.bytes(&m.Key)
+	c.int(&m.Before)
+	c.int(&m.Limit)
+	c.bool(&m.Serializable)
+}
+
+// HistoryResponse: answers HistoryRequest.
+type HistoryResponse struct {
+	// Where the store stood.
+	Header ResponseHeader
+	// The newest first.
+	Changes []KeyChange
+	// Older changes follow.
+	More bool
+	// Of the changes up to this revision only the newest is left; read its value at this revision.
+	CompactRevision int64
+}
+
+func (*HistoryResponse) layout() layout { return layout{87, 1, 4} }
+
+func (m *HistoryResponse) walk(c *coder) {
+	c.message(&m.Header)
+	list(c, &m.Changes, part)
+	c.bool(&m.More)
+	c.int(&m.CompactRevision)
+}
+
+// KeyChange: a put or a deletion of a key, without the value.
+type KeyChange struct {
+	// Of the change.
+	Revision int64
+	// 1 = the put created the key; 0 = a deletion.
+	Version int64
+	// Size of the value.
+	ValueBytes int64
+	// 0 = none.
+	Lease int64
+	// The serving member applied it no earlier, in seconds since 1970; 0 = not known.
+	Earliest int64
+	// The serving member applied it no later; 0 = not known.
+	Latest int64
+}
+
+func (*KeyChange) layout() layout { return layout{0, 1, 6} }
+
+func (m *KeyChange) walk(c *coder) {
+	c.int(&m.Revision)
+	c.int(&m.Version)
+	c.int(&m.ValueBytes)
+	c.int(&m.Lease)
+	c.int(&m.Earliest)
+	c.int(&m.Latest)
 }
 
 // KeyValue: a key at some revision.
@@ -624,6 +798,45 @@ func (*LeaseLeasesResponse) layout() layout { return layout{78, 1, 2} }
 func (m *LeaseLeasesResponse) walk(c *coder) {
 	c.message(&m.Header)
 	list(c, &m.Leases, (*coder).int)
+}
+
+// LeasePageRequest: asks for leases in the order of their ids, with the first keys that the caller may read. Since zetcd 0.3.0.
+type LeasePageRequest struct {
+	// The lowest id.
+	Start int64
+	// At most 500; 0 = 100.
+	Limit int64
+	// Keys that are listed for each lease, at most 100.
+	Keys int64
+	// Answer from this member's store, which may be old.
+	Serializable bool
+}
+
+func (*LeasePageRequest) layout() layout { return layout{63, 0, 4} }
+
+func (m *LeasePageRequest) walk(c *coder) {
+	c.int(&m.Start)
+	c.int(&m.Limit)
+	c.int(&m.Keys)
+	c.bool(&m.Serializable)
+}
+
+// LeasePageResponse: answers LeasePageRequest.
+type LeasePageResponse struct {
+	// Where the store stood.
+	Header ResponseHeader
+	// Without those of which the caller may read no key, unless it may read all keys.
+	Leases []ListedLease
+	// Where the next page starts; 0 = this is the last one. A page that is not the last may be empty.
+	Next int64
+}
+
+func (*LeasePageResponse) layout() layout { return layout{88, 1, 3} }
+
+func (m *LeasePageResponse) walk(c *coder) {
+	c.message(&m.Header)
+	list(c, &m.Leases, part)
+	c.int(&m.Next)
 }
 
 // LeaseRevokeRequest: ends a lease and deletes its keys in one revision.
@@ -807,6 +1020,30 @@ func (m *LimitUse) walk(c *coder) {
 		m.IsCounted = true
 	}
 	c.bool(&m.IsCounted)
+}
+
+// ListedLease: a lease and its first keys.
+type ListedLease struct {
+	// Of the lease.
+	ID int64
+	// Seconds.
+	GrantedTTL int64
+	// Its keys that the caller may read, at most 100.
+	Count int64
+	// Counting stopped early, so there may be more.
+	IsPartial bool
+	// The first of them.
+	Keys [][]byte
+}
+
+func (*ListedLease) layout() layout { return layout{0, 1, 5} }
+
+func (m *ListedLease) walk(c *coder) {
+	c.int(&m.ID)
+	c.int(&m.GrantedTTL)
+	c.int(&m.Count)
+	c.bool(&m.IsPartial)
+	list(c, &m.Keys, (*coder).bytes)
 }
 
 // Member: one member of the cluster, as etcd's Member; stored by apply, and the context of a ConfChange.
@@ -1005,6 +1242,33 @@ func (*MoveLeaderResponse) layout() layout { return layout{97, 1, 1} }
 
 func (m *MoveLeaderResponse) walk(c *coder) {
 	c.message(&m.Header)
+}
+
+// OverviewRequest: asks the serving member for its verdict, the members' processes and the last hour; needs no leader. Since zetcd 0.3.0.
+type OverviewRequest struct {
+	// Only the points of the charts after this time, in seconds since 1970.
+	Since int64
+}
+
+func (*OverviewRequest) layout() layout { return layout{60, 0, 1} }
+
+func (m *OverviewRequest) walk(c *coder) {
+	c.int(&m.Since)
+}
+
+// OverviewResponse: answers OverviewRequest.
+type OverviewResponse struct {
+	// Where the store stood.
+	Header ResponseHeader
+	// A JSON object; docs/console.md has its fields. Only the verdict while authentication is on and nobody has logged in.
+	Overview string
+}
+
+func (*OverviewResponse) layout() layout { return layout{85, 2, 2} }
+
+func (m *OverviewResponse) walk(c *coder) {
+	c.message(&m.Header)
+	c.text(&m.Overview)
 }
 
 // Permission: allows to read or write one key or a range.
@@ -1834,9 +2098,11 @@ type welcome struct {
 	PingIntervalMS int64
 	// Silence, in milliseconds, after which either side gives the session up.
 	DeadAfterMS int64
+	// Opaque, at most 64 bytes; names this session in a FenceRequest. Empty = its writes cannot be fenced.
+	FenceSecret []byte
 }
 
-func (*welcome) layout() layout { return layout{121, 12, 12} }
+func (*welcome) layout() layout { return layout{121, 12, 13} }
 
 func (m *welcome) walk(c *coder) {
 	c.int(&m.Minor)
@@ -1851,6 +2117,7 @@ func (m *welcome) walk(c *coder) {
 	c.int(&m.RequestsInflightMax)
 	c.int(&m.PingIntervalMS)
 	c.int(&m.DeadAfterMS)
+	c.bytes(&m.FenceSecret)
 }
 
 func (*RangeRequest) operation()                {}
@@ -1994,6 +2261,21 @@ func (*LimitListRequest) isRepeatable() bool           { return false }
 func (*HealthRequest) response() *HealthResponse { return &HealthResponse{} }
 func (*HealthRequest) isRepeatable() bool        { return true }
 
+func (*FenceRequest) response() *FenceResponse { return &FenceResponse{} }
+func (*FenceRequest) isRepeatable() bool       { return true }
+
+func (*OverviewRequest) response() *OverviewResponse { return &OverviewResponse{} }
+func (*OverviewRequest) isRepeatable() bool          { return true }
+
+func (*ChildrenRequest) response() *ChildrenResponse { return &ChildrenResponse{} }
+func (*ChildrenRequest) isRepeatable() bool          { return true }
+
+func (*HistoryRequest) response() *HistoryResponse { return &HistoryResponse{} }
+func (*HistoryRequest) isRepeatable() bool         { return true }
+
+func (*LeasePageRequest) response() *LeasePageResponse { return &LeasePageResponse{} }
+func (*LeasePageRequest) isRepeatable() bool           { return true }
+
 // newMessage returns an empty message with this tag, nil if there is none.
 func newMessage(tag int64) Message {
 	switch tag {
@@ -2017,6 +2299,10 @@ func newMessage(tag int64) Message {
 		return &AuthenticateRequest{}
 	case 103:
 		return &AuthenticateResponse{}
+	case 61:
+		return &ChildrenRequest{}
+	case 86:
+		return &ChildrenResponse{}
 	case 120:
 		return &clientHello{}
 	case 5:
@@ -2033,6 +2319,10 @@ func newMessage(tag int64) Message {
 		return &DeleteRangeResponse{}
 	case 122:
 		return &errorBody{}
+	case 18:
+		return &FenceRequest{}
+	case 82:
+		return &FenceResponse{}
 	case 123:
 		return &goAway{}
 	case 32:
@@ -2043,6 +2333,10 @@ func newMessage(tag int64) Message {
 		return &HealthRequest{}
 	case 81:
 		return &HealthResponse{}
+	case 62:
+		return &HistoryRequest{}
+	case 87:
+		return &HistoryResponse{}
 	case 10:
 		return &LeaseGrantRequest{}
 	case 74:
@@ -2055,6 +2349,10 @@ func newMessage(tag int64) Message {
 		return &LeaseLeasesRequest{}
 	case 78:
 		return &LeaseLeasesResponse{}
+	case 63:
+		return &LeasePageRequest{}
+	case 88:
+		return &LeasePageResponse{}
 	case 11:
 		return &LeaseRevokeRequest{}
 	case 75:
@@ -2095,6 +2393,10 @@ func newMessage(tag int64) Message {
 		return &MoveLeaderRequest{}
 	case 97:
 		return &MoveLeaderResponse{}
+	case 60:
+		return &OverviewRequest{}
+	case 85:
+		return &OverviewResponse{}
 	case 2:
 		return &PutRequest{}
 	case 65:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from zetcd import errors
+from zetcd.messages import browse
 from zetcd.messages.auth import (
     AuthDisableRequest,
     AuthDisableResponse,
@@ -227,6 +228,10 @@ REQUESTS: dict[str, Message] = {
     "limits": LimitListRequest(),
     "health": HealthRequest(),
     "fence": FenceRequest(bytes(range(24)), 9, 7, 41),
+    "overview": browse.OverviewRequest(1_800_000_000),
+    "children": browse.ChildrenRequest(b"a/", b"/", b"b", b"a/bc", 50, 7, serializable=True),
+    "history": browse.HistoryRequest(b"a", 7, 50, serializable=True),
+    "page of leases": browse.LeasePageRequest(26, 50, 3, serializable=True),
 }
 
 RESPONSES: dict[str, Message] = {
@@ -311,6 +316,16 @@ RESPONSES: dict[str, Message] = {
     "limit of a user": LimitSetResponse(HEADER),
     "limit of a prefix, removed": LimitSetResponse(HEADER, Limit(prefix=b"/a/", keys=9)),
     "fence": FenceResponse(ResponseHeader(42, 3), is_known=True, executed=(7, 9)),
+    "overview": browse.OverviewResponse(HEADER, '{"time":1800000000}'),
+    "children": browse.ChildrenResponse(
+        HEADER, (browse.Child(b"a/bc"), browse.Child(b"a/bd/", 100, is_partial=True)), b"a/be"
+    ),
+    "history": browse.HistoryResponse(
+        HEADER, (browse.KeyChange(6), browse.KeyChange(5, 2, 3, 26, 1_000, 1_002)), True, 4
+    ),
+    "page of leases": browse.LeasePageResponse(
+        HEADER, (browse.ListedLease(26, 60, 100, True, (b"a",)),), 27
+    ),
     "health": HealthResponse(
         HEADER, '{"status":"healthy"}', (Member(3, "node3", ("http://node3:2380",)),)
     ),

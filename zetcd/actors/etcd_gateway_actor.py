@@ -302,6 +302,7 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
         own_hosts=tuple(urlsplit(url).hostname or "" for url in config.advertise_client_urls),
         has_json_gateway=config.enable_grpc_gateway,
         has_debug=config.enable_pprof,
+        console=config.console,
     )
     limits = with_client_limits(config, transport_options(options))
     core = EtcdGateway(

@@ -13,6 +13,7 @@ from zetcd.auth.ranges import FROM_KEY
 from zetcd.errors import PermissionDenied
 from zetcd.messages.auth import RoleGetRequest, UserGetRequest
 from zetcd.messages.base import Message
+from zetcd.messages.browse import ChildrenRequest, HistoryRequest
 from zetcd.messages.cluster import AlarmAction, AlarmRequest
 from zetcd.messages.kv import (
     DeleteRangeRequest,
@@ -48,6 +49,20 @@ def read_range(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> 
     """Demand the right to read the range."""
     wanted = cast(RangeRequest, request)
     grants.demand_read(wanted.key, wanted.range_end)
+
+
+def list_children(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
+    """Demand the permission to read any key with the prefix."""
+    prefix = cast(ChildrenRequest, request).prefix
+    for start, end in grants.readable():
+        if start.startswith(prefix) or (start < prefix and (end is None or prefix < end)):
+            return
+    raise PermissionDenied
+
+
+def read_history(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
+    """Demand the permission to read the key."""
+    grants.demand_read(cast(HistoryRequest, request).key)
 
 
 def put(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:

@@ -33,6 +33,10 @@ class Grants:
             (each.key, each.range_end) for each in permissions if each.type != PermissionType.READ
         )
 
+    def readable(self) -> list[tuple[bytes, bytes | None]]:
+        """Return start and end of each range that the user may read, ascending; None = it has no end."""
+        return [(b"\0", None)] if self.is_admin else self._reads.bounds()
+
     def writable(self) -> list[tuple[bytes, bytes | None]]:
         """Return start and end of each range that the user may write, ascending; None = it has no end."""
         return [(b"\0", None)] if self.is_admin else self._writes.bounds()

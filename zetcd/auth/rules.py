@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from zetcd.auth import checks
-from zetcd.messages import auth, cluster, fence, kv, lease, limits, watch
+from zetcd.messages import auth, browse, cluster, fence, kv, lease, limits, watch
 from zetcd.messages.base import Message
 
 RULES: Final[dict[type[Message], checks.Check]] = {
@@ -68,4 +68,9 @@ RULES: Final[dict[type[Message], checks.Check]] = {
     limits.ExtendedLimitSetRequest: checks.admin,
     limits.BudgetLimitSetRequest: checks.admin,
     limits.LimitListRequest: checks.admin,
+    # The console. Without a user an overview has only the verdict; lists have only what the user may read.
+    browse.OverviewRequest: checks.anybody,
+    browse.ChildrenRequest: checks.list_children,
+    browse.HistoryRequest: checks.read_history,
+    browse.LeasePageRequest: checks.somebody,
 }

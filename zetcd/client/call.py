@@ -14,6 +14,7 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.messages.auth import AuthDisableRequest, AuthEnableRequest, AuthQuestion
+from zetcd.messages.browse import BrowseRequest
 from zetcd.messages.client import BUDGETS, WRITE_RATE
 from zetcd.messages.cluster import (
     AlarmRequest,
@@ -36,6 +37,7 @@ from zetcd.messages.limits import LimitSetRequest
 REPEATABLE: Final = frozenset(
     {
         *get_args(AuthQuestion),
+        *get_args(BrowseRequest),
         AuthDisableRequest,
         AuthEnableRequest,
         AlarmRequest,

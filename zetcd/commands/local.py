@@ -71,6 +71,7 @@ class LocalOptions:
     #: that shows a line.
     demo: Callable[[list[str], Callable[[str], None]], None] | None = None
     program: ActorProgram = ACTORS
+    console: str = "read"
 
 
 class LocalNode:
@@ -144,6 +145,7 @@ def node_config(number: int, options: LocalOptions, directory: Path) -> Config:
         listen_client_urls=(own,),
         # No other page that a browser on this machine opens may read and write the store.
         cors=(own, own.replace(_HOST, "localhost")),
+        console=options.console,
         listen_peer_urls=(url(number, 1),),
         listen_native_client_urls=(url(number, 2),),
         initial_cluster=members,
@@ -248,6 +250,8 @@ class LocalCluster:
         self._view.say(f"  started in {process_age_seconds():.2f} s")
         urls = [url for n in self._nodes for url in n.config.advertise_native_client_urls]
         self._view.say(f"  endpoints {','.join(urls)}")
+        if console_url := self._nodes[0].config.console_url():
+            self._view.say(f"  console {console_url}")
         directory = self._nodes[0].file.parent.parent
         if self._logs_to_files:
             self._view.say(f"  logs {directory}/{'node*' if count > 1 else 'node0'}/log")

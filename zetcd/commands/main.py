@@ -94,7 +94,16 @@ def supervise(config_file: Path | None, name: str | None, data_dir: str | None) 
 @click.option(
     "--demo", "with_demo", is_flag=True, help="Run a put, a get and a watch, and show what to type."
 )
-def local(nodes: int, directory: Path | None, base_port: int, *, with_demo: bool) -> None:
+@click.option(
+    "--console",
+    default="read",
+    show_default=True,
+    type=click.Choice(["off", "read", "edit"]),
+    help="The setting console of a new cluster; with edit, the page can change keys.",
+)
+def local(
+    nodes: int, directory: Path | None, base_port: int, *, with_demo: bool, console: str
+) -> None:
     """Run a cluster on this machine until SIGTERM or SIGINT.
 
     On a terminal and with --demo, each node logs to a file in its directory. Otherwise all log to standard error.
@@ -106,7 +115,7 @@ def local(nodes: int, directory: Path | None, base_port: int, *, with_demo: bool
         from zetcd.commands.demo import run_demo  # noqa: PLC0415
 
         demo = run_demo
-    sys.exit(run_local(LocalOptions(nodes, directory, base_port, demo)))
+    sys.exit(run_local(LocalOptions(nodes, directory, base_port, demo, console=console)))
 
 
 @main.command()

@@ -111,6 +111,8 @@ class Config:
     listen_metrics_urls: tuple[str, ...] = setting(())
     #: Whether the etcd API is also served as JSON, under ``/v3/``.
     enable_grpc_gateway: bool = setting(True)
+    #: The page at ``/console/``; ``"edit"`` lets it change keys. It needs ``enable-grpc-gateway``.
+    console: str = setting("read", choices=("off", "read", "edit"))
     #: Origins of web pages that may call over HTTP; ``"*"`` = every one.
     cors: tuple[str, ...] = setting(("*",))
     #: Hosts that HTTP requests without TLS may name; ``"*"`` = every one.
@@ -351,6 +353,13 @@ class Config:
     def lease_ttl_seconds_min(self) -> int:
         """Return the shortest TTL a lease may have (etcd: 1.5 x election time-out, rounded up)."""
         return math.ceil(1.5 * self.election_timeout / 1000)
+
+    def console_url(self) -> str:
+        """Return where a browser finds the console; empty = nowhere."""
+        urls = self.listen_client_http_urls or self.advertise_client_urls
+        found = [each for each in urls if each.startswith(("http://", "https://"))]
+        is_served = self.console != "off" and self.enable_grpc_gateway and self.listen_client_urls
+        return f"{found[0].rstrip('/')}/console/" if found and is_served else ""
 
     def to_toml(self, *, is_whole: bool = False) -> str:
         """Return the file that `load_config` reads as this configuration.

@@ -15,7 +15,7 @@ How it works
 Commands
     `keys` has put, get, del and compaction. `txn`, `watch`, `lease`, `lock`, `member`, `endpoint`, `alarm`, `defrag`,
     `snapshot`, `check`, `user`, `role`, `limit`, `auth` and `status` have the commands of their names.
-    `replace` has member replace, `mirror` make-mirror,
+    `replace` has member replace, `mirror` make-mirror, `browse` overview, children and history,
     `about` version, help and completion, and `absent` the commands that are not implemented.
 
 Files

@@ -13,7 +13,10 @@ from zetcd.ctl.exits import CtlError
 #: Changes of letters within which a name is taken for a slip of the hand.
 _DISTANCE_MAX: Final = 2
 #: Commands that came later than others with the same beginning, which stays theirs: scripts may use it.
-_LATER: Final = (("zetcdctl", "status"), ("member", "replace"))
+_LATER: Final = (
+    *(("zetcdctl", each) for each in ("status", "children", "history", "overview")),
+    ("member", "replace"),
+)
 
 
 class CtlGroup(click.Group):

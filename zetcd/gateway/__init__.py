@@ -43,6 +43,7 @@ Files
     leader_questions  keep-alive, time-to-live        audit             who did what; slow requests
     member_changes    changes of the members          routing           checks and routes each request
     maintenance       status, snapshots, ...          destinations      the parts that routes lead to
+    overviews         asks the supervisor for overviews
     quota             refuses what a full store cannot take
     timeouts          ends requests whose time is up
     leader_absence    ends streams that want a leader

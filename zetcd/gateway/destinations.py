@@ -9,6 +9,7 @@ from zetcd.gateway.leader_questions import LeaderQuestions
 from zetcd.gateway.maintenance import Maintenance
 from zetcd.gateway.member_changes import MemberChanges
 from zetcd.gateway.options import GatewayOptions
+from zetcd.gateway.overviews import Overviews
 from zetcd.gateway.pending import Replies
 from zetcd.gateway.quota import Quota
 from zetcd.gateway.read_rounds import ReadRounds
@@ -23,6 +24,7 @@ from zetcd.messages.node import (
     LeaderInfo,
     LeaderRequest,
     MemberTable,
+    OverviewQuery,
     PasswordCheck,
     PasswordHash,
     Propose,
@@ -34,8 +36,8 @@ from zetcd.messages.node import (
 )
 
 ToRaft = Propose | ReadIndex | LeaderRequest | TransferLeader | RaftStatusRequest | ChangeMember
-#: Questions to apply, and those to snapshot and password.
-ToApply = ApplyWait | Defragment | SnapshotRead | PasswordCheck | PasswordHash
+#: Questions to apply, and those to snapshot, password and the supervisor.
+ToApply = ApplyWait | Defragment | SnapshotRead | PasswordCheck | PasswordHash | OverviewQuery
 
 
 class Destinations:
@@ -60,6 +62,7 @@ class Destinations:
         self.reads = ReadServer(options, replies, admission.guard, admission.limits.budgets.of_read)
         self.quota = Quota(options, self.reads)
         self.maintenance = Maintenance(options, replies, self.reads)
+        self.overviews = Overviews(replies, admission.guard, self.header)
         self.changes = MemberChanges(options, replies)
         self.logins = Logins(
             admission.identity,

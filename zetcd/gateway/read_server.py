@@ -28,9 +28,10 @@ from zetcd.gateway.auth.guard import Guard
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import INSIDE, Pending, Replies
 from zetcd.gateway.read_queue import Answer, ReadQueue
-from zetcd.gateway.reads import ranges, records
+from zetcd.gateway.reads import children, history, lease_page, ranges, records
 from zetcd.gateway.reads.turn import Slices, Turn
 from zetcd.messages.auth import Caller
+from zetcd.messages.browse import ChildrenRequest, HistoryRequest, LeasePageRequest
 from zetcd.messages.cluster import (
     AlarmMember,
     AlarmRequest,
@@ -274,6 +275,9 @@ class ReadServer:
             answer.auth_revision = self._guard.revision
             if not self._may_read(pending, now):
                 return 0
+            if type(pending.request) is ChildrenRequest:
+                # It lists what the caller could read when it began.
+                answer.slices = None
         if not self._replies.can_take(pending, now):
             self._wait_for_client(answer, now)
             return 0
@@ -356,6 +360,14 @@ class ReadServer:
             return records.list_alarms(turn, request)
         if isinstance(request, LimitListRequest):
             return records.list_limits(turn)
+        if isinstance(request, ChildrenRequest):
+            readable = self._guard.readable(pending.caller)
+            return children.list_children(turn, request, meter, readable)
+        if isinstance(request, HistoryRequest):
+            return history.list_changes(turn, request, meter)
+        if isinstance(request, LeasePageRequest):
+            readable = self._guard.readable(pending.caller)
+            return lease_page.list_lease_page(turn, request, meter, readable)
         return records.answer_about_users(turn, cast(user_answers.Question, request))
 
     def _key_check(self, caller: Caller | None) -> records.KeyCheck | None:
@@ -389,6 +401,11 @@ class ReadServer:
             return 0
         with self._backend.read() as transaction:
             return load_state(transaction).current_revision
+
+    def note_time(self, second: int, *, has_leader: bool) -> None:
+        """Remember which revision the store has at this second since 1970."""
+        if self._backend is not None:
+            self._turn.times.note(self.current_revision(), second, has_leader=has_leader)
 
     def applied_index(self) -> Index:
         """Return the index of the last entry that is in the store; 0: none, or there is no store yet."""

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from enum import Enum
 from typing import Final, NamedTuple, get_args
 
-from zetcd.messages import auth, cluster, fence, kv, lease, limits
+from zetcd.messages import auth, browse, cluster, fence, kv, lease, limits
 from zetcd.messages.base import Message
 
 
@@ -141,6 +141,11 @@ KINDS: Final[Mapping[type[Message], RequestKind]] = {
     limits.ExtendedLimitSetRequest: _ADMIN_CHANGE,
     limits.BudgetLimitSetRequest: _ADMIN_CHANGE,
     limits.LimitListRequest: _ADMIN_READ,
+
+    browse.OverviewRequest: RequestKind(Route.MAINTENANCE, Authorized.FIRST, Counted.USER, Audited.READ),
+    browse.ChildrenRequest: RequestKind(Route.STORE, Authorized.WHEN_READ, Counted.KEYS, Audited.READ),
+    browse.HistoryRequest: RequestKind(Route.STORE, Authorized.WHEN_READ, Counted.KEYS, Audited.READ),
+    browse.LeasePageRequest: RequestKind(Route.STORE, Authorized.WHEN_READ, Counted.USER, Audited.READ),
 }
 # fmt: on
 

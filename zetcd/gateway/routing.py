@@ -21,6 +21,7 @@ from zetcd.gateway.lease_ids import LeaseIDs
 from zetcd.gateway.maintenance import NO_VOTE
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
+from zetcd.gateway.reads.pages import check_page
 from zetcd.gateway.request_kinds import KINDS, Route
 from zetcd.messages.auth import (
     AuthChange,
@@ -29,6 +30,7 @@ from zetcd.messages.auth import (
     UserChangePasswordRequest,
 )
 from zetcd.messages.base import Message
+from zetcd.messages.browse import ChildrenRequest, OverviewRequest, PageRequest
 from zetcd.messages.cluster import (
     AlarmAction,
     AlarmRequest,
@@ -99,6 +101,8 @@ class Routing:
             SnapshotReadRequest: self._read_snapshot,
             **dict.fromkeys(get_args(AuthChange), self._change_users),
             LimitSetRequest: self._limit_set,
+            OverviewRequest: self._overview,
+            **dict.fromkeys(get_args(PageRequest), self._page),
         }
         return {kind: own.get(kind) or routes[row.route] for kind, row in KINDS.items()}
 
@@ -173,6 +177,15 @@ class Routing:
         request = cast(RangeRequest, pending.request)
         checks.check_range(request)
         if request.serializable and not self._is_ahead(request.revision):
+            self._to.reads.add(pending)
+        else:
+            self._linearizable(pending)
+
+    def _page(self, pending: Pending) -> None:
+        request = cast(PageRequest, pending.request)
+        check_page(request)
+        revision = request.revision if isinstance(request, ChildrenRequest) else 0
+        if request.serializable and not self._is_ahead(revision):
             self._to.reads.add(pending)
         else:
             self._linearizable(pending)
@@ -253,6 +266,9 @@ class Routing:
         transfer = self._to.maintenance.move_leader(pending, self._to.info, self._to.members)
         if transfer is not None:
             self._to.to_raft.append(transfer)
+
+    def _overview(self, pending: Pending) -> None:
+        self._to.to_apply.append(self._to.overviews.ask(pending))
 
     def _defragment(self, pending: Pending) -> None:
         self._to.to_apply.append(self._to.maintenance.defragment(pending))

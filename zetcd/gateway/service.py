@@ -68,6 +68,7 @@ from zetcd.messages.node import (
     LeaderInfo,
     MemberChanged,
     MemberTable,
+    OverviewAnswer,
     PasswordCheck,
     PasswordChecked,
     PasswordHash,
@@ -203,6 +204,8 @@ class Service:
             self._to.changes.refused(message, now)
         elif type(message) is Defragmented:
             self._to.maintenance.defragmented(message, self._to.info.term)
+        elif type(message) is OverviewAnswer:
+            self._to.overviews.answered(message)
         elif type(message) is PasswordChecked:
             self._to.logins.checked(message)
         elif type(message) is PasswordHashed:
@@ -349,6 +352,10 @@ class Service:
     def has_applied(self) -> bool:
         """Whether this member has ever applied anything, so that its cluster once had a leader."""
         return self._to.reads.applied_index() > 0
+
+    def note_time(self) -> None:
+        """Remember the present revision, so that a history can say when a key was changed."""
+        self._to.reads.note_time(int(self._options.wall_seconds()), has_leader=self.has_leader)
 
     def header(self) -> ResponseHeader:
         """Return where this member stands now; for answers that read nothing else."""

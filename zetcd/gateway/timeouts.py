@@ -63,6 +63,7 @@ class Timeouts:
         self.due_at = max(earliest, now + EXPIRY_GRAIN_SECONDS)
         self._to.proposals.forget_expired(now)
         self._to.maintenance.forget_expired()
+        self._to.overviews.forget_expired()
 
     def _timeout_of(self, pending: Pending, waits_for_apply: bool) -> ZetcdError:
         """Return etcd's text for a request that took too long; SAFE if it was not proposed."""

@@ -13,7 +13,7 @@ from zetcd.messages.cluster import AlarmType
 
 #: A leader that has committed nothing for this time, though entries wait, counts as stalled.
 STALLED_SECONDS: Final = 5
-_SLOW_FSYNC_MS: Final = 100
+SLOW_FSYNC_MS: Final = 100
 _SPACE_LOW_PERCENT: Final = 80
 #: Within 15 minutes; the same as in deploy/alerts.yml.
 _MANY_ELECTIONS: Final = 4
@@ -268,7 +268,7 @@ def _disks(roster: Roster) -> Iterator[Finding]:
     slow = {
         each: milliseconds
         for each in voting
-        if (milliseconds := roster.reports[each.id].condition.fsync_ms) > _SLOW_FSYNC_MS
+        if (milliseconds := roster.reports[each.id].condition.fsync_ms) > SLOW_FSYNC_MS
     }
     if not slow or not roster.has_quorum:
         return

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from zetcd.health.verdict import Finding, MemberHealth, Verdict
-from zetcd.health.words import printable
+from zetcd.health.words import mebibytes, printable
 
 _COLUMNS: Final = ("NAME", "ID", "ROLE", "STATE", "VERSION", "LAG", "STORE", "CERTIFICATE EXPIRES")
 _NOT_KNOWN: Final = "-"
@@ -16,7 +16,7 @@ def verdict_text(verdict: Verdict) -> str:
     """Return the lines that ``zetcd status`` and ``zetcdctl status`` print."""
     parts = [[verdict.summary]]
     if verdict.members:
-        parts.append(_table([_COLUMNS, *map(_row, verdict.members)]))
+        parts.append(table([_COLUMNS, *map(_row, verdict.members)]))
     parts += [list(_finding_lines(each)) for each in verdict.findings]
     # The verdict may have come over the network.
     return "\n\n".join("\n".join(map(printable, lines)) for lines in parts) + "\n"
@@ -40,13 +40,14 @@ def _row(member: MemberHealth) -> tuple[str, ...]:
 def _store(member: MemberHealth) -> str:
     if not member.store_bytes:
         return _NOT_KNOWN
-    size = f"{member.store_bytes / 2**20:,.1f} MiB"
+    size = mebibytes(member.store_bytes)
     if not member.quota_bytes:
         return size
     return f"{size} ({member.store_bytes * 100 // member.quota_bytes} %)"
 
 
-def _table(rows: Sequence[Sequence[str]]) -> list[str]:
+def table(rows: Sequence[Sequence[str]]) -> list[str]:
+    """Return rows as lines with aligned columns."""
     widths = [max(map(len, cells)) for cells in zip(*rows, strict=True)]
     return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
 

@@ -50,3 +50,13 @@ def timestamp(seconds: int) -> str:
     """Return seconds since 1970 by RFC 3339."""
     moment = datetime.fromtimestamp(min(max(seconds, 0), _TIME_MAX), UTC)
     return moment.strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def milliseconds(number: float) -> str:
+    """Return a duration with as many digits as matter."""
+    return f"{number:.1f} ms" if number < 10 else f"{number:,.0f} ms"
+
+
+def mebibytes(size: float) -> str:
+    """Return a number of bytes in MiB."""
+    return f"{size / 2**20:,.1f} MiB"

@@ -25,6 +25,7 @@ The map (sender → receiver: messages)
     watch   → gateway     WatchDelivery
     watch   → apply, raft  WatchInterest
     raft   ↔ supervisor   ClusterView; NodeCondition
+    gateway ↔ supervisor  OverviewQuery; OverviewAnswer
     raft    → everybody   LeaderInfo
     everybody ↔ supervisor  ActorReport, Drained; Shutdown, ActorGone
 
@@ -32,7 +33,8 @@ The map (sender → receiver: messages)
 
 Files
     A module for each family: `client`, `kv`, `lease`, `watch`, `auth`, `limits`, `cluster`, `raft`, `storage`,
-    `fence`, `snapshot`, `node`, `health`. `base` has the shape that all share, `codec` the registry of tags, and
+    `fence`, `snapshot`, `node`, `health`, `browse`.
+    `base` has the shape that all share, `codec` the registry of tags, and
     `request_text` shows a request in a log without its values.
 
 Worked example

@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 
 from zetcd.messages.auth import AuthChange, AuthQuestion, AuthResponse
 from zetcd.messages.base import ConfidentialMessage, Message
+from zetcd.messages.browse import BrowseRequest, BrowseResponse
 from zetcd.messages.cluster import (
     AlarmRequest,
     AlarmResponse,
@@ -251,6 +252,7 @@ UnaryRequest = (
     | LimitListRequest
     | HealthRequest
     | FenceRequest
+    | BrowseRequest
 )
 
 UnaryResponse = (
@@ -281,6 +283,7 @@ UnaryResponse = (
     | LimitListResponse
     | HealthResponse
     | FenceResponse
+    | BrowseResponse
 )
 
 WatchRequest = WatchCreateRequest | WatchCancelRequest | WatchProgressRequest | WatchCloseRequest

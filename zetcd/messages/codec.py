@@ -9,6 +9,7 @@ import msgspec
 
 from zetcd.messages import (
     auth,
+    browse,
     client,
     cluster,
     fence,
@@ -40,6 +41,7 @@ def _registry() -> dict[int, type[Message]]:
     tags: dict[int, type[Message]] = {}
     for module in (
         auth,
+        browse,
         client,
         cluster,
         fence,

@@ -28,6 +28,10 @@ class NodeCondition(Message, frozen=True, tag=253):
     requires_encryption: bool = False
     #: For this time its apply has been executing one entry.
     long_entry_seconds: int = 0
+    #: It was asked for an overview in the last seconds.
+    wants_details: bool = False
+    #: A `zetcd.health.overview.MemberDetails` as JSON, while another member wants it.
+    details: bytes = b""
 
 
 class Follower(Message, frozen=True):

@@ -701,6 +701,23 @@ class NodeFigures(Message, frozen=True, tag=241):
     verdict: bytes = b""
 
 
+class OverviewQuery(Message, frozen=True, tag=237):
+    """gateway → supervisor: a client asks for an overview."""
+
+    request_id: RequestID
+    since: int = 0
+    #: The client gets only the verdict.
+    needs_user: bool = False
+
+
+class OverviewAnswer(Message, frozen=True, tag=238):
+    """supervisor → gateway."""
+
+    request_id: RequestID
+    #: A `zetcd.health.overview.Overview`, as JSON.
+    overview: str
+
+
 class NamesWanted(Message, frozen=True, tag=250):
     """raft → supervisor: look these names of hosts up; asked again as long as they matter."""
 

@@ -45,7 +45,12 @@ class NodeHealth:
         self._restarts: dict[str, Recent] = {}
 
     def viewed(
-        self, view: ClusterView, figures: Iterable[Figure], restarts: Mapping[str, int], now: float
+        self,
+        view: ClusterView,
+        figures: Iterable[Figure],
+        restarts: Mapping[str, int],
+        now: float,
+        details: tuple[bool, bytes] = (False, b""),
     ) -> NodeCondition | None:
         """Take raft's view; return the node's condition if raft has another one.
 
@@ -54,8 +59,10 @@ class NodeHealth:
             figures: the newest ones of all actors.
             restarts: of each actor, since the node started.
             now: monotonic seconds.
+            details: whether this member wants those of the others, and its own.
         """
         condition = self._condition(figures, restarts, now)
+        condition = replace(condition, wants_details=details[0], details=details[1])
         self._view = (replace(view, own=replace(view.own, condition=condition)), now)
         return None if condition == view.own.condition else condition
 

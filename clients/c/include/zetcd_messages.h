@@ -45,6 +45,14 @@ enum zetcd_tag {
     ZETCD_STATUS_RESPONSE = 95,
     ZETCD_HEALTH_REQUEST = 17,
     ZETCD_HEALTH_RESPONSE = 81,
+    ZETCD_OVERVIEW_REQUEST = 60,
+    ZETCD_OVERVIEW_RESPONSE = 85,
+    ZETCD_CHILDREN_REQUEST = 61,
+    ZETCD_CHILDREN_RESPONSE = 86,
+    ZETCD_HISTORY_REQUEST = 62,
+    ZETCD_HISTORY_RESPONSE = 87,
+    ZETCD_LEASE_PAGE_REQUEST = 63,
+    ZETCD_LEASE_PAGE_RESPONSE = 88,
     ZETCD_HASH_KV_REQUEST = 32,
     ZETCD_HASH_KV_RESPONSE = 96,
     ZETCD_MOVE_LEADER_REQUEST = 33,
@@ -306,6 +314,17 @@ typedef struct zetcd_status_request zetcd_status_request;
 typedef struct zetcd_status_response zetcd_status_response;
 typedef struct zetcd_health_request zetcd_health_request;
 typedef struct zetcd_health_response zetcd_health_response;
+typedef struct zetcd_overview_request zetcd_overview_request;
+typedef struct zetcd_overview_response zetcd_overview_response;
+typedef struct zetcd_children_request zetcd_children_request;
+typedef struct zetcd_child zetcd_child;
+typedef struct zetcd_children_response zetcd_children_response;
+typedef struct zetcd_history_request zetcd_history_request;
+typedef struct zetcd_key_change zetcd_key_change;
+typedef struct zetcd_history_response zetcd_history_response;
+typedef struct zetcd_lease_page_request zetcd_lease_page_request;
+typedef struct zetcd_listed_lease zetcd_listed_lease;
+typedef struct zetcd_lease_page_response zetcd_lease_page_response;
 typedef struct zetcd_hash_kv_request zetcd_hash_kv_request;
 typedef struct zetcd_hash_kv_response zetcd_hash_kv_response;
 typedef struct zetcd_move_leader_request zetcd_move_leader_request;
@@ -907,6 +926,161 @@ struct zetcd_health_response {
     size_t removed_count;
 };
 
+/**
+ * Asks the serving member for its verdict, the members' processes and the last hour; needs no
+ * leader. Since zetcd 0.3.0.
+ */
+struct zetcd_overview_request {
+    /** Only the points of the charts after this time, in seconds since 1970. */
+    int64_t since;
+};
+
+/** Answers OverviewRequest. */
+struct zetcd_overview_response {
+    /** Where the store stood. */
+    zetcd_response_header header;
+    /**
+     * A JSON object; docs/console.md has its fields. Only the verdict while authentication is on
+     * and nobody has logged in.
+     */
+    zetcd_bytes overview;
+};
+
+/**
+ * Asks for one level of the keys below a prefix, as far as the caller may read them. Since zetcd
+ * 0.3.0.
+ */
+struct zetcd_children_request {
+    /** Empty = all keys. */
+    zetcd_bytes prefix;
+    /**
+     * At most 8 bytes. Keys that have it behind the prefix are listed as one longer prefix; empty
+     * = every key is listed.
+     */
+    zetcd_bytes separator;
+    /** Only keys that have this right behind the prefix. */
+    zetcd_bytes beginning;
+    /** next of the previous page. */
+    zetcd_bytes start;
+    /** At most 500; 0 = 100. */
+    int64_t limit;
+    /** 0 = current. */
+    int64_t revision;
+    /** Answer from this member's store, which may be old. */
+    bool serializable;
+};
+
+/** A key, or a prefix that ends with the separator. */
+struct zetcd_child {
+    /** The whole key or prefix. */
+    zetcd_bytes key;
+    /** Keys with this prefix, at most 100; 0 = it is a key. */
+    int64_t count;
+    /** Counting stopped early, so there may be more. */
+    bool is_partial;
+};
+
+/** Answers ChildrenRequest. */
+struct zetcd_children_response {
+    /** Where the store stood. */
+    zetcd_response_header header;
+    /** In the order of the keys. */
+    const zetcd_child *children;
+    size_t children_count;
+    /**
+     * Where the next page starts; empty = this is the last one. A page that is not the last may be
+     * empty.
+     */
+    zetcd_bytes next;
+};
+
+/** Asks for the changes of one key, the newest first. Since zetcd 0.3.0. */
+struct zetcd_history_request {
+    /** Not empty. */
+    zetcd_bytes key;
+    /** Only changes before this revision; 0 = all. */
+    int64_t before;
+    /** At most 500; 0 = 100. */
+    int64_t limit;
+    /** Answer from this member's store, which may be old. */
+    bool serializable;
+};
+
+/** A put or a deletion of a key, without the value. */
+struct zetcd_key_change {
+    /** Of the change. */
+    int64_t revision;
+    /** 1 = the put created the key; 0 = a deletion. */
+    int64_t version;
+    /** Size of the value. */
+    int64_t value_bytes;
+    /** 0 = none. */
+    int64_t lease;
+    /** The serving member applied it no earlier, in seconds since 1970; 0 = not known. */
+    int64_t earliest;
+    /** The serving member applied it no later; 0 = not known. */
+    int64_t latest;
+};
+
+/** Answers HistoryRequest. */
+struct zetcd_history_response {
+    /** Where the store stood. */
+    zetcd_response_header header;
+    /** The newest first. */
+    const zetcd_key_change *changes;
+    size_t changes_count;
+    /** Older changes follow. */
+    bool more;
+    /**
+     * Of the changes up to this revision only the newest is left; read its value at this revision.
+     */
+    int64_t compact_revision;
+};
+
+/**
+ * Asks for leases in the order of their ids, with the first keys that the caller may read. Since
+ * zetcd 0.3.0.
+ */
+struct zetcd_lease_page_request {
+    /** The lowest id. */
+    int64_t start;
+    /** At most 500; 0 = 100. */
+    int64_t limit;
+    /** Keys that are listed for each lease, at most 100. */
+    int64_t keys;
+    /** Answer from this member's store, which may be old. */
+    bool serializable;
+};
+
+/** A lease and its first keys. */
+struct zetcd_listed_lease {
+    /** Of the lease. */
+    int64_t id;
+    /** Seconds. */
+    int64_t granted_ttl;
+    /** Its keys that the caller may read, at most 100. */
+    int64_t count;
+    /** Counting stopped early, so there may be more. */
+    bool is_partial;
+    /** The first of them. */
+    const zetcd_bytes *keys;
+    size_t keys_count;
+};
+
+/** Answers LeasePageRequest. */
+struct zetcd_lease_page_response {
+    /** Where the store stood. */
+    zetcd_response_header header;
+    /** Without those of which the caller may read no key, unless it may read all keys. */
+    const zetcd_listed_lease *leases;
+    size_t leases_count;
+    /**
+     * Where the next page starts; 0 = this is the last one. A page that is not the last may be
+     * empty.
+     */
+    int64_t next;
+};
+
 /** Asks for the hash of the key-value history up to a revision (0 = current). */
 struct zetcd_hash_kv_request {
     /** 0 = current. */
@@ -1446,6 +1620,23 @@ ZETCD_CALL(health, ZETCD_HEALTH_REQUEST)
  * 0.3.0.
  */
 ZETCD_CALL(fence, ZETCD_FENCE_REQUEST)
+/**
+ * Asks the serving member for its verdict, the members' processes and the last hour; needs no
+ * leader. Since zetcd 0.3.0.
+ */
+ZETCD_CALL(overview, ZETCD_OVERVIEW_REQUEST)
+/**
+ * Asks for one level of the keys below a prefix, as far as the caller may read them. Since zetcd
+ * 0.3.0.
+ */
+ZETCD_CALL(children, ZETCD_CHILDREN_REQUEST)
+/** Asks for the changes of one key, the newest first. Since zetcd 0.3.0. */
+ZETCD_CALL(history, ZETCD_HISTORY_REQUEST)
+/**
+ * Asks for leases in the order of their ids, with the first keys that the caller may read. Since
+ * zetcd 0.3.0.
+ */
+ZETCD_CALL(lease_page, ZETCD_LEASE_PAGE_REQUEST)
 
 #undef ZETCD_CALL
 #endif

@@ -398,6 +398,92 @@ static const message_field fields_health_response[] = {
 };
 const message_type type_health_response = {"HealthResponse", 81, sizeof(zetcd_health_response), fields_health_response, 3};
 
+static const message_field fields_overview_request[] = {
+    FIELD(zetcd_overview_request, since, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+};
+const message_type type_overview_request = {"OverviewRequest", 60, sizeof(zetcd_overview_request), fields_overview_request, 1};
+
+static const message_field fields_overview_response[] = {
+    FIELD(zetcd_overview_response, header, REQUIRED, KIND_MESSAGE, SHAPE_ONE, &type_response_header),
+    FIELD(zetcd_overview_response, overview, REQUIRED, KIND_STR, SHAPE_ONE, NULL),
+};
+const message_type type_overview_response = {"OverviewResponse", 85, sizeof(zetcd_overview_response), fields_overview_response, 2};
+
+static const message_field fields_children_request[] = {
+    FIELD(zetcd_children_request, prefix, OPTIONAL, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_children_request, separator, OPTIONAL, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_children_request, beginning, OPTIONAL, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_children_request, start, OPTIONAL, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_children_request, limit, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_children_request, revision, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_children_request, serializable, OPTIONAL, KIND_BOOL, SHAPE_ONE, NULL),
+};
+const message_type type_children_request = {"ChildrenRequest", 61, sizeof(zetcd_children_request), fields_children_request, 7};
+
+static const message_field fields_child[] = {
+    FIELD(zetcd_child, key, REQUIRED, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_child, count, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_child, is_partial, OPTIONAL, KIND_BOOL, SHAPE_ONE, NULL),
+};
+const message_type type_child = {"Child", 0, sizeof(zetcd_child), fields_child, 3};
+
+static const message_field fields_children_response[] = {
+    FIELD(zetcd_children_response, header, REQUIRED, KIND_MESSAGE, SHAPE_ONE, &type_response_header),
+    ARRAY(zetcd_children_response, children, OPTIONAL, KIND_MESSAGE, &type_child),
+    FIELD(zetcd_children_response, next, OPTIONAL, KIND_BIN, SHAPE_ONE, NULL),
+};
+const message_type type_children_response = {"ChildrenResponse", 86, sizeof(zetcd_children_response), fields_children_response, 3};
+
+static const message_field fields_history_request[] = {
+    FIELD(zetcd_history_request, key, REQUIRED, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_history_request, before, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_history_request, limit, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_history_request, serializable, OPTIONAL, KIND_BOOL, SHAPE_ONE, NULL),
+};
+const message_type type_history_request = {"HistoryRequest", 62, sizeof(zetcd_history_request), fields_history_request, 4};
+
+static const message_field fields_key_change[] = {
+    FIELD(zetcd_key_change, revision, REQUIRED, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_key_change, version, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_key_change, value_bytes, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_key_change, lease, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_key_change, earliest, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_key_change, latest, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+};
+const message_type type_key_change = {"KeyChange", 0, sizeof(zetcd_key_change), fields_key_change, 6};
+
+static const message_field fields_history_response[] = {
+    FIELD(zetcd_history_response, header, REQUIRED, KIND_MESSAGE, SHAPE_ONE, &type_response_header),
+    ARRAY(zetcd_history_response, changes, OPTIONAL, KIND_MESSAGE, &type_key_change),
+    FIELD(zetcd_history_response, more, OPTIONAL, KIND_BOOL, SHAPE_ONE, NULL),
+    FIELD(zetcd_history_response, compact_revision, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+};
+const message_type type_history_response = {"HistoryResponse", 87, sizeof(zetcd_history_response), fields_history_response, 4};
+
+static const message_field fields_lease_page_request[] = {
+    FIELD(zetcd_lease_page_request, start, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_lease_page_request, limit, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_lease_page_request, keys, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_lease_page_request, serializable, OPTIONAL, KIND_BOOL, SHAPE_ONE, NULL),
+};
+const message_type type_lease_page_request = {"LeasePageRequest", 63, sizeof(zetcd_lease_page_request), fields_lease_page_request, 4};
+
+static const message_field fields_listed_lease[] = {
+    FIELD(zetcd_listed_lease, id, REQUIRED, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_listed_lease, granted_ttl, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_listed_lease, count, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_listed_lease, is_partial, OPTIONAL, KIND_BOOL, SHAPE_ONE, NULL),
+    ARRAY(zetcd_listed_lease, keys, OPTIONAL, KIND_BIN, NULL),
+};
+const message_type type_listed_lease = {"ListedLease", 0, sizeof(zetcd_listed_lease), fields_listed_lease, 5};
+
+static const message_field fields_lease_page_response[] = {
+    FIELD(zetcd_lease_page_response, header, REQUIRED, KIND_MESSAGE, SHAPE_ONE, &type_response_header),
+    ARRAY(zetcd_lease_page_response, leases, OPTIONAL, KIND_MESSAGE, &type_listed_lease),
+    FIELD(zetcd_lease_page_response, next, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+};
+const message_type type_lease_page_response = {"LeasePageResponse", 88, sizeof(zetcd_lease_page_response), fields_lease_page_response, 3};
+
 static const message_field fields_hash_kv_request[] = {
     FIELD(zetcd_hash_kv_request, revision, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
 };
@@ -742,6 +828,17 @@ const message_type *const message_types[] = {
     &type_status_response,
     &type_health_request,
     &type_health_response,
+    &type_overview_request,
+    &type_overview_response,
+    &type_children_request,
+    &type_child,
+    &type_children_response,
+    &type_history_request,
+    &type_key_change,
+    &type_history_response,
+    &type_lease_page_request,
+    &type_listed_lease,
+    &type_lease_page_response,
     &type_hash_kv_request,
     &type_hash_kv_response,
     &type_move_leader_request,
@@ -841,6 +938,10 @@ const request_type request_types[] = {
     {&type_limit_list_request, &type_limit_list_response, REPEAT_NEVER},
     {&type_health_request, &type_health_response, REPEAT_ALWAYS},
     {&type_fence_request, &type_fence_response, REPEAT_ALWAYS},
+    {&type_overview_request, &type_overview_response, REPEAT_ALWAYS},
+    {&type_children_request, &type_children_response, REPEAT_ALWAYS},
+    {&type_history_request, &type_history_response, REPEAT_ALWAYS},
+    {&type_lease_page_request, &type_lease_page_response, REPEAT_ALWAYS},
     {NULL, NULL, REPEAT_NEVER},
 };
 

@@ -99,6 +99,16 @@ parts! {
         alarm: AlarmType,
     }
 
+    /// A key, or a prefix that ends with the separator.
+    Child {
+        /// The whole key or prefix.
+        key: Vec<u8>,
+        /// Keys with this prefix, at most 100; 0 = it is a key.
+        count: i64 = 0,
+        /// Counting stopped early, so there may be more.
+        is_partial: bool = false,
+    }
+
     /// One condition of a transaction.
     Compare {
         /// Relation between the key's field (left) and `operand` (right).
@@ -121,6 +131,22 @@ parts! {
         kv: KeyValue,
         /// The key before it, if asked for and still known.
         prev_kv: Option<KeyValue> = Default::default(),
+    }
+
+    /// A put or a deletion of a key, without the value.
+    KeyChange {
+        /// Of the change.
+        revision: i64,
+        /// 1 = the put created the key; 0 = a deletion.
+        version: i64 = 0,
+        /// Size of the value.
+        value_bytes: i64 = 0,
+        /// 0 = none.
+        lease: i64 = 0,
+        /// The serving member applied it no earlier, in seconds since 1970; 0 = not known.
+        earliest: i64 = 0,
+        /// The serving member applied it no later; 0 = not known.
+        latest: i64 = 0,
     }
 
     /// A key at some revision.
@@ -177,6 +203,20 @@ parts! {
         stored_bytes: i64 = 0,
         /// False: what was there before the limit is still being counted.
         is_counted: bool = true,
+    }
+
+    /// A lease and its first keys.
+    ListedLease {
+        /// Of the lease.
+        id: i64,
+        /// Seconds.
+        granted_ttl: i64 = 0,
+        /// Its keys that the caller may read, at most 100.
+        count: i64 = 0,
+        /// Counting stopped early, so there may be more.
+        is_partial: bool = false,
+        /// The first of them.
+        keys: Vec<Vec<u8>> = Default::default(),
     }
 
     /// One member of the cluster, as etcd's Member; stored by apply, and the context of a ConfChange.
@@ -303,6 +343,34 @@ messages! {
         header: ResponseHeader,
         /// May go into the HELLO of other sessions.
         token: String = Default::default(),
+    }
+
+    /// Asks for one level of the keys below a prefix, as far as the caller may read them. Since zetcd 0.3.0.
+    ChildrenRequest = 61 {
+        /// Empty = all keys.
+        prefix: Vec<u8> = Default::default(),
+        /// At most 8 bytes. Keys that have it behind the prefix are listed as one longer prefix; empty = every key is listed.
+        separator: Vec<u8> = Default::default(),
+        /// Only keys that have this right behind the prefix.
+        beginning: Vec<u8> = Default::default(),
+        /// `next` of the previous page.
+        start: Vec<u8> = Default::default(),
+        /// At most 500; 0 = 100.
+        limit: i64 = 0,
+        /// 0 = current.
+        revision: i64 = 0,
+        /// Answer from this member's store, which may be old.
+        serializable: bool = false,
+    }
+
+    /// Answers ChildrenRequest.
+    ChildrenResponse = 86 {
+        /// Where the store stood.
+        header: ResponseHeader,
+        /// In the order of the keys.
+        children: Vec<Child> = Default::default(),
+        /// Where the next page starts; empty = this is the last one. A page that is not the last may be empty.
+        next: Vec<u8> = Default::default(),
     }
 
     /// Opens a session.
@@ -437,6 +505,30 @@ messages! {
         removed: Vec<Member> = Default::default(),
     }
 
+    /// Asks for the changes of one key, the newest first. Since zetcd 0.3.0.
+    HistoryRequest = 62 {
+        /// Not empty.
+        key: Vec<u8>,
+        /// Only changes before this revision; 0 = all.
+        before: i64 = 0,
+        /// At most 500; 0 = 100.
+        limit: i64 = 0,
+        /// Answer from this member's store, which may be old.
+        serializable: bool = false,
+    }
+
+    /// Answers HistoryRequest.
+    HistoryResponse = 87 {
+        /// Where the store stood.
+        header: ResponseHeader,
+        /// The newest first.
+        changes: Vec<KeyChange> = Default::default(),
+        /// Older changes follow.
+        more: bool = false,
+        /// Of the changes up to this revision only the newest is left; read its value at this revision.
+        compact_revision: i64 = 0,
+    }
+
     /// Creates a lease.
     LeaseGrantRequest = 10 {
         /// Seconds; raised silently to the minimum TTL.
@@ -481,6 +573,28 @@ messages! {
         header: ResponseHeader,
         /// Ids, sorted by granted TTL, then id.
         leases: Vec<i64> = Default::default(),
+    }
+
+    /// Asks for leases in the order of their ids, with the first keys that the caller may read. Since zetcd 0.3.0.
+    LeasePageRequest = 63 {
+        /// The lowest id.
+        start: i64 = 0,
+        /// At most 500; 0 = 100.
+        limit: i64 = 0,
+        /// Keys that are listed for each lease, at most 100.
+        keys: i64 = 0,
+        /// Answer from this member's store, which may be old.
+        serializable: bool = false,
+    }
+
+    /// Answers LeasePageRequest.
+    LeasePageResponse = 88 {
+        /// Where the store stood.
+        header: ResponseHeader,
+        /// Without those of which the caller may read no key, unless it may read all keys.
+        leases: Vec<ListedLease> = Default::default(),
+        /// Where the next page starts; 0 = this is the last one. A page that is not the last may be empty.
+        next: i64 = 0,
     }
 
     /// Ends a lease and deletes its keys in one revision.
@@ -629,6 +743,20 @@ messages! {
     MoveLeaderResponse = 97 {
         /// Where the store stood.
         header: ResponseHeader,
+    }
+
+    /// Asks the serving member for its verdict, the members' processes and the last hour; needs no leader. Since zetcd 0.3.0.
+    OverviewRequest = 60 {
+        /// Only the points of the charts after this time, in seconds since 1970.
+        since: i64 = 0,
+    }
+
+    /// Answers OverviewRequest.
+    OverviewResponse = 85 {
+        /// Where the store stood.
+        header: ResponseHeader,
+        /// A JSON object; docs/console.md has its fields. Only the verdict while authentication is on and nobody has logged in.
+        overview: String,
     }
 
     /// Writes one key.
@@ -1130,6 +1258,10 @@ requests! {
     LimitListRequest => LimitListResponse, |_| false;
     HealthRequest => HealthResponse, |_| true;
     FenceRequest => FenceResponse, |_| true;
+    OverviewRequest => OverviewResponse, |_| true;
+    ChildrenRequest => ChildrenResponse, |_| true;
+    HistoryRequest => HistoryResponse, |_| true;
+    LeasePageRequest => LeasePageResponse, |_| true;
 }
 
 catalogue! {

@@ -13,7 +13,7 @@ import pytest
 from zetcd.apply.auth_tables import WritableAuthTables
 from zetcd.auth import RULES, Rights
 from zetcd.errors import AuthOldRevision, PermissionDenied, UserEmpty, UserNotFound, ZetcdError
-from zetcd.messages import auth, cluster, fence, kv, lease, limits, watch
+from zetcd.messages import auth, browse, cluster, fence, kv, lease, limits, watch
 from zetcd.messages.auth import AuthState, Caller, Permission, PermissionType, Role, User
 from zetcd.messages.base import Message
 from zetcd.messages.client import UnaryRequest, WatchRequest
@@ -119,6 +119,10 @@ SHAPES: Final[list[tuple[_Make, str]]] = [
     (lambda _k, _e: limits.ExtendedLimitSetRequest(limits.Limit("both", keys=1)), "+"),
     (lambda _k, _e: limits.BudgetLimitSetRequest(limits.Limit("both", connections=1)), "+"),
     (lambda _k, _e: limits.LimitListRequest(), "+"),
+    (lambda _k, _e: browse.OverviewRequest(), ""),
+    (lambda k, _: browse.ChildrenRequest(k), "R"),
+    (lambda k, _: browse.HistoryRequest(k), "R"),
+    (lambda _k, _e: browse.LeasePageRequest(), "-"),
 ]
 
 

@@ -54,6 +54,8 @@ from zetcd.messages.node import (
     MemberChanged,
     MemberTable,
     NodeFigures,
+    OverviewAnswer,
+    OverviewQuery,
     PasswordCheck,
     PasswordChecked,
     PasswordHash,
@@ -92,6 +94,7 @@ _Inbox = (
     | ChangeMemberRefused
     | MemberChanged
     | NodeFigures
+    | OverviewAnswer
     | PasswordChecked
     | PasswordHashed
     | AuditWritten
@@ -101,6 +104,8 @@ INBOX: Final = UnionDecoder(_Inbox)
 
 #: The store is opened once apply has made it; asked for this often until then.
 _STORE_RETRY_SECONDS: Final = 0.05
+#: Between two samples of the revision, which give the changes of keys their times.
+_REVISION_SECONDS: Final = 2.0
 #: Share of the time given for draining that requests may still use.
 _DRAIN_SHARE: Final = 0.5
 #: One message of watch may hold thousands of responses, or megabytes.
@@ -150,6 +155,8 @@ def addressee_of(question: ToApply) -> Address:
     """Return who answers a question of the core."""
     if type(question) is SnapshotRead:
         return SNAPSHOT
+    if type(question) is OverviewQuery:
+        return SUPERVISOR
     return PASSWORD if type(question) in (PasswordCheck, PasswordHash) else APPLY
 
 
@@ -179,6 +186,7 @@ class GatewayActor(Actor, Generic[G]):
         self._is_published = False
         self._serves_clients = False
         self._stop_at = float("inf")
+        self._note_time_at = 0.0
         self.messages_per_turn_max = _MESSAGES_AT_ONCE
         #: Of the turn.
         self._delivered_work = 0
@@ -340,6 +348,9 @@ class GatewayActor(Actor, Generic[G]):
     def report(self, now: float) -> None:
         """Also notice keys of tokens that were withdrawn, even if no client sends a token."""
         self._core.service.guard.follow_keys()
+        if now >= self._note_time_at:
+            self._note_time_at = now + _REVISION_SECONDS
+            self._core.service.note_time()
         super().report(now)
 
     def figures(self) -> tuple[Figure, ...]:

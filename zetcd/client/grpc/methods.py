@@ -6,6 +6,7 @@ from typing import Final
 
 from zetcd.errors import BY_TEXT, Code, RetryClass
 from zetcd.http2.codes import Status
+from zetcd.messages import browse
 from zetcd.messages.auth import (
     AuthDisableRequest,
     AuthDisableResponse,
@@ -118,6 +119,10 @@ METHODS: Final[dict[type[Message], tuple[str, type[Message]]]] = {
     AlarmRequest: ("/etcdserverpb.Maintenance/Alarm", AlarmResponse),
     StatusRequest: (STATUS, StatusResponse),
     HealthRequest: ("/zetcdpb.Health/Verdict", HealthResponse),
+    browse.OverviewRequest: ("/zetcdpb.Console/Overview", browse.OverviewResponse),
+    browse.ChildrenRequest: ("/zetcdpb.Console/Children", browse.ChildrenResponse),
+    browse.HistoryRequest: ("/zetcdpb.Console/History", browse.HistoryResponse),
+    browse.LeasePageRequest: ("/zetcdpb.Console/LeasePage", browse.LeasePageResponse),
     DefragmentRequest: ("/etcdserverpb.Maintenance/Defragment", DefragmentResponse),
     HashKVRequest: ("/etcdserverpb.Maintenance/HashKV", HashKVResponse),
     MoveLeaderRequest: ("/etcdserverpb.Maintenance/MoveLeader", MoveLeaderResponse),

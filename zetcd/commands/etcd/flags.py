@@ -312,6 +312,14 @@ def _rest(table: _Table) -> None:
         "config-file", _STRING, key="", note="a YAML file; with it, flags and variables are ignored"
     )
     table.acted("version", _BOOL, "false", key="")
+    table.acted(
+        "zetcd-console",
+        _STRING,
+        "off",
+        key="console",
+        note="not a flag of etcd: serves the console at /console/",
+        choices=("off", "read", "edit"),
+    )
 
 
 #: Flags of long ago that etcd still accepts and ignores.

@@ -85,6 +85,7 @@ def translate(settings: Settings, *, has_data: bool = False) -> Translation:
         "data-dir": f"{name}.etcd",
         **{each: list(urls_of(settings, each)) for each in _ALWAYS},
         "gateway": {"native-processes": 0},
+        "console": "off",
     }
     for flag_name, value in values.items():
         flag = FLAGS.get(flag_name)

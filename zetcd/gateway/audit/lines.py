@@ -31,6 +31,7 @@ from zetcd.messages.auth import (
     UserRevokeRoleRequest,
 )
 from zetcd.messages.base import Message
+from zetcd.messages.browse import ChildrenRequest, HistoryRequest
 from zetcd.messages.cluster import (
     AlarmAction,
     AlarmRequest,
@@ -77,6 +78,8 @@ _SHOWN: Final[Mapping[type[Message], tuple[str, ...]]] = {
     PutTTLRequest: ("key", "id:lease"),
     DeleteRangeRequest: _RANGE,
     Compare: _RANGE,
+    ChildrenRequest: ("prefix",),
+    HistoryRequest: ("key",),
     CompactionRequest: ("revision:compact_revision",),
     WatchCreateRequest: _RANGE,
     LeaseGrantRequest: _LEASE,

@@ -217,6 +217,13 @@ class Guard:
 
     # --- reads --------------------------------------------------------------------------------------
 
+    def readable(self, caller: Caller | None) -> list[tuple[bytes, bytes | None]]:
+        """Return the ranges that a caller may read by the last `look`, as `Grants.readable` does."""
+        rights = self._rights
+        if caller is None or rights is None or not rights.is_enabled:
+            return [(b"\0", None)]
+        return rights.grants_of(caller).readable()
+
     def judge_read(self, caller: Caller, request: Message, transaction: ReadTransaction) -> None:
         """Refuse what the caller may not read.
 

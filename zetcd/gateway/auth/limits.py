@@ -37,6 +37,7 @@ from zetcd.gateway.checks import check_request
 from zetcd.gateway.pending import Credentials, Pending, Replies
 from zetcd.gateway.request_kinds import KINDS, Counted, kinds_with
 from zetcd.messages.base import Message
+from zetcd.messages.browse import ChildrenRequest, HistoryRequest
 from zetcd.messages.kv import (
     DeleteRangeRequest,
     PutRequest,
@@ -354,6 +355,10 @@ def _keys_of(request: Message) -> Iterable[bytes] | None:
         return (request.key,)
     if type(request) is TxnRequest:
         return set(_keys_of_txn(request))
+    if type(request) is HistoryRequest:
+        return (request.key,)
+    if type(request) is ChildrenRequest:
+        return (request.prefix + request.beginning,)
     return () if type(request) in _COUNTED_FOR_USER else None
 
 

@@ -47,6 +47,7 @@ Files
     debug           what is below ``/debug``        figures               metrics of this gateway
     auth_messages   translates messages about users and roles
     large_responses translates long lists in slices
+    own_calls       the calls of the console        console               its files
     proto           etcd's protobuf messages
 
 Not implemented

@@ -13,11 +13,13 @@ from typing import Final, Protocol, cast
 import msgspec
 
 from zetcd.errors import NoLeader, ZetcdError
+from zetcd.gateway.etcd.console import Console
 from zetcd.gateway.etcd.debug import PPROF_PATHS, VARS, pprof_answer, this_process
 from zetcd.gateway.etcd.replies import EtcdReplies
 from zetcd.gateway.maintenance import NO_VOTE
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.transport.http import Answer, HttpRequest, HttpTransport, Request, Surface
+from zetcd.gateway.transport.http.access import is_console_file
 from zetcd.gateway.transport.http.writing import JSON, NO_SNIFF, TEXT, text_error
 from zetcd.health import Verdict, Writes
 from zetcd.messages.base import Message
@@ -233,6 +235,7 @@ class Endpoints:
     ) -> None:
         """Answer through ``http``."""
         self._http = http
+        self._console = Console(http.options.console)
         self._replies = replies
         self._standing = standing
         self._server_version = server_version
@@ -247,7 +250,9 @@ class Endpoints:
     def handle(self, asked: HttpRequest) -> None:
         """Serve a request."""
         request = asked.request
-        if request.method != "GET" and request.path not in _ANY_METHOD:
+        if is_console_file(request.path):
+            self._http.respond(asked.token, self._console.answer(request))
+        elif request.method != "GET" and request.path not in _ANY_METHOD:
             self._http.respond(asked.token, _wrong_method())
         elif request.path == _METRICS:
             self._scrape(asked.token, self._metrics)

@@ -80,6 +80,7 @@ from zetcd.gateway.transport.http import (
 from zetcd.gateway.transport.http import Answer as HttpAnswer
 from zetcd.messages.auth import AuthStatusRequest, Caller
 from zetcd.messages.base import Message
+from zetcd.messages.browse import OverviewRequest
 from zetcd.messages.cluster import AlarmType, HealthRequest, StatusRequest
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import RangeRequest
@@ -352,8 +353,8 @@ class EtcdGateway(Gateway):
             raise NoLeader
         if self._info.is_learner and not (
             request is None
-            or type(request) in (StatusRequest, HealthRequest)
-            or (type(request) is RangeRequest and request.serializable)
+            or type(request) in (StatusRequest, HealthRequest, OverviewRequest)
+            or getattr(request, "serializable", False)
         ):
             raise NotSupportedForLearner
 

@@ -8,6 +8,7 @@ from typing import Final
 from google.protobuf.descriptor import FileDescriptor
 from google.protobuf.message_factory import GetMessageClass
 
+from zetcd.gateway.etcd.own_calls import OWN_CALLS
 from zetcd.gateway.etcd.proto import rpc_pb2, v3election_pb2, v3lock_pb2
 from zetcd.gateway.transport.grpc import Method
 from zetcd.gateway.transport.http import Binding
@@ -84,7 +85,10 @@ _FILES: Final[tuple[FileDescriptor, ...]] = (
 
 def bindings(methods: Mapping[str, Method]) -> dict[str, Binding]:
     """Return every call by each of its HTTP paths; ``methods`` are those of gRPC, by path."""
-    found: dict[str, Binding] = {}
+    found = {
+        each.json_path: Binding(methods[each.path], each.request, each.response)
+        for each in OWN_CALLS
+    }
     for file in _FILES:
         for service in file.services_by_name.values():
             paths = PATHS[service.full_name]

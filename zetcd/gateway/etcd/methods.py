@@ -7,6 +7,7 @@ from typing import Final
 
 from google.protobuf.descriptor import FileDescriptor
 
+from zetcd.gateway.etcd.own_calls import OWN_CALLS
 from zetcd.gateway.etcd.proto import health_pb2, rpc_pb2, v3election_pb2, v3lock_pb2
 from zetcd.gateway.transport.grpc import HandlingTimes, Method, MethodFigures
 
@@ -37,6 +38,7 @@ def etcd_methods(handling_clock: Callable[[], float] | None = None) -> dict[str,
         for service in file.services_by_name.values()
         for method in service.methods
     ]
-    times = handling_clock and HandlingTimes(handling_clock)
-    methods.append(Method(HEALTH_PATH, figures=MethodFigures(times=times)))
+    for path in (HEALTH_PATH, *(each.path for each in OWN_CALLS)):
+        times = handling_clock and HandlingTimes(handling_clock)
+        methods.append(Method(path, figures=MethodFigures(times=times)))
     return {method.path: method for method in methods}

@@ -11,10 +11,12 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final, cast, get_args
 
 from zetcd.gateway.etcd.auth_messages import without_header
+from zetcd.gateway.etcd.own_calls import RESPONSES, response_body
 from zetcd.gateway.etcd.proto import kv_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.auth import AuthResponse
 from zetcd.messages.base import Message
+from zetcd.messages.browse import BrowseResponse
 from zetcd.messages.cluster import (
     AlarmResponse,
     DefragmentResponse,
@@ -200,6 +202,7 @@ class Responses:
             MoveLeaderResponse: self.without_header,
             AlarmResponse: self.alarm,
             **dict.fromkeys(get_args(AuthResponse), self.auth),
+            **dict.fromkeys(RESPONSES, self._browse),
         }
 
     def encode(self, response: Message) -> bytes:
@@ -346,6 +349,9 @@ class Responses:
         removed = [octets_field(3, member(each).SerializeToString()) for each in response.removed]
         verdict = octets_field(2, response.verdict.encode())
         return b"".join([self.header(response.header), verdict, *removed])
+
+    def _browse(self, response: BrowseResponse) -> bytes:
+        return self.header(response.header) + response_body(response)
 
     def hash_kv(self, response: HashKVResponse) -> bytes:
         """Return a HashKVResponse."""

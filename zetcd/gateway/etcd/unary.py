@@ -18,6 +18,7 @@ from zetcd.gateway.etcd.auth_messages import AUTH_REQUESTS
 from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.large_responses import LargeResponses
 from zetcd.gateway.etcd.methods import HEALTH_PATH
+from zetcd.gateway.etcd.own_calls import OWN_CALLS
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.proto import v3election_pb2, v3lock_pb2
 from zetcd.gateway.etcd.ranges import RangeAsker, RangeStreamAsker, can_stream
@@ -138,11 +139,13 @@ def unary_methods(
         },
     }
     tables["Auth"] = {method: Unary(read, usual) for method, read in AUTH_REQUESTS.items()}
+    own = {each.path: Unary(each.read, usual) for each in OWN_CALLS}
+    own[HEALTH_PATH] = Unary(lambda _message: HealthRequest(), usual)
     return {
         f"/etcdserverpb.{service}/{method}": unary
         for service, methods in tables.items()
         for method, unary in methods.items()
-    } | {HEALTH_PATH: Unary(lambda _message: HealthRequest(), usual)}
+    } | own
 
 
 #: Bytes of a call → the recipe that serves it.

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from zetcd.config.sections import GatewayConfig
+from zetcd.gateway.reads.revision_times import RevisionTimes
 from zetcd.messages.base import Message
 from zetcd.messages.kv import ResponseHeader
 from zetcd.mvcc.backend import ReadTransaction
@@ -48,6 +49,7 @@ class Turn:
         self.is_memory_short = False
         self.list_counts = ListCounts()
         self.recent = RecentKeys()
+        self.times = RevisionTimes()
 
     def header(self) -> ResponseHeader:
         """Return where the store stands."""

@@ -6,6 +6,7 @@
     Origin   a browser says which page asks. Answers may be read by pages of ``cors`` only; and as some
              requests do their harm without being answered, other pages are not served at all by the
              JSON gateway (CVE-2018-1098). etcd leaves that to the browser.
+    Console  its files and zetcd's own calls are for this member's pages alone, whatever ``cors`` says.
 
 An identity never comes from a certificate here: who a call is made for is said by its token alone
 (CVE-2018-16886). Nothing of a connection but its headers reaches a call.
@@ -19,6 +20,8 @@ from zetcd.gateway.transport.http.exchange import Request
 from zetcd.gateway.transport.http.options import HttpOptions
 from zetcd.name_lookup import is_address
 
+CONSOLE_PATH: Final = "/console"
+_OWN_CALLS: Final = "/v3/zetcd/"
 _EVERYBODY: Final = "*"
 Headers = tuple[tuple[str, str], ...]
 
@@ -45,14 +48,42 @@ def is_origin_allowed(origin: str, options: HttpOptions) -> bool:
 def is_own_page(request: Request, options: HttpOptions, *, is_secure: bool) -> bool:
     """Whether a page asks that this member itself has served.
 
-    Its origin is then the host that it asks. A name says so only if it is known to be this member's: any name
-    can be made to lead here.
+    Its origin is then the host that it asks. Behind a proxy the two differ, and the browser says so instead.
     """
     scheme = "https" if is_secure else "http"
-    host = host_of(request)
-    return request.header("origin") == f"{scheme}://{request.header('host')}" and (
-        host == "localhost" or host in options.own_hosts or is_address(host)
+    is_same = request.header("origin") == f"{scheme}://{request.header('host')}"
+    return (is_same or request.header("sec-fetch-site") == "same-origin") and is_own_host(
+        host_of(request), options, is_secure=is_secure
     )
+
+
+def is_own_host(host: str, options: HttpOptions, *, is_secure: bool) -> bool:
+    """Whether a host is known to be this member. Any name can be made to lead here, but not to its certificate."""
+    is_listed = host in options.own_hosts or (host in options.host_whitelist and host != _EVERYBODY)
+    return is_secure or is_listed or host == "localhost" or is_address(host)
+
+
+def is_console_file(path: str) -> bool:
+    """Whether a path is the console's."""
+    return path == CONSOLE_PATH or path.startswith(f"{CONSOLE_PATH}/")
+
+
+def may_call(request: Request, options: HttpOptions, *, is_secure: bool) -> bool:
+    """Whether the JSON gateway serves the page that asks, if it is a page."""
+    origin = request.header("origin")
+    if request.path.startswith(_OWN_CALLS):
+        # A listed origin may be that of a proxy. Other pages cannot read the answer: it has no CORS headers.
+        is_allowed = not origin or (origin in options.cors and origin != _EVERYBODY)
+    else:
+        is_allowed = is_origin_allowed(origin, options)
+    return is_allowed or is_own_page(request, options, is_secure=is_secure)
+
+
+def cors_headers_of(request: Request, options: HttpOptions) -> Headers:
+    """Return the CORS headers for a request; the console's files and calls have none."""
+    if request.path.startswith(_OWN_CALLS) or is_console_file(request.path):
+        return ()
+    return cors_headers(request.header("origin"), options)
 
 
 def cors_headers(origin: str, options: HttpOptions) -> Headers:
@@ -65,6 +96,16 @@ def cors_headers(origin: str, options: HttpOptions) -> Headers:
         ("Access-Control-Allow-Methods", "POST, GET, OPTIONS, PUT, DELETE"),
         ("Access-Control-Allow-Origin", origin),
         ("Access-Control-Allow-Headers", "accept, content-type, authorization"),
+    )
+
+
+def refused_console(host: str) -> str:
+    """Return what a browser is told that asks for the console by a name that is not known."""
+    return (
+        f"zetcd does not serve the console for the host {host!r}.\n"
+        f'Use an IP address or an advertised name, or set host-whitelist = ["*", "{host}"].\n'
+        "Other names are refused so that a web page cannot reach the console through a name of its own "
+        "(DNS rebinding).\n"
     )
 
 

@@ -38,6 +38,8 @@ class HttpOptions:
     has_json_gateway: bool = True
     #: Whether there is ``/debug/pprof`` (etcd: ``enable-pprof``).
     has_debug: bool = False
+    #: The setting ``console``; there is none without the JSON gateway.
+    console: str = "off"
 
     # --- how many
 

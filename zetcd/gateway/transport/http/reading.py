@@ -24,11 +24,13 @@ from zetcd.gateway.transport.grpc import (
 from zetcd.gateway.transport.grpc.head import parse_timeout
 from zetcd.gateway.transport.http import backlog
 from zetcd.gateway.transport.http.access import (
-    cors_headers,
+    cors_headers_of,
     host_of,
+    is_console_file,
     is_host_allowed,
-    is_origin_allowed,
-    is_own_page,
+    is_own_host,
+    may_call,
+    refused_console,
     refused_host,
 )
 from zetcd.gateway.transport.http.connection import HttpConnection, Job
@@ -222,7 +224,7 @@ def _begin(connection: HttpConnection, event: h11.Request) -> None:
                 for each in (path, request.raw_path)
             )
             request = request._replace(path=path, raw_path=raw_path)
-        cors = cors_headers(request.header("origin"), shared.options)
+        cors = cors_headers_of(request, shared.options)
         exchange = Exchange(shared.last_token, request, cors)
         exchange.refusal = _screen(connection, exchange)
     if _head_bytes(event) > shared.options.header_bytes_max:
@@ -258,6 +260,9 @@ def _screen(connection: HttpConnection, exchange: Exchange) -> Answer | None:
         return _screen_call(connection, exchange)
     if has_gateway and request.path == _GATEWAY_NAME:
         return redirect(request, GATEWAY_PREFIX + query)
+    if has_gateway and options.console != "off" and is_console_file(request.path):
+        is_known = is_own_host(host, options, is_secure=connection.is_secure)
+        return None if is_known else text_error(421, refused_console(host))
     if request.path in connection.shared.endpoints[connection.surface]:
         return None
     return text_error(404, "404 page not found\n")
@@ -276,11 +281,8 @@ def _screen_call(connection: HttpConnection, exchange: Exchange) -> Answer | Non
     if request.method != "POST" and not wants_socket:
         # The status is grpc-gateway's: that of the code, not 405.
         return call_error(Status(Code.UNIMPLEMENTED, "Method Not Allowed"))
-    origin = request.header("origin")
-    if not is_origin_allowed(origin, shared.options) and not is_own_page(
-        request, shared.options, is_secure=connection.is_secure
-    ):
-        text = f"pages from {origin} may not call; see cors"
+    if not may_call(request, shared.options, is_secure=connection.is_secure):
+        text = f"pages from {request.header('origin')} may not call; see cors"
         return call_error(Status(Code.PERMISSION_DENIED, text))
     timeout = request.header("grpc-timeout")
     if timeout and parse_timeout(timeout.encode("latin-1")) is None:

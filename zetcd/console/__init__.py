@@ -1,0 +1,22 @@
+"""The console: the page that each member serves at ``/console/``, as plain files without a build step.
+
+How it works
+    The page has no API of its own. It makes calls of the JSON gateway with the token of its user, and shows the
+    sentences of `zetcd.health`. `zetcd.gateway.etcd.console` serves the files. All addresses are relative, and the
+    place within the page is behind ``#``, so it works below any path of a proxy.
+
+Invariants
+    - Keys, values, names and errors become text nodes only: ``dom.js`` makes every element, and the page's policy
+      forbids everything that parses HTML.
+    - Bytes are strings with one character for each byte. ``bytes.js`` turns them into text for people.
+    - Every change compares the key's revision, and is never repeated by the page.
+
+Files
+    ``main.js`` has the header and chooses the page: ``overview.js`` with ``charts.js``, ``keys.js`` with ``key.js``,
+    ``watch.js`` or ``leases.js``. ``api.js`` makes calls, ``session.js`` logs in and knows the permissions.
+    ``value.js`` shows a value, ``kubernetes.js`` decodes objects by ``kubernetes.json``, ``diff.js`` compares and
+    merges lines, ``edit.js`` changes keys, and ``format.js`` writes numbers and times.
+
+Not implemented
+    Changing members, users and roles; deleting a prefix; revoking leases; searching in values.
+"""

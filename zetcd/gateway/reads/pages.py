@@ -1,0 +1,87 @@
+"""The limits of one page of names, changes or leases, and the checks of its request.
+
+A page ends early instead of exceeding a limit or the caller's budget, and says where the next one starts.
+"""
+
+from __future__ import annotations
+
+from typing import Final, TypeAlias
+
+from zetcd.errors import EmptyKey, InvalidArgument
+from zetcd.messages.browse import ChildrenRequest, HistoryRequest, PageRequest
+from zetcd.mvcc.budget import Meter
+from zetcd.mvcc.validation import INT64_MAX
+
+ITEMS_DEFAULT: Final = 100
+ITEMS_MAX: Final = 500
+#: Keys that are counted for one prefix or lease.
+COUNT_MAX: Final = 100
+#: Work of one step and of a whole page, as `zetcd.mvcc.reading` counts it.
+STEP_WORK: Final = 1_000
+PAGE_WORK_MAX: Final = 4_000
+#: With base64 and the names of its fields, the JSON of a page stays below 50 KB.
+_PAGE_BYTES_MAX: Final = 32_000
+_SEPARATOR_BYTES_MAX: Final = 8
+
+#: Start and end of each range that the caller may read, ascending; None = it has no end.
+Readable: TypeAlias = list[tuple[bytes, bytes | None]]
+
+
+class Page:
+    """What is left of one page."""
+
+    def __init__(self, limit: int, meter: Meter) -> None:
+        """Start empty, for ``limit`` items at most."""
+        self._meter = meter
+        self._items_max = limit or ITEMS_DEFAULT
+        self._bytes_max = min(_PAGE_BYTES_MAX, meter.budget.response_bytes or _PAGE_BYTES_MAX)
+        self._items = 0
+
+    @property
+    def bytes_left(self) -> int:
+        """Bytes that further items may have."""
+        return self._bytes_max - self._meter.response_bytes
+
+    def add(self, size: int) -> bool:
+        """Count an item of this size, unless the page is full.
+
+        Raises:
+            LimitReached: the first item alone exceeds the caller's budget.
+        """
+        if self._items and (self._items >= self._items_max or size > self.bytes_left):
+            return False
+        self._meter.answer(size)
+        self._items += 1
+        return True
+
+    def visit(self) -> bool:
+        """Count a key that is looked at, unless the caller's budget is used up."""
+        if 0 < self._meter.budget.keys <= self._meter.keys:
+            return False
+        self._meter.visit(1)
+        return True
+
+
+def check_page(request: PageRequest) -> None:
+    """Refuse a request that no store could answer.
+
+    Raises:
+        InvalidArgument: a number or the separator is out of range.
+        EmptyKey: a history has no key.
+    """
+    _check_number("limit", request.limit, ITEMS_MAX)
+    if isinstance(request, ChildrenRequest):
+        _check_number("revision", request.revision, INT64_MAX)
+        _check_number("length of separator", len(request.separator), _SEPARATOR_BYTES_MAX)
+    elif isinstance(request, HistoryRequest):
+        _check_number("before", request.before, INT64_MAX)
+        if not request.key:
+            raise EmptyKey
+    else:
+        _check_number("start", request.start, INT64_MAX)
+        _check_number("keys", request.keys, COUNT_MAX)
+
+
+def _check_number(field: str, value: int, highest: int) -> None:
+    if not 0 <= value <= highest:
+        raise InvalidArgument(field=field, value=value, limit=f"in 0..{highest}")

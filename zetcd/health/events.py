@@ -1,0 +1,96 @@
+"""Turns the changes between a member's views of its cluster into sentences."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Final
+
+from zetcd.health.overview import Event
+from zetcd.health.words import printable
+from zetcd.messages.cluster import Member
+from zetcd.messages.health import ClusterView
+
+EVENTS_MAX: Final = 50
+#: A shorter silence is no event: it may be a restart of this member's own raft.
+_SILENT_SECONDS: Final = 3
+
+
+class Events:
+    """The newest events that one member has noticed."""
+
+    def __init__(self, name: str, now: int) -> None:
+        """Begin with the start of the member that has this name."""
+        self._events = deque([Event(now, f"{printable(name)} started.")], EVENTS_MAX)
+        self._members: tuple[Member, ...] = ()
+        self._term = 0
+        self._alarms: list[str] = []
+        #: Since when each silent member is silent; None = that was reported.
+        self._silent: dict[int, int | None] = {}
+        self._restarts: dict[int, tuple[tuple[str, int], ...]] = {}
+
+    def newest_first(self) -> tuple[Event, ...]:
+        """Return the events."""
+        return tuple(sorted(self._events, key=lambda each: each.time)[::-1])
+
+    def viewed(self, view: ClusterView, now: int) -> None:
+        """Take the member's newest view."""
+        if not view.members:
+            return
+        if view.members != self._members:
+            self._note_members(view.members, now)
+        own = view.own
+        if own.leader and own.term != self._term:
+            self._term = own.term
+            self._add(now, f"{self._name(own.leader)} is the leader of term {own.term}.")
+        if own.condition.alarms or self._alarms:
+            self._note_alarms(sorted({each.alarm.name for each in own.condition.alarms}), now)
+        self._note_silence(view, now)
+        for report in (own, *view.reports):
+            if report.condition.restarts != self._restarts.get(report.id):
+                self._note_restarts(report.id, report.condition.restarts, now)
+
+    def _add(self, now: int, text: str) -> None:
+        self._events.append(Event(now, text))
+
+    def _name(self, number: int) -> str:
+        name = next((each.name for each in self._members if each.id == number), "")
+        return printable(name) or f"{number:x}"
+
+    def _note_members(self, members: tuple[Member, ...], now: int) -> None:
+        before = {each.id: each for each in self._members}
+        for number in sorted(before.keys() - {each.id for each in members}):
+            self._add(now, f"{self._name(number)} was removed.")
+            self._silent.pop(number, None)
+            self._restarts.pop(number, None)
+        self._members = members
+        for member in members if before else ():
+            if member.id not in before:
+                role = " as a learner" if member.is_learner else ""
+                self._add(now, f"{self._name(member.id)} was added{role}.")
+            elif before[member.id].is_learner and not member.is_learner:
+                self._add(now, f"{self._name(member.id)} was promoted.")
+
+    def _note_alarms(self, alarms: list[str], now: int) -> None:
+        for name in sorted({*alarms} ^ {*self._alarms}):
+            self._add(now, f"The alarm {name} is {'on' if name in alarms else 'off'}.")
+        self._alarms = alarms
+
+    def _note_silence(self, view: ClusterView, now: int) -> None:
+        heard = {view.own.id, *view.reached, *(each.id for each in view.reports)}
+        for member in view.members:
+            if member.id in heard:
+                if self._silent.pop(member.id, now) is None:
+                    self._add(now, f"{self._name(member.id)} answers again.")
+            elif member.name:
+                since = self._silent.setdefault(member.id, now)
+                if since is not None and now - since >= _SILENT_SECONDS:
+                    self._silent[member.id] = None
+                    self._add(since, f"{self._name(member.id)} does not answer.")
+
+    def _note_restarts(self, number: int, restarts: tuple[tuple[str, int], ...], now: int) -> None:
+        # The first report counts restarts that may be minutes old.
+        before = dict(self._restarts.get(number, restarts))
+        self._restarts[number] = restarts
+        for actor, count in restarts:
+            if count > before.get(actor, 0):
+                self._add(now, f"The process {printable(actor)} of {self._name(number)} restarted.")

@@ -1,0 +1,107 @@
+"""What the call ``overview`` answers. Its JSON is a promise: fields are only added. Times are seconds since 1970."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from zetcd.errors import BadFrame
+from zetcd.health.verdict import Verdict
+
+
+class Process(msgspec.Struct, frozen=True, omit_defaults=True):
+    """One process of a member."""
+
+    #: As ``zetcd status`` names it, such as ``raft-0``.
+    name: str
+    state: str
+    restarts: int = 0
+    cpu_percent: float = 0.0
+    memory_bytes: int = 0
+    #: What it is measured by, in words; empty = nothing in the last minute.
+    measure: str = ""
+    #: A sentence if it is slow or not ready.
+    problem: str = ""
+
+
+class Archive(msgspec.Struct, frozen=True):
+    """The continuous backup that runs beside a member."""
+
+    #: How long a change has waited to be archived; None = not known.
+    lag_seconds: int | None
+    #: Every second from this time on can be restored; 0 = not known.
+    window_start: int
+    gaps: int
+    #: The last proof, in words.
+    proof: str
+    has_proof_failed: bool
+    #: Tasks whose last attempt failed.
+    failing: tuple[str, ...]
+
+
+class MemberDetails(msgspec.Struct, frozen=True, kw_only=True):
+    """What a member reports about itself while an overview is being asked for."""
+
+    id: str
+    uptime_seconds: int
+    memory_bytes: int
+    connections: int
+    #: Mean of the last minute; None = there was no fdatasync.
+    fsync_ms: float | None
+    #: Those with a problem first.
+    processes: tuple[Process, ...]
+    archive: Archive | None = None
+
+
+class Point(msgspec.Struct, frozen=True, array_like=True):
+    """Ten seconds of the serving member; None = not known."""
+
+    time: int
+    revision: int
+    #: A second: new revisions of the store, and ranges that this member has read.
+    writes: float | None
+    reads: float | None
+    fsync_ms: float | None
+    store_bytes: int
+
+
+class Event(msgspec.Struct, frozen=True):
+    """Something that the serving member has noticed."""
+
+    time: int
+    text: str
+
+
+class Overview(msgspec.Struct, frozen=True, kw_only=True):
+    """A cluster as one member sees it."""
+
+    time: int
+    verdict: Verdict
+    #: Authentication is on and the caller has not logged in, so there is only the verdict.
+    needs_user: bool = False
+    revision: int = 0
+    compact_revision: int = 0
+    #: None = not counted yet.
+    keys: int | None = None
+    #: Of the members that have sent them. The others begin within a second or two of the first call.
+    details: tuple[MemberDetails, ...] = ()
+    #: The last hour, the oldest first.
+    points: tuple[Point, ...] = ()
+    #: The newest first.
+    events: tuple[Event, ...] = ()
+
+
+_DECODER: Final = msgspec.json.Decoder(Overview)
+
+
+def from_json(text: str) -> Overview:
+    """Return the overview that a member has sent.
+
+    Raises:
+        BadFrame: it is none.
+    """
+    try:
+        return _DECODER.decode(text)
+    except msgspec.DecodeError as error:
+        raise BadFrame(f"the member's overview cannot be read: {error}") from None

@@ -1,0 +1,135 @@
+"""The requests of the console: an overview of the cluster, and pages of names, of changes and of leases.
+
+None is proposed. They are also calls of the etcd API, where the number of a field is its position.
+"""
+
+from __future__ import annotations
+
+from zetcd.messages.base import Message
+from zetcd.messages.kv import ResponseHeader
+from zetcd.scalars import LeaseID, Revision
+
+
+class OverviewRequest(Message, frozen=True, tag=60):
+    """Asks the serving member for its verdict, the members' processes and the last hour; needs no leader."""
+
+    #: Only the points of the charts after this time, in seconds since 1970.
+    since: int = 0
+
+
+class OverviewResponse(Message, frozen=True, tag=85):
+    """Answers `OverviewRequest`."""
+
+    header: ResponseHeader
+    #: A `zetcd.health.overview.Overview`, as JSON.
+    overview: str
+
+
+class ChildrenRequest(Message, frozen=True, tag=61):
+    """Asks for one level of the keys below a prefix, as far as the caller may read them."""
+
+    prefix: bytes = b""
+    #: Keys that have it behind the prefix are listed as one longer prefix; empty = every key is listed.
+    separator: bytes = b""
+    #: Only keys that have this right behind the prefix.
+    beginning: bytes = b""
+    #: ``next`` of the previous page.
+    start: bytes = b""
+    #: 0 = 100.
+    limit: int = 0
+    #: 0 = current.
+    revision: Revision = 0
+    serializable: bool = False
+
+
+class Child(Message, frozen=True):
+    """A key, or a prefix that ends with the separator."""
+
+    key: bytes
+    #: Keys with this prefix; 0 = it is a key.
+    count: int = 0
+    #: Counting stopped early, so there may be more.
+    is_partial: bool = False
+
+
+class ChildrenResponse(Message, frozen=True, tag=86):
+    """Answers `ChildrenRequest`."""
+
+    header: ResponseHeader
+    children: tuple[Child, ...] = ()
+    #: Where the next page starts; empty = this is the last one. A page that is not the last may be empty.
+    next: bytes = b""
+
+
+class HistoryRequest(Message, frozen=True, tag=62):
+    """Asks for the changes of one key, the newest first."""
+
+    key: bytes
+    #: Only changes before this revision; 0 = all.
+    before: Revision = 0
+    #: 0 = 100.
+    limit: int = 0
+    serializable: bool = False
+
+
+class KeyChange(Message, frozen=True):
+    """A put or a deletion of a key, without the value."""
+
+    revision: Revision
+    #: 1 = the put created the key; 0 = a deletion.
+    version: int = 0
+    value_bytes: int = 0
+    lease: LeaseID = 0
+    #: The serving member applied it between these times, in seconds since 1970; 0 = not known.
+    earliest: int = 0
+    latest: int = 0
+
+
+class HistoryResponse(Message, frozen=True, tag=87):
+    """Answers `HistoryRequest`."""
+
+    header: ResponseHeader
+    changes: tuple[KeyChange, ...] = ()
+    #: Older changes follow.
+    more: bool = False
+    #: Of the changes up to this revision only the newest is left; read its value at this revision.
+    compact_revision: Revision = 0
+
+
+class LeasePageRequest(Message, frozen=True, tag=63):
+    """Asks for leases in the order of their ids, with the first keys that the caller may read."""
+
+    #: The lowest id.
+    start: LeaseID = 0
+    #: 0 = 100.
+    limit: int = 0
+    #: Keys that are listed for each lease.
+    keys: int = 0
+    serializable: bool = False
+
+
+class ListedLease(Message, frozen=True):
+    """A lease and its first keys."""
+
+    id: LeaseID
+    granted_ttl: int = 0
+    #: Its keys that the caller may read.
+    count: int = 0
+    #: Counting stopped early, so there may be more.
+    is_partial: bool = False
+    keys: tuple[bytes, ...] = ()
+
+
+class LeasePageResponse(Message, frozen=True, tag=88):
+    """Answers `LeasePageRequest`."""
+
+    header: ResponseHeader
+    leases: tuple[ListedLease, ...] = ()
+    #: Where the next page starts; 0 = this is the last one. A page that is not the last may be empty.
+    next: LeaseID = 0
+
+
+#: Requests that read one page from the store.
+PageRequest = ChildrenRequest | HistoryRequest | LeasePageRequest
+BrowseRequest = OverviewRequest | PageRequest
+BrowseResponse = OverviewResponse | ChildrenResponse | HistoryResponse | LeasePageResponse

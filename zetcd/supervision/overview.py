@@ -1,0 +1,165 @@
+"""The supervisor's part of the call ``overview``: it keeps the last hour, and collects the members' details.
+
+Details travel in the health reports, and only on demand. A member that was asked for an overview sets ``wants_details``
+in its report for some seconds. Every member that sees this adds its own details to its reports.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable
+from typing import Final
+
+import msgspec
+
+from zetcd.archive.summary import Summary
+from zetcd.health import Verdict
+from zetcd.health.events import Events
+from zetcd.health.overview import Archive, MemberDetails, Overview, Process
+from zetcd.health.processes import measured
+from zetcd.health.timeline import POINT_SECONDS, Sample, Timeline, Total
+from zetcd.messages.health import ClusterView
+from zetcd.messages.node import Figure, OverviewAnswer, OverviewQuery
+from zetcd.supervision.node_status import ActorStatus, NodeStatus
+
+#: A page asks every 5 s.
+_WANTED_SECONDS: Final = 12.0
+_DETAILS_SECONDS: Final = 5.0
+#: Reports of other members are no older than this while raft sends its views.
+_VIEW_SECONDS: Final = 3.0
+_DURATIONS: Final = {
+    "zetcd_raft_tick_lateness_seconds": "raft",
+    "etcd_disk_wal_fsync_duration_seconds": "wal",
+    "zetcd_apply_batch_duration_seconds": "apply",
+    "zetcd_auth_bcrypt_seconds": "password",
+}
+_REVISION: Final = "etcd_debugging_mvcc_current_revision"
+_COMPACTED: Final = "etcd_debugging_mvcc_compact_revision"
+_KEYS: Final = "etcd_debugging_mvcc_keys_total"
+_READS: Final = "etcd_mvcc_range_total"
+_STORE: Final = "etcd_mvcc_db_total_size_in_use_in_bytes"
+_CONNECTIONS: Final = "zetcd_gateway_connections"
+_NUMBERS: Final = frozenset({_REVISION, _COMPACTED, _KEYS, _READS, _STORE, _CONNECTIONS})
+_DETAILS_DECODER: Final = msgspec.json.Decoder(MemberDetails)
+
+
+class NodeOverview:
+    """What a supervisor keeps for overviews."""
+
+    def __init__(
+        self, name: str, figures: Callable[[], Iterable[Figure]], status: Callable[[], NodeStatus]
+    ) -> None:
+        """Start with an empty hour; ``status`` is called only while details are wanted."""
+        self._figures = figures
+        self._status = status
+        self._timeline = Timeline()
+        self._events = Events(name, int(time.time()))
+        self._view: ClusterView | None = None
+        self._viewed_at = self._sampled_at = self._detailed_at = self._asked_at = float("-inf")
+        self._is_current = True
+        #: As JSON.
+        self._details = b""
+        self._numbers: dict[str, int] = {}
+
+    def viewed(self, view: ClusterView, now: float, *, is_ready: bool) -> tuple[bool, bytes]:
+        """Take raft's view; return whether this member wants details, and its own if any member does."""
+        self._view, self._viewed_at = view, now
+        self._events.viewed(view, int(time.time()))
+        self._is_current = self._is_current and is_ready and not _is_behind(view)
+        if now >= self._sampled_at + POINT_SECONDS:
+            self._sample(now)
+        is_wanted = any(each.condition.wants_details for each in view.reports)
+        return now < self._asked_at + _WANTED_SECONDS, self._own_details(now) if is_wanted else b""
+
+    def answer(self, query: OverviewQuery, verdict: Verdict, now: float) -> OverviewAnswer:
+        """Return the overview that a gateway has asked for."""
+        wall = int(time.time())
+        overview = Overview(time=wall, verdict=verdict, needs_user=True)
+        if not query.needs_user:
+            self._asked_at = now
+            is_fresh = self._view is not None and now < self._viewed_at + _VIEW_SECONDS
+            reports = self._view.reports if self._view is not None and is_fresh else ()
+            sent = (self._own_details(now), *(each.condition.details for each in reports))
+            overview = Overview(
+                time=wall,
+                verdict=verdict,
+                revision=self._numbers.get(_REVISION, 0),
+                compact_revision=max(0, self._numbers.get(_COMPACTED, 0)),
+                keys=self._numbers.get(_KEYS),
+                details=tuple(filter(None, map(_decoded, sent))),
+                points=self._timeline.points(max(query.since, wall - 3_600)),
+                events=self._events.newest_first(),
+            )
+        return OverviewAnswer(query.request_id, msgspec.json.encode(overview).decode())
+
+    def _count(self) -> dict[str, Total]:
+        """Add up the actors' newest figures; return the durations."""
+        numbers: dict[str, int] = {}
+        totals: dict[str, Total] = {}
+        for each in self._figures():
+            if each.name in _NUMBERS:
+                numbers[each.name] = numbers.get(each.name, 0) + int(each.value)
+            elif each.name in _DURATIONS:
+                totals[_DURATIONS[each.name]] = Total(each.value, sum(each.counts))
+        self._numbers = numbers
+        return totals
+
+    def _sample(self, now: float) -> None:
+        totals = self._count()
+        revision, reads, size = (self._numbers.get(each, 0) for each in (_REVISION, _READS, _STORE))
+        sample = Sample(now, self._is_current, revision, reads, size, totals)
+        self._timeline.add(sample, int(time.time()))
+        self._sampled_at, self._is_current = now, True
+
+    def _own_details(self, now: float) -> bytes:
+        if now >= self._detailed_at + _DETAILS_SECONDS:
+            recent = self._timeline.last_minute(self._count())
+            details = _details_of(self._status(), recent, self._numbers.get(_CONNECTIONS, 0))
+            self._details, self._detailed_at = msgspec.json.encode(details), now
+        return self._details
+
+
+def _is_behind(view: ClusterView) -> bool:
+    own = view.own
+    return not own.is_fit or any(
+        each.is_behind for report in view.reports for each in report.followers if each.id == own.id
+    )
+
+
+def _decoded(details: bytes) -> MemberDetails | None:
+    try:
+        return _DETAILS_DECODER.decode(details) if details else None
+    except msgspec.DecodeError:
+        return None
+
+
+def _details_of(status: NodeStatus, recent: dict[str, Total], connections: int) -> MemberDetails:
+    processes = [_process(each, recent) for each in status.actors]
+    return MemberDetails(
+        id=f"{int(status.member_id, 16):x}",
+        uptime_seconds=int(status.uptime_seconds),
+        memory_bytes=sum(each.memory_bytes for each in status.actors),
+        connections=connections,
+        fsync_ms=recent.get("wal", Total()).mean_ms,
+        processes=tuple(sorted(processes, key=lambda each: not each.problem)),
+        archive=_archive(status),
+    )
+
+
+def _process(actor: ActorStatus, recent: dict[str, Total]) -> Process:
+    cpu_percent = round(actor.cpu_percent, 1)
+    process = Process(actor.actor, actor.state, actor.restarts, cpu_percent, actor.memory_bytes)
+    waiting = actor.facts.get("pending") if "gateway" in actor.actor else None
+    return measured(process, recent, None if waiting is None else int(waiting))
+
+
+def _archive(status: NodeStatus) -> Archive | None:
+    lag = status.fact("wal", "archive_lag_seconds")
+    if status.archive is None and not lag:
+        return None
+    found = status.archive or Summary()
+    has_failed = bool(found.proof_time) and not found.proved_revision
+    lag_seconds = int(lag) if lag.isdecimal() else None
+    return Archive(
+        lag_seconds, found.window_start, found.gaps, found.proof_text, has_failed, found.failing
+    )
