@@ -91,7 +91,7 @@ def _comparable(message: M, request: Message | None, peer: Peer) -> M:
 
 def _mask(message: Message, peer: Peer) -> None:
     """Take out what differs between any two clusters; whether it was there at all stays."""
-    for part in _parts(message):
+    for part in parts(message):
         if isinstance(part, pb.ResponseHeader):
             part.cluster_id = min(part.cluster_id, 1)
             part.member_id = min(part.member_id, 1)
@@ -158,11 +158,11 @@ def _mask_ties(request: pb.RangeRequest, response: pb.RangeResponse) -> None:
         setattr(kv, name, value)
 
 
-def _parts(message: Message) -> Iterator[Message]:
+def parts(message: Message) -> Iterator[Message]:
     """Yield a message and everything in it."""
     yield message
     for field, value in message.ListFields():
         if field.message_type is None:
             continue
         for part in value if field.is_repeated else (value,):
-            yield from _parts(part)
+            yield from parts(part)

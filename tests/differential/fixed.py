@@ -16,6 +16,7 @@ from tests.differential.steps import (
     RawCall,
     SnapshotCall,
     Step,
+    StreamedRange,
 )
 from zetcd.gateway.etcd.proto import health_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
@@ -33,6 +34,7 @@ def fixed_steps() -> Iterator[Step]:
     yield from _leases()
     yield from _fragments()
     yield from _rest()
+    yield from _range_streams()
 
 
 def _empty_store() -> Iterator[Step]:
@@ -83,7 +85,28 @@ def _octets() -> Iterator[Step]:
     yield RawCall("/etcdserverpb.KV/Nothing", b"")
     yield RawCall("/etcdserverpb.Nothing/Range", b"")
     yield RawCall("/nothing", b"")
-    yield RawCall("/etcdserverpb.KV/RangeStream", b"\x0a\x01a")
+
+
+def _range_streams() -> Iterator[Step]:
+    for number in range(40):
+        yield Call("KV.Put", pb.PutRequest(key=b"s/%02d" % (number * 7 % 40), value=b"v" * 50_000))
+    for fields in (
+        {},
+        {"limit": 25},
+        {"keys_only": True},
+        {"count_only": True},
+        {"serializable": True, "limit": 40},
+        {"revision": 1 << 40},
+        {"sort_order": "ASCEND"},
+        {"sort_order": "DESCEND"},
+        {"sort_target": "MOD", "range_end": b"s/02"},
+        {"sort_target": "CREATE", "sort_order": "ASCEND"},
+        {"min_mod_revision": 1},
+    ):
+        yield StreamedRange(pb.RangeRequest(**{"key": b"s/", "range_end": b"s0", **fields}))
+    yield StreamedRange(pb.RangeRequest(key=b"s/none"))
+    yield StreamedRange(pb.RangeRequest())
+    yield Call("KV.DeleteRange", pb.DeleteRangeRequest(key=b"s/", range_end=b"s0"))
 
 
 def _sizes() -> Iterator[Step]:
@@ -175,9 +198,9 @@ def _rest() -> Iterator[Step]:
     yield Call("Auth.Authenticate", pb.AuthenticateRequest(name="root", password="x"))
     yield SnapshotCall()
     for action in range(4):
-        for version in ("", "3.5", "3.5.0", "3.6", "3.4", "x", "v3.5"):
+        for version in ("", "3.6", "3.6.0", "3.7", "3.5", "x", "v3.6"):
             # In etcd that would begin one.
-            if action == pb.DowngradeRequest.ENABLE and version.startswith("3.5"):
+            if action == pb.DowngradeRequest.ENABLE and version.startswith("3.6"):
                 continue
             request = pb.DowngradeRequest(action=action, version=version)  # type: ignore[arg-type]
             yield Call("Maintenance.Downgrade", request)

@@ -6,12 +6,16 @@ What may stay different is what no client can depend on, or what zetcd does on p
 from __future__ import annotations
 
 from collections.abc import Callable
+from copy import deepcopy
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from google.protobuf.message import Message
+
+from tests.differential.comparison import parts
 from tests.differential.peer import Answer
 from tests.differential.siblings import deletes_what_a_sibling_puts
-from tests.differential.steps import Call, Create, Dialogue, RawCall, Step
+from tests.differential.steps import Call, Create, Dialogue, RawCall, Step, StreamedRange
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 
@@ -42,12 +46,42 @@ def _malformed(met: Met) -> bool:
     )
 
 
-def _range_stream(met: Met) -> bool:
+def _is_equal_after(met: Met, change: Callable[[Message], None]) -> bool:
+    """Return whether the answers are the same once ``change`` was made to each part of ours."""
+    ours = deepcopy(met.ours)
+    for message in ours.messages:
+        for part in parts(message):
+            change(part)
+    return ours == met.theirs
+
+
+def _version(met: Met) -> bool:
+    def name_the_next(part: Message) -> None:
+        if isinstance(part, (pb.StatusResponse, pb.DowngradeResponse)):
+            part.version = part.version.replace("3.6", "3.7")
+        if isinstance(part, pb.StatusResponse):
+            part.storageVersion = part.storageVersion.replace("3.6", "3.7")
+
+    return _is_equal_after(met, name_the_next)
+
+
+def _leases_of_keys_only(met: Met) -> bool:
+    ours = deepcopy(met.ours)
+    for mine, theirs in zip(_ranges(ours), _ranges(met.theirs), strict=False):
+        if not any(kv.value or kv.lease for kv in theirs.kvs):
+            for kv in mine.kvs:
+                kv.lease = 0
+    return "keys_only: true" in str(met.step) and ours == met.theirs
+
+
+def _ranges(answer: Answer) -> list[pb.RangeResponse]:
+    found = [part for message in answer.messages for part in parts(message)]
+    return [part for part in found if isinstance(part, pb.RangeResponse)]
+
+
+def _unstreamed(met: Met) -> bool:
     return (
-        isinstance(met.step, RawCall)
-        and met.step.path.endswith("/RangeStream")
-        and met.theirs.code == "UNIMPLEMENTED"
-        and met.ours.code == "OK"
+        isinstance(met.step, StreamedRange) and met.ours.code == met.theirs.code == "UNIMPLEMENTED"
     )
 
 
@@ -62,7 +96,7 @@ def _downgrade(met: Met) -> bool:
     return (
         isinstance(met.step, Call)
         and isinstance(met.step.request, pb.DowngradeRequest)
-        and met.step.request.version.startswith("3.5")
+        and met.step.request.version.startswith("3.6")
         and met.ours.text == "etcdserver: invalid downgrade target version"
         and met.theirs.code == "OK"
     )
@@ -151,9 +185,19 @@ KNOWN: tuple[Known, ...] = (
         _malformed,
     ),
     Known(
-        "RangeStream",
-        "zetcd serves the method that etcd has from 3.7 on",
-        _range_stream,
+        "words for a RangeStream with an order or a filter",
+        "the code is the same; zetcd says which call serves the request",
+        _unstreamed,
+    ),
+    Known(
+        "version",
+        "zetcd names 3.6: its snapshots have that format, and released programs may compare the number",
+        _version,
+    ),
+    Known(
+        "leases in a range of keys only",
+        "zetcd answers with them, as etcd 3.6 does; 3.7 reads only its index, which has none",
+        _leases_of_keys_only,
     ),
     Known(
         "numbers that name nothing in an enum",
@@ -161,7 +205,7 @@ KNOWN: tuple[Known, ...] = (
         _enum,
     ),
     Known(
-        "downgrade to 3.5",
+        "downgrade to the release before",
         "zetcd's store has no older form, so there is nothing to downgrade to",
         _downgrade,
     ),

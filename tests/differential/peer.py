@@ -25,6 +25,7 @@ from tests.differential.steps import (
     RawCall,
     SnapshotCall,
     Step,
+    StreamedRange,
 )
 from tests.integration.etcd_api.stubs import METHODS, EtcdClient
 from zetcd.gateway.etcd.proto import kv_pb2
@@ -92,6 +93,8 @@ class Peer:
             return self._raw(step)
         if isinstance(step, KeepAlives):
             return self._keep_alives(step)
+        if isinstance(step, StreamedRange):
+            return self._streamed_range(step)
         if isinstance(step, SnapshotCall):
             return self._snapshot()
         return _Conversation(self, step).run()
@@ -112,6 +115,15 @@ class Peer:
         except grpc.RpcError as error:
             return _refused(error)
         return Answer()
+
+    def _streamed_range(self, step: StreamedRange) -> Answer:
+        whole = pb.RangeResponse()
+        try:
+            for part in self.client.stream("KV.RangeStream", step.request, pb.RangeStreamResponse):
+                whole.MergeFrom(part.range_response)
+        except grpc.RpcError as error:
+            return _refused(error)
+        return Answer(messages=[whole], requests=[step.request])
 
     def _keep_alives(self, step: KeepAlives) -> Answer:
         requests = [pb.LeaseKeepAliveRequest(ID=self.real_id(each)) for each in step.leases]

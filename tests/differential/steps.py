@@ -50,6 +50,15 @@ class KeepAlives:
 
 
 @dataclass(frozen=True)
+class StreamedRange:
+    """A RangeStream; its parts are merged, because each store cuts them where it likes."""
+
+    request: pb.RangeRequest
+
+    requests = 1
+
+
+@dataclass(frozen=True)
 class SnapshotCall:
     """A whole snapshot; only its form can be compared."""
 
@@ -97,4 +106,4 @@ class Dialogue:
         return len(self.actions)
 
 
-Step = Call | RawCall | KeepAlives | SnapshotCall | Dialogue
+Step = Call | RawCall | KeepAlives | StreamedRange | SnapshotCall | Dialogue

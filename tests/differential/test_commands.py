@@ -1,4 +1,4 @@
-"""zetcdctl and etcdctl 3.6 with the same command lines, each at an etcd of its own: users, roles, authentication."""
+"""zetcdctl and etcdctl 3.7 with the same command lines, each at an etcd of its own: users, roles, authentication."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The same requests to zetcd and to a real etcd 3.6: the same answers, but for the known differences."""
+"""The same requests to zetcd and to a real etcd 3.7: the same answers, but for the known differences."""
 
 from __future__ import annotations
 

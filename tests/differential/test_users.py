@@ -1,4 +1,4 @@
-"""What tests of users and roles demand of zetcd is what a real etcd 3.6 does."""
+"""What tests of users and roles demand of zetcd is what a real etcd 3.7 does."""
 
 from __future__ import annotations
 

@@ -49,7 +49,7 @@ RULES: Final[dict[type[Message], checks.Check]] = {
     auth.AuthenticateRequest: checks.anybody,
     auth.AuthEnableRequest: checks.admin,
     auth.AuthDisableRequest: checks.admin,
-    auth.AuthStatusRequest: checks.admin,
+    auth.AuthStatusRequest: checks.anybody,
     auth.UserAddRequest: checks.admin,
     auth.UserGetRequest: checks.get_user,
     auth.UserListRequest: checks.admin,

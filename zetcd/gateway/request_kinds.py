@@ -129,7 +129,7 @@ KINDS: Final[Mapping[type[Message], RequestKind]] = {
     cluster.SnapshotReadRequest: _MAINTENANCE,
 
     auth.AuthenticateRequest: RequestKind(Route.LOGIN, Authorized.WHEN_READ, Counted.LOGIN, Audited.VITAL),
-    auth.AuthStatusRequest: _ADMIN_READ,
+    auth.AuthStatusRequest: _USER_READ,
     auth.UserGetRequest: _USER_READ,
     auth.UserListRequest: _ADMIN_READ,
     auth.RoleGetRequest: _USER_READ,

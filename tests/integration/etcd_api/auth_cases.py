@@ -374,7 +374,7 @@ TABLES: dict[int, tuple[Call, ...]] = {
     ),
     45: (
         *_each(
-            {NOBODY: NOT_LOGGED_IN, "al": DENIED, ROOT: OK},
+            {NOBODY: OK, "al": OK, ROOT: OK},
             "Auth.AuthStatus",
             pb.AuthStatusRequest(),
         ),

@@ -1,4 +1,4 @@
-"""The calls and watches of `auth_ways`, as commands of etcdctl 3.6."""
+"""The calls and watches of `auth_ways`, as commands of etcdctl 3.7."""
 
 from __future__ import annotations
 

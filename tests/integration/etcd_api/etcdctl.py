@@ -1,4 +1,4 @@
-"""etcdctl 3.6, run against a cluster of zetcd."""
+"""etcdctl 3.7, run against a cluster of zetcd."""
 
 from __future__ import annotations
 

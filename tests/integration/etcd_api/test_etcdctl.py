@@ -1,4 +1,4 @@
-"""etcdctl 3.6 against three members: what its commands print, and with which exit code they end."""
+"""etcdctl 3.7 against three members: what its commands print, and with which exit code they end."""
 
 from __future__ import annotations
 
@@ -50,14 +50,14 @@ COMMANDS: tuple[tuple[tuple[str, ...], str, str], ...] = (
         "",
         r"([0-9a-f]+, started, node\d, \S+, http://127.0.0.1:\d+, false\n){3}",
     ),
-    (("member", "list", "-w", "table"), "", r"(?s)\+-.*\| +ID +\| STATUS .*-\+\n"),
+    (("member", "list", "-w", "table"), "", r"(?s)┌─.*│ +ID +│ STATUS .*─┘\n"),
     (
         ("endpoint", "health"),
         "",
         r"(127\S+ is healthy: successfully committed proposal: took = \S+\n){3}",
     ),
     (("endpoint", "status"), "", r"(127\S+, [0-9a-f]+, 3\.6\.\d+, .*\n){3}"),
-    (("endpoint", "status", "-w", "table"), "", r"(?s)\+-.*\| +ENDPOINT .*-\+\n"),
+    (("endpoint", "status", "-w", "table"), "", r"(?s)┌─.*│ +ENDPOINT .*─┘\n"),
     (("endpoint", "hashkv"), "", r"(127\S+, \d+, \d+\n){3}"),
     (("endpoint", "status", "--cluster"), "", r"(http://127\S+, [0-9a-f]+, 3\.6\.\d+, .*\n){3}"),
     (
@@ -90,7 +90,7 @@ COMMANDS: tuple[tuple[tuple[str, ...], str, str], ...] = (
     (("user", "revoke-role", "ctl", "ctl"), "", r"Role ctl is revoked from user ctl\n"),
     (("role", "delete", "ctl"), "", r"Role ctl deleted\n"),
     (("user", "delete", "ctl"), "", r"User ctl deleted\n"),
-    (("version",), "", r"etcdctl version: 3\.6\.\d+\nAPI version: 3\.6\n"),
+    (("version",), "", r"etcdctl version: 3\.7\.\d+\nAPI version: 3\.7\n"),
     (("lock", "ctl-lock", "echo", "inside"), "", r"inside\n"),
 )
 

@@ -1,4 +1,4 @@
-"""etcdctl 3.6 as operators and scripts use it: members, leaders, elections, locks, mirrors."""
+"""etcdctl 3.7 as operators and scripts use it: members, leaders, elections, locks, mirrors."""
 
 from __future__ import annotations
 

@@ -101,7 +101,7 @@ SHAPES: Final[list[tuple[_Make, str]]] = [
     (lambda _k, _e: auth.AuthenticateRequest("both"), ""),
     (lambda _k, _e: auth.AuthEnableRequest(), "+"),
     (lambda _k, _e: auth.AuthDisableRequest(), "+"),
-    (lambda _k, _e: auth.AuthStatusRequest(), "+"),
+    (lambda _k, _e: auth.AuthStatusRequest(), ""),
     (lambda _k, _e: auth.UserAddRequest("x"), "+"),
     (lambda _k, _e: auth.UserGetRequest("x"), "+"),
     (lambda _k, _e: auth.UserListRequest(), "+"),

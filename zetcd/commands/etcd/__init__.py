@@ -1,4 +1,4 @@
-r"""`zetcd etcd`: starts a member with the flags, variables and files of etcd 3.6.
+r"""`zetcd etcd`: starts a member with the flags, variables and files of etcd 3.6 and 3.7.
 
 How it works
     `flags` is the table of all flags: what each takes, etcd's default, and whether zetcd acts on it,

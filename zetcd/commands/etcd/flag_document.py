@@ -22,7 +22,7 @@ from zetcd.commands.etcd.flags import (
 _HEAD = """\
 # The flags of `zetcd etcd`
 
-`zetcd etcd` takes the flags, environment variables and YAML files of etcd 3.6.
+`zetcd etcd` takes the flags, environment variables and YAML files of etcd 3.6 and 3.7.
 A variable is `ETCD_` and the flag in capitals: `ETCD_DATA_DIR` for `--data-dir`.
 A flag that is set to etcd's default never matters. `zetcd etcd --help` prints all defaults.
 

@@ -23,7 +23,6 @@ from zetcd.messages.auth import (
     AuthEnableRequest,
     AuthEnableResponse,
     AuthenticateRequest,
-    AuthStatusRequest,
     Permission,
     PermissionType,
     RoleAddRequest,
@@ -35,6 +34,7 @@ from zetcd.messages.auth import (
     RoleRevokePermissionRequest,
     UserAddRequest,
     UserGrantRoleRequest,
+    UserListRequest,
 )
 from zetcd.messages.client import ClientHello, FrameType, pack_frame
 from zetcd.messages.cluster import MemberRemoveRequest, StatusRequest
@@ -141,7 +141,7 @@ def test_a_user_does_what_he_may_and_nobody_does_nothing() -> None:
         LeaseKeepAliveRequest(1),
         LeaseLeasesRequest(),
         StatusRequest(),
-        AuthStatusRequest(),
+        UserListRequest(),
     ):
         assert stage.refusal(nobodys, BOB) is UserEmpty
 
