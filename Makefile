@@ -185,6 +185,13 @@ bench-sweep: $(VENV)/.bench-stamp ## measure what slow disks cost zetcd and etcd
 	@$(PREFER_COMPILED)
 	$(COMPILED) exec $(BIN)/python -m bench sweep
 
+.PHONY: bench-apiserver
+bench-apiserver: $(VENV)/.bench-stamp ## measure a real kube-apiserver on zetcd and on etcd (APISERVER=its path; else micromamba installs it)
+	@program="$${APISERVER:-$(CURDIR)/build/apiserver/bin/kube-apiserver}"
+	[ -x "$$program" ] || micromamba create -y -q -p "$(CURDIR)/build/apiserver" -c conda-forge kubernetes-server=1.34
+	$(PREFER_COMPILED)
+	$(COMPILED) exec $(BIN)/python -m bench apiserver --program "$$program" $(if $(ROUNDS),--rounds $(ROUNDS))
+
 .PHONY: lock
 lock: $(VENV)/.dev-stamp ## pin the dependencies again (needs uv in .venv)
 	@options="--generate-hashes --no-emit-index-url --no-header --universal --python-version 3.11 --quiet"

@@ -1,0 +1,178 @@
+"""`python -m bench apiserver`: what a real kube-apiserver gets done on zetcd and on etcd.
+
+In each round, each system gets a new cluster of three members and an apiserver, which then does three things:
+
+create  pods, from clients that each wait for their answer
+list    all pods in pages of 500, without the watch cache, so that each page comes from the store
+start   again, until its watch cache has all pods
+
+A ratio above 1 means that zetcd is faster. The apiserver shares the cores, and uses most of them.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import shutil
+import sys
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+from statistics import median
+from typing import Final, NamedTuple
+from urllib.parse import urlencode
+
+import msgspec
+import psutil
+from rich.console import Console
+from rich.table import Table
+
+from bench.guard import Directory, interruptible, only_one
+from bench.peers.build import build_program
+from bench.systems import Cluster, etcd_cluster, zetcd_cluster
+from bench.systems.apiserver import Apiserver
+
+_PODS: Final = "/api/v1/namespaces/default/pods"
+#: Refused until the watch cache is full, and cheap afterwards.
+_FROM_CACHE: Final = f"{_PODS}?resourceVersion=0&fieldSelector=metadata.name%3Dnone"
+_PAGE_PODS: Final = 500
+_LISTS: Final = 3
+
+
+class Cost(NamedTuple):
+    """Of one line, in seconds."""
+
+    elapsed: float
+    store_cpu: float
+
+
+class _Listing(msgspec.Struct):
+    token: str = msgspec.field(default="", name="continue")
+
+
+class _Page(msgspec.Struct):
+    metadata: _Listing
+    items: list[msgspec.Raw]
+
+
+def pod(number: int) -> bytes:
+    """Return a pod like those of a deployment."""
+    container = {
+        "name": "server",
+        "image": "shop/server:1.4.2",
+        "env": [{"name": f"SETTING_{each}", "value": f"value-{each}" * 4} for each in range(12)],
+        "ports": [{"containerPort": 8080, "name": "http"}],
+        "readinessProbe": {"httpGet": {"path": "/ready", "port": 8080}},
+        "resources": {"requests": {"cpu": "100m", "memory": "128Mi"}},
+    }
+    metadata = {"name": f"shop-{number:06}", "labels": {"app": "shop", "shard": str(number % 50)}}
+    return json.dumps({"metadata": metadata, "spec": {"containers": [container]}}).encode()
+
+
+def create(apiserver: Apiserver, pods: int, clients: int) -> None:
+    """Create the pods."""
+
+    def client(first: int) -> None:
+        with apiserver.connect() as connection:
+            for number in range(first, pods, clients):
+                connection.request(_PODS, pod(number))
+
+    with ThreadPoolExecutor(clients) as pool:
+        list(pool.map(client, range(clients)))
+
+
+def count_in_pages(apiserver: Apiserver) -> int:
+    """List all pods, and return their number."""
+    count, token = 0, ""
+    with apiserver.connect() as connection:
+        while True:
+            query = urlencode({"limit": _PAGE_PODS, "continue": token})
+            page = msgspec.json.decode(connection.request(f"{_PODS}?{query}"), type=_Page)
+            count, token = count + len(page.items), page.metadata.token
+            if not token:
+                return count
+
+
+def _cpu_seconds(cluster: Cluster) -> float:
+    members = [psutil.Process(each.pid) for each in cluster.members]
+    processes = [*members, *[child for each in members for child in each.children(recursive=True)]]
+    return sum(sum(each.cpu_times()[:4]) for each in processes)
+
+
+def measure(cluster: Cluster, options: argparse.Namespace) -> dict[str, Cost]:
+    """Return what each line costs on a new cluster."""
+    costs: dict[str, Cost] = {}
+
+    @contextmanager
+    def timed(line: str) -> Iterator[Callable[[], None]]:
+        cpu, began = _cpu_seconds(cluster), time.monotonic()
+
+        def stop() -> None:
+            costs.setdefault(line, Cost(time.monotonic() - began, _cpu_seconds(cluster) - cpu))
+
+        yield stop
+        stop()
+
+    with cluster:
+        apiserver = Apiserver(options.program, cluster, options.base_port + 50)
+        with apiserver.running(until="/api/v1/namespaces/default"), timed("create"):
+            create(apiserver, options.pods, options.clients)
+        with apiserver.running("--watch-cache-sizes=pods#0", until="/readyz"), timed("list"):
+            counts = {count_in_pages(apiserver) for _ in range(_LISTS)}
+        if counts != {options.pods}:
+            raise RuntimeError(f"{options.pods} pods were created, and {counts} listed")
+        with timed("start") as stop, apiserver.running(until=_FROM_CACHE):
+            stop()
+    return costs
+
+
+def show(rounds: list[dict[str, dict[str, Cost]]]) -> None:
+    """Print medians, and the ratios within a round."""
+    table = Table("", "etcd, s", "zetcd, s", "ratio", "etcd's CPU, s", "zetcd's CPU, s")
+    for line in rounds[0]["etcd"]:
+        theirs, ours = ([each[system][line] for each in rounds] for system in ("etcd", "zetcd"))
+        ratios = [a.elapsed / b.elapsed for a, b in zip(theirs, ours, strict=True)]
+        table.add_row(
+            line,
+            *[f"{median(cost.elapsed for cost in costs):.2f}" for costs in (theirs, ours)],
+            f"{median(ratios):.2f}x [{min(ratios):.2f} to {max(ratios):.2f}]",
+            *[f"{median(cost.store_cpu for cost in costs):.2f}" for costs in (theirs, ours)],
+        )
+    Console(width=max(100, Console().width), markup=False).print(table)
+
+
+def arguments() -> argparse.Namespace:
+    """Read the command line."""
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--program", default="kube-apiserver", help="default: from PATH")
+    parser.add_argument("--pods", type=int, default=5_000)
+    parser.add_argument("--clients", type=int, default=20)
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--base-port", type=int, default=24_800)
+    options = parser.parse_args()
+    found = shutil.which(options.program)
+    if found is None:
+        parser.error(f"there is no program {options.program}; `make bench-apiserver` installs one")
+    options.program = Path(found)
+    return options
+
+
+def main() -> None:
+    """Measure, and print a table."""
+    options, etcd = arguments(), build_program("etcd")
+    makers: dict[str, Callable[[], Cluster]] = {
+        "etcd": lambda: etcd_cluster(etcd, Directory("etcd"), options.base_port),
+        "zetcd": lambda: zetcd_cluster(Directory("zetcd"), options.base_port),
+    }
+    rounds: list[dict[str, dict[str, Cost]]] = []
+    with only_one(), interruptible():
+        for number in range(options.rounds):
+            rounds.append({})
+            for system in sorted(makers, reverse=number % 2 == 1):
+                print(f"round {number + 1} of {options.rounds}: {system}", file=sys.stderr)
+                rounds[-1][system] = measure(makers[system](), options)
+    show(rounds)

@@ -1,0 +1,117 @@
+"""A real kube-apiserver in front of a cluster, and a client of it."""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import secrets
+import ssl
+import time
+from collections.abc import Iterator
+from http import HTTPStatus
+from pathlib import Path
+from typing import Final
+
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from bench.systems.cluster import Cluster, ClusterFailed
+from bench.systems.member import Member, MemberPlan
+
+_PATIENCE_SECONDS: Final = 300
+_LOOK_SECONDS: Final = 0.02
+#: Needs neither a controller nor a network, and holds no request back.
+_ALONE: Final = (
+    "--bind-address=127.0.0.1",
+    "--advertise-address=127.0.0.1",
+    "--endpoint-reconciler-type=none",
+    "--authorization-mode=AlwaysAllow",
+    "--disable-admission-plugins=ServiceAccount",
+    "--enable-priority-and-fairness=false",
+    "--service-account-issuer=https://localhost",
+)
+
+
+class Refusal(Exception):
+    """The apiserver has answered with an error."""
+
+
+class Connection:
+    """One client's connection."""
+
+    def __init__(self, port: int, authority: Path, token: str) -> None:
+        """Connect with the first request."""
+        context = ssl.create_default_context(cafile=authority)
+        self._https = http.client.HTTPSConnection(
+            "127.0.0.1", port, timeout=_PATIENCE_SECONDS, context=context
+        )
+        self._headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+
+    def request(self, path: str, body: bytes | None = None) -> bytes:
+        """Get ``path``, or post ``body`` there; raises `Refusal` unless that succeeds."""
+        self._https.request("GET" if body is None else "POST", path, body, self._headers)
+        response = self._https.getresponse()
+        content = response.read()
+        if response.status >= HTTPStatus.MULTIPLE_CHOICES:
+            raise Refusal(f"{path}: {response.status} {content[:300]!r}")
+        return content
+
+    def close(self) -> None:
+        """Close it."""
+        self._https.close()
+
+
+class Apiserver:
+    """Can be started several times, with its files in the cluster's directory."""
+
+    def __init__(self, program: Path, cluster: Cluster, port: int) -> None:
+        """Write its keys; nothing is started."""
+        self._cluster, self._port, self._token = cluster, port, secrets.token_hex()
+        self._home = cluster.directory.path / "apiserver"
+        self._home.mkdir()
+        (self._home / "tokens").write_text(f"{self._token},bench,1,system:masters\n")
+        (self._home / "key").write_bytes(_signing_key())
+        self._command = (
+            str(program),
+            *_ALONE,
+            f"--etcd-servers={','.join(f'http://{each}' for each in cluster.endpoints)}",
+            f"--secure-port={port}",
+            f"--cert-dir={self._home}",
+            f"--token-auth-file={self._home / 'tokens'}",
+            f"--service-account-key-file={self._home / 'key'}",
+            f"--service-account-signing-key-file={self._home / 'key'}",
+        )
+
+    def connect(self) -> contextlib.closing[Connection]:
+        """Return a new connection."""
+        return contextlib.closing(Connection(self._port, self._home / "apiserver.crt", self._token))
+
+    @contextlib.contextmanager
+    def running(self, *flags: str, until: str) -> Iterator[None]:
+        """Start it, and enter once it answers at the path ``until``; stop it afterwards."""
+        plan = MemberPlan("apiserver", (*self._command, *flags), "")
+        process = Member(plan, self._cluster.directory)
+        process.start()
+        try:
+            deadline = time.monotonic() + _PATIENCE_SECONDS
+            while not self._answers(until):
+                if process.has_ended() or time.monotonic() > deadline:
+                    raise ClusterFailed(f"the apiserver does not serve:\n{process.log_tail()}")
+                time.sleep(_LOOK_SECONDS)
+            yield
+        finally:
+            process.stop()
+
+    def _answers(self, path: str) -> bool:
+        with contextlib.suppress(OSError, Refusal), self.connect() as connection:
+            connection.request(path)
+            return True
+        return False
+
+
+def _signing_key() -> bytes:
+    return ec.generate_private_key(ec.SECP256R1()).private_bytes(
+        serialization.Encoding.PEM,
+        serialization.PrivateFormat.TraditionalOpenSSL,
+        serialization.NoEncryption(),
+    )
