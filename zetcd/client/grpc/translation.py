@@ -113,6 +113,9 @@ class _SnapshotMessage(Message, frozen=True):
     version: str = ""
 
 
+_NOT_LOGGED_IN: Final = (UserEmpty.number, InvalidAuthToken.number, AuthOldRevision.number)
+
+
 @dataclass(slots=True)
 class _Request:
     """A call with one response."""
@@ -164,6 +167,7 @@ class Translation:
         #: The user that logs in while the session begins; afterwards the session itself does so.
         self._user = user
         self._password = password
+        self._has_password = bool(user)
         self._metadata: dict[str, str] = {}
         #: What each call is, by its HTTP/2 stream.
         self._calls: dict[int, _Request | _Greeting | _Watch | _Snapshot] = {}
@@ -343,8 +347,8 @@ class Translation:
             self._greet(STATUS)
         elif self._user and error.number in (InvalidAuthToken.number, AuthOldRevision.number):
             self._authenticate()
-        elif call.path == STATUS and error.number == UserEmpty.number:
-            # An anonymous client may still log in. Each later call reports its own refusal.
+        elif call.path == STATUS and not self._has_password and error.number in _NOT_LOGGED_IN:
+            # The client may still log in. Each later call reports its own refusal.
             self._welcome(b"")
         else:
             # The session tries this endpoint again only if that may help.

@@ -190,6 +190,17 @@ def test_who_is_nobody_may_log_in_later() -> None:
     assert member.call().head.get("token") == "secret"
 
 
+def test_a_bad_token_without_a_password_is_reported_by_the_first_call() -> None:
+    member = Member()
+    member.say(FrameType.HELLO, 0, ClientHello(token="forged"))
+    refuse(member, Code.UNAUTHENTICATED, "invalid auth token")
+    assert member.heard(Welcome, FrameType.WELCOME)
+    member.say(FrameType.REQ, 5, PutRequest(b"k", b"v"))
+    assert member.call().head.get("token") == "forged"
+    refuse(member, Code.UNAUTHENTICATED, "invalid auth token")
+    assert member.heard(ErrorBody, FrameType.ERR, 5).number == InvalidAuthToken.number
+
+
 def test_a_cancelled_request_is_cancelled_there_too() -> None:
     member = greeted()
     member.say(FrameType.REQ, 5, PutRequest(b"k", b"v"))
