@@ -42,6 +42,9 @@ class Connection:
         self.canceled: set[int] = set()
         self._has_canceled = asyncio.Event()
         self.is_silent = False
+        #: The session has a secret for fences, so the ids of its requests must ascend.
+        self.is_fenced = False
+        self._last_request_id = 0
         #: Body of the ERR that answers every request; empty = the dialogue answers.
         self.refusal = b""
         #: Stream → number of its last response, and what may still be sent on it.
@@ -75,6 +78,10 @@ class Connection:
 
     def _take(self, frame: Frame) -> None:
         self.frames_taken += 1
+        if frame.kind == "REQ":
+            if self.is_fenced and frame.request_id <= self._last_request_id:
+                raise Broken(f"request {frame.request_id} follows {self._last_request_id}")
+            self._last_request_id = frame.request_id
         if frame.kind == "PING":
             if not self.is_silent:
                 self.send("PONG", frame.request_id)

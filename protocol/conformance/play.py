@@ -25,6 +25,8 @@ _FIRST_PING: Final = 2**40
 _ROUNDING_MS: Final = 100
 #: A client need not hold more than 4096 unread frames that it has not asked for.
 _BURST_FRAMES: Final = 4_000
+#: Time in which a client that does not wait would send its request. A correct one never fails by it.
+_QUIET_SECONDS: Final = 0.2
 _WELCOME: Final = {
     "minor": 0,
     "features": FEATURES,
@@ -57,6 +59,8 @@ class Stage:
         self._answers: dict[str, asyncio.Future[dict[str, Any]]] = {}
         self._requests: dict[str, int] = {}
         self._ignored: list[str] = []
+        #: Of the last HELLO.
+        self._features: list[str] = []
 
     async def step(self, step: dict[str, Any]) -> None:
         """Do one step; its first key says which."""
@@ -86,6 +90,9 @@ class Stage:
         earlier = self._connection
         while True:
             connection = await self._hello(token)
+            connection.is_fenced = "fence_secret" in fields
+            if connection.is_fenced and "fence" not in self._features:
+                raise Failed("HELLO does not ask for the feature fence")
             if where == "elsewhere" and earlier and not self._gateways.has_moved_from(earlier):
                 raise Failed("the client came back to the member that it had to leave")
             connection.send("WELCOME", 0, encode("Welcome", _WELCOME | fields))
@@ -106,6 +113,7 @@ class Stage:
             raise Failed(f"a session begins with {hello}")
         if hello.fields["token"] != token:
             raise Failed(f"HELLO has the token {hello.fields['token']!r}, not {token!r}")
+        self._features = hello.fields["features"]
         return self._session
 
     async def _hang(self, dead_after_ms: int) -> None:
@@ -159,17 +167,38 @@ class Stage:
         finally:
             serving.cancel()
 
-    async def _next(self) -> Frame:
-        frame = await self._session.frames.get()
-        if frame is None:
-            raise Failed(self._gateways.failure or "the client has left")
-        return await self._next() if frame.message in self._ignored else frame
+    async def _next(self, expected: str) -> Frame:
+        while True:
+            frame = await self._session.frames.get()
+            if frame is None:
+                raise Failed(self._gateways.failure or "the client has left")
+            if frame.message == expected or not self._is_ignored(frame):
+                return frame
+
+    def _is_ignored(self, frame: Frame) -> bool:
+        # An idle watch asks for progress whenever its timer says so.
+        return frame.message in (*self._ignored, "WatchProgressRequest")
+
+    async def _quiet(self, _: object) -> None:
+        """Let the client get to the commands so far; it must not have sent anything for them."""
+        await self._driver.tell("has_fence")
+        await asyncio.sleep(_QUIET_SECONDS)
+        await self._ping(_FIRST_PING)
+        while not self._session.frames.empty():
+            frame = self._session.frames.get_nowait()
+            if frame is not None and not self._is_ignored(frame):
+                raise Failed(f"the client must wait, and sends {frame}")
+
+    async def _pause(self, milliseconds: int) -> None:
+        await asyncio.sleep(milliseconds / 1000)
 
     async def _ignore(self, messages: list[str]) -> None:
         self._ignored = messages
 
-    async def _receive(self, message: str, name: str = "", **fields: object) -> None:
-        frame = await self._next()
+    async def _receive(
+        self, message: str, name: str = "", covers: str = "", **fields: object
+    ) -> None:
+        frame = await self._next(message)
         if frame.message != message or not _contains(frame.fields, fields):
             raise Failed(f"expected {message} {fields or ''}, the client sends {frame}")
         if frame.kind == "REQ" and not frame.request_id:
@@ -178,6 +207,8 @@ class Stage:
             raise Failed(f"a request has more than its time, or no deadline: {frame}")
         if frame.kind == "WATCH" and frame.fields["stream_id"] != frame.request_id:
             raise Failed(f"a stream has two ids: {frame}")
+        if covers and frame.fields["last_id"] < self._requests[covers]:
+            raise Failed(f"the fence does not cover request {self._requests[covers]}: {frame}")
         self._requests[name or message] = frame.request_id
 
     async def _send(self, message: str, to: str, kind: str = "RES", **fields: object) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 
 from zetcd.client import AsyncClient, AsyncLeaseSession, AsyncLock, AsyncWatch, ClientOptions
 from zetcd.client.curve import CurveOptions
-from zetcd.errors import UnknownOutcome, ZetcdError
+from zetcd.errors import DeadlineExceeded, UnknownOutcome, ZetcdError
 from zetcd.messages.kv import Event, EventType
 
 
@@ -29,7 +29,8 @@ class Session:
             endpoints, timeout=timeout_ms / 1000, options=ClientOptions(curve=curve), **login
         )
         self._watch: AsyncWatch | None = None
-        self._unread: list[Event] = []
+        self._lease: AsyncLeaseSession | None = None
+        self._locks: dict[str, AsyncLock] = {}
 
     async def put(self, key: str, value: str) -> dict[str, Any]:
         response = await self.client.put(key.encode(), value.encode())
@@ -49,23 +50,49 @@ class Session:
         )
         return {}
 
-    async def lock(self, key: str) -> dict[str, Any]:
-        lock = AsyncLock(await AsyncLeaseSession.open(self.client, 3600), key.encode())
-        await lock.acquire()
+    async def has_fence(self) -> dict[str, Any]:
+        return {"fence": self.client.has_fence}
+
+    async def _new_lock(self, key: str, ttl: int) -> AsyncLock:
+        if self._lease is None or self._lease.is_lost:
+            self._lease = await AsyncLeaseSession.open(self.client, ttl)
+        return AsyncLock(self._lease, key.encode())
+
+    async def lock(
+        self, key: str, handle: str = "", ttl: int = 3600, wait_ms: int | None = None
+    ) -> dict[str, Any]:
+        lock = await self._new_lock(key, ttl)
+        try:
+            async with asyncio.timeout(wait_ms and wait_ms / 1000):
+                await lock.acquire()
+        except TimeoutError:
+            raise DeadlineExceeded from None
+        self._locks[handle or key] = lock
+        return {"token": str(lock.fencing_token), "key": lock.key.decode()}
+
+    async def try_lock(self, key: str, handle: str = "", ttl: int = 3600) -> dict[str, Any]:
+        lock = await self._new_lock(key, ttl)
+        if await lock.try_acquire():
+            self._locks[handle or key] = lock
         return {"token": str(lock.fencing_token)}
 
-    async def try_lock(self, key: str) -> dict[str, Any]:
-        lock = AsyncLock(await AsyncLeaseSession.open(self.client, 3600), key.encode())
-        await lock.try_acquire()
-        return {"token": str(lock.fencing_token)}
+    async def unlock(self, key: str, handle: str = "") -> dict[str, Any]:
+        await self._locks[handle or key].release()
+        return {}
+
+    async def is_held(self, key: str, handle: str = "") -> dict[str, Any]:
+        lock = self._locks.get(handle or key)
+        return {"held": lock is not None and lock.is_held}
+
+    async def end_lease(self) -> dict[str, Any]:
+        assert self._lease is not None
+        await self._lease.close()
+        return {}
 
     async def events(self, count: int) -> dict[str, Any]:
         assert self._watch is not None
-        while len(self._unread) < count:
-            response = await self._watch.next()
-            self._unread += response.events if response is not None else ()
-        taken, self._unread = self._unread[:count], self._unread[count:]
-        return {"events": [_described(event) for event in taken]}
+        events = self._watch.events()
+        return {"events": [_described(await anext(events)) for _ in range(count)]}
 
 
 def _described(event: Event) -> dict[str, str]:

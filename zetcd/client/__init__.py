@@ -25,7 +25,8 @@ How it works
 What is sent twice, and what never is
     Reads are repeated until their deadline. A mutation is repeated only if the server said that it did
     nothing with it (retry class SAFE). If its answer is lost, or the server itself does not know, the
-    call raises `UnknownOutcome`: the caller must look before doing it again.
+    client fences it, so that it cannot happen later. If the cluster then says in time that it did not
+    happen, it is repeated too. Otherwise the call raises `UnknownOutcome`, and a read tells the truth.
 
 Files
     client, async_client    how a client waits                   session         the protocol
@@ -37,7 +38,9 @@ Files
     login                   who the session speaks for
     endpoint_names          addresses of endpoints with names    web             URLs of the etcd API, TLS
     ports                   what listens on a wrong port         call            one call until it ends
-    curve                   keys of encrypted native endpoints
+    curve                   keys of encrypted native endpoints   fence           writes without an answer
+    claims                  what a lease holds and cleans up     responses       decoders
+    log                     the logger ``zetcd.client``           connection      states and pauses
 
     `base`, `calls`, `users` and `watch` are made from `async_base`, `async_calls`, `async_users` and
     `async_watch`. ``python -m tools`` writes them again after a change.
@@ -68,6 +71,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from zetcd.client.call import ResponseLost
 from zetcd.client.client import Client, Txn, Watch
 from zetcd.client.options import ClientOptions
 from zetcd.client.requests import FROM_KEY, delete, get, prefix_end, put
@@ -116,6 +120,7 @@ __all__ = [
     "Election",
     "LeaseSession",
     "Lock",
+    "ResponseLost",
     "Txn",
     "Watch",
     "WatchCompacted",

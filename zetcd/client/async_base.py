@@ -11,15 +11,20 @@ import random
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
 from types import TracebackType
-from typing import Self, TypeVar
+from typing import TYPE_CHECKING, Self, TypeVar
+from weakref import WeakValueDictionary
 
 from zetcd.client.call import wrong_answer
+from zetcd.client.connection import SessionState
 from zetcd.client.options import ClientOptions, merged
 from zetcd.client.requests import Request, Response
 from zetcd.client.session import ClientSession
 from zetcd.client.transport import transport_for
 from zetcd.client.watch_stream import WatchStream
-from zetcd.scalars import NodeID
+from zetcd.scalars import LeaseID, NodeID
+
+if TYPE_CHECKING:
+    from zetcd.client.claims import LeaseClock
 
 T = TypeVar("T", bound=Response)
 
@@ -55,6 +60,8 @@ class AsyncClientBase(ABC):
         )
         self._session = ClientSession(self._options, random.Random())  # noqa: S311 - jitter
         self._transport = transport_for(self._options, self._session.frames_owed)
+        #: Of the lease sessions that use this client.
+        self._lease_clocks: WeakValueDictionary[LeaseID, LeaseClock] = WeakValueDictionary()
 
     async def __aenter__(self) -> Self:
         return self
@@ -86,6 +93,19 @@ class AsyncClientBase(ABC):
     def endpoint(self) -> str:
         """The endpoint in use; "" if there is none."""
         return self._session.connection.endpoint if self._session.connection else ""
+
+    @property
+    def is_closed(self) -> bool:
+        """Whether `close` was called."""
+        return self._session.state is SessionState.CLOSED
+
+    @property
+    def has_fence(self) -> bool:
+        """Whether a write without an answer cannot happen after this client's later writes and linearizable reads.
+
+        False before the first answer, over the etcd API, and while a member runs a version before 0.3.0.
+        """
+        return self._session.fence.is_available
 
     async def call(self, request: Request, kind: type[T], timeout: float | None = None) -> T:
         """Send a request, return its response, which must be of ``kind``.

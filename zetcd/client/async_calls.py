@@ -188,6 +188,8 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
         self, lease_id: LeaseID, *, timeout: float | None = None
     ) -> LeaseRevokeResponse:
         """End a lease and delete its keys."""
+        if (clock := self._lease_clocks.get(lease_id)) is not None:
+            clock.give_up()
         return await self.call(LeaseRevokeRequest(lease_id), LeaseRevokeResponse, timeout)
 
     async def keep_alive_once(

@@ -20,8 +20,8 @@ from typing import cast
 from zetcd.client.async_calls import AsyncCalls, AsyncTxn
 from zetcd.client.async_watch import AsyncWatch
 from zetcd.client.call import Call
+from zetcd.client.connection import SessionState
 from zetcd.client.requests import Request, Response
-from zetcd.client.session import SessionState
 from zetcd.client.transport import RECEIVE_FRAMES_MAX
 from zetcd.client.watch_stream import WatchStream
 from zetcd.errors import Canceled
@@ -52,6 +52,8 @@ class AsyncClient(AsyncCalls):
 
     async def call_any(self, request: Request, timeout: float | None = None) -> Response:
         """Send a request, return its response."""
+        if self.is_closed:
+            raise Canceled("the client was closed")
         now = self._now()
         call = Call(request, now + (self._options.timeout if timeout is None else timeout))
         loop = self._loop

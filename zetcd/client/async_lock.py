@@ -9,17 +9,19 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from types import TracebackType
 from typing import Self
 
 from zetcd.client import recipe
 from zetcd.client.async_client import AsyncClient
+from zetcd.client.claims import CLEAN_UP_SECONDS, Claim, Claims, Holding, LeaseClock
+from zetcd.client.log import logger
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
 from zetcd.client.recipe import Contender, Ownership
-from zetcd.errors import LeaseNotFound, SessionExpired, ZetcdError
+from zetcd.errors import LeaseNotFound, ZetcdError
 from zetcd.messages.kv import KeyValue
-from zetcd.scalars import LeaseID, Revision
+from zetcd.scalars import LeaseID
 
 
 class AsyncLeaseSession:
@@ -40,7 +42,12 @@ class AsyncLeaseSession:
         #: Set once the lease has expired: nothing that hangs on it is owned any more.
         self.lost = asyncio.Event()
         self._on_lost = on_lost
-        self._expiry = expiry
+        self._clock = client._lease_clocks[lease_id] = LeaseClock(expiry)
+        self._claims = Claims(self.lease_id, asyncio.Lock, self._clock, client._session.fence)
+        self._is_closed = False
+        #: First clean-ups of attempts that have failed.
+        self._leaving: set[asyncio.Task[None]] = set()
+        self._cleaner: asyncio.Task[None] | None = None
         self._task = asyncio.create_task(self._renew(), name=f"zetcd-lease-{lease_id:x}")
 
     @classmethod
@@ -76,68 +83,131 @@ class AsyncLeaseSession:
 
     @property
     def is_lost(self) -> bool:
-        """Whether the lease has expired, or may have."""
-        return self.lost.is_set() or time.monotonic() >= self._expiry
+        """Whether the lease has expired or was closed, or may have."""
+        return self._clock.is_lost
 
     async def close(self) -> None:
         """Revoke the lease, which deletes its keys."""
-        if self._task.cancelled():
+        if self._is_closed:
             return
+        self._clock.give_up()
         await self.orphan()
         if not self.lost.is_set():
+            self._is_closed = False
             with contextlib.suppress(LeaseNotFound):
                 await self._client.lease_revoke(self.lease_id)
+            self._is_closed = True
+            self._clock.gone()
 
     async def orphan(self) -> None:
         """Stop renewing; the lease lives on until its TTL is over."""
-        self._task.cancel()
-        with contextlib.suppress(asyncio.CancelledError):
-            await self._task
+        self._is_closed = True
+        tasks = [each for each in (self._task, self._cleaner) if each is not None]
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)
 
     async def _renew(self) -> None:
         pause = self.ttl * RENEW_SHARE
         patience = max(self.ttl * RENEW_SHARE, 0.1)
-        while True:
+        while not self._clock.is_lost:
             await asyncio.sleep(pause)
             begun = time.monotonic()
             try:
+                self._clock.check()
                 renewal = await self._client.keep_alive_once(self.lease_id, timeout=patience)
-                self._expiry = begun + renewal.ttl
+                self._clock.renewed(begun + renewal.ttl)
                 pause = self.ttl * RENEW_SHARE
             except LeaseNotFound:
-                break
+                self._clock.gone()
             except ZetcdError:
-                if time.monotonic() >= self._expiry:
-                    break
                 pause = RENEW_RETRY_SECONDS
+        self._clock.give_up()
+        logger().warning("lease %x is lost, and with it its locks", self.lease_id)
         self.lost.set()
         if self._on_lost is not None:
             self._on_lost()
 
+    def _end(self, claim: Claim[asyncio.Lock]) -> None:
+        """End an attempt; what it leaves behind is cleaned up in the background."""
+        self._claims.end(claim)
+        if claim.needs_clean_up and self._cleaner is None and not self._is_closed:
+            self._cleaner = asyncio.create_task(self._clean_up())
 
-class AsyncLock:
-    """A lock with a name in the cluster; a context manager."""
+    async def _clean_up(self) -> None:
+        while not self._clock.is_lost and not self._client.is_closed:
+            for claim in self._claims.to_clean():
+                if not claim.mutex.locked() and not claim.attempts_count:
+                    async with claim.mutex:
+                        await _tried(self._client.run(claim.clean_up()), claim)
+            await asyncio.sleep(CLEAN_UP_SECONDS)
+
+
+async def _tried(clean_up: Awaitable[None], claim: Claim[asyncio.Lock]) -> None:
+    try:
+        await clean_up
+    except ZetcdError as error:
+        claim.log_failure(error)
+
+
+class _AsyncContender(Holding[asyncio.Lock]):
+    """Acquires and releases one name; the base of lock and election."""
 
     def __init__(self, session: AsyncLeaseSession, name: bytes) -> None:
         """Contend for ``name`` with the lease of ``session``."""
+        super().__init__(Contender(name, session.lease_id), session._clock)
         self._session = session
-        self._contender = Contender(name, session.lease_id)
-        self._own: Ownership | None = None
 
-    @property
-    def key(self) -> bytes:
-        """The key that stands for this contender."""
-        return self._contender.key
+    async def _acquire(self, value: bytes, *, waits: bool) -> bool:
+        session = self._session
+        if self._claim is None:
+            if not waits and session._claims.is_wanted(self._name):
+                return False
+            claim = session._claims.begin(self._name)
+            try:
+                await claim.mutex.acquire()
+            except BaseException:
+                session._end(claim)
+                raise
+        else:
+            claim, self._claim = self._claim, None
+        try:
+            own = await session._client.run(claim.acquire(value, waits=waits))
+        except BaseException:
+            # The caller need not wait out an outage.
+            leaving = asyncio.create_task(_tried(self._leave(claim), claim))
+            session._leaving.add(leaving)
+            leaving.add_done_callback(session._leaving.discard)
+            await asyncio.wait((leaving,), timeout=CLEAN_UP_SECONDS)
+            raise
+        if own is None:
+            await self._leave(claim)
+            return False
+        self._claim, self._own = claim, own
+        return True
 
-    @property
-    def fencing_token(self) -> Revision:
-        """Grows with every owner; 0 while the lock is not held."""
-        return self._own.fencing_token if self._own is not None else 0
+    async def _leave(self, claim: Claim[asyncio.Lock]) -> None:
+        try:
+            if claim.abandon():
+                await self._session._client.run(claim.clean_up())
+        finally:
+            claim.mutex.release()
+            self._session._end(claim)
 
-    @property
-    def is_held(self) -> bool:
-        """Whether it was acquired and its lease lives, as far as this process knows."""
-        return self._own is not None and not self._session.is_lost
+    async def _release(self) -> None:
+        claim, own = self._claim, self._own
+        self._claim = None
+        if claim is not None:
+            await self._leave(claim)
+        elif own is not None and not self._clock.is_gone:
+            # An earlier release has failed. No later attempt has this create revision.
+            await self._session._client.run(recipe.release(own))
+        if self._own is own:
+            self._own = None
+
+
+class AsyncLock(_AsyncContender):
+    """A lock with a name in the cluster; a context manager."""
 
     async def acquire(self) -> None:
         """Wait until the lock is held.
@@ -145,27 +215,15 @@ class AsyncLock:
         Raises:
             SessionExpired: the lease expired while waiting.
         """
-        if self._session.is_lost:
-            raise SessionExpired("the lease has expired")
-        client = self._session._client
-        try:
-            self._own = await client.run(recipe.acquire(self._contender))
-        except BaseException:
-            # Nobody must wait for a contender that does not want it any more.
-            with contextlib.suppress(ZetcdError):
-                await asyncio.shield(client.run(recipe.abandon(self._contender)))
-            raise
+        await self._acquire(b"", waits=True)
 
     async def try_acquire(self) -> bool:
         """Acquire the lock if it is free; say whether."""
-        self._own = await self._session._client.run(recipe.try_acquire(self._contender))
-        return self._own is not None
+        return await self._acquire(b"", waits=False)
 
     async def release(self) -> None:
-        """Let the next one have it."""
-        if self._own is not None:
-            await self._session._client.run(recipe.release(self._own))
-            self._own = None
+        """Let the next one have it. If this fails, the lock is not held, and its key is deleted in the background."""
+        await self._release()
 
     async def __aenter__(self) -> Self:
         await self.acquire()
@@ -180,24 +238,8 @@ class AsyncLock:
         await self.release()
 
 
-class AsyncElection:
+class AsyncElection(_AsyncContender):
     """One leader among those who campaign for a name."""
-
-    def __init__(self, session: AsyncLeaseSession, name: bytes) -> None:
-        """Campaign for ``name`` with the lease of ``session``."""
-        self._session = session
-        self._name = name
-        self._own: Ownership | None = None
-
-    @property
-    def key(self) -> bytes:
-        """The key that stands for this candidate."""
-        return Contender(self._name, self._session.lease_id).key
-
-    @property
-    def fencing_token(self) -> Revision:
-        """Grows with every leader; 0 while this candidate does not lead."""
-        return self._own.fencing_token if self._own is not None else 0
 
     async def campaign(self, value: bytes) -> None:
         """Wait until this candidate leads; ``value`` is what it says to others.
@@ -205,14 +247,7 @@ class AsyncElection:
         Raises:
             SessionExpired: the lease expired while waiting.
         """
-        contender = Contender(self._name, self._session.lease_id)
-        client = self._session._client
-        try:
-            self._own = await client.run(recipe.acquire(contender, value))
-        except BaseException:
-            with contextlib.suppress(ZetcdError):
-                await asyncio.shield(client.run(recipe.abandon(contender)))
-            raise
+        await self._acquire(value, waits=True)
 
     async def proclaim(self, value: bytes) -> None:
         """Say something else without a new election.
@@ -220,14 +255,12 @@ class AsyncElection:
         Raises:
             ElectionNotLeader: it does not lead.
         """
-        own = self._own or Ownership(self.key, -1)
+        own = Ownership(self.key, self.fencing_token or -1)
         await self._session._client.run(recipe.proclaim(own, value, self._session.lease_id))
 
     async def resign(self) -> None:
         """Let another one lead."""
-        if self._own is not None:
-            await self._session._client.run(recipe.release(self._own))
-            self._own = None
+        await self._release()
 
     async def leader(self) -> KeyValue:
         """Return the leader's key.

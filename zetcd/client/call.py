@@ -13,7 +13,12 @@ from zetcd.errors import (
     UnknownOutcome,
     ZetcdError,
 )
-from zetcd.messages.auth import AuthDisableRequest, AuthEnableRequest, AuthQuestion
+from zetcd.messages.auth import (
+    AuthDisableRequest,
+    AuthEnableRequest,
+    AuthenticateRequest,
+    AuthQuestion,
+)
 from zetcd.messages.browse import BrowseRequest
 from zetcd.messages.client import BUDGETS, WRITE_RATE
 from zetcd.messages.cluster import (
@@ -25,10 +30,19 @@ from zetcd.messages.cluster import (
     StatusRequest,
 )
 from zetcd.messages.fence import FenceRequest
-from zetcd.messages.kv import KeyValue, RangeRequest, TxnRequest
+from zetcd.messages.kv import (
+    DeleteRangeRequest,
+    KeyValue,
+    PutRequest,
+    PutTTLRequest,
+    RangeRequest,
+    TxnRequest,
+)
 from zetcd.messages.lease import (
+    LeaseGrantRequest,
     LeaseKeepAliveRequest,
     LeaseLeasesRequest,
+    LeaseRevokeRequest,
     LeaseTimeToLiveRequest,
 )
 from zetcd.messages.limits import LimitSetRequest
@@ -52,6 +66,31 @@ REPEATABLE: Final = frozenset(
         StatusRequest,
     }
 )
+
+#: Requests that need not wait for a fence, beside serializable ranges.
+_NEVER_HELD: Final = frozenset(
+    {AuthenticateRequest, FenceRequest, HealthRequest, LeaseKeepAliveRequest, StatusRequest}
+)
+#: Writes that are sent again if the answer to their fence says that they did not happen.
+_TRACEABLE: Final = frozenset(
+    {
+        DeleteRangeRequest,
+        LeaseGrantRequest,
+        LeaseRevokeRequest,
+        PutRequest,
+        PutTTLRequest,
+        TxnRequest,
+    }
+)
+
+
+class ResponseLost(UnknownOutcome):
+    """The write was executed, and its response is lost. Of a transaction it is not known which branch ran."""
+
+    def __init__(self, cause: ZetcdError) -> None:
+        """Keep the text and code of ``cause``."""
+        super().__init__("the write was executed, and its response is lost")
+        self.number, self.text, self.code = UnknownOutcome.number, cause.text, cause.code
 
 
 def is_repeatable(request: Request) -> bool:
@@ -85,8 +124,10 @@ class Call:
         "is_sent",
         "last_error",
         "parts",
+        "request",
         "request_id",
         "result",
+        "revision_before",
         "sent_at",
         "waiter",
     )
@@ -97,6 +138,7 @@ class Call:
         Raises:
             InvalidArgument: it cannot be encoded.
         """
+        self.request = request
         self.body: bytes = encoded(request)
         self.deadline = deadline
         self.is_repeatable = is_repeatable(request)
@@ -113,6 +155,8 @@ class Call:
         self.request_id = 0
         self.is_sent = False
         self.sent_at = 0.0
+        #: A revision that the session had seen when it was sent.
+        self.revision_before = 0
         self.attempts = 0
         self.parts: list[KeyValue] | None = None
         self.result: Response | None = None
@@ -122,6 +166,19 @@ class Call:
         self.is_done = False
         #: Belongs to the adapter: what to wake when the call is done.
         self.waiter: object = None
+
+    @property
+    def waits_for_fence(self) -> bool:
+        """Whether it must not be sent while a fence is pending."""
+        request = self.request
+        if isinstance(request, RangeRequest):
+            return not request.serializable
+        return type(request) not in _NEVER_HELD
+
+    @property
+    def is_traceable(self) -> bool:
+        """Whether the answer to a fence can say that it did not happen."""
+        return type(self.request) in _TRACEABLE
 
     def unwrap(self) -> Response:
         """Return the response, or raise the error."""
@@ -134,6 +191,8 @@ class Call:
     def expired(self, connection_error: ZetcdError | None) -> ZetcdError:
         """Return the error of a call whose deadline passed."""
         if self.is_sent and not self.is_repeatable:
+            if isinstance(self.last_error, UnknownOutcome):
+                return self.last_error
             return UnknownOutcome("no answer before the deadline; the outcome is unknown")
         if self.last_error is not None:
             return self.last_error

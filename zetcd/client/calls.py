@@ -188,6 +188,8 @@ class Calls(WatchCalls, UserCalls):
         self, lease_id: LeaseID, *, timeout: float | None = None
     ) -> LeaseRevokeResponse:
         """End a lease and delete its keys."""
+        if (clock := self._lease_clocks.get(lease_id)) is not None:
+            clock.give_up()
         return self.call(LeaseRevokeRequest(lease_id), LeaseRevokeResponse, timeout)
 
     def keep_alive_once(

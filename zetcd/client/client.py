@@ -14,8 +14,8 @@ import zmq
 
 from zetcd.client.call import Call
 from zetcd.client.calls import Calls, Txn
+from zetcd.client.connection import SessionState
 from zetcd.client.requests import Request, Response
-from zetcd.client.session import SessionState
 from zetcd.client.watch import Watch
 from zetcd.client.watch_stream import WatchStream
 from zetcd.errors import ZetcdError

@@ -16,12 +16,14 @@ from types import TracebackType
 from typing import Self
 
 from zetcd.client import recipe
+from zetcd.client.claims import CLEAN_UP_SECONDS, Claim, Claims, Holding, LeaseClock
 from zetcd.client.client import Client
+from zetcd.client.log import logger
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
 from zetcd.client.recipe import Contender, Ownership
-from zetcd.errors import LeaseNotFound, SessionExpired, ZetcdError
+from zetcd.errors import DeadlineExceeded, InvalidArgument, LeaseNotFound, ZetcdError
 from zetcd.messages.kv import KeyValue
-from zetcd.scalars import LeaseID, Revision
+from zetcd.scalars import LeaseID
 
 
 class LeaseSession:
@@ -50,7 +52,10 @@ class LeaseSession:
         #: Set once the lease has expired: nothing that hangs on it is owned any more.
         self.lost = threading.Event()
         self._on_lost = on_lost
-        self._expiry = begun + self.ttl
+        self._clock = client._lease_clocks[self.lease_id] = LeaseClock(begun + self.ttl)
+        self._claims = Claims(self.lease_id, threading.Lock, self._clock, client._session.fence)
+        self._is_closed = False
+        self._cleaner: threading.Thread | None = None
         self._closing = threading.Event()
         self._thread = threading.Thread(
             target=self._renew, name=f"zetcd-lease-{self.lease_id:x}", daemon=True
@@ -70,20 +75,25 @@ class LeaseSession:
 
     @property
     def is_lost(self) -> bool:
-        """Whether the lease has expired, or may have."""
-        return self.lost.is_set() or time.monotonic() >= self._expiry
+        """Whether the lease has expired or was closed, or may have."""
+        return self._clock.is_lost
 
     def close(self) -> None:
         """Revoke the lease, which deletes its keys."""
-        if self._closing.is_set():
+        if self._is_closed:
             return
+        self._clock.give_up()
         self.orphan()
         if not self.lost.is_set():
+            self._is_closed = False
             with contextlib.suppress(LeaseNotFound):
                 self._client.lease_revoke(self.lease_id)
+            self._is_closed = True
+            self._clock.gone()
 
     def orphan(self) -> None:
         """Stop renewing; the lease lives on until its TTL is over."""
+        self._is_closed = True
         self._closing.set()
         self._thread.join()
 
@@ -96,75 +106,133 @@ class LeaseSession:
             while not self._closing.wait(pause):
                 begun = time.monotonic()
                 try:
-                    self._expiry = begun + client.keep_alive_once(self.lease_id).ttl
+                    self._clock.check()
+                    self._clock.renewed(begun + client.keep_alive_once(self.lease_id).ttl)
                     pause = self.ttl * RENEW_SHARE
                 except LeaseNotFound:
+                    self._clock.gone()
+                except ZetcdError:
+                    pause = RENEW_RETRY_SECONDS
+                if self._clock.is_lost and not self._closing.is_set():
                     self._lose()
                     return
-                except ZetcdError:
-                    if time.monotonic() >= self._expiry:
-                        self._lose()
-                        return
-                    pause = RENEW_RETRY_SECONDS
 
     def _lose(self) -> None:
+        self._clock.give_up()
+        logger().warning("lease %x is lost, and with it its locks", self.lease_id)
         self.lost.set()
         if self._on_lost is not None:
             self._on_lost()
 
+    def _end(self, claim: Claim[threading.Lock]) -> None:
+        """End an attempt; what it leaves behind is cleaned up in the background."""
+        self._claims.end(claim)
+        if claim.needs_clean_up and self._cleaner is None:
+            name = f"zetcd-clean-up-{self.lease_id:x}"
+            self._cleaner = threading.Thread(target=self._clean_up, name=name, daemon=True)
+            self._cleaner.start()
 
-class Lock:
-    """A lock with a name in the cluster; a context manager."""
+    def _clean_up(self) -> None:
+        with Client(options=self._client.options) as client:
+            while not self._closing.is_set() and not self._clock.is_lost:
+                for claim in self._claims.to_clean():
+                    if claim.mutex.acquire(blocking=False):
+                        try:
+                            client.run(claim.clean_up())
+                        except ZetcdError as error:
+                            claim.log_failure(error)
+                        finally:
+                            claim.mutex.release()
+                self._closing.wait(CLEAN_UP_SECONDS)
+
+
+class _Contender(Holding[threading.Lock]):
+    """Acquires and releases one name; the base of lock and election."""
 
     def __init__(self, session: LeaseSession, name: bytes) -> None:
         """Contend for ``name`` with the lease of ``session``."""
+        super().__init__(Contender(name, session.lease_id), session._clock)
         self._session = session
-        self._contender = Contender(name, session.lease_id)
-        self._own: Ownership | None = None
 
-    @property
-    def key(self) -> bytes:
-        """The key that stands for this contender."""
-        return self._contender.key
+    def _acquire(self, value: bytes, timeout: float | None, *, waits: bool) -> bool:
+        session, begun = self._session, time.monotonic()
+        if self._claim is not None:
+            claim, self._claim = self._claim, None
+        elif not session._claims.is_wanted(self._name):
+            claim = self._take_claim(timeout)
+        elif waits:
+            # One thread uses the client, so nobody could release it meanwhile.
+            raise InvalidArgument(f"this lease holds {self._name!r} already; release that first")
+        else:
+            return False
+        left = None if timeout is None else timeout - (time.monotonic() - begun)
+        try:
+            own = session._client.run(claim.acquire(value, waits=waits), left)
+        except BaseException:
+            try:
+                self._leave(claim)
+            except ZetcdError as error:
+                claim.log_failure(error)
+            raise
+        if own is None:
+            self._leave(claim)
+            return False
+        self._claim, self._own = claim, own
+        return True
 
-    @property
-    def fencing_token(self) -> Revision:
-        """Grows with every owner; 0 while the lock is not held."""
-        return self._own.fencing_token if self._own is not None else 0
+    def _take_claim(self, timeout: float | None) -> Claim[threading.Lock]:
+        """Wait for a clean-up in the background, and return the claim with its mutex held."""
+        claim = self._session._claims.begin(self._name)
+        is_taken = False
+        try:
+            is_taken = claim.mutex.acquire(timeout=-1 if timeout is None else max(timeout, 0))
+        finally:
+            if not is_taken:
+                self._session._end(claim)
+        if not is_taken:
+            raise DeadlineExceeded("the key of the last attempt is still being deleted")
+        return claim
 
-    @property
-    def is_held(self) -> bool:
-        """Whether it was acquired and its lease lives, as far as this process knows."""
-        return self._own is not None and not self._session.is_lost
+    def _leave(self, claim: Claim[threading.Lock]) -> None:
+        try:
+            if claim.abandon():
+                self._session._client.run(claim.clean_up())
+        finally:
+            claim.mutex.release()
+            self._session._end(claim)
+
+    def _release(self) -> None:
+        claim, own = self._claim, self._own
+        self._claim = None
+        if claim is not None:
+            self._leave(claim)
+        elif own is not None and not self._clock.is_gone:
+            # An earlier release has failed. No later attempt has this create revision.
+            self._session._client.run(recipe.release(own))
+        if self._own is own:
+            self._own = None
+
+
+class Lock(_Contender):
+    """A lock with a name in the cluster; a context manager."""
 
     def acquire(self, timeout: float | None = None) -> None:
         """Wait until the lock is held, at most ``timeout`` seconds.
 
         Raises:
             DeadlineExceeded: it was not free in time.
+            InvalidArgument: another object holds this name with the same lease.
             SessionExpired: the lease expired while waiting.
         """
-        if self._session.is_lost:
-            raise SessionExpired("the lease has expired")
-        client = self._session._client
-        try:
-            self._own = client.run(recipe.acquire(self._contender), timeout)
-        except BaseException:
-            # Nobody must wait for a contender that does not want it any more.
-            with contextlib.suppress(ZetcdError):
-                client.run(recipe.abandon(self._contender))
-            raise
+        self._acquire(b"", timeout, waits=True)
 
     def try_acquire(self) -> bool:
         """Acquire the lock if it is free; say whether."""
-        self._own = self._session._client.run(recipe.try_acquire(self._contender))
-        return self._own is not None
+        return self._acquire(b"", None, waits=False)
 
     def release(self) -> None:
-        """Let the next one have it."""
-        if self._own is not None:
-            self._session._client.run(recipe.release(self._own))
-            self._own = None
+        """Let the next one have it. If this fails, the lock is not held, and its key is deleted in the background."""
+        self._release()
 
     def __enter__(self) -> Self:
         self.acquire()
@@ -179,40 +247,18 @@ class Lock:
         self.release()
 
 
-class Election:
+class Election(_Contender):
     """One leader among those who campaign for a name."""
-
-    def __init__(self, session: LeaseSession, name: bytes) -> None:
-        """Campaign for ``name`` with the lease of ``session``."""
-        self._session = session
-        self._name = name
-        self._own: Ownership | None = None
-
-    @property
-    def key(self) -> bytes:
-        """The key that stands for this candidate."""
-        return Contender(self._name, self._session.lease_id).key
-
-    @property
-    def fencing_token(self) -> Revision:
-        """Grows with every leader; 0 while this candidate does not lead."""
-        return self._own.fencing_token if self._own is not None else 0
 
     def campaign(self, value: bytes, timeout: float | None = None) -> None:
         """Wait until this candidate leads; ``value`` is what it says to others.
 
         Raises:
             DeadlineExceeded: it did not come to lead in time.
+            InvalidArgument: another object holds this name with the same lease.
             SessionExpired: the lease expired while waiting.
         """
-        contender = Contender(self._name, self._session.lease_id)
-        client = self._session._client
-        try:
-            self._own = client.run(recipe.acquire(contender, value), timeout)
-        except BaseException:
-            with contextlib.suppress(ZetcdError):
-                client.run(recipe.abandon(contender))
-            raise
+        self._acquire(value, timeout, waits=True)
 
     def proclaim(self, value: bytes) -> None:
         """Say something else without a new election.
@@ -220,14 +266,12 @@ class Election:
         Raises:
             ElectionNotLeader: it does not lead.
         """
-        own = self._own or Ownership(self.key, -1)
+        own = Ownership(self.key, self.fencing_token or -1)
         self._session._client.run(recipe.proclaim(own, value, self._session.lease_id))
 
     def resign(self) -> None:
         """Let another one lead."""
-        if self._own is not None:
-            self._session._client.run(recipe.release(self._own))
-            self._own = None
+        self._release()
 
     def leader(self) -> KeyValue:
         """Return the leader's key.

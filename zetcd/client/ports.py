@@ -51,6 +51,36 @@ class _Answer(NamedTuple):
     is_ended: bool
 
 
+class WrongPorts:
+    """Finds out, in the background, why connections to a native endpoint end before their handshake."""
+
+    def __init__(self) -> None:
+        """Start without a suspicion."""
+        #: Endpoints whose last connection has neither been refused nor finished its handshake.
+        self._suspects: set[str] = set()
+        #: What a probe has found; empty: nothing, or it still runs.
+        self._found: dict[str, str] = {}
+
+    def connecting(self, endpoint: str) -> str:
+        """Note a new connection; return what is wrong with the endpoint, or ""."""
+        if self._found.get(endpoint):
+            self._suspects.discard(endpoint)
+            return self._found.pop(endpoint)
+        if endpoint in self._suspects and endpoint not in self._found:
+            self._found[endpoint] = ""
+            threading.Thread(target=self._probe, args=(endpoint,), daemon=True).start()
+        self._suspects.add(endpoint)
+        return ""
+
+    def explained(self, endpoint: str) -> None:
+        """Note that ZeroMQ listens at the endpoint, or nothing does."""
+        self._suspects.discard(endpoint)
+
+    def _probe(self, endpoint: str) -> None:
+        with contextlib.suppress(ValueError):
+            self._found[endpoint] = advice("tcp", *address_of(endpoint))
+
+
 def service_at(host: str, port: int) -> Service:
     """Return what listens there; takes some milliseconds, and at most a few seconds."""
     try:

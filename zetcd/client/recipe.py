@@ -11,7 +11,7 @@ its own only, so that a release wakes one waiter, not all.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from dataclasses import dataclass
 from typing import Final, NamedTuple, TypeAlias
 
@@ -57,6 +57,9 @@ class OpenWatch(NamedTuple):
 
 class NextResponse(NamedTuple):
     """Step: wait for the next response of the watch that is open."""
+
+    #: After this time the result is None.
+    seconds: float = float("inf")
 
 
 class CloseWatch(NamedTuple):
@@ -106,19 +109,37 @@ def acquire(contender: Contender, value: bytes = b"") -> Generator[Step, StepRes
     Raises:
         SessionExpired: the lease expired while waiting.
     """
-    own, is_owner = yield from _enqueue(contender, value)
+    own, is_owner, found = yield from enqueue(contender, value)
+    if found != value:
+        yield from proclaim(own, value, contender.lease_id)
     if not is_owner:
-        yield from _wait_for_predecessors(contender, own.fencing_token)
-        present = yield from _read(get(contender.key))
-        if not present.kvs or present.kvs[0].create_revision != own.fencing_token:
-            raise SessionExpired("the lease expired while waiting")
+        yield from wait_for_turn(contender, own, lambda: None)
     return own
+
+
+def wait_for_turn(
+    contender: Contender, own: Ownership, check: Callable[[], None]
+) -> Generator[Step, StepResult, None]:
+    """Wait until ``own`` is the oldest key; ``check`` is called from time to time, and may raise.
+
+    Raises:
+        SessionExpired: the key is gone.
+    """
+    yield from _wait_for_predecessors(contender, own.fencing_token, check)
+    if (yield from find_own(contender)) != own.fencing_token:
+        raise SessionExpired("the lease expired while waiting")
+
+
+def find_own(contender: Contender) -> Generator[Step, StepResult, Revision]:
+    """Return the create revision of the contender's key; 0 = it has none."""
+    present = yield from _read(get(contender.key))
+    return present.kvs[0].create_revision if present.kvs else 0
 
 
 def try_acquire(contender: Contender) -> Generator[Step, StepResult, Ownership | None]:
     """Own the name if nobody else does; None, and no trace, if somebody does."""
     try:
-        own, is_owner = yield from _enqueue(contender, b"")
+        own, is_owner, _ = yield from enqueue(contender, b"")
     except UnknownOutcome:
         with contextlib.suppress(ZetcdError):
             yield from abandon(contender)
@@ -138,7 +159,8 @@ def release(own: Ownership) -> Generator[Step, StepResult, None]:
 def abandon(contender: Contender) -> Generator[Step, StepResult, None]:
     """Leave the queue."""
     yield CloseWatch()
-    yield from _transact(Conditions().then(delete(contender.key)).request())
+    if revision := (yield from find_own(contender)):
+        yield from release(Ownership(contender.key, revision))
 
 
 def proclaim(own: Ownership, value: bytes, lease_id: LeaseID) -> Generator[Step, StepResult, None]:
@@ -169,15 +191,24 @@ def find_leader(name: bytes) -> Generator[Step, StepResult, KeyValue]:
 def observe(name: bytes) -> Generator[Step, StepResult, None]:
     """Emit the leader's key, and again whenever it or what it says changes; never ends by itself."""
     prefix = name + b"/"
+    shown: Revision = 0
     while True:
-        found = yield from _read(_oldest(prefix))
-        revision = found.header.revision
-        if not found.kvs:
-            leader, revision = yield from _first_put(prefix, revision)
-        else:
-            leader = found.kvs[0]
-        yield Emit(leader)
-        yield from _emit_until_deleted(leader.key, revision)
+        # After a compaction, what the watch has missed is in the next read.
+        with contextlib.suppress(Compacted):
+            found = yield from _read(_oldest(prefix))
+            revision = found.header.revision
+            if not found.kvs:
+                leader, revision = yield from _first_put(prefix, revision)
+            else:
+                leader = found.kvs[0]
+            if leader.mod_revision != shown:
+                shown = leader.mod_revision
+                yield Emit(leader)
+            yield OpenWatch(watch_request(leader.key, start_revision=revision + 1))
+            is_deleted = False
+            while not is_deleted:
+                shown, is_deleted = yield from _emit_next(shown)
+            yield CloseWatch()
 
 
 def _first_put(
@@ -201,22 +232,22 @@ def _first_put(
             return kv, kv.mod_revision
 
 
-def _emit_until_deleted(key: bytes, revision: Revision) -> Generator[Step, StepResult, None]:
-    yield OpenWatch(watch_request(key, start_revision=revision + 1))
-    while True:
-        response = yield NextResponse()
-        assert isinstance(response, WatchResponse)
-        for event in response.events:
-            if event.type is EventType.DELETE:
-                yield CloseWatch()
-                return
-            yield Emit(event.kv)
+def _emit_next(shown: Revision) -> Generator[Step, StepResult, tuple[Revision, bool]]:
+    """Emit the puts of the next response; return the revision shown last, and whether the key was deleted."""
+    response = yield NextResponse()
+    assert isinstance(response, WatchResponse)
+    for event in response.events:
+        if event.type is EventType.DELETE:
+            return shown, True
+        shown = event.kv.mod_revision
+        yield Emit(event.kv)
+    return shown, False
 
 
-def _enqueue(
+def enqueue(
     contender: Contender, value: bytes
-) -> Generator[Step, StepResult, tuple[Ownership, bool]]:
-    """Create the contender's key unless it exists; says whether it is the oldest."""
+) -> Generator[Step, StepResult, tuple[Ownership, bool, bytes]]:
+    """Create the contender's key unless it exists; return it, whether it is the oldest, and its value."""
     key, oldest = contender.key, _oldest(contender.prefix)
     create: tuple[RequestOp, ...] = (put(key, value, lease=contender.lease_id), oldest)
     request = Conditions((create_revision(key) == 0,)).then(*create).otherwise(get(key), oldest)
@@ -227,15 +258,14 @@ def _enqueue(
     else:
         assert isinstance(own_response, RangeResponse)
         revision = own_response.kvs[0].create_revision
-        if own_response.kvs[0].value != value:
-            yield from proclaim(Ownership(key, revision), value, contender.lease_id)
+        value = own_response.kvs[0].value
     assert isinstance(oldest_response, RangeResponse)
     first = oldest_response.kvs[0]
-    return Ownership(key, revision), first.create_revision == revision
+    return Ownership(key, revision), first.create_revision == revision, value
 
 
 def _wait_for_predecessors(
-    contender: Contender, revision: Revision
+    contender: Contender, revision: Revision, check: Callable[[], None]
 ) -> Generator[Step, StepResult, None]:
     """Wait until every older key is gone: always for the youngest of them."""
     prefix = contender.prefix
@@ -253,15 +283,17 @@ def _wait_for_predecessors(
         if not found.kvs:
             return
         with contextlib.suppress(Compacted):
-            yield from _wait_deleted(found.kvs[0].key, found.header.revision)
+            yield from _wait_deleted(found.kvs[0].key, found.header.revision, check)
 
 
-def _wait_deleted(key: bytes, revision: Revision) -> Generator[Step, StepResult, None]:
+def _wait_deleted(
+    key: bytes, revision: Revision, check: Callable[[], None]
+) -> Generator[Step, StepResult, None]:
     yield OpenWatch(watch_request(key, start_revision=revision + 1, filters=(WatchFilter.NOPUT,)))
     while True:
-        response = yield NextResponse()
-        assert isinstance(response, WatchResponse)
-        if response.events:
+        check()
+        response = yield NextResponse(_CHECK_SECONDS)
+        if isinstance(response, WatchResponse) and response.events:
             yield CloseWatch()
             return
 
@@ -308,6 +340,8 @@ def _transact(request: TxnRequest) -> Generator[Step, StepResult, TxnResponse]:
 
 #: Times a transaction of unknown outcome is executed before its caller hears of it.
 _ATTEMPTS: Final = 3
+#: How often a waiter checks whether it has lost its lease.
+_CHECK_SECONDS: Final = 0.5
 
 __all__ = [
     "CloseWatch",

@@ -19,6 +19,7 @@ States
 Invariants
     - Requests are sent only after WELCOME: a connection that never came up has carried nothing.
     - A request that is not repeatable is sent once, unless the server said that nothing was done.
+    - If it gets no certain answer, a fence is pending before its caller hears of that (`zetcd.client.fence`).
     - A session with a password logs in again when its token has ended.
       It then resends the requests that were refused because of that token.
     - ``wake_at`` is never later than the first moment at which `handle_timer` has something to do.
@@ -28,16 +29,27 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from enum import IntEnum
 from heapq import heappop, heappush
 from random import Random
-from typing import Final, NamedTuple, cast
+from typing import Final
 
 from zetcd import __version__
 from zetcd.client.call import Call, lost_in_flight, unknown_outcome
+from zetcd.client.connection import Connection, SessionState, doubling_pause, pause_after_goaway
+from zetcd.client.fence import Fence
+from zetcd.client.log import logger
 from zetcd.client.login import Login, is_needless
 from zetcd.client.options import ClientOptions, is_web
 from zetcd.client.requests import Response, encoded
+from zetcd.client.responses import (
+    DECODE_FAILURES,
+    decode_error,
+    decode_goaway,
+    decode_response,
+    decode_watch,
+    decode_welcome,
+    joined,
+)
 from zetcd.client.watch_stream import WatchStream
 from zetcd.errors import (
     AuthFailed,
@@ -56,36 +68,25 @@ from zetcd.errors import (
 )
 from zetcd.messages.auth import AuthenticateResponse
 from zetcd.messages.client import (
+    FENCE,
     HEADER_BYTES,
     NEED_LEADER,
     WATCH_CREDIT_INITIAL,
     ClientHello,
-    ErrorBody,
     FrameHeader,
     FrameType,
-    GoAway,
     Welcome,
     pack_frame,
     unpack_header,
 )
-from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, decoder_of, encode
-from zetcd.messages.kv import KeyValue, RangeResponse
+from zetcd.messages.codec import encode
+from zetcd.messages.kv import RangeResponse
 from zetcd.messages.watch import (
     WatchCloseRequest,
     WatchCreateRequest,
     WatchProgressRequest,
     WatchResponse,
 )
-
-_decode_response: Final[Callable[[bytes | memoryview], Response]] = cast(
-    "Callable[[bytes | memoryview], Response]", UnionDecoder(Response).decode
-)
-_decode_watch: Final = decoder_of(WatchResponse).decode
-_decode_error: Final = decoder_of(ErrorBody).decode
-_decode_welcome: Final = decoder_of(Welcome).decode
-_decode_goaway: Final = decoder_of(GoAway).decode
-#: Text that is not UTF-8 surfaces as UnicodeDecodeError, a ValueError as msgspec's own errors are.
-_DECODE_FAILURES: Final = (ValueError, *DECODE_ERRORS)
 
 # Plain integers: packing and comparing an IntEnum costs three times as much.
 _HELLO: Final = int(FrameType.HELLO)
@@ -98,36 +99,16 @@ _PING: Final = int(FrameType.PING)
 _PONG: Final = int(FrameType.PONG)
 _GOAWAY: Final = int(FrameType.GOAWAY)
 
+_NOT_FENCED: Final = "not sent: the cluster has not yet fenced an earlier write that got no answer"
 _FAR: Final = float("inf")
 #: Refusals in a row, with nothing answered between them, after which another member is tried.
 _UNAVAILABLE_MAX: Final = 3
 #: Seconds a connection is kept at least before it is given up for such refusals.
 _MOVE_INTERVAL_SECONDS: Final = 1.0
-#: Clients of a member that stops come to the others within this time.
-_GOAWAY_SPREAD_SECONDS: Final = 0.1
-#: Longest time for which a member can send its clients away.
-_AWAY_SECONDS_MAX: Final = 10.0
+#: How often idle watches ask where the store is.
+_PROGRESS_SECONDS: Final = 4.0
 #: Most a frame's deadline field can carry.
 _DEADLINE_MS_MAX: Final = 2**32 - 1
-
-
-class SessionState(IntEnum):
-    """Where the session is in its life; see the module."""
-
-    IDLE = 0
-    CONNECTING = 1
-    READY = 2
-    PAUSED = 3
-    CLOSED = 4
-    #: Connected; requests wait for a token.
-    LOGGING_IN = 5
-
-
-class Connection(NamedTuple):
-    """The connection that should exist; another number is another socket."""
-
-    number: int
-    endpoint: str
 
 
 class ClientSession:
@@ -146,6 +127,10 @@ class ClientSession:
         #: Why the last connection failed or ended.
         self.last_error: ZetcdError | None = None
         self._login = Login(options.user, options.password, options.token)
+        self.fence = Fence()
+        #: Of the last response of this session.
+        self._revision = 0
+        self._progress_at = 0.0
         #: Connections begun; for the curious.
         self.connections_count = 0
         self._position = 0
@@ -199,16 +184,24 @@ class ClientSession:
             self._connect(now)
 
     def cancel(self, call: Call, now: float) -> None:
-        """Forget ``call``: nobody waits for it any more. If it was proposed, it still happens."""
+        """Forget ``call``: nobody waits for it any more. If it was sent, it may still happen until it is fenced."""
         if call.is_done:
             return
         call.is_done = True
-        if self._inflight.pop(call.request_id, None) is not None:
+        if self._inflight.get(call.request_id) is call:
+            del self._inflight[call.request_id]
             self.outbox.append(pack_frame(_CANCEL, call.request_id))
+            self._abandon(call, now)
             self._send_waiting(now)
 
     def _send(self, call: Call, now: float) -> None:
         assert self.welcome is not None
+        if self.fence.call is not None:
+            if call is self.fence.call:
+                call.body = self.fence.body()
+            elif call.waits_for_fence:
+                self.fence.held.append(call)
+                return
         if len(call.body) > self.welcome.request_bytes_max:
             limit = self.welcome.request_bytes_max
             self._fail(
@@ -221,6 +214,7 @@ class ClientSession:
         self._last_id = call.request_id = self._last_id + 1
         call.is_sent = True
         call.sent_at = now
+        call.revision_before = self._revision
         call.parts = None
         self._inflight[call.request_id] = call
         deadline_ms = min(int((call.deadline - now) * 1000) + 1, _DEADLINE_MS_MAX)
@@ -237,12 +231,54 @@ class ClientSession:
     def _succeed(self, call: Call, result: Response) -> None:
         call.result = result
         call.is_done = True
-        self.completed.append(call)
+        if call is self.fence.call:
+            self._fence_ended(call)
+        else:
+            self.completed.append(call)
 
     def _fail(self, call: Call, error: ZetcdError) -> None:
         call.error = error
         call.is_done = True
-        self.completed.append(call)
+        if call is self.fence.call:
+            self._fence_ended(call)
+        else:
+            self.completed.append(call)
+
+    # --- fences -----------------------------------------------------------------------------------
+
+    def _abandon(self, call: Call, now: float) -> bool:
+        """Note that a call that was sent gets no answer; return whether a fence follows."""
+        if call.is_repeatable or not self.fence.note(call):
+            return False
+        if self.fence.call is None:
+            self._ask_fence(now)
+        return True
+
+    def _doubt(self, write: Call, error: ZetcdError, now: float) -> None:
+        """Fail a write whose outcome is unknown, unless its fence may tell more in time."""
+        if self._abandon(write, now) and write.is_traceable and self.fence.is_available:
+            write.last_error = error
+            self.fence.in_doubt.append(write)
+        else:
+            self._fail(write, error)
+
+    def _ask_fence(self, now: float) -> None:
+        call = self.fence.new_call(now + self.options.timeout)
+        self._deadline_at = min(self._deadline_at, call.deadline)
+        self._waiting.appendleft(call)
+
+    def _fence_ended(self, call: Call) -> None:
+        if not self.fence.is_settled_by(call, self._last_turn):
+            self._ask_fence(self._last_turn)
+            return
+        to_send, failed = self.fence.clear(call)
+        self._waiting.extendleft(reversed(to_send))
+        for write, error in failed:
+            self._fail(write, error)
+
+    def _unsent(self) -> list[Call]:
+        """Return the calls that wait for a session, a fence, or their next attempt."""
+        return [*self.fence.held, *self._waiting, *(entry[2] for entry in self._retries)]
 
     # --- watches ----------------------------------------------------------------------------------
 
@@ -271,18 +307,25 @@ class ClientSession:
         response = stream.take()
         if stream.can_open and self.state is SessionState.READY:
             self._open_stream(stream)
+        self._grant(stream)
+        return response
+
+    def _grant(self, stream: WatchStream) -> None:
         credit = stream.credit()
         if credit is not None:
             self.outbox.append(pack_frame(_CREDIT, stream.stream_id, encode(credit)))
-        return response
 
     def request_progress(self, stream: WatchStream) -> None:
         """Ask for a progress notification; the server ignores it while the watch is catching up."""
         if stream.stream_id and stream.is_created:
-            body = encode(WatchProgressRequest(stream.stream_id))
-            self.outbox.append(pack_frame(_WATCH, stream.stream_id, body))
+            stream.progress_asked_count += 1
+            self._ask_progress(stream)
         else:
             stream.is_progress_wanted = True
+
+    def _ask_progress(self, stream: WatchStream) -> None:
+        body = encode(WatchProgressRequest(stream.stream_id))
+        self.outbox.append(pack_frame(_WATCH, stream.stream_id, body))
 
     def close_watch(self, stream: WatchStream) -> None:
         """End a watch; what is unread stays readable."""
@@ -326,18 +369,20 @@ class ClientSession:
                 # A type of a later minor version says nothing to this one.
                 if handler is not None:
                     handler(header, body, now)
-        except _DECODE_FAILURES as error:
+        except DECODE_FAILURES as error:
             self._end_connection(BadFrame(f"from the server: {error}"), now)
 
     def _on_welcome(self, header: FrameHeader, body: memoryview, now: float) -> None:
         if self.state is not SessionState.CONNECTING:
             return
-        self.welcome = welcome = _decode_welcome(body)
+        self.welcome = welcome = decode_welcome(body)
         self._inflight_max = max(welcome.requests_inflight_max, 1)
         self._ping_interval = welcome.ping_interval_ms / 1000 or self.options.ping_interval
         self._dead_after = welcome.dead_after_ms / 1000 or 3 * self._ping_interval
         self._ready_at = self._last_answer = now
-        self._unavailable_count = 0
+        self._unavailable_count = self._revision = 0
+        self._progress_at = now + _PROGRESS_SECONDS
+        self.fence.welcomed(welcome)
         self._refusals.clear()
         # At the etcd API the connection begins with the log-in.
         if self._login.user and not self._login.token and not is_web(self._endpoint):
@@ -358,18 +403,19 @@ class ClientSession:
         call = self._inflight.pop(header.request_id, None)
         if call is None:
             if header.request_id == self._login.request_id:
-                self._on_token(_decode_response(body), now)
+                self._on_token(decode_response(body), now)
             return  # Canceled meanwhile.
         try:
-            result = _decode_response(body)
-        except _DECODE_FAILURES:
+            result = decode_response(body)
+        except DECODE_FAILURES:
             # Put back, so that the end of the connection ends it like every other one.
             self._inflight[header.request_id] = call
             raise
         if call.parts is not None:
-            result = _joined(call.parts, result)
+            result = joined(call.parts, result)
         self._last_answer = now
         self._failures = self._unavailable_count = 0
+        self._revision = result.header.revision
         self._succeed(call, result)
         if self._waiting:
             self._send_waiting(now)
@@ -379,13 +425,13 @@ class ClientSession:
         call = self._inflight.get(header.request_id)
         if call is None:
             return
-        part = _decode_response(body)
+        part = decode_response(body)
         if isinstance(part, RangeResponse):
             call.parts = [] if call.parts is None else call.parts
             call.parts.extend(part.kvs)
 
     def _on_error(self, header: FrameHeader, body: memoryview, now: float) -> None:
-        fields = _decode_error(body)
+        fields = decode_error(body)
         error = from_wire(fields.number, fields.code, fields.text, fields.retry, fields.detail)
         stream = self._streams.get(header.request_id)
         call = self._inflight.pop(header.request_id, None)
@@ -418,8 +464,8 @@ class ClientSession:
         if call.is_retried and (is_safe or is_repeatable):
             call.is_sent = False
             call.last_error = error
-            pause = self._pause(
-                self.options.retry_pause, self.options.retry_pause_max, call.attempts
+            pause = doubling_pause(
+                self._rng, self.options.retry_pause, self.options.retry_pause_max, call.attempts
             )
             call.attempts += 1
             if now + pause < call.deadline:
@@ -428,7 +474,7 @@ class ClientSession:
             else:
                 self._fail(call, error)
         elif error.retry is RetryClass.AMBIGUOUS and not call.is_repeatable:
-            self._fail(call, unknown_outcome(error))
+            self._doubt(call, unknown_outcome(error), now)
         else:
             self._fail(call, error)
         if error.code is Code.UNAVAILABLE:
@@ -466,11 +512,15 @@ class ClientSession:
     def _fail_everything(self, error: ZetcdError) -> None:
         """No endpoint will ever take us: say so at once instead of at each deadline."""
         self._refusals.clear()
-        for call in [*self._waiting, *(entry[2] for entry in self._retries)]:
-            if not call.is_done:
+        fence = self.fence.call
+        for call in self._unsent():
+            if not call.is_done and call is not fence:
                 self._fail(call, error)
         self._waiting.clear()
         self._retries.clear()
+        if fence is not None:
+            # Keys and passwords may fit again later.
+            self._waiting.append(fence)
         for stream in self._watches:
             stream.error = error
             self.woken.append(stream)
@@ -480,7 +530,7 @@ class ClientSession:
         stream = self._streams.get(header.request_id)
         if stream is None:
             return  # Closed meanwhile.
-        response = _decode_watch(body)
+        response = decode_watch(body)
         self._failures = 0
         if not stream.receive(response, len(body)):
             reason = f"a watch response was lost before number {response.sequence}"
@@ -495,6 +545,8 @@ class ClientSession:
         elif stream.is_progress_wanted and stream.is_created:
             stream.is_progress_wanted = False
             self.request_progress(stream)
+        elif not response.events:
+            self._grant(stream)
         self.woken.append(stream)
 
     def _on_ping(self, header: FrameHeader, body: memoryview, now: float) -> None:
@@ -504,13 +556,8 @@ class ClientSession:
         """Nothing to do: `receive` has noted that the server lives."""
 
     def _on_goaway(self, header: FrameHeader, body: memoryview, now: float) -> None:
-        goaway = _decode_goaway(body)
-        # Jitter, or all clients of a member that stops come to the next one at the same moment.
-        if len(self.options.endpoints) > 1:
-            pause = _GOAWAY_SPREAD_SECONDS * self._rng.random()
-        else:
-            asked = min(max(goaway.reconnect_after_ms / 1000, 0), _AWAY_SECONDS_MAX)
-            pause = asked * (1 + self._rng.random())
+        goaway = decode_goaway(body)
+        pause = pause_after_goaway(self._rng, goaway, len(self.options.endpoints))
         self._end_connection(Stopped(goaway.reason), now, pause=pause)
 
     # --- logging in ---------------------------------------------------------------------------------
@@ -558,7 +605,7 @@ class ClientSession:
         self.connection = Connection(self.connections_count, endpoint)
         self.state = SessionState.CONNECTING
         client = f"{self.options.client}/{__version__}"
-        hello = ClientHello(client=client, token=self._login.token)
+        hello = ClientHello(features=(FENCE,), client=client, token=self._login.token)
         self.outbox.clear()
         self.outbox.append(pack_frame(_HELLO, 0, encode(hello)))
         self._last_received = now
@@ -573,6 +620,7 @@ class ClientSession:
         self, error: ZetcdError, now: float, *, pause: float = 0.0, moves: bool = True
     ) -> None:
         """Give the connection up, and go on with the next endpoint if anything is wanted."""
+        logger().info("connection ended: %s", error)
         self.last_error = error
         self.connection = None
         self.outbox.clear()
@@ -590,7 +638,7 @@ class ClientSession:
                 call.last_error = error
                 repeated.append(call)
             else:
-                self._fail(call, lost_in_flight(str(error)))
+                self._doubt(call, lost_in_flight(str(error)), now)
         self._waiting.extendleft(reversed(repeated))
         if not (self._waiting or self._retries or self._watches):
             self.state = SessionState.IDLE
@@ -598,8 +646,11 @@ class ClientSession:
             return
         rounds = self._failures // len(self.options.endpoints)
         if rounds and self.state is not SessionState.CLOSED:
-            backoff = self._pause(
-                self.options.reconnect_pause, self.options.reconnect_pause_max, rounds - 1
+            backoff = doubling_pause(
+                self._rng,
+                self.options.reconnect_pause,
+                self.options.reconnect_pause_max,
+                rounds - 1,
             )
             pause = max(pause, backoff)
         if pause:
@@ -617,11 +668,6 @@ class ClientSession:
         ):
             self._end_connection(NotConnected(f"{self._endpoint}: {error}"), now)
 
-    def _pause(self, first: float, longest: float, attempts: int) -> float:
-        """Return a pause that doubles with each attempt, half of it random."""
-        pause = min(first * 2.0 ** min(attempts, 30), longest)
-        return pause * (0.5 + 0.5 * self._rng.random())
-
     def close(self) -> list[object]:
         """End the session; returns the waiters of calls and watches that are left without an end.
 
@@ -631,7 +677,7 @@ class ClientSession:
             self.outbox.append(pack_frame(_GOAWAY, 0))
         self.state = SessionState.CLOSED
         self._timer_at = self._deadline_at = _FAR
-        calls = [*self._inflight.values(), *self._waiting, *(entry[2] for entry in self._retries)]
+        calls = [*self._inflight.values(), *self.fence.in_doubt, *self._unsent()]
         waiters = [call.waiter for call in calls if not call.is_done]
         return waiters + [stream.waiter for stream in self._watches]
 
@@ -680,6 +726,12 @@ class ClientSession:
             self._timer_at = _FAR
 
     def _check_liveness(self, now: float) -> None:
+        # Some versions of etcd answer a progress request ahead of events.
+        if now >= self._progress_at and not is_web(self._endpoint):
+            self._progress_at = now + _PROGRESS_SECONDS
+            for stream in self._streams.values():
+                if stream.is_progress_due():
+                    self._ask_progress(stream)
         silence = now - self._last_received
         if silence >= self._dead_after:
             reason = f"{self._endpoint}: silent for {silence:.1f} s"
@@ -695,21 +747,23 @@ class ClientSession:
         """End every call whose deadline has passed; rare, because most are answered long before."""
         self._deadline_at = _FAR
         needs_move: ZetcdError | None = None
-        inflight, waiting = list(self._inflight.values()), list(self._waiting)
-        retries = [entry[2] for entry in self._retries]
-        for call in (*inflight, *waiting, *retries):
+        for call in (*self._inflight.values(), *self.fence.in_doubt, *self._unsent()):
             if call.is_done:
                 continue
             if call.deadline > now:
                 self._deadline_at = min(self._deadline_at, call.deadline)
                 continue
-            if self._inflight.pop(call.request_id, None) is call:
+            is_inflight = self._inflight.get(call.request_id) is call
+            if is_inflight:
+                del self._inflight[call.request_id]
                 self.outbox.append(pack_frame(_CANCEL, call.request_id))
+                self._abandon(call, now)
             error = call.expired(self._obstacle())
             self._fail(call, error)
-            if call.is_sent and self._last_answer < call.sent_at:
+            if is_inflight and self._last_answer < call.sent_at:
                 needs_move = error
         self._waiting = deque(call for call in self._waiting if not call.is_done)
+        self.fence.held = [call for call in self.fence.held if not call.is_done]
         if needs_move is not None:
             self._move_on(needs_move, now)
         self._send_waiting(now)
@@ -717,7 +771,7 @@ class ClientSession:
     def _obstacle(self) -> ZetcdError | None:
         """Return why nothing can be sent now, None if it can."""
         if self.state is SessionState.READY:
-            return None
+            return None if self.fence.call is None else NotConnected(_NOT_FENCED)
         return self.last_error or NotConnected(f"{self._endpoint}: no answer yet")
 
     @property
@@ -741,10 +795,3 @@ class ClientSession:
             assert not self._waiting
             assert not self._retries
             assert not self._watches
-
-
-def _joined(parts: list[KeyValue], last: Response) -> Response:
-    """Return the response of which the server sent ``parts`` ahead."""
-    if not isinstance(last, RangeResponse):
-        return last
-    return RangeResponse(last.header, (*parts, *last.kvs), last.more, last.count)

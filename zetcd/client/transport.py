@@ -18,6 +18,7 @@ import zmq
 from zetcd.client.curve import Keyring
 from zetcd.client.endpoint_names import EndpointNames, has_name
 from zetcd.client.options import ClientOptions, is_web
+from zetcd.client.ports import WrongPorts
 from zetcd.errors import InvalidArgument, NotConnected, RetryClass
 from zetcd.messages.client import ErrorBody, FrameType, pack_frame
 from zetcd.messages.codec import encode
@@ -45,7 +46,8 @@ _LOST_EVENTS: Final = {
     int(zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL): "it does not speak ZeroMQ",
     int(zmq.EVENT_HANDSHAKE_FAILED_AUTH): "it refused our identity",
 }
-_MONITORED: Final = sum(_LOST_EVENTS)
+_SHAKEN: Final = int(zmq.EVENT_HANDSHAKE_SUCCEEDED)
+_MONITORED: Final = sum(_LOST_EVENTS) + _SHAKEN
 _EVENT: Final = struct.Struct("=Hi")
 
 
@@ -131,6 +133,7 @@ class Transport:
         #: What is to be sent once the address is known; None = it is.
         self._held: list[bytes] | None = None
         self._is_proven = True
+        self._wrong_ports = WrongPorts()
         self._frames_read = 0
         #: The most frames that the member has owed at once on this connection.
         self._owed_peak = 0
@@ -157,7 +160,9 @@ class Transport:
         monitor.connect(address)
         self._socket, self._monitor, self.number = socket, monitor, number
         self._failure, self._held, self._is_proven = "", None, False
-        self._endpoint, self._verdict = endpoint, ""
+        self._endpoint, self._verdict = endpoint, self._wrong_ports.connecting(endpoint)
+        if self._verdict:
+            return
         try:
             self._keyring.prepare(socket, endpoint)
         except InvalidArgument as error:
@@ -266,6 +271,10 @@ class Transport:
         except zmq.Again:
             return ""
         kind, value = _EVENT.unpack_from(event)
+        if kind in (_SHAKEN, int(zmq.EVENT_CLOSED)):
+            self._wrong_ports.explained(self._endpoint)
+        if kind == _SHAKEN:
+            return self.loss()
         self._verdict = self._keyring.verdict(self._endpoint, kind, value)
         return "" if self._verdict else _LOST_EVENTS.get(kind, "the connection ended")
 

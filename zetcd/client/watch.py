@@ -5,9 +5,12 @@
 from __future__ import annotations
 
 import time
+from collections import deque
 from collections.abc import Generator, Iterator
 from types import TracebackType
 from typing import Self, TypeVar, cast
+
+from msgspec.structs import replace
 
 from zetcd.client.base import ClientBase
 from zetcd.client.recipe import CloseWatch, Emit, NextResponse, OpenWatch, Step, StepResult
@@ -31,6 +34,9 @@ class Watch:
         """Wrap ``stream`` of the session of ``client``."""
         self._client = client
         self._stream = stream
+        #: The response that `events` has begun, and its events that are not read yet.
+        self._begun: WatchResponse | None = None
+        self._unread: deque[Event] = deque()
 
     def __enter__(self) -> Self:
         return self
@@ -50,9 +56,18 @@ class Watch:
                 yield response
 
     def events(self) -> Iterator[Event]:
-        """Iterate over single events."""
-        for response in self:
-            yield from response.events
+        """Iterate over single events; the next iteration continues where this one was left."""
+        while self._unread or not self._stream.is_closed:
+            if self._unread:
+                yield self._unread.popleft()
+            elif (response := self.next()) is not None:
+                self._begun = response
+                self._unread.extend(response.events)
+
+    @property
+    def is_closed(self) -> bool:
+        """Whether `close` was called."""
+        return self._stream.is_closed
 
     @property
     def created_revision(self) -> Revision:
@@ -61,8 +76,8 @@ class Watch:
 
     @property
     def next_revision(self) -> Revision:
-        """The first revision of which not everything has been received; resume here elsewhere."""
-        return self._stream.next_revision
+        """The first revision of which not everything has been read; resume here elsewhere."""
+        return self._unread[0].kv.mod_revision if self._unread else self._stream.unread_revision
 
     def next(self, timeout: float | None = None) -> WatchResponse | None:
         """Return the next response, None if there is none within ``timeout`` seconds (None: wait).
@@ -72,6 +87,10 @@ class Watch:
             ZetcdError: the server ended the watch.
         """
         client, stream = self._client, self._stream
+        if self._unread and self._begun is not None:
+            rest = replace(self._begun, events=tuple(self._unread))
+            self._unread.clear()
+            return rest
         until = float("inf") if timeout is None else time.monotonic() + timeout
         while not stream.is_closed:
             now = client._now()
@@ -190,23 +209,21 @@ class RecipeRunner:
             self.close()
             self._watch = self._client.open_watch(step.request)
         elif isinstance(step, NextResponse):
-            return self._next_response()
+            return self._next_response(step.seconds)
         elif isinstance(step, CloseWatch):
             self.close()
         elif not isinstance(step, Emit):
             return self._client.call_any(step)
         return None
 
-    def _next_response(self) -> WatchResponse:
+    def _next_response(self, seconds: float) -> WatchResponse | None:
         assert self._watch is not None
-        if self._deadline is None:
-            response = self._watch.next()
-        else:
-            response = self._watch.next(self._deadline - time.monotonic())
-            if response is None:
-                raise DeadlineExceeded("waited as long as was allowed")
-        if response is None:
+        left = float("inf") if self._deadline is None else self._deadline - time.monotonic()
+        response = self._watch.next(min(left, seconds))
+        if response is None and self._watch.is_closed:
             raise WatchCanceled
+        if response is None and left <= seconds:
+            raise DeadlineExceeded("waited as long as was allowed")
         return response
 
     def close(self) -> None:

@@ -25,6 +25,8 @@ from zetcd.scalars import Revision
 #: A stream is granted more once half of what it began with was read.
 CREDIT_MESSAGES_STEP: Final = WATCH_CREDIT_INITIAL[0] // 2
 CREDIT_BYTES_STEP: Final = WATCH_CREDIT_INITIAL[1] // 2
+#: The watch id in the answer to a progress request.
+_WHOLE_STREAM: Final = -1
 _GRPC_STATUS: Final = " desc = "
 #: Begins zetcd's own errors. The etcd API has their detail behind the text.
 _OWN: Final = "zetcd: "
@@ -63,6 +65,8 @@ class WatchStream:
         "_fragment_bytes",
         "_fragment_messages",
         "_fragments",
+        "_has_asked_itself",
+        "_is_idle",
         "_queue",
         "created_revision",
         "error",
@@ -71,6 +75,7 @@ class WatchStream:
         "is_progress_wanted",
         "last_error",
         "next_revision",
+        "progress_asked_count",
         "refusals",
         "request",
         "stream_id",
@@ -95,8 +100,13 @@ class WatchStream:
         self.refusals = 0
         #: A progress request waits for the stream to open.
         self.is_progress_wanted = False
-        #: (stream id, messages, bytes, response).
-        self._queue: deque[tuple[int, int, int, WatchResponse]] = deque()
+        #: Progress requests of the user that have no answer yet.
+        self.progress_asked_count = 0
+        #: Nothing has come since `is_progress_due` was last asked, and whether that ever led to a request.
+        self._is_idle = True
+        self._has_asked_itself = False
+        #: (stream id, messages, bytes, ``next_revision`` before it, response).
+        self._queue: deque[tuple[int, int, int, Revision, WatchResponse]] = deque()
         self._expected_sequence = 1
         self._fragments: list[Event] = []
         self._fragment_messages = 0
@@ -170,8 +180,22 @@ class WatchStream:
             self._fragments = []
         self._fragment_messages = self._fragment_bytes = 0
         # The server says with each response up to where the watcher is complete.
-        self.next_revision = max(self.next_revision, response.header.revision + 1)
-        self._queue.append((self.stream_id, messages, size, response))
+        before = self.next_revision
+        self.next_revision = max(before, response.header.revision + 1)
+        if response.watch_id == _WHOLE_STREAM and not response.events:
+            if self._has_asked_itself and not self.progress_asked_count:
+                self._consume(messages, size)
+                return
+            self.progress_asked_count = max(self.progress_asked_count - 1, 0)
+        self._is_idle = False
+        self._queue.append((self.stream_id, messages, size, before, response))
+
+    def is_progress_due(self) -> bool:
+        """Return whether the watch has been idle since the last call, so that it must ask where the store is."""
+        is_due = self._is_idle and self.is_created and not self._queue
+        self._is_idle = True
+        self._has_asked_itself = self._has_asked_itself or is_due
+        return is_due
 
     # --- queue → application ------------------------------------------------------------------------
 
@@ -185,10 +209,15 @@ class WatchStream:
             if self.error is not None:
                 raise self.error
             return None
-        stream_id, messages, size, response = self._queue.popleft()
+        stream_id, messages, size, _, response = self._queue.popleft()
         if stream_id == self.stream_id:
             self._consume(messages, size)
         return response
+
+    @property
+    def unread_revision(self) -> Revision:
+        """The first revision of which `take` has not returned everything."""
+        return self._queue[0][3] if self._queue else self.next_revision
 
     @property
     def has_news(self) -> bool:

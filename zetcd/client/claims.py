@@ -1,0 +1,231 @@
+"""What a lease holds, and what it must still clean up (docs/protocol.md, 15.5); for both kinds of client.
+
+Invariants
+    - A key is deleted only on the condition that it has a known create revision.
+    - An attempt never adopts a key whose deletion may be on its way: it finishes the clean-up first.
+    - Only the holder of a claim's mutex runs its recipes.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Generator
+from typing import Final, Generic, TypeVar
+
+from zetcd.client import recipe
+from zetcd.client.fence import Fence
+from zetcd.client.log import logger
+from zetcd.client.recipe import Contender, Ownership, Step, StepResult
+from zetcd.client.txn import create_revision
+from zetcd.errors import SessionExpired, UnknownOutcome, ZetcdError
+from zetcd.messages.kv import Compare
+from zetcd.scalars import LeaseID, Revision
+
+#: Pause between two rounds of clean-ups in the background.
+CLEAN_UP_SECONDS: Final = 1.0
+
+Mutex = TypeVar("Mutex")
+
+
+class LeaseClock:
+    """Whether a lease certainly lives. Once it may not, it counts as lost for good."""
+
+    def __init__(self, expiry: float) -> None:
+        """Count until ``expiry``, in monotonic seconds."""
+        self._expiry = expiry
+        self._is_lost = False
+        #: The cluster has said that the lease is gone, and with it its keys.
+        self.is_gone = False
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether the lease has expired or was revoked, or may have."""
+        if time.monotonic() >= self._expiry:
+            self._is_lost = True
+        return self._is_lost
+
+    def renewed(self, expiry: float) -> None:
+        """Count until ``expiry``, unless the lease was lost meanwhile."""
+        if not self.is_lost:
+            self._expiry = expiry
+
+    def give_up(self) -> None:
+        """Count the lease as lost."""
+        self._is_lost = True
+
+    def gone(self) -> None:
+        """Note that the cluster has no such lease."""
+        self._is_lost = self.is_gone = True
+
+    def check(self) -> None:
+        """Raise `SessionExpired` if the lease is lost."""
+        if self.is_lost:
+            raise SessionExpired("the lease has expired")
+
+
+class Claim(Generic[Mutex]):
+    """The key of one lease for one name."""
+
+    def __init__(self, contender: Contender, mutex: Mutex, clock: LeaseClock, fence: Fence) -> None:
+        """Start without a key; ``fence`` is that of the client which makes the attempts."""
+        self.contender = contender
+        #: Held from the start of an attempt until its first clean-up has ended, and during each later clean-up.
+        self.mutex = mutex
+        #: Attempts that hold the name or wait.
+        self.attempts_count = 0
+        self._clock = clock
+        self._fence = fence
+        #: A key may exist that nobody wants.
+        self._is_abandoned = False
+        #: Its create revision; 0 = not known.
+        self._revision: Revision = 0
+        #: `Fence.unfenced_count` before an enqueue that may be executed late; None = there is none.
+        self._unfenced_before: int | None = None
+
+    @property
+    def needs_clean_up(self) -> bool:
+        """Whether a key may exist that nobody wants, now or later."""
+        return self._is_abandoned or self._unfenced_before is not None
+
+    def acquire(
+        self, value: bytes, *, waits: bool
+    ) -> Generator[Step, StepResult, Ownership | None]:
+        """Queue up; return None if the name is taken and ``waits`` is false. `abandon` must follow."""
+        self._clock.check()
+        if self._is_abandoned:
+            yield from self.clean_up()
+        own, is_owner = yield from self._enqueue(value)
+        if not is_owner:
+            if not waits:
+                return None
+            yield from recipe.wait_for_turn(self.contender, own, self._clock.check)
+        self._clock.check()
+        return own
+
+    def _enqueue(self, value: bytes) -> Generator[Step, StepResult, tuple[Ownership, bool]]:
+        before, self._revision, self._is_abandoned = self._revision, 0, True
+        if self._unfenced_before is None:
+            self._unfenced_before = self._fence.unfenced_count
+        try:
+            own, is_owner, found = yield from recipe.enqueue(self.contender, value)
+        except ZetcdError as error:
+            if not isinstance(error, UnknownOutcome):
+                self._revision, self._is_abandoned = before, False
+                self._forget_fenced()
+            raise
+        self._revision, self._is_abandoned = own.fencing_token, False
+        self._forget_fenced()
+        if found != value:
+            yield from recipe.proclaim(own, value, self.contender.lease_id)
+        return own, is_owner
+
+    def _is_fenced(self) -> bool:
+        """Return whether no enqueue can be executed any more."""
+        return self._fence.call is None and self._fence.unfenced_count == self._unfenced_before
+
+    def _forget_fenced(self) -> None:
+        if self._is_fenced():
+            self._unfenced_before = None
+
+    def abandon(self) -> bool:
+        """Give the key up; return whether there may be one."""
+        self._is_abandoned = self._is_abandoned or self._revision != 0
+        return self._is_abandoned
+
+    def log_failure(self, error: ZetcdError) -> None:
+        """Log that a clean-up has failed."""
+        logger().warning("cannot delete the key %r yet: %s", self.contender.key, error)
+
+    def clean_up(self) -> Generator[Step, StepResult, None]:
+        """Delete the key, if there is one."""
+        is_fenced = self._is_fenced()
+        if not self._clock.is_gone:
+            if not self._revision:
+                self._revision = yield from recipe.find_own(self.contender)
+            if self._revision:
+                self._is_abandoned = True
+                yield from recipe.release(Ownership(self.contender.key, self._revision))
+        self._revision, self._is_abandoned = 0, False
+        if is_fenced:
+            self._unfenced_before = None
+
+
+class Claims(Generic[Mutex]):
+    """The claims of one lease that are in use or need a clean-up; threads may share it."""
+
+    def __init__(
+        self, lease_id: LeaseID, new_mutex: Callable[[], Mutex], clock: LeaseClock, fence: Fence
+    ) -> None:
+        """Start without any."""
+        self._lease_id = lease_id
+        self._new_mutex = new_mutex
+        self._clock = clock
+        self._fence = fence
+        self._by_name: dict[bytes, Claim[Mutex]] = {}
+        self._guard = threading.Lock()
+
+    def begin(self, name: bytes) -> Claim[Mutex]:
+        """Count an attempt for ``name``; `end` must follow."""
+        with self._guard:
+            claim = self._by_name.get(name)
+            if claim is None:
+                contender = Contender(name, self._lease_id)
+                claim = Claim(contender, self._new_mutex(), self._clock, self._fence)
+                self._by_name[name] = claim
+            claim.attempts_count += 1
+            return claim
+
+    def end(self, claim: Claim[Mutex]) -> None:
+        """Note that an attempt neither holds its name nor waits."""
+        with self._guard:
+            claim.attempts_count -= 1
+            if not claim.attempts_count and not claim.needs_clean_up:
+                del self._by_name[claim.contender.name]
+
+    def is_wanted(self, name: bytes) -> bool:
+        """Return whether an attempt holds ``name`` or waits for it."""
+        claim = self._by_name.get(name)
+        return claim is not None and claim.attempts_count > 0
+
+    def to_clean(self) -> list[Claim[Mutex]]:
+        """Return the claims that need a clean-up and have no attempt; forget those that are done."""
+        with self._guard:
+            unused = [each for each in self._by_name.values() if not each.attempts_count]
+            for claim in unused:
+                if not claim.needs_clean_up:
+                    del self._by_name[claim.contender.name]
+            return [each for each in unused if each.needs_clean_up]
+
+
+class Holding(Generic[Mutex]):
+    """What a lock or a candidate knows without asking the cluster."""
+
+    def __init__(self, contender: Contender, clock: LeaseClock) -> None:
+        """Start without the name."""
+        self._name = contender.name
+        self._key = contender.key
+        self._clock = clock
+        #: From a successful attempt until its release begins.
+        self._claim: Claim[Mutex] | None = None
+        #: From a successful attempt until its release has succeeded.
+        self._own: Ownership | None = None
+
+    @property
+    def key(self) -> bytes:
+        """The key that stands for this contender."""
+        return self._key
+
+    @property
+    def fencing_token(self) -> Revision:
+        """Grows with every owner; 0 unless the name was acquired and not released."""
+        return 0 if self._claim is None or self._own is None else self._own.fencing_token
+
+    @property
+    def is_held(self) -> bool:
+        """Whether the name was acquired and not released, and the lease certainly lives."""
+        return self._claim is not None and not self._clock.is_lost
+
+    def is_owner(self) -> Compare:
+        """Return the condition for a transaction that must run only while the name is owned."""
+        return create_revision(self._key) == (self.fencing_token or -1)

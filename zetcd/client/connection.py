@@ -1,0 +1,48 @@
+"""The states of a client's connection, and its pauses between attempts."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from random import Random
+from typing import Final, NamedTuple
+
+from zetcd.messages.client import GoAway
+
+#: Clients of a member that stops come to the others within this time.
+_GOAWAY_SPREAD_SECONDS: Final = 0.1
+#: Longest time for which a member can send its clients away.
+_AWAY_SECONDS_MAX: Final = 10.0
+
+
+class SessionState(IntEnum):
+    """Where the session is in its life; see `zetcd.client.session`."""
+
+    IDLE = 0
+    CONNECTING = 1
+    READY = 2
+    PAUSED = 3
+    CLOSED = 4
+    #: Connected; requests wait for a token.
+    LOGGING_IN = 5
+
+
+class Connection(NamedTuple):
+    """The connection that should exist; another number is another socket."""
+
+    number: int
+    endpoint: str
+
+
+def doubling_pause(rng: Random, first: float, longest: float, attempts: int) -> float:
+    """Return a pause that doubles with each attempt, half of it random."""
+    pause = min(first * 2.0 ** min(attempts, 30), longest)
+    return pause * (0.5 + 0.5 * rng.random())
+
+
+def pause_after_goaway(rng: Random, goaway: GoAway, endpoints_count: int) -> float:
+    """Return the pause before the next connection."""
+    # Jitter, or all clients of a member that stops come to the next one at the same moment.
+    if endpoints_count > 1:
+        return _GOAWAY_SPREAD_SECONDS * rng.random()
+    asked = min(max(goaway.reconnect_after_ms / 1000, 0), _AWAY_SECONDS_MAX)
+    return asked * (1 + rng.random())

@@ -1,0 +1,106 @@
+"""The pending fence of a client (docs/protocol.md, 15.6).
+
+A write without an answer may still be executed. Until the cluster has ruled that out, later writes and linearizable
+reads wait here. So do writes that have lost their answer and still have time: the cluster may say that they did not
+happen, and then they are sent again.
+
+Invariant: no write is sent while a fence is pending, so a fence concerns one session.
+"""
+
+from __future__ import annotations
+
+from zetcd.client.call import Call, ResponseLost
+from zetcd.client.log import logger
+from zetcd.client.requests import encoded
+from zetcd.errors import AuthOldRevision, Code, RetryClass, ZetcdError
+from zetcd.messages.client import FENCE, Welcome
+from zetcd.messages.fence import FenceRequest, FenceResponse
+
+
+class Fence:
+    """What a client must fence before it continues, and the calls that wait for that."""
+
+    def __init__(self) -> None:
+        """Start without a session."""
+        #: Whether a write without an answer would be fenced.
+        self.is_available = False
+        #: Grows with writes that may still happen: their session had no secret, or their fence was refused.
+        self.unfenced_count = 0
+        #: The call that asks for the pending fence; None = no fence is pending.
+        self.call: Call | None = None
+        #: Calls that were not sent because of it.
+        self.held: list[Call] = []
+        #: Writes that wait to hear whether they happened; each has the error to fail with otherwise.
+        self.in_doubt: list[Call] = []
+        self._session_secret = b""
+        self._secret = b""
+        self._last_id = 0
+        self._asked = FenceRequest(b"", 0)
+
+    def welcomed(self, welcome: Welcome) -> None:
+        """Note a new session."""
+        self._session_secret = welcome.fence_secret
+        self.is_available = bool(welcome.fence_secret) and FENCE in welcome.features
+
+    def note(self, write: Call) -> bool:
+        """Note that a write of the current session has no certain answer; return whether it can be fenced."""
+        if not self._session_secret:
+            self.unfenced_count += 1
+            return False
+        if self.call is None:
+            self._secret, self._last_id = self._session_secret, 0
+        self._last_id = max(self._last_id, write.request_id)
+        return True
+
+    def new_call(self, deadline: float) -> Call:
+        """Return a call that asks for the pending fence."""
+        self.call = Call(FenceRequest(self._secret, self._last_id), deadline)
+        return self.call
+
+    def body(self) -> bytes:
+        """Return the request for everything that was noted up to now."""
+        self.in_doubt = [each for each in self.in_doubt if not each.is_done]
+        first_id = min((each.request_id for each in self.in_doubt), default=0)
+        revision = min((each.revision_before for each in self.in_doubt), default=0)
+        self._asked = FenceRequest(self._secret, self._last_id, first_id, revision)
+        return encoded(self._asked)
+
+    def is_settled_by(self, call: Call, now: float) -> bool:
+        """Return whether the end of ``call`` clears the pending fence; otherwise another call must ask."""
+        if isinstance(call.result, FenceResponse):
+            self.is_available = True
+            return self._asked.last_id == self._last_id
+        if call.error is None or now >= call.deadline or not _is_final(call.error):
+            return False
+        logger().warning("writes without an answer may still happen: no fence: %s", call.error)
+        self.is_available = False
+        self.unfenced_count += 1
+        return True
+
+    def clear(self, call: Call) -> tuple[list[Call], list[tuple[Call, ZetcdError]]]:
+        """End the fence that ``call`` has settled; return the calls to send, and those that fail with their errors."""
+        executed: frozenset[int] | None = None
+        if isinstance(call.result, FenceResponse) and call.result.is_known:
+            executed = frozenset(call.result.executed)
+        to_send: list[Call] = []
+        failed: list[tuple[Call, ZetcdError]] = []
+        for write in self.in_doubt:
+            assert write.last_error is not None
+            if write.is_done:
+                continue
+            if executed is None or not 0 < self._asked.first_id <= write.request_id:
+                failed.append((write, write.last_error))
+            elif write.request_id in executed:
+                failed.append((write, ResponseLost(write.last_error)))
+            else:
+                write.is_sent, write.last_error = False, None
+                to_send.append(write)
+        to_send += self.held
+        self.call, self.held, self.in_doubt = None, [], []
+        return to_send, failed
+
+
+def _is_final(error: ZetcdError) -> bool:
+    """Return whether asking again would be of no use."""
+    is_token_refused = error.code is Code.UNAUTHENTICATED or isinstance(error, AuthOldRevision)
+    return error.retry is RetryClass.NEVER or is_token_refused

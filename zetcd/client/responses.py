@@ -1,0 +1,29 @@
+"""Decodes what a member sends, and joins the parts of a large answer."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final, cast
+
+from zetcd.client.requests import Response
+from zetcd.messages.client import ErrorBody, GoAway, Welcome
+from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, decoder_of
+from zetcd.messages.kv import KeyValue, RangeResponse
+from zetcd.messages.watch import WatchResponse
+
+decode_response: Final[Callable[[bytes | memoryview], Response]] = cast(
+    "Callable[[bytes | memoryview], Response]", UnionDecoder(Response).decode
+)
+decode_watch: Final = decoder_of(WatchResponse).decode
+decode_error: Final = decoder_of(ErrorBody).decode
+decode_welcome: Final = decoder_of(Welcome).decode
+decode_goaway: Final = decoder_of(GoAway).decode
+#: Text that is not UTF-8 surfaces as UnicodeDecodeError, a ValueError as msgspec's own errors are.
+DECODE_FAILURES: Final = (ValueError, *DECODE_ERRORS)
+
+
+def joined(parts: list[KeyValue], last: Response) -> Response:
+    """Return the response of which the server sent ``parts`` ahead."""
+    if not isinstance(last, RangeResponse):
+        return last
+    return RangeResponse(last.header, (*parts, *last.kvs), last.more, last.count)
