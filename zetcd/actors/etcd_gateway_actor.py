@@ -86,9 +86,9 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         return "grpc", self._server.remote_of(connection_of(token))
 
     def figures(self) -> tuple[Figure, ...]:
-        """Add the expiry of the certificates, in one gateway only: metrics of the same name are summed."""
-        expiry = () if self.mailbox.address.instance else self._listening.expiry
-        return (*super().figures(), *expiry)
+        """Add the metrics of the certificates, in one gateway only: metrics of the same name are summed."""
+        certificates = () if self.mailbox.address.instance else self._listening.figures
+        return (*super().figures(), *certificates)
 
     # --- the loop ---------------------------------------------------------------------------------
 

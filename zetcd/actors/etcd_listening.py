@@ -18,7 +18,7 @@ from zetcd.gateway.transport.http import Surface
 from zetcd.gateway.transport.http_server import HttpServer
 from zetcd.messages.node import Figure
 from zetcd.runtime.client_listeners import Listener, bind_listeners, shown_address
-from zetcd.runtime.tls.certificate_files import expiry_figures
+from zetcd.runtime.tls.certificate_files import certificate_figures
 from zetcd.runtime.tls.contexts import (
     HTTP_PROTOCOLS,
     Admission,
@@ -90,12 +90,12 @@ class EtcdListening:
         self._tls: ServerSide | None = None
         #: For listeners that speak no gRPC.
         self._http_tls: ServerSide | None = None
-        #: When the certificates in use expire.
-        self.expiry: tuple[Figure, ...] = ()
+        #: Which certificates are in use, and when they expire.
+        self.figures: tuple[Figure, ...] = ()
         self._files = WatchedFiles(files_of(self._security))
         if any(listener.is_secure for listener in listeners.all):
             self._tls, self._http_tls = _read_certificates(config)
-            self.expiry = expiry_figures(self._security, "client")
+            self.figures = certificate_figures(self._security, "client")
             server.admits = http.admits = self._admits
             if self._security.client_cert_auth:
                 server.user_of = http.user_of = _user_of
@@ -126,7 +126,7 @@ class EtcdListening:
         read = partial(_read_certificates, self._config)
         async for tls in renewals(self._files, read):
             self._tls, self._http_tls = tls
-            self.expiry = expiry_figures(self._security, "client")
+            self.figures = certificate_figures(self._security, "client")
             old = [*self._server.release_listeners(), *self._http.release_listeners()]
             await self.open()
             for listener in old:

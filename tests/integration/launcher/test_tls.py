@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import json
+import re
 import shutil
+import ssl
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
@@ -150,7 +153,7 @@ def test_a_certificate_that_spells_out_a_default_is_served(secured: Secured) -> 
     assert "actor died" not in secured.member.messages()
 
 
-def test_the_expiry_of_the_certificate_in_use_is_a_metric(secured: Secured) -> None:
+def test_the_certificates_in_use_and_their_expiry_are_metrics(secured: Secured) -> None:
     renewed = secured.authority.issue(
         "renewed", hosts=("localhost",), addresses=("127.0.0.1",), days=30
     )
@@ -165,6 +168,15 @@ def test_the_expiry_of_the_certificate_in_use_is_a_metric(secured: Secured) -> N
     shutil.copy(renewed.key, secured.key)
     shutil.copy(renewed.certificate, secured.certificate)
     wait_until(lambda: f"{sample}{ends.timestamp():.0f}\n" in metrics(), "it follows the renewal")
+    for setting, file in (
+        ("cert-file", renewed.certificate),
+        ("trusted-ca-file", secured.authority.file),
+    ):
+        digest = hashlib.sha256(ssl.PEM_cert_to_DER_cert(file.read_text())).hexdigest()
+        listed = re.findall(
+            rf'_info{{file="{setting}",listener="client",sha256="(\w+)"}} 1', metrics()
+        )
+        assert listed == [digest]
 
 
 def test_revoking_a_certificate_closes_its_open_connections(secured: Secured) -> None:

@@ -39,6 +39,8 @@ _INTRODUCED_MAX: Final = 16
 _FOUNDER_INTERVAL_SECONDS: Final = 0.05
 #: How long to wait for members that do not answer.
 PATIENCE_SECONDS: Final = 10.0
+#: Patience is this many times as long while a member is connected: its name server may not know this node yet.
+_CONNECTED_FACTOR: Final = 9
 #: A member may be behind. Its answer counts as final after this time.
 _DISAGREEMENT_SECONDS: Final = 3.0
 #: The time limit for looking up names that are compared with addresses, as in etcd.
@@ -155,15 +157,31 @@ class _Questions:
             found = self._decide(elapsed)
             if found is not None:
                 return found
-            if not self._answers and elapsed >= patience_seconds:
-                if not self._asked:
-                    setting = "join" if self._joining.initial_cluster is None else "initial-cluster"
-                    raise CannotJoin(f"{_UNREACHABLE}: {setting} names no other member")
-                asked = ", ".join(urls[0] for urls in self._asked.values())
-                raise CannotJoin(
-                    f"{_UNREACHABLE}: none of {asked} has answered within {patience_seconds:g} s"
-                    + "".join(f"; {name}: {error}" for name, error in self._name_errors.items())
-                )
+            seconds = patience_seconds * (_CONNECTED_FACTOR if self._may_await_names() else 1)
+            if not self._answers and elapsed >= seconds:
+                raise CannotJoin(f"{_UNREACHABLE}: {self._silence(seconds)}")
+
+    def _connected_urls(self) -> list[str]:
+        return [urls[0] for number, urls in self._asked.items() if self._links.is_connected(number)]
+
+    def _may_await_names(self) -> bool:
+        """Return whether a member hears the questions, and needs a name server to answer them."""
+        return bool(self._connected_urls() and names_in(self._joining.peer_urls))
+
+    def _silence(self, seconds: float) -> str:
+        """Return who has not answered, and what may be the reason."""
+        if not self._asked:
+            setting = "join" if self._joining.initial_cluster is None else "initial-cluster"
+            return f"{setting} names no other member"
+        asked = ", ".join(urls[0] for urls in self._asked.values())
+        parts = [f"none of {asked} has answered within {seconds:g} s"]
+        parts += (f"{name}: {error}" for name, error in self._name_errors.items())
+        if connected := self._connected_urls():
+            parts.append(
+                f"{', '.join(connected)} can be reached, and would answer at "
+                f"{', '.join(self._joining.peer_urls)}: check that members can resolve and reach that URL"
+            )
+        return "; ".join(parts)
 
     def look(self, is_own: Callable[[MembersAnswer], bool], seconds: float) -> Found | None:
         """Listen for ``seconds``; longer while a member that is there has not answered."""

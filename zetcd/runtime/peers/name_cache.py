@@ -33,6 +33,10 @@ class NameCache:
             return (name,)
         return await self.ask(name)
 
+    def known(self, name: str) -> tuple[str, ...]:
+        """Return the last answer for a name, without asking."""
+        return self._lookups.known.get(name, ())
+
     async def ask(self, question: str) -> tuple[str, ...]:
         """Return the answer to a question that is no host; raises as `find`."""
         loop = asyncio.get_running_loop()
@@ -42,7 +46,7 @@ class NameCache:
         future: asyncio.Future[NameAnswer] = loop.create_future()
         self._waiting.setdefault(question, []).append(future)
         self._lookups.start(question)
-        known = self._lookups.known.get(question, ())
+        known = self.known(question)
         try:
             async with asyncio.timeout(_PATIENCE_SECONDS if known else None):
                 answer = await future

@@ -36,7 +36,7 @@ class PipedEnd(asyncio.Protocol):
     # --- before it is joined ----------------------------------------------------------------------
 
     async def read(self) -> bytes:
-        """Return the next octets.
+        """Return the next bytes.
 
         Raises:
             ConnectionError: it ended.
@@ -51,6 +51,23 @@ class PipedEnd(asyncio.Protocol):
             raise ConnectionResetError("the connection has ended")
         data, self._early = b"".join(self._early), []
         return data
+
+    async def read_line(self, bytes_max: int) -> bytes:
+        """Return the next line, and leave what follows it for the other end.
+
+        Raises:
+            ConnectionError: it ended.
+            ValueError: the line is longer than ``bytes_max``.
+        """
+        data = b""
+        while b"\n" not in data and len(data) <= bytes_max:
+            data += await self.read()
+        line, _, rest = data.partition(b"\n")
+        if len(line) > bytes_max:
+            raise ValueError(f"its first line is longer than {bytes_max} bytes")
+        if rest:
+            self._early.insert(0, rest)
+        return line
 
     def join(self, other: PipedEnd) -> None:
         """Join two ends, and let them read."""

@@ -1,4 +1,4 @@
-"""Reads what monitoring and warnings need from the configured certificate files: expiry and weak keys."""
+"""Reads what monitoring and warnings need from the configured certificate files: expiry, digests and weak keys."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 import structlog
 from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import rsa
 
 from zetcd.config import TransportSecurity
@@ -22,6 +23,8 @@ from zetcd.metrics import figure
 _PEM: Final = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
 _FILES: Final = ("cert_file", "client_cert_file", "trusted_ca_file")
 _RSA_BITS_MIN: Final = 2048
+#: Certificates of one file that get a series; a system's bundle has hundreds.
+_LISTED_MAX: Final = 16
 
 
 class Summary(NamedTuple):
@@ -31,6 +34,8 @@ class Summary(NamedTuple):
     #: Unix seconds.
     expires_at: float
     is_weak: bool
+    #: Of its DER form, in hexadecimal.
+    sha256: str
 
 
 def summaries(content: bytes) -> list[Summary]:
@@ -46,18 +51,23 @@ def summaries(content: bytes) -> list[Summary]:
             key = certificate.public_key()
             is_weak = isinstance(key, rsa.RSAPublicKey) and key.key_size < _RSA_BITS_MIN
             expires_at = certificate.not_valid_after_utc.timestamp()
-            found.append(Summary(certificate.subject.public_bytes(), expires_at, is_weak))
+            digest = certificate.fingerprint(hashes.SHA256()).hex()
+            found.append(Summary(certificate.subject.public_bytes(), expires_at, is_weak, digest))
     return found
 
 
-def expiry_figures(security: TransportSecurity, listener: str) -> tuple[Figure, ...]:
-    """Return when each file's first certificate expires; an authority's successor of the same name counts for it."""
+def certificate_figures(security: TransportSecurity, listener: str) -> tuple[Figure, ...]:
+    """Return each file's certificates, and when the first expires; a successor of the same name counts for one."""
     figures: list[Figure] = []
     for setting, _, found in _files(security):
         latest = {each.subject: each.expires_at for each in sorted(found)}
         if latest:
             name = "zetcd_certificate_expiry_time_seconds"
             figures.append(figure(name, min(latest.values()), listener, setting))
+        digests = sorted({each.sha256 for each in found[:_LISTED_MAX]})
+        figures += (
+            figure("zetcd_certificate_info", 1, listener, setting, each) for each in digests
+        )
     return tuple(figures)
 
 

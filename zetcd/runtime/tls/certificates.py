@@ -38,7 +38,8 @@ def _with_client_certificates(config: Config) -> Config:
     )
     secure = list(filter(is_secure, urls))
     log = structlog.get_logger()
-    clear = [each for each in urls if each not in secure]
+    # Probes and Prometheus usually have no certificate, and those URLs serve no keys.
+    clear = [each for each in urls if each not in (*secure, *config.listen_metrics_urls)]
     if security.cert_file and clear:
         log.warning("certificates are not used for client URLs without TLS", urls=clear)
     if not secure:

@@ -29,7 +29,6 @@ from zetcd.config.tree import PeerTunnel
 from zetcd.config.urls import is_secure
 from zetcd.defects import Defects
 from zetcd.messages.node import Figure
-from zetcd.name_lookup import socket_address
 from zetcd.runtime.client_listeners import bind_listeners, shown_address
 from zetcd.runtime.peers.name_cache import NameCache
 from zetcd.runtime.peers.names import PeerNames
@@ -43,7 +42,7 @@ from zetcd.runtime.peers.routes import (
     inbound_path,
 )
 from zetcd.runtime.peers.socks import NOT_ALLOWED, SUCCEEDED, SocksRequest, reply
-from zetcd.runtime.tls.certificate_files import expiry_figures
+from zetcd.runtime.tls.certificate_files import certificate_figures
 from zetcd.runtime.tls.contexts import (
     Admission,
     PeerCertificate,
@@ -55,13 +54,20 @@ from zetcd.runtime.tls.contexts import (
     server_side,
 )
 from zetcd.runtime.tls.handshakes import FAREWELL_SECONDS, hint_of
+from zetcd.runtime.tls.peer_connector import (
+    STRANGER,
+    UNWELCOME,
+    PeerConnector,
+    Refused,
+    channel_of,
+    keep_alive,
+)
+from zetcd.runtime.tls.peer_hosts import PROTOCOL, PeerHosts, own_hosts
 from zetcd.runtime.tls.renewal import renewals
 from zetcd.telemetry.complaints import Complaints
 
 #: Time for a TLS handshake on an incoming connection.
 HANDSHAKE_SECONDS: Final = 5.0
-#: Time to connect to another member, with TLS; ZeroMQ tries again.
-_CONNECT_SECONDS: Final = 4.0
 #: Time that an actor of this node has to say where it wants to go; it does so at once.
 _REQUEST_SECONDS: Final = 30.0
 #: Connections of a listener that are not joined yet: strangers must not use up the process.
@@ -70,18 +76,9 @@ _PENDING_MAX: Final = 256
 _INBOUND_MAX: Final = 1024
 #: Pause after an accept that failed, for want of descriptors as a rule.
 _ACCEPT_PAUSE_SECONDS: Final = 0.1
-#: Probe an idle link after the first time. Close it if nothing is acknowledged within the second.
-_KEEPALIVE_SECONDS: Final = 5
-_UNACKNOWLEDGED_MS: Final = 15_000
 _BACKLOG: Final = 128
 #: What is open when this ends has so long to say what was written.
 _FAREWELL_SECONDS: Final = 0.2
-_UNWELCOME: Final = "it ended the connection at once: it may not accept this member's certificate"
-_STRANGER: Final = "it speaks no protocol of zetcd's members: is it a member of etcd, or a client?"
-
-
-class _Refused(Exception):
-    """A connection that must not be; the text says why."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +88,7 @@ class _Credentials:
     server: ServerSide | None
     clients: dict[Channel, ssl.SSLContext]
     admission: Admission
-    expiry: tuple[Figure, ...]
+    figures: tuple[Figure, ...]
 
 
 def _read_credentials(config: Config) -> _Credentials:
@@ -99,12 +96,15 @@ def _read_credentials(config: Config) -> _Credentials:
     security = config.peer_transport_security
     server = None
     if any(map(is_secure, config.listen_peer_urls)):
-        protocols = [channel.protocol for channel in SECURE_CHANNELS]
+        protocols = [PROTOCOL, *(channel.protocol for channel in SECURE_CHANNELS)]
         server = server_side(config, security, protocols)
-    clients = {
-        channel: client_side(config, security, (channel.protocol,)) for channel in SECURE_CHANNELS
-    }
-    return _Credentials(server, clients, admission_of(security), expiry_figures(security, "peer"))
+    offers = {channel: [channel.protocol] for channel in SECURE_CHANNELS}
+    if own_hosts(config):
+        offers[Channel.RAFT].insert(0, PROTOCOL)
+    clients = {channel: client_side(config, security, offer) for channel, offer in offers.items()}
+    return _Credentials(
+        server, clients, admission_of(security), certificate_figures(security, "peer")
+    )
 
 
 class PeerRelay:
@@ -131,6 +131,8 @@ class PeerRelay:
         self._pace = PeerPace()
         self._names = NameCache()
         self._checks = PeerNames(self._names)
+        self._hosts = PeerHosts(config)
+        self._connector = PeerConnector(self._names, self._hosts)
         self._complaints = Complaints()
         #: Every end that is open.
         self._ends: set[PipedEnd] = set()
@@ -151,8 +153,8 @@ class PeerRelay:
         }
 
     def figures(self) -> tuple[Figure, ...]:
-        """Return when the certificates in use expire."""
-        return self._credentials.expiry
+        """Return which certificates are in use, and when they expire."""
+        return self._credentials.figures
 
     async def serve(self) -> None:
         """Carry until cancelled; a defect outside of a connection is raised."""
@@ -238,14 +240,14 @@ class PeerRelay:
     async def _carry_in(self, accepted: socket.socket, end: PipedEnd) -> None:
         try:
             peer = accepted.getpeername()
-            _keep_alive(accepted)
+            keep_alive(accepted)
         except OSError:
             # It is gone already.
             accepted.close()
             return
         try:
             channel = await self._welcome(accepted, end, _plain(peer[0]))
-        except (_Refused, OSError, ValueError) as error:
+        except (Refused, OSError, ValueError) as error:
             accepted.close()
             self._refused_count += 1
             self._complain(
@@ -265,13 +267,23 @@ class PeerRelay:
             ssl_handshake_timeout=HANDSHAKE_SECONDS,
         )
         self._opened(end)
-        channel = _channel(transport)
+        channel = channel_of(transport)
         reason = await self._refusal(server.admission, transport, address)
         if reason or channel is None:
             # Not at once: the client is to read its alert.
             asyncio.get_running_loop().call_later(FAREWELL_SECONDS, transport.abort)
-            raise _Refused(reason or _STRANGER)
+            raise Refused(reason or STRANGER)
+        await self._learn_hosts(end, address)
         return channel
+
+    async def _learn_hosts(self, end: PipedEnd, address: str) -> None:
+        """Note which hosts connect from ``address``; raises as `PeerHosts.exchange`, or `TimeoutError`."""
+        try:
+            async with asyncio.timeout(HANDSHAKE_SECONDS):
+                self._hosts.remember(await self._hosts.exchange(end), address)
+        except (OSError, ValueError):
+            end.transport.abort()
+            raise
 
     async def _refusal(
         self, admission: Admission, transport: asyncio.BaseTransport, address: str
@@ -336,11 +348,11 @@ class PeerRelay:
 
     async def _reach(self, near: PipedEnd, destination: Destination) -> None:
         """Connect an actor of this node with a member."""
-        far = PipedEnd()
+        credentials = self._credentials
+        context = credentials.clients.get(destination.channel)
         try:
-            async with asyncio.timeout(_CONNECT_SECONDS):
-                await self._connect(far, destination)
-        except (_Refused, OSError, ValueError) as error:
+            far = await self._connector.connect(destination, context, credentials.admission)
+        except (Refused, OSError, ValueError) as error:
             self._failed_count += 1
             near.finish()
             self._pace.lost(destination, is_refusal=True)
@@ -349,50 +361,6 @@ class PeerRelay:
         self._opened(far)
         self._outbound[far] = destination
         near.join(far)
-
-    async def _connect(self, far: PipedEnd, destination: Destination) -> None:
-        connection = await self._open_socket(destination)
-        try:
-            await self._greet(far, connection, destination)
-        finally:
-            # The transport has closed the descriptor, or will. uvloop does not say so to a socket whose connection
-            # ends in the moment in which it is made; it would close the number again, which is another's by then.
-            connection.detach()
-
-    async def _greet(
-        self, far: PipedEnd, connection: socket.socket, destination: Destination
-    ) -> None:
-        """Speak to a member, in the way that the destination asks for."""
-        loop = asyncio.get_running_loop()
-        if destination.channel is Channel.CLEAR:
-            await loop.create_connection(lambda: far, sock=connection)
-            return
-        transport, _ = await loop.create_connection(
-            lambda: far,
-            sock=connection,
-            ssl=self._credentials.clients[destination.channel],
-            server_hostname=destination.host,
-            ssl_handshake_timeout=_CONNECT_SECONDS,
-        )
-        _keep_alive(transport.get_extra_info("socket"))
-        tls = transport.get_extra_info("ssl_object")
-        reason = self._credentials.admission.refusal_of(tls) if tls.getpeercert() else ""
-        if reason or _channel(transport) is not destination.channel:
-            transport.abort()
-            raise _Refused(reason or _STRANGER)
-
-    async def _open_socket(self, destination: Destination) -> socket.socket:
-        """Connect to the first address of a member that answers."""
-        addresses = await self._names.find(destination.host)
-        for number, address in enumerate(addresses, 1):
-            try:
-                # One that says nothing leaves time for the others.
-                async with asyncio.timeout(_CONNECT_SECONDS / (len(addresses) + 1)):
-                    return await _connected(address, destination.port)
-            except OSError:
-                if number == len(addresses):
-                    raise
-        raise AssertionError("there is an address, or an error")
 
     def _opened(self, end: PipedEnd) -> None:
         self._ends.add(end)
@@ -407,7 +375,7 @@ class PeerRelay:
             is_refusal = not end.bytes_in and not end.is_finishing
             self._pace.lost(destination, is_refusal=is_refusal)
             if is_refusal:
-                self._complain_of(destination, f"{_UNWELCOME} ({error or 'without a word'})")
+                self._complain_of(destination, f"{UNWELCOME} ({error or 'without a word'})")
         if self._drained is not None and not self._ends and not self._drained.done():
             self._drained.set_result(None)
 
@@ -434,19 +402,6 @@ async def _accepted(listener: socket.socket) -> socket.socket:
             loop.remove_reader(listener)
 
 
-async def _connected(address: str, port: int) -> socket.socket:
-    """Return a connection to an address; raises OSError."""
-    family, target = socket_address(address, port)
-    connection = socket.socket(family, socket.SOCK_STREAM)
-    connection.setblocking(False)
-    try:
-        await asyncio.get_running_loop().sock_connect(connection, target)
-    except BaseException:
-        connection.close()
-        raise
-    return connection
-
-
 def _plain(address: str) -> str:
     """Return an IPv4 address as such, also where both kinds are listened on."""
     found = ipaddress.ip_address(address.partition("%")[0])
@@ -457,17 +412,3 @@ def _plain(address: str) -> str:
 def _certificate(transport: asyncio.BaseTransport) -> PeerCertificate | None:
     tls = transport.get_extra_info("ssl_object")
     return cast(PeerCertificate | None, tls.getpeercert())
-
-
-def _channel(transport: asyncio.BaseTransport) -> Channel | None:
-    chosen = transport.get_extra_info("ssl_object").selected_alpn_protocol()
-    return next((each for each in SECURE_CHANNELS if each.protocol == chosen), None)
-
-
-def _keep_alive(connection: socket.socket) -> None:
-    """Notice a link that went dead without a word."""
-    with suppress(OSError):
-        connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, _KEEPALIVE_SECONDS)
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, _KEEPALIVE_SECONDS)
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _UNACKNOWLEDGED_MS)

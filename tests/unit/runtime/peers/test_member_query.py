@@ -116,6 +116,17 @@ def test_nobody_answers() -> None:
         ask_who_i_am(Joining.of("b", {"a": (down,), "b": (own,)}), (own,), patience_seconds=0.5)
 
 
+@pytest.mark.slow
+def test_a_node_waits_longer_for_a_member_that_hears_it_but_cannot_resolve_its_name() -> None:
+    own = free_url()
+    named = own.replace("127.0.0.1", "localhost")
+    with PlayedMember(1, lambda _query: None) as member, pytest.raises(CannotJoin) as raised:
+        ask_who_i_am(Joining("b", (named,), (member.url,)), (own,), patience_seconds=1)
+    assert f"within 9 s; {member.url} can be reached, and would answer at {named}" in str(
+        raised.value
+    )
+
+
 def test_a_name_that_does_not_exist_is_named() -> None:
     joining = Joining.of("b", {"a": ("tcp://a..b:2380",), "b": (free_url(),)})
     with pytest.raises(

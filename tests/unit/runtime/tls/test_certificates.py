@@ -55,6 +55,7 @@ def test_only_client_urls_in_clear_are_warned_of(tmp_path: Path) -> None:
     authority = Authority(tmp_path / "authority")
     text = peer_security(authority, member_certificate(authority)).replace("peer-", "client-")
     urls = 'listen-client-urls = ["https://127.0.0.1:2379", "http://127.0.0.1:2378"]\n'
+    urls += 'listen-metrics-urls = ["http://127.0.0.1:2381"]\n'
     structlog.reset_defaults()
     with capture_logs() as logs:
         with_certificates(config_of(tmp_path, urls + text))

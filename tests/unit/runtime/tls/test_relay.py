@@ -23,9 +23,13 @@ from tests.peer_security import member_certificate, peer_security
 from tests.ports import free_port
 from zetcd.config import Config, parse_config
 from zetcd.errors import PortInUse
-from zetcd.runtime.peers.routes import Channel, PeerRoutes
+from zetcd.runtime.peers.name_cache import NameCache
+from zetcd.runtime.peers.routes import Channel, Destination, PeerRoutes
 from zetcd.runtime.peers.snapshot_socket import ZmqSnapshotFetcher
 from zetcd.runtime.peers.tunnel import with_tunnel
+from zetcd.runtime.tls.contexts import admission_of, client_side
+from zetcd.runtime.tls.peer_connector import PeerConnector
+from zetcd.runtime.tls.peer_hosts import PROTOCOL, PeerHosts
 from zetcd.runtime.tls.relay import PeerRelay
 
 _MS = 20_000
@@ -34,12 +38,16 @@ _MS = 20_000
 class Member:
     """One member: a relay in a thread, and the sockets that raft and snapshot would have."""
 
-    def __init__(self, security: str, context: zmq.Context[zmq.Socket[bytes]]) -> None:
+    def __init__(
+        self, security: str, context: zmq.Context[zmq.Socket[bytes]], host: str = "127.0.0.1"
+    ) -> None:
         # The path of a Unix socket has 107 characters at most, and a temporary directory of tests may have them all.
         self._stack = ExitStack()
         directory = self._stack.enter_context(tempfile.TemporaryDirectory(dir="/tmp"))
         self.url = f"https://127.0.0.1:{free_port()}"
-        config = parse_config(f'listen-peer-urls = "{self.url}"\n{security}')
+        self.advertised = self.url.replace("127.0.0.1", host)
+        urls = f'listen-peer-urls = "{self.url}"\ninitial-advertise-peer-urls = "{self.advertised}"'
+        config = parse_config(f"{urls}\n{security}")
         prepared = self._stack.enter_context(with_tunnel(config))
         self.config: Config = replace(prepared, runtime_dir=directory)
         self.routes = PeerRoutes.of(self.config)
@@ -292,3 +300,77 @@ def test_a_member_that_comes_up_later_is_reached(
         listener.accept()[0].close()
         # The socket is closed while it waits to connect again, which ends nothing else.
     assert there.relay.facts()["connections_in"] == "0"
+
+
+@pytest.fixture(name="named")
+def make_named_members(tmp_path):
+    """Return two members that share a certificate, and whose names no name server knows."""
+    authority = Authority(tmp_path / "authority")
+    shared = authority.issue("shared", hosts=("*.pods.invalid",), addresses=("127.0.0.1",))
+    security = peer_security(authority, shared, "skip-client-san-verification = true")
+    context = zmq.Context()
+    members = [Member(security, context, f"{name}.pods.invalid") for name in "ab"]
+    yield members
+    for member in members:
+        member.close()
+    context.term()
+
+
+def test_a_member_is_answered_where_it_came_from_before_its_name_is_known(named):
+    here, there = named
+    with (
+        pushing(there, here, here.raft.context) as push,
+        here.raft.context.socket(zmq.PUSH) as back,
+    ):
+        push.send(b"question")
+        assert here.raft.recv() == b"question"
+        back.setsockopt(zmq.LINGER, 0)
+        here.routes.connect(back, (there.advertised,))
+        back.send(b"answer")
+        assert there.raft.recv() == b"answer"
+
+
+@pytest.mark.parametrize(("host", "is_used"), [("b.pods.invalid", True), ("c.pods.invalid", False)])
+def test_an_address_is_used_only_if_the_member_there_names_the_host(named, host, is_used):
+    here, there = named
+    security = here.config.peer_transport_security
+    context = client_side(here.config, security, (PROTOCOL,))
+    hosts = PeerHosts(here.config)
+    hosts.remember([host], "127.0.0.1")
+
+    async def connect():
+        # The name still leads to an address where nothing listens.
+        names = NameCache(lambda _name: ("127.0.0.9",))
+        destination = Destination(Channel.RAFT, host, port_of(there))
+        try:
+            far = await PeerConnector(names, hosts).connect(
+                destination, context, admission_of(security)
+            )
+        except ConnectionRefusedError:
+            return False
+        finally:
+            names.close()
+        far.transport.abort()
+        return True
+
+    assert uvloop.run(connect()) is is_used
+    assert bool(hosts.address_of(host)) is is_used
+
+
+@pytest.mark.parametrize(
+    ("protocol", "sent", "answer"),
+    [
+        pytest.param(Channel.RAFT.protocol, b"", b"\xff", id="an earlier version gets no line"),
+        pytest.param(PROTOCOL, b"x" * 2000, b"a.pods.invalid\n", id="an endless line is refused"),
+    ],
+)
+def test_the_first_bytes_of_a_member_with_a_name(named, protocol, sent, answer):
+    member = named[0]
+    context = client_side(member.config, member.config.peer_transport_security, (protocol,))
+    with (
+        socket.create_connection(("127.0.0.1", port_of(member)), _MS / 1000) as plain,
+        context.wrap_socket(plain, server_hostname="a.pods.invalid") as connection,
+    ):
+        assert connection.recv(len(answer)) == answer
+        connection.sendall(sent)
+        wait_for(member, "connections_refused" if sent else "connections_in")

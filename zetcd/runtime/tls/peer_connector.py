@@ -1,0 +1,159 @@
+"""Connects to another member and checks it: at the address that it came from, or where its name leads."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import ssl
+from contextlib import suppress
+from typing import Final
+
+from zetcd.name_lookup import socket_address
+from zetcd.runtime.peers.name_cache import NameCache
+from zetcd.runtime.peers.piped_connection import PipedEnd
+from zetcd.runtime.peers.routes import SECURE_CHANNELS, Channel, Destination
+from zetcd.runtime.tls.contexts import Admission
+from zetcd.runtime.tls.peer_hosts import PROTOCOL, PeerHosts
+
+#: Time to connect to another member, with TLS; ZeroMQ tries again.
+_CONNECT_SECONDS: Final = 4.0
+#: Time for the address that a member came from to accept. Behind address translation it never does.
+_SOURCE_SECONDS: Final = 0.5
+#: Probe an idle link after the first time. Close it if nothing is acknowledged within the second.
+_KEEPALIVE_SECONDS: Final = 5
+_UNACKNOWLEDGED_MS: Final = 15_000
+UNWELCOME: Final = "it ended the connection at once: it may not accept this member's certificate"
+STRANGER: Final = "it speaks no protocol of zetcd's members: is it a member of etcd, or a client?"
+
+
+class Refused(Exception):
+    """A connection that must not be; the text says why."""
+
+
+class PeerConnector:
+    """Makes the connections of one relay to other members."""
+
+    def __init__(self, names: NameCache, hosts: PeerHosts) -> None:
+        """Find members through ``hosts`` and ``names``."""
+        self._names = names
+        self._hosts = hosts
+
+    async def connect(
+        self, destination: Destination, context: ssl.SSLContext | None, admission: Admission
+    ) -> PipedEnd:
+        """Return a connection to a member; without ``context`` an unencrypted one.
+
+        Raises:
+            Refused: one side does not accept the other.
+            OSError: it cannot be reached, or its certificate is not valid.
+            ValueError: its host or its first line is invalid.
+        """
+        if context is not None and destination.channel is Channel.RAFT:
+            far = await self._at_source(destination, context, admission)
+            if far is not None:
+                return far
+        async with asyncio.timeout(_CONNECT_SECONDS):
+            far = await _opened(await self._by_name(destination), destination, context)
+            if context is not None:
+                await self._check(far, destination, admission)
+            return far
+
+    async def _at_source(
+        self, destination: Destination, context: ssl.SSLContext, admission: Admission
+    ) -> PipedEnd | None:
+        """Return a connection to where the member came from, if its name is not known to lead there."""
+        host = destination.host
+        address = self._hosts.address_of(host)
+        if not address or address in self._names.known(host):
+            return None
+        with suppress(Refused, OSError, ValueError):
+            async with asyncio.timeout(_SOURCE_SECONDS):
+                connection = await _connected(address, destination.port)
+            async with asyncio.timeout(_CONNECT_SECONDS):
+                far = await _opened(connection, destination, context)
+                # Members may share a certificate, so it does not show which one this is.
+                if host in await self._check(far, destination, admission):
+                    return far
+                far.transport.abort()
+        self._hosts.forget(host)
+        return None
+
+    async def _by_name(self, destination: Destination) -> socket.socket:
+        """Connect to the first address of a member that answers."""
+        addresses = await self._names.find(destination.host)
+        for number, address in enumerate(addresses, 1):
+            try:
+                # One that says nothing leaves time for the others.
+                async with asyncio.timeout(_CONNECT_SECONDS / (len(addresses) + 1)):
+                    return await _connected(address, destination.port)
+            except OSError:
+                if number == len(addresses):
+                    raise
+        raise AssertionError("there is an address, or an error")
+
+    async def _check(
+        self, far: PipedEnd, destination: Destination, admission: Admission
+    ) -> list[str]:
+        """Return the hosts that an accepted member names; otherwise end the connection, and raise."""
+        transport = far.transport
+        try:
+            keep_alive(transport.get_extra_info("socket"))
+            tls = transport.get_extra_info("ssl_object")
+            reason = admission.refusal_of(tls) if tls.getpeercert() else ""
+            if reason or channel_of(transport) is not destination.channel:
+                raise Refused(reason or STRANGER)  # noqa: TRY301 - ends the connection below
+            return await self._hosts.exchange(far)
+        except ConnectionError as error:
+            raise Refused(UNWELCOME) from error
+        except BaseException:
+            transport.abort()
+            raise
+
+
+async def _opened(
+    connection: socket.socket, destination: Destination, context: ssl.SSLContext | None
+) -> PipedEnd:
+    """Return the end of a connection, after the handshake if there is a ``context``."""
+    far = PipedEnd()
+    try:
+        await asyncio.get_running_loop().create_connection(
+            lambda: far,
+            sock=connection,
+            ssl=context,
+            server_hostname=None if context is None else destination.host,
+        )
+    finally:
+        # The transport has closed the descriptor, or will. uvloop does not say so to a socket whose connection
+        # ends in the moment in which it is made; it would close the number again, which is another's by then.
+        connection.detach()
+    return far
+
+
+async def _connected(address: str, port: int) -> socket.socket:
+    """Return a connection to an address; raises OSError."""
+    family, target = socket_address(address, port)
+    connection = socket.socket(family, socket.SOCK_STREAM)
+    connection.setblocking(False)
+    try:
+        await asyncio.get_running_loop().sock_connect(connection, target)
+    except BaseException:
+        connection.close()
+        raise
+    return connection
+
+
+def channel_of(transport: asyncio.BaseTransport) -> Channel | None:
+    """Return what a connection with TLS is for; None = the other side is no member of zetcd."""
+    chosen = transport.get_extra_info("ssl_object").selected_alpn_protocol()
+    if chosen == PROTOCOL:
+        return Channel.RAFT
+    return next((each for each in SECURE_CHANNELS if each.protocol == chosen), None)
+
+
+def keep_alive(connection: socket.socket) -> None:
+    """Notice a link that went dead without a word."""
+    with suppress(OSError):
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, _KEEPALIVE_SECONDS)
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, _KEEPALIVE_SECONDS)
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _UNACKNOWLEDGED_MS)

@@ -1,0 +1,68 @@
+"""Remembers where members with host names connect from, for the time until name servers know.
+
+A pod that is made again has a new address, and the others' name servers may answer with the old one for half a minute.
+So members that both speak `PROTOCOL` begin a connection with a line each: the hosts of their peer URLs.
+The address that a host connected from is then tried before the name, and forgotten when it fails.
+
+Invariant: such an address is used only if the member there has a certificate for the host, and names it in its line.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from zetcd.config import Config
+from zetcd.config.urls import PEER_SCHEMES, is_secure, parse_url
+from zetcd.runtime.peers.piped_connection import PipedEnd
+from zetcd.runtime.peers.routes import Channel
+
+#: The channel of raft, with the lines. Versions before 0.3.0 choose the plain one.
+PROTOCOL: Final = f"{Channel.RAFT.protocol}-hosts"
+_OWN_HOSTS_MAX: Final = 4
+_LINE_BYTES_MAX: Final = _OWN_HOSTS_MAX * 256
+#: More than any cluster has.
+_HOSTS_MAX: Final = 256
+
+
+def own_hosts(config: Config) -> tuple[str, ...]:
+    """Return the names at which other members reach this one with TLS."""
+    urls = filter(is_secure, config.initial_advertise_peer_urls)
+    addresses = [parse_url(url, PEER_SCHEMES) for url in urls]
+    return tuple(each.host for each in addresses if each.is_name)[:_OWN_HOSTS_MAX]
+
+
+class PeerHosts:
+    """The lines that this member exchanges with others, and what it has learned from them."""
+
+    def __init__(self, config: Config) -> None:
+        """Know no address."""
+        self._line = f"{' '.join(own_hosts(config))}\n".encode()
+        self._addresses: dict[str, str] = {}
+
+    async def exchange(self, end: PipedEnd) -> list[str]:
+        """Send this member's hosts, and return the other's; none if it does not speak `PROTOCOL`.
+
+        Raises:
+            ConnectionError: the connection has ended.
+            ValueError: the other side sent no such line.
+        """
+        if end.transport.get_extra_info("ssl_object").selected_alpn_protocol() != PROTOCOL:
+            return []
+        end.write(self._line)
+        return (await end.read_line(_LINE_BYTES_MAX)).decode().split()[:_OWN_HOSTS_MAX]
+
+    def remember(self, hosts: list[str], address: str) -> None:
+        """Note that a member with these hosts has connected from ``address``."""
+        for host in hosts:
+            self.forget(host)
+            if len(self._addresses) >= _HOSTS_MAX:
+                self.forget(next(iter(self._addresses)))
+            self._addresses[host] = address
+
+    def address_of(self, host: str) -> str:
+        """Return where a host has connected from; empty = nowhere."""
+        return self._addresses.get(host, "")
+
+    def forget(self, host: str) -> None:
+        """Leave a host to the name servers."""
+        self._addresses.pop(host, None)
