@@ -34,6 +34,10 @@ KEEP   ?=
 PYTEST ?=
 PYTHONS  ?= 3.11 3.12 3.13 3.14
 MACHINES ?= x86_64 aarch64
+REGISTRY ?= localhost
+COMPILE ?= 1
+BASE ?=
+ENGINE ?= $(firstword $(foreach each,buildah podman docker,$(shell command -v $(each))))
 RELEASE := build/release
 LOWEST := build/lowest
 # Each dependency is at work in one of these.
@@ -73,8 +77,8 @@ test-all: ## run everything that CI runs
 	$(MAKE) --no-print-directory test-rest
 
 .PHONY: test-long
-test-long: ## run what is too long for CI, before a release: planted bugs, every fault, search, lives, fuzzing, S3, built clients
-	@for target in mutants robustness search life fuzz test-s3 clients test-install; do $(MAKE) --no-print-directory $$target; done
+test-long: ## run what is too long for CI, before a release: planted bugs, every fault, search, lives, fuzzing, S3, built clients, Kubernetes
+	@for target in mutants robustness search life fuzz test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
 
 .PHONY: wheel
 wheel: $(RELEASE)/.stamp ## build dist/*.whl with the busiest modules compiled: for production, and what `make bench` measures
@@ -88,6 +92,18 @@ wheels: | $(BIN)/python ## build dist/all/*.whl for every Python and machine, so
 	    ZETCD_COMPILE=1 ZETCD_MACHINE=$$machine $(BIN)/uv build --wheel --python $$python --out-dir dist/all
 	  done
 	done
+
+.PHONY: image
+image: ## build the images for Kubernetes and for kubeadm, with buildah, podman or docker (REGISTRY=example.org/me COMPILE=0)
+	@[ -n "$(ENGINE)" ] || { echo "zetcd: install buildah, podman or docker" >&2; exit 1; }
+	version=$$(sed -n 's/^__version__ = "\(.*\)"/\1/p' zetcd/__init__.py)
+	api=$$(sed -n 's/^API_VERSION: Final = "\(.*\)"/\1/p' zetcd/version.py)
+	options="--file deploy/Containerfile --build-arg COMPILE=$(COMPILE) $(if $(BASE),--build-arg BASE=$(BASE))"
+	export BUILDAH_LAYERS=true
+	$(ENGINE) build $$options --target zetcd --tag "$(REGISTRY)/zetcd:$$version" .
+	# kubeadm asks for an image called etcd, and chooses its flags by the version in the tag.
+	$(ENGINE) build $$options --target kubeadm --tag "$(REGISTRY)/etcd:$$api-zetcd.$$version" .
+	echo "zetcd: built $(REGISTRY)/zetcd:$$version and $(REGISTRY)/etcd:$$api-zetcd.$$version"
 
 .PHONY: fresh
 fresh: ## run the README's commands on bare Debians, as root (DEBIAN=trixie PYTEST=tests/unit is the short form)
@@ -115,6 +131,16 @@ test-s3: $(VENV)/.dev-stamp ## run the archive's tests on SeaweedFS, a real S3 s
 	@weed="$${WEED:-$(CURDIR)/build/seaweedfs/bin/weed}"
 	[ -x "$$weed" ] || micromamba create -y -q -p "$(CURDIR)/build/seaweedfs" -c conda-forge seaweedfs
 	WEED="$$weed" exec $(BIN)/python -m pytest tests/integration/test_backup_s3.py $(PYTEST)
+
+.PHONY: test-kubernetes
+test-kubernetes: $(VENV)/.dev-stamp ## run the stories on a real Kubernetes in namespaces of this machine, as root (MATCH=chart)
+	@exec $(BIN)/python -m pytest -v -m kubernetes tests/kubernetes $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
+
+.PHONY: charts
+charts: $(VENV)/.dev-stamp ## check the Helm charts (part of `make test-all`; micromamba installs helm if it is missing)
+	@export PATH="$$PATH:$(CURDIR)/build/helm/bin"
+	command -v helm >/dev/null || micromamba create -y -q -p "$(CURDIR)/build/helm" -c conda-forge kubernetes-helm
+	exec $(BIN)/python -m pytest -m charts tests/charts $(PYTEST)
 
 .PHONY: verify
 verify: $(VENV)/.dev-stamp ## gate that changes nothing: lint, format, types, imports, style

@@ -18,6 +18,9 @@ settings.register_profile("ci", max_examples=200, **_SHARED)  # type: ignore[arg
 settings.register_profile("nightly", max_examples=5_000, **_SHARED)  # type: ignore[arg-type]
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "dev"))
 
+#: A marker, and the word in ``-m`` without which its tests are left out.
+_ONLY_IF_ASKED = {"built": "clients", "charts": "charts", "kubernetes": "kubernetes"}
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Declare the options of our own."""
@@ -30,12 +33,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Mark the extended tests before ``-m`` selects, and order the suites.
 
-    What needs minutes of building is left out unless clients are asked for (``-m clients``).
+    What needs minutes of building, helm or a Kubernetes is left out unless ``-m`` asks for it.
     """
-    if "clients" not in config.option.markexpr:
-        left_out = [item for item in items if item.get_closest_marker("built")]
-        config.hook.pytest_deselected(items=left_out)
-        items[:] = [item for item in items if not item.get_closest_marker("built")]
+    for marker, word in _ONLY_IF_ASKED.items():
+        if word not in config.option.markexpr:
+            left_out = [item for item in items if item.get_closest_marker(marker)]
+            config.hook.pytest_deselected(items=left_out)
+            items[:] = [item for item in items if not item.get_closest_marker(marker)]
     for item in items:
         if tiers.is_extended(item.nodeid, is_slow=item.get_closest_marker("slow") is not None):
             item.add_marker("extended")

@@ -1,0 +1,122 @@
+"""The fixtures of the stories on Kubernetes; docs/testing.md says what the rig is.
+
+They use the rig that `python -m tests.kubernetes up` has left running. Otherwise they start one and remove it.
+"""
+
+import fcntl
+import os
+import signal
+from contextlib import ExitStack
+from typing import NamedTuple
+
+import pytest
+
+from tests.kubernetes.rig.cluster import NODES, Rig, obstacle
+from tests.kubernetes.rig.downloads import locked
+from tests.kubernetes.rig.namespace import Namespace
+from tests.kubernetes.rig.volumes import provide_volumes
+from tests.kubernetes.rig.writer import Writer
+
+#: For a story, with the downloads that the first one waits for.
+_STORY_SECONDS = 3600
+
+
+def pytest_collection_modifyitems(items):
+    for item in items:
+        if item.get_closest_marker("kubernetes"):
+            item.add_marker(pytest.mark.timeout(_STORY_SECONDS))
+
+
+@pytest.fixture(scope="session")
+def new_rig():
+    """Return `Rig` where it can run. SIGTERM then ends the tests as Ctrl-C does: after their clean-up."""
+    if reason := obstacle():
+        pytest.skip(reason)
+    before = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    yield Rig
+    signal.signal(signal.SIGTERM, before)
+
+
+@pytest.fixture(scope="session")
+def session_rig(new_rig):
+    rig = new_rig()
+    if rig.is_kept:
+        yield rig
+        return
+    try:
+        rig.start()
+        yield rig
+    finally:
+        rig.remove()
+
+
+@pytest.fixture
+def rig(session_rig, request):
+    """Return the rig. A story with `nodes` waits until no other process runs a story on it."""
+    kind = fcntl.LOCK_EX if "nodes" in request.fixturenames else fcntl.LOCK_SH
+    with locked(session_rig.directory / "stories.lock", kind):
+        provide_volumes(session_rig)
+        yield session_rig
+
+
+@pytest.fixture
+def image(rig):
+    return os.environ.get("ZETCD_RIG_IMAGE") or rig.load_image()
+
+
+@pytest.fixture
+def new_namespace(rig, tmp_path, request):
+    made = []
+
+    def make():
+        made.append(Namespace(rig, tmp_path))
+        made[-1].create()
+        return made[-1]
+
+    failures = request.session.testsfailed
+    yield make
+    for each in made:
+        if request.session.testsfailed > failures:
+            print(each.describe())
+        each.delete(waits=False)
+
+
+@pytest.fixture
+def namespace(new_namespace):
+    return new_namespace()
+
+
+class Node(NamedTuple):
+    rig: Rig
+    name: str
+
+    def halt(self):
+        self.rig.machine(self.name).halt()
+
+    def start(self):
+        self.rig.restart_node(self.name)
+
+
+@pytest.fixture
+def nodes(rig):
+    """Return the nodes by name, for a story that hurts what all stories share. All is repaired afterwards."""
+    yield {name: Node(rig, name) for name in NODES}
+    registered = {each["metadata"]["name"] for each in rig.list("nodes")}
+    for name in NODES:
+        if name not in registered or not rig.machine(name).pid():
+            rig.restart_node(name)
+    rig.kubectl("uncordon", *NODES)
+    rig.set_dns_seconds(1)
+
+
+@pytest.fixture
+def writer(rig, tmp_path):
+    """Return a function that starts a `Writer`."""
+    with ExitStack() as stack:
+
+        def start(endpoints, tls=None):
+            started = Writer(rig, tmp_path, endpoints, tls)
+            stack.callback(started.stop)
+            return started
+
+        yield start

@@ -1,0 +1,231 @@
+"""A Kubernetes that kubeadm sets up on the rig's machines. Its store is zetcd.
+
+DIRECTORY/          what is downloaded and built, which stays
+DIRECTORY/NAME/     a running cluster: disks, logs and admin.conf; its machines see it as /rig
+"""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from tests.kubernetes.rig import settings
+from tests.kubernetes.rig.cgroups import CONTROLLERS, own_cgroups
+from tests.kubernetes.rig.downloads import download, locked
+from tests.kubernetes.rig.images import KUBEADM_TAG, REGISTRY, RELEASE_NAME, Images
+from tests.kubernetes.rig.machines import Machine
+from tests.kubernetes.rig.network import address_of, plug_in
+from tests.kubernetes.rig.programs import PROJECT, run
+from tests.kubernetes.rig.volumes import provide_volumes
+from tests.kubernetes.rig.waiting import SECONDS, until
+
+NODES = ("node1", "node2", "node3")
+#: kubeadm's section ``etcd`` for zetcd.
+ZETCD = {"local": {"imageRepository": REGISTRY, "imageTag": KUBEADM_TAG}}
+_HOST_PROGRAMS = ("unshare", "nsenter", "setpriv", "ip", "apt-get", "dpkg", "micromamba")
+#: Only the program's own mount namespace sees the rig's name server.
+_WITH_NAMES = 'mount --bind "$0" /etc/resolv.conf; exec "$@"'
+
+
+def obstacle():
+    """Return why the rig cannot run here; empty = it can."""
+    if os.geteuid():
+        return "the rig needs root"
+    if missing := [each for each in _HOST_PROGRAMS if not shutil.which(each)]:
+        return f"the rig needs {', '.join(missing)}"
+    if missing := [each for each in CONTROLLERS if each not in own_cgroups()]:
+        return f"the rig needs cgroup v1, with a hierarchy for each of {', '.join(missing)}"
+    return ""
+
+
+class Rig:
+    def __init__(self, name="cluster"):
+        self._downloads = Path(os.environ.get("ZETCD_RIG") or PROJECT / "build/rig").resolve()
+        self.directory = self._downloads / name
+        self.images = Images(self._downloads)
+        self._machines = {}
+
+    # --- life -------------------------------------------------------------------------------------
+
+    @property
+    def is_kept(self):
+        """Whether it outlives the process that started it."""
+        return (self.directory / "kept").exists()
+
+    def start(self, *, etcd=ZETCD, nodes=NODES, is_kept=False):
+        """Start a control plane and ``nodes``. Call `remove` afterwards, also if this fails."""
+        download(self._downloads)
+        self.remove()
+        (self.directory / "shared").mkdir(parents=True)
+        if is_kept:
+            (self.directory / "kept").touch()
+        servers = "search svc.cluster.local cluster.local\noptions ndots:5"
+        (self.directory / "resolv.conf").write_text(f"nameserver {address_of('lan')}\n{servers}\n")
+        self.images.directory.mkdir(exist_ok=True)
+        self._boot("lan")
+        self._init(etcd)
+        self.set_dns_seconds(1)
+        self.machine("lan").start_service("coredns", "coredns", "-conf", "/rig/Corefile")
+        self.machine("lan").start_service("proxy", *settings.KUBE_PROXY)
+        self.join(*nodes)
+        provide_volumes(self)
+
+    def remove(self):
+        """End all its processes, and remove its cgroups and disks. Only its logs stay."""
+        for file in self.directory.glob("*/cgroups.json"):
+            self.machine(file.parent.name).halt()
+        for each in self.directory.glob("*"):
+            if each.is_dir():
+                shutil.rmtree(each)
+            elif each.suffix != ".log":
+                each.unlink()
+
+    def _init(self, etcd):
+        control = self._boot_node("control1")
+        self._load_control_plane(control, etcd)
+        configuration = settings.kubeadm_init(self.images.kubernetes_version(), etcd)
+        control.write("/root/kubeadm.yaml", configuration)
+        print("rig: kubeadm init", flush=True)
+        control.run("kubeadm", "init", "--config", "/root/kubeadm.yaml")
+        control.run("cp", "/etc/kubernetes/admin.conf", "/rig/")
+
+    def _load_control_plane(self, machine, etcd):
+        names = [self.images.pause(), *self.images.control_plane()]
+        if etcd != ZETCD:
+            names.append(f"{REGISTRY}/etcd:{etcd['local']['imageTag']}")
+        for name in names:
+            self._import(machine, name)
+        variant = self.images.export(self.images.zetcd()[1])
+        self._import(machine, variant, f"{REGISTRY}/etcd:{KUBEADM_TAG}")
+
+    def join(self, *names):
+        """Add nodes, all at once."""
+        machines = [self._boot_node(name) for name in names]
+        print(f"rig: kubeadm join {' '.join(names)}", flush=True)
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(self._join, machines))
+
+    def join_control_plane(self, name, etcd=ZETCD):
+        """Add a node with an apiserver and a member of the store; its keys are copied by hand."""
+        machine = self._boot_node(name)
+        self._load_control_plane(machine, etcd)
+        keys = "{ca,front-proxy-ca,etcd/ca}.{crt,key} sa.{pub,key}"
+        pack = f"cd /etc/kubernetes/pki; tar -cf /rig/keys.tar {keys}"
+        self.machine("control1").run("bash", "-ec", pack)
+        machine.run("tar", "-xf", "/rig/keys.tar", "--one-top-level=/etc/kubernetes/pki")
+        self._join(machine)
+
+    def _join(self, machine):
+        self._import(machine, self.images.pause())
+        machine.write("/root/kubeadm.yaml", settings.kubeadm_join(machine.name))
+        machine.run("kubeadm", "join", "--config", "/root/kubeadm.yaml")
+        machine.start_service("proxy", *settings.KUBE_PROXY)
+        self.await_node(machine.name)
+
+    # --- machines ---------------------------------------------------------------------------------
+
+    def machine(self, name):
+        if name not in self._machines:
+            self._machines[name] = Machine(self._downloads, self.directory / name)
+        return self._machines[name]
+
+    def nodes(self):
+        return [self.machine(name) for name in NODES if (self.directory / name).exists()]
+
+    def restart_node(self, name):
+        """Boot a node that was halted. It registers again if Kubernetes has forgotten it."""
+        self._boot_node(name).start_service("proxy", *settings.KUBE_PROXY)
+        self.await_node(name)
+
+    def await_node(self, name):
+        ready = (
+            "kubectl",
+            "wait",
+            "--for=condition=Ready",
+            f"node/{name}",
+            f"--timeout={SECONDS}s",
+        )
+        until(lambda: not self.run(*ready, check=False).returncode, f"{name} to be ready")
+
+    def _boot(self, name):
+        machine = self.machine(name)
+        machine.halt()
+        binds = {"/rig": (self.directory, "rw"), "/images": (self.images.directory, "ro")}
+        machine.boot(binds, is_kept=self.is_kept)
+        plug_in(machine, self.machine("lan"))
+        return machine
+
+    def _boot_node(self, name):
+        machine = self._boot(name)
+        machine.write("/etc/containerd/config.toml", settings.CONTAINERD)
+        machine.write("/etc/cni/net.d/pods.conflist", settings.pod_network(name))
+        machine.run("mkdir", "-p", "/etc/kubernetes/manifests")
+        machine.start_service("containerd", "containerd")
+        until(lambda: not machine.run("ctr", "version", check=False).returncode, "containerd")
+        machine.start_service("kubelet", "sh", "-c", settings.KUBELET)
+        return machine
+
+    def set_dns_seconds(self, seconds):
+        """Let answers of the name server be this old. kubeadm's default is 30."""
+        (self.directory / "Corefile").write_text(settings.corefile(seconds))
+        # CoreDNS reloads on this signal. The machine sees only its own processes.
+        self.machine("lan").run("sh", "-c", "kill -USR1 $(pidof coredns)", check=False)
+
+    # --- images -----------------------------------------------------------------------------------
+
+    def load_image(self):
+        """Build zetcd's image if the sources have changed, give it to the nodes, and return its name."""
+        name = self.images.zetcd()[0]
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda node: self._import(node, name), self._running_nodes()))
+        return name
+
+    def tag_image(self, name, other=RELEASE_NAME):
+        for node in self._running_nodes():
+            node.run("ctr", "-n", "k8s.io", "images", "tag", "--force", name, other)
+
+    def _running_nodes(self):
+        return [each for each in self.nodes() if each.pid()]
+
+    def _import(self, machine, name, *aliases):
+        images = ("ctr", "-n", "k8s.io", "images")
+        with locked(machine.disk / "images.lock"):
+            if name not in machine.run(*images, "list", "-q").stdout.split():
+                machine.run(*images, "import", self.images.archive(name))
+        for alias in aliases:
+            machine.run(*images, "tag", "--force", name, alias)
+
+    # --- programs of the host, in the rig's network -------------------------------------------------
+
+    def inside(self, *command):
+        """Return the command line that runs ``command`` in the rig's network, with kubectl and helm."""
+        pid = self.machine("lan").pid()
+        assert pid, f"no rig runs in {self.directory}"
+        path = f"{self._downloads}/tools/bin:{Path(sys.executable).parent}:{os.environ['PATH']}"
+        homes = (f"HELM_{each}_HOME={self.directory}/helm" for each in ("CACHE", "CONFIG", "DATA"))
+        return [
+            *("nsenter", f"--target={pid}", "--net", "unshare", "--mount"),
+            *("sh", "-ec", _WITH_NAMES, f"{self.directory}/resolv.conf", "env", f"PATH={path}"),
+            *(f"KUBECONFIG={self.directory}/admin.conf", f"KUBECACHEDIR={self.directory}/kubectl"),
+            *homes,
+            *map(str, command),
+        ]
+
+    def run(self, *command, **options):
+        return run(*self.inside(*command), **{"cwd": PROJECT} | options)
+
+    def popen(self, *command, **options):
+        return subprocess.Popen(self.inside(*command), **{"cwd": PROJECT} | options)
+
+    def kubectl(self, *arguments, **options):
+        return self.run("kubectl", *arguments, **options).stdout
+
+    def list(self, kind, *arguments):
+        return json.loads(self.kubectl("get", kind, *arguments, "--output=json"))["items"]
+
+    def apply(self, *objects, namespace="default"):
+        content = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
+        self.kubectl("apply", f"--namespace={namespace}", "--filename=-", stdin=content)

@@ -1,0 +1,72 @@
+"""Fetches the rig's programs into its directory, once. Nothing is installed on the host.
+
+tools/     Kubernetes, helm and CoreDNS, from conda-forge
+machine/   Debian with a container runtime: the root of every machine
+base/      a minimal Debian, in place of the image debian:12-slim
+"""
+
+import fcntl
+import os
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+from tests.kubernetes.rig.programs import run
+
+_TOOLS = (
+    *(f"kubernetes-{part}=1.34" for part in ("server", "node", "client")),
+    "kubernetes-helm",
+    "coredns",
+)
+_ROOTS = {
+    "base": "python3",
+    "machine": "python3,containerd,runc,containernetworking-plugins,iptables,iproute2,catatonit,"
+    "buildah,openssl,curl,procps,make,ca-certificates,less",
+}
+
+
+@contextmanager
+def locked(file, kind=fcntl.LOCK_EX):
+    """Keep out the other processes that use this rig."""
+    file.parent.mkdir(parents=True, exist_ok=True)
+    with file.open("a") as lock:
+        fcntl.flock(lock, kind)
+        yield
+
+
+def download(directory):
+    """Fetch what is missing; the first time takes about ten minutes."""
+    with locked(directory / "downloads.lock"), ThreadPoolExecutor() as pool:
+        if not (directory / "debootstrap").exists():
+            run("apt-get", "download", "debootstrap", cwd=directory)
+            (package,) = directory.glob("debootstrap_*.deb")
+            run("dpkg", "--extract", package, directory / "debootstrap")
+            package.unlink()
+        steps = {"tools": _install_tools, "base": _bootstrap, "machine": _bootstrap}
+        list(pool.map(lambda name: _once(steps[name], directory / name), steps))
+
+
+def _once(step, target):
+    done = target.with_suffix(".done")
+    if not done.exists():
+        print(f"rig: downloading {target}", flush=True)
+        shutil.rmtree(target, ignore_errors=True)
+        step(target)
+        done.touch()
+
+
+def _install_tools(target):
+    run("micromamba", "create", "-y", "-q", "-p", target, "-c", "conda-forge", *_TOOLS)
+
+
+def _bootstrap(target):
+    """Install a Debian. Its mounts, and whatever a package starts, end with the namespaces."""
+    usr = target.parent / "debootstrap/usr"
+    run(
+        *("unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"),
+        *(usr / "sbin/debootstrap", "--variant=minbase", f"--include={_ROOTS[target.name]}"),
+        *("bookworm", target),
+        env=os.environ | {"DEBOOTSTRAP_DIR": str(usr / "share/debootstrap")},
+    )
+    for package in target.glob("var/cache/apt/archives/*.deb"):
+        package.unlink()

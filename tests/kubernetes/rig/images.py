@@ -1,0 +1,126 @@
+"""Builds images with buildah, on a machine of its own, into archives that nodes import.
+
+zetcd's images come from `make image`, uncompiled unless ZETCD_RIG_COMPILE is 1. Their tag is a digest of the sources.
+"""
+
+import hashlib
+import os
+import ssl
+from pathlib import Path
+
+from tests.kubernetes.rig.downloads import locked
+from tests.kubernetes.rig.machines import Machine
+from tests.kubernetes.rig.programs import PROJECT, run
+from zetcd import __version__
+from zetcd.version import API_VERSION
+
+REGISTRY = "localhost"
+#: What `make image` calls them.
+RELEASE_NAME = f"{REGISTRY}/zetcd:{__version__}"
+KUBEADM_TAG = f"{API_VERSION}-zetcd.{__version__}"
+PAUSE = f"{REGISTRY}/pause:1"
+_BASE = f"{REGISTRY}/debian:12"
+_SOURCES = ("deploy/Containerfile", "*.toml", "*.lock", "*.py", "zetcd/**/*.*")
+_CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
+#: Archives of zetcd that are kept.
+_ARCHIVES_KEPT = 8
+
+
+class Images:
+    def __init__(self, downloads):
+        self.directory = downloads / "images"
+        self._downloads = downloads
+
+    def archive(self, name):
+        """Return the path of an image's archive on the machines."""
+        return f"/images/{name.replace('/', '_').replace(':', '_')}.tar"
+
+    def kubernetes_version(self):
+        return run(self._downloads / "tools/bin/kubeadm", "version", "-o", "short").stdout.strip()
+
+    def pause(self):
+        self._from_file(PAUSE, "scratch", "/usr/bin/catatonit", '["/usr/bin/catatonit", "-P"]')
+        return PAUSE
+
+    def control_plane(self):
+        version = self.kubernetes_version()
+        names = {program: f"{REGISTRY}/{program}:{version}" for program in _CONTROL_PLANE}
+        self._base()
+        for program, name in names.items():
+            self._from_file(name, _BASE, f"/tools/bin/{program}")
+        return list(names.values())
+
+    def etcd(self, program, tag):
+        """Return an image with a real etcd, in place of the one that kubeadm pulls."""
+        name = f"{REGISTRY}/etcd:{tag}"
+        self._base()
+        self._from_file(name, _BASE, "/etcd", binds={"/etcd": (program, "ro")})
+        return name
+
+    def zetcd(self):
+        """Return the image of the sources as they are now, and its variant for kubeadm."""
+        compiles = os.environ.get("ZETCD_RIG_COMPILE", "0")
+        digest = hashlib.sha256(compiles.encode())
+        for file in sorted(file for each in _SOURCES for file in PROJECT.glob(each)):
+            if file.suffix != ".pyc":
+                digest.update(file.read_bytes())
+        tag = digest.hexdigest()[:12]
+        plain, variant = f"{REGISTRY}/zetcd:{tag}", f"{REGISTRY}/etcd:{KUBEADM_TAG}.{tag}"
+        self._base()
+        self._build(
+            plain,
+            f"""make -C /project image COMPILE={compiles} BASE={_BASE}
+            buildah tag {REGISTRY}/etcd:{KUBEADM_TAG} {variant}
+            buildah tag {RELEASE_NAME} {plain}""",
+        )
+        for old in sorted(self.directory.glob("*zetcd*"), key=os.path.getmtime)[:-_ARCHIVES_KEPT]:
+            old.unlink()
+        return plain, variant
+
+    def export(self, name):
+        """Write the archive of an image that is built already."""
+        self._build(name, "")
+        return name
+
+    def _base(self):
+        """Stand in for Debian's image. pip in it trusts and asks whom the host's pip does."""
+        index = os.environ.get("PIP_INDEX_URL", "https://pypi.org/simple")
+        self._build(
+            _BASE,
+            f"""container=$(buildah from scratch); root=$(buildah mount "$container")
+            tar -C /base --exclude './dev/*' --exclude './var/cache/apt/*' -c . | tar -C "$root" -x
+            cp /etc/host-authorities.crt "$root/etc/"
+            printf '[global]\\ncert = /etc/host-authorities.crt\\nindex-url = %s\\n' '{index}' > "$root/etc/pip.conf"
+            buildah commit --rm "$container" {_BASE}""",
+        )
+
+    def _from_file(self, name, base, file, entrypoint="[]", binds=None):
+        self._build(
+            name,
+            f"""container=$(buildah from {base})
+            buildah copy "$container" {file} /usr/bin/
+            buildah config --env PATH=/usr/bin --entrypoint '{entrypoint}' "$container"
+            buildah commit --rm "$container" {name}""",
+            binds,
+        )
+
+    def _build(self, name, script, binds=None):
+        """Run a script that makes the image ``name``, unless its archive exists."""
+        archive = self.archive(name)
+        with locked(self.directory / "lock"):
+            if (self.directory / Path(archive).name).exists():
+                return
+            print(f"rig: building {name}", flush=True)
+            script = f"""export STORAGE_DRIVER=overlay BUILDAH_ISOLATION=chroot
+                {script}
+                rm -f /images/next; buildah push {name} docker-archive:/images/next:{name}
+                mv /images/next {archive}"""
+            shown = {
+                "/project": (PROJECT, "ro"),
+                "/base": (self._downloads / "base", "ro"),
+                "/images": (self.directory, "rw"),
+                "/etc/resolv.conf": ("/etc/resolv.conf", "ro"),
+                "/etc/host-authorities.crt": (ssl.get_default_verify_paths().cafile, "ro"),
+            }
+            builder = Machine(self._downloads, self._downloads / "builder")
+            builder.run_once(["bash", "-euc", script], shown | (binds or {}))

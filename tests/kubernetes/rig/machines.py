@@ -1,0 +1,148 @@
+"""Machines made of namespaces: each has its own network, mounts, processes, host name and cgroups.
+
+All that is known of a machine is in its directory, so that several processes can use one rig.
+Its disk is an overlay on the downloaded Debian, and stays from one boot to the next.
+"""
+
+import hashlib
+import json
+import os
+import signal
+import subprocess
+import sys
+import uuid
+from contextlib import suppress
+from pathlib import Path
+
+from tests.kubernetes.rig.cgroups import make_cgroup, own_cgroups, remove_cgroup
+from tests.kubernetes.rig.programs import run
+from tests.kubernetes.rig.waiting import until
+
+_FIRST_PROCESS = Path(__file__).with_name("first_process.py")
+_ENVIRONMENT = ("env", "-i", "HOME=/root", "PATH=/usr/sbin:/usr/bin:/sbin:/bin:/tools/bin")
+#: Puts the shell into the cgroups before "--", then runs the rest.
+_JOIN = 'while [ "$1" != -- ]; do echo $$ > "$1/cgroup.procs"; shift; done; shift; exec "$@"'
+#: Ends a machine with the thread that started it, also if that is killed.
+_DIE_WITH_PARENT = ("setpriv", "--pdeathsig", "KILL")
+
+
+class Machine:
+    def __init__(self, downloads, disk):
+        self.name = disk.name
+        self.disk = disk
+        self._downloads = downloads
+        self._unshare = None
+
+    def boot(self, binds, *, is_kept):
+        """Start it with a network of its own. Unless ``is_kept``, it ends with the calling thread."""
+        self._make_cgroups()
+        command = self._start_command(["catatonit", "-P"], binds, has_network=True)
+        prefix = ("setsid", "--fork") if is_kept else _DIE_WITH_PARENT
+        with self._log("boot").open("a") as log:
+            self._unshare = subprocess.Popen(
+                [*prefix, *self._in_cgroups(command)],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+            )
+        if is_kept:
+            self._unshare.wait()
+        until(self.pid, f"{self.name} to boot; see {self._log('boot')}", interval=0.2)
+
+    def run_once(self, command, binds):
+        """Run a command as the only work of this machine, on the host's network."""
+        return run(*_DIE_WITH_PARENT, *self._start_command(command, binds, has_network=False))
+
+    def halt(self):
+        """Cut its power. All its processes and mounts end with the first process."""
+        for pid in self._pids():
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        if self._unshare is not None:
+            self._unshare.wait()
+        for directory in self._cgroups().values():
+            remove_cgroup(Path(directory))
+        (self.disk / "cgroups.json").unlink(missing_ok=True)
+
+    def pid(self):
+        """Return the host's id of its first process; None = it has not booted."""
+        for pid in self._pids():
+            with suppress(OSError):
+                if Path(f"/proc/{pid}/comm").read_text() == "catatonit\n":
+                    return pid
+        return None
+
+    def run(self, *command, **options):
+        return run(*self.entered(*command), **options)
+
+    def start_service(self, name, *command):
+        """Run a command until the machine halts, and again whenever it ends."""
+        forever = 'while :; do "$@"; sleep 1; done'
+        with self._log(name).open("a") as log:
+            subprocess.run(
+                self.entered("setsid", "--fork", "sh", "-c", forever, name, *command),
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                check=True,
+            )
+
+    def write(self, path, text):
+        self.run("sh", "-ec", 'mkdir -p "${0%/*}"; cat > "$0"', path, stdin=text)
+
+    def entered(self, *command):
+        """Return the command line that runs ``command`` on this machine."""
+        pid = self.pid()
+        assert pid, f"{self.name} does not run"
+        spaces = ("--mount", "--uts", "--ipc", "--net", "--pid", "--cgroup")
+        return self._in_cgroups(["nsenter", f"--target={pid}", *spaces, *_ENVIRONMENT, *command])
+
+    def _start_command(self, command, binds, *, has_network):
+        for part in ("upper/etc", "work", "lib"):
+            (self.disk / part).mkdir(parents=True, exist_ok=True)
+        identity = uuid.uuid5(uuid.NAMESPACE_DNS, self.name).hex
+        files = {
+            "hosts": f"127.0.0.1 localhost {self.name}",
+            "resolv.conf": "",
+            "machine-id": identity,
+        }
+        for name, text in files.items():
+            (self.disk / "upper/etc" / name).write_text(f"{text}\n")
+        # An overlay cannot be the upper layer of containers.
+        own = {"/var/lib": (self.disk / "lib", "rw"), "/tools": (self._downloads / "tools", "ro")}
+        plan = {
+            "disk": self.disk,
+            "lower": self._downloads / "machine",
+            "binds": own | binds,
+            "cgroups": self._cgroups(),
+            "has_network": has_network,
+            "command": command,
+        }
+        spaces = ("--mount", "--uts", "--ipc", "--pid", "--cgroup", *["--net"] * has_network)
+        first = (sys.executable, "-I", _FIRST_PROCESS, json.dumps(plan, default=str))
+        return ["unshare", *spaces, "--fork", "--kill-child", *_ENVIRONMENT, *first]
+
+    def _log(self, name):
+        return self.disk.parent / f"{self.name}-{name}.log"
+
+    def _make_cgroups(self):
+        name = f"zetcd-{hashlib.sha256(bytes(self.disk)).hexdigest()[:8]}-{self.name}"
+        cgroups = {controller: own / name for controller, own in own_cgroups().items()}
+        self.disk.mkdir(parents=True, exist_ok=True)
+        (self.disk / "cgroups.json").write_text(json.dumps(cgroups, default=str))
+        for directory in cgroups.values():
+            make_cgroup(directory)
+
+    def _cgroups(self):
+        file = self.disk / "cgroups.json"
+        return json.loads(file.read_text()) if file.exists() else {}
+
+    def _in_cgroups(self, command):
+        return ["sh", "-ec", _JOIN, "sh", *self._cgroups().values(), "--", *map(str, command)]
+
+    def _pids(self):
+        """Return its processes, without those of containers, which have cgroups below."""
+        try:
+            return list(map(int, Path(self._cgroups()["pids"], "cgroup.procs").read_text().split()))
+        except (KeyError, FileNotFoundError):
+            return []

@@ -1,0 +1,46 @@
+"""The rig's network: one bridge, static routes, and no way out.
+
+The machine ``lan`` has the bridge and the name server. Tests run their programs in its network.
+"""
+
+from tests.kubernetes.rig.programs import run
+
+#: The last number of each machine's address. Its pods have that as their third number.
+_NUMBERS = {
+    "lan": 1,
+    **{f"control{each}": 10 + each for each in (1, 2, 3)},
+    **{f"node{each}": 20 + each for each in (1, 2, 3)},
+}
+PODS = "10.78.0.0/16"
+SERVICES = "10.79.0.0/24"
+
+
+def address_of(name):
+    return f"10.77.0.{_NUMBERS[name]}"
+
+
+def pods_of(name):
+    return f"10.78.{_NUMBERS[name]}.0/24"
+
+
+def plug_in(machine, lan):
+    """Give a machine that has just booted its address and its routes."""
+    name = machine.name
+    if name == lan.name:
+        lan.run("ip", "link", "add", "eth0", "address", "02:00:00:00:00:01", "type", "bridge")
+    else:
+        # The link of its last boot may not be gone yet.
+        lan.run("ip", "link", "delete", name, check=False)
+        pair = ("type", "veth", "peer", "name", "eth0", "netns", machine.pid())
+        run("nsenter", f"--target={lan.pid()}", "--net", "ip", "link", "add", name, *pair)
+        lan.run("ip", "link", "set", name, "master", "eth0", "up")
+    commands = [
+        "link set lo up",
+        # The same at every boot, or the others would send to the old one for a while.
+        f"link set eth0 address 02:00:00:00:00:{_NUMBERS[name]:02x} up",
+        f"address add {address_of(name)}/24 dev eth0",
+        f"route add {SERVICES} dev eth0",
+        *(f"route add {pods_of(each)} via {address_of(each)}" for each in _NUMBERS if each != name),
+    ]
+    machine.run("ip", "-batch", "-", stdin="\n".join(commands))
+    machine.write("/proc/sys/net/ipv4/ip_forward", "1")

@@ -1,0 +1,18 @@
+"""Runs programs, with their output in the error if they fail."""
+
+import shlex
+import subprocess
+from pathlib import Path
+
+PROJECT = Path(__file__).parents[3]
+
+
+def run(*arguments, stdin=None, check=True, **options):
+    words = [str(each) for each in arguments]
+    done = subprocess.run(
+        words, input=stdin or "", capture_output=True, text=True, check=False, **options
+    )
+    assert not (check and done.returncode), (
+        f"exit code {done.returncode}: {shlex.join(words)}\n{done.stdout[-4000:]}{done.stderr[-4000:]}"
+    )
+    return done

@@ -1,0 +1,80 @@
+"""A client that writes all through a story, and the check that no acknowledged write is lost."""
+
+import itertools
+import json
+import secrets
+import subprocess
+import sys
+from typing import NamedTuple
+
+from tests.kubernetes.rig.waiting import until
+
+_CLIENT = (sys.executable, "-m", "tests.kubernetes.rig.writing_client")
+
+
+class Write(NamedTuple):
+    key: str
+    revision: int
+    #: When it was acknowledged, in seconds since 1970.
+    time: float
+
+
+class Writer:
+    def __init__(self, rig, scratch, endpoints, tls=None):
+        """Start to write; ``tls`` is a directory with ca.crt, tls.crt and tls.key."""
+        self._rig = rig
+        self._endpoints = tuple(endpoints)
+        self.tls = tls
+        self._prefix = f"writer-{secrets.token_hex(3)}/"
+        self._output = scratch / self._prefix.strip("/")
+        with self._output.open("w") as output:
+            command = (*_CLIENT, "write", self._prefix, tls or "", *endpoints)
+            self._process = rig.popen(*command, stdin=subprocess.PIPE, stdout=output)
+
+    @property
+    def acknowledged(self):
+        return [Write(*json.loads(line)) for line in self._output.read_text().split("\n")[:-1]]
+
+    def await_writes(self, count=5):
+        """Wait until this many more writes are acknowledged."""
+        wanted = len(self.acknowledged) + count
+
+        def has_written():
+            assert self._process.poll() is None, "the writer has ended"
+            return len(self.acknowledged) >= wanted
+
+        until(has_written, f"{count} acknowledged writes", interval=0.2)
+
+    def longest_pause(self, since=0.0):
+        """Return the most seconds between two acknowledged writes, after the time ``since``."""
+        pairs = itertools.pairwise(each.time for each in self.acknowledged)
+        return max(after - before for before, after in pairs if after >= since)
+
+    def stop(self):
+        self._process.stdin.close()
+        assert self._process.wait() == 0, "the writer has failed"
+
+    def missing(self, endpoints=None):
+        """Return the acknowledged writes that any of the members lacks, or has at another revision."""
+        return self._missing(self.acknowledged, self._read(endpoints))
+
+    def check(self, endpoints=None):
+        """Stop, and assert that the members are equal and have every acknowledged write."""
+        self.stop()
+        writes, members = self.acknowledged, self._read(endpoints)
+        assert writes, "no write was acknowledged"
+        assert self._missing(writes, members) == []
+        assert all(a.revision < b.revision for a, b in itertools.pairwise(writes))
+        assert len({member["hash"] for member in members}) == 1
+
+    def _read(self, endpoints):
+        arguments = (self._prefix, self.tls or "", *(endpoints or self._endpoints))
+        lines = self._rig.run(*_CLIENT, "read", *arguments).stdout.splitlines()
+        return list(map(json.loads, lines))
+
+    def _missing(self, writes, members):
+        return [
+            write
+            for write in writes
+            if any(member["keys"].get(write.key) != write.revision for member in members)
+        ]
