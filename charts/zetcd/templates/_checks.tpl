@@ -1,0 +1,57 @@
+{{/* Refuses what the schema cannot express, before anything that runs is changed. */}}
+
+{{- define "zetcd.checkValues" -}}
+{{- $v := .Values }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" .Release.Name) }}
+  {{- fail (printf "the release name %q must begin with a letter, and have at most 40 letters, digits and hyphens" .Release.Name) }}
+{{- end }}
+{{- $least := include "zetcd.quotaMebibytes" . | mul 5 }}
+{{- if gt $least (include "zetcd.mebibytes" $v.storage.size | int64) }}
+  {{- fail (printf "storage.size is %s, but quota %s needs five times its size: write %dMi or more" $v.storage.size $v.quota $least) }}
+{{- end }}
+{{- if and $v.storage.ephemeral (lt (int $v.replicas) 3) }}
+  {{- fail "storage.ephemeral needs replicas of 3 or more: a single member would lose everything with its pod" }}
+{{- end }}
+{{- range $use := list "peer" "server" "client" }}
+  {{- if ne (eq $v.tls.mode "Provided") (get $v.tls.secrets $use | empty | not) }}
+    {{- fail (printf "tls.mode is %s: tls.secrets.%s must name a Secret with Provided, and be empty otherwise" $v.tls.mode $use) }}
+  {{- end }}
+{{- end }}
+{{- range $field, $url := dict "backup.to" $v.backup.to "restore.archive" $v.restore.archive }}
+  {{- if and $url (not (regexMatch "^(s3|gs|az)://" $url)) (not (and $v.backup.claim (regexMatch "^/backups(/|$)" (clean $url)))) }}
+    {{- fail (printf "%s is %q: write a URL with s3://, gs:// or az://, or /backups together with backup.claim" $field $url) }}
+  {{- end }}
+{{- end }}
+{{- if and $v.backup.to $v.backup.recipients $v.backup.proveEvery (not $v.backup.identitySecret) }}
+  {{- fail "proofs of an encrypted archive need a secret key: set backup.identitySecret, or set backup.proveEvery to \"\"" }}
+{{- end }}
+{{- $points := compact (list $v.restore.revision $v.restore.time $v.restore.mark) }}
+{{- if or (gt (len $points) 1) (and (or $points $v.restore.cluster) (not $v.restore.archive)) (and $v.restore.archive $v.restore.snapshot) }}
+  {{- fail "restore: set either snapshot, or archive with at most one of revision, time and mark" }}
+{{- end }}
+{{- end }}
+
+{{/* The StatefulSet and the volumes remember the members, also after `helm uninstall`. */}}
+{{- define "zetcd.checkChanges" -}}
+{{- $name := .Release.Name }}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name) }}
+{{- range list $set $claim }}
+  {{- $before := dig "metadata" "annotations" "zetcd.dev/members" "" . }}
+  {{- if and $before (ne $before (include "zetcd.initialCluster" $)) }}
+    {{- $count := splitList "," $before | len }}
+    {{- $tls := contains "https://" $before | ternary "with" "without" }}
+    {{- fail (printf "%s was made with replicas: %d and %s TLS. The chart can change neither: keep those values, or restore a backup into a new release" $name $count $tls) }}
+  {{- end }}
+{{- end }}
+{{- with $set }}
+  {{- $before := dig "metadata" "annotations" "zetcd.dev/storage" "" . }}
+  {{- if ne $before (include "zetcd.storage" $) }}
+    {{- fail (printf "storage was %s, and a StatefulSet cannot change it: keep those values, or see \"Grow the volumes\" in docs/kubernetes.md" $before) }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "zetcd.storage" -}}
+{{ .Values.storage.ephemeral | ternary (dict "ephemeral" true) .Values.storage | toJson }}
+{{- end }}

@@ -1,0 +1,121 @@
+{{/* The containers of a member's pod. */}}
+
+{{/* What all of them have. It ends within volumeMounts. */}}
+{{- define "zetcd.container" -}}
+image: {{ include "zetcd.image" . | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+env:
+- {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+- {name: ETCDCTL_ENDPOINTS, value: "{{ include "zetcd.url" (list . "$(POD_NAME)" 2379) }}"}
+{{- if ne .Values.tls.mode "Disabled" }}
+- {name: ETCDCTL_CACERT, value: /etc/zetcd/client/ca.crt}
+- {name: ETCDCTL_CERT, value: /etc/zetcd/client/tls.crt}
+- {name: ETCDCTL_KEY, value: /etc/zetcd/client/tls.key}
+{{- end }}
+{{- if .Values.encryption.keysSecret }}
+- {name: ZETCD_ENCRYPTION_KEY_FILE, value: /etc/zetcd/encryption/keys}
+{{- end }}
+{{- if .Values.backup.metadataCredentials }}
+- {name: ZETCD_METADATA_CREDENTIALS, value: "1"}
+{{- end }}
+volumeMounts:
+- {name: data, mountPath: /var/lib/zetcd}
+- {name: tmp, mountPath: /tmp}
+- {name: config, mountPath: /etc/zetcd/config, readOnly: true}
+{{- if ne .Values.tls.mode "Disabled" }}
+{{- range list "peer" "server" "client" }}
+- {name: {{ . }}, mountPath: /etc/zetcd/{{ . }}, readOnly: true}
+{{- end }}
+{{- end }}
+{{- if .Values.encryption.keysSecret }}
+- {name: encryption, mountPath: /etc/zetcd/encryption, readOnly: true}
+{{- end }}
+{{- end }}
+
+{{/* The same, with access to the archive. */}}
+{{- define "zetcd.archiveContainer" -}}
+{{ include "zetcd.container" . }}
+{{- if .Values.backup.claim }}
+- {name: backups, mountPath: /backups}
+{{- end }}
+{{- if .Values.backup.identitySecret }}
+- {name: identity, mountPath: /etc/zetcd/identity, readOnly: true}
+{{- end }}
+{{- with .Values.backup.credentialsSecret }}
+envFrom: [{secretRef: {name: {{ quote . }}}}]
+{{- end }}
+resources: {{ toJson .Values.backup.resources }}
+{{- end }}
+
+{{- define "zetcd.memberContainer" -}}
+name: zetcd
+args: [supervise, "/etc/zetcd/config/$(POD_NAME).toml"]
+{{ include "zetcd.container" . }}
+ports:
+- {name: client, containerPort: 2379}
+- {name: peer, containerPort: 2380}
+- {name: metrics, containerPort: 2381}
+{{- if .Values.resources }}
+resources: {{ toJson .Values.resources }}
+{{- else }}
+resources:
+  requests: {cpu: 250m, memory: 512Mi}
+  limits: {memory: {{ div (include "zetcd.quotaMebibytes" .) 2 | add 1024 }}Mi}
+{{- end }}
+# A start reads the whole log. /livez does not depend on the other members; /readyz does.
+startupProbe: {httpGet: {path: /livez, port: metrics}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 300}
+livenessProbe: {httpGet: {path: /livez, port: metrics}, periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 12}
+readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 3}
+{{- end }}
+
+{{/* A native sidecar: it stops after the member, so the last write is archived. */}}
+{{- define "zetcd.backupContainer" -}}
+{{- $backup := .Values.backup }}
+{{- $options := list (print "--to=" $backup.to) (printf "--every=%d" (int $backup.every)) }}
+{{- if $backup.keep }}
+  {{- $options = concat $options (list (print "--keep=" $backup.keep) (printf "--keep-daily=%d" (int $backup.keepDaily))) }}
+{{- end }}
+{{- with $backup.proveEvery }}{{ $options = append $options (print "--prove-every=" .) }}{{ end }}
+{{- range $backup.recipients }}{{ $options = append $options (print "--recipient=" .) }}{{ end }}
+{{- if and $backup.proveEvery $backup.identitySecret }}{{ $options = append $options "--identity=/etc/zetcd/identity/identity" }}{{ end -}}
+name: backup
+restartPolicy: Always
+args:
+- backup
+- run
+- /etc/zetcd/config/$(POD_NAME).toml
+{{- include "zetcd.literally" $options }}
+{{ include "zetcd.archiveContainer" . }}
+{{- end }}
+
+{{- define "zetcd.restoreContainer" -}}
+{{- $restore := .Values.restore }}
+{{- $command := list "/var/lib/zetcd/snapshot.db" "zetcdutl" "snapshot" "restore" "/var/lib/zetcd/snapshot.db" }}
+{{- if $restore.archive }}
+  {{- $command = list "" "zetcd" "backup" "restore" (print "--from=" $restore.archive) }}
+  {{- with $restore.revision }}{{ $command = append $command (printf "--to-revision=%d" (int64 .)) }}{{ end }}
+  {{- with $restore.time }}{{ $command = append $command (print "--to-time=" .) }}{{ end }}
+  {{- with $restore.mark }}{{ $command = append $command (print "--to-mark=" .) }}{{ end }}
+  {{- with $restore.cluster }}{{ $command = append $command (print "--cluster=" .) }}{{ end }}
+  {{- if .Values.backup.identitySecret }}{{ $command = append $command "--identity=/etc/zetcd/identity/identity" }}{{ end }}
+{{- end -}}
+name: restore
+command:
+{{- include "zetcd.literally" (list "sh" "-c" (.Files.Get "files/restore.sh") "restore.sh") }}
+args:
+- {{ include "zetcd.serviceUrl" . }}
+{{- include "zetcd.literally" $command }}
+- --name=$(POD_NAME)
+- --initial-advertise-peer-urls={{ include "zetcd.url" (list . "$(POD_NAME)" 2380) }}
+- --initial-cluster={{ include "zetcd.initialCluster" . }}
+- --initial-cluster-token={{ .Release.Name }}
+# Clients may have seen later revisions than the backup has.
+- --bump-revision=1000000000
+- --mark-compacted
+{{ include "zetcd.archiveContainer" . }}
+{{- end }}

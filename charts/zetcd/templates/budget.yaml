@@ -1,0 +1,11 @@
+{{- if gt (int .Values.replicas) 1 }}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .Release.Name | quote }}
+  labels: {{- include "zetcd.labels" . | nindent 4 }}
+spec:
+  minAvailable: {{ div .Values.replicas 2 | add1 }}
+  selector:
+    matchLabels: {{- include "zetcd.selector" . | nindent 6 }}
+{{- end }}

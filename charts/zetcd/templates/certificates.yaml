@@ -1,0 +1,67 @@
+{{- /*
+Two authorities, because every certificate of the clients' authority names a user.
+What exists is kept. Certificates are issued again only when their names, days or generation change.
+*/}}
+{{- if eq .Values.tls.mode "Generated" }}
+{{- $tls := .Values.tls }}
+{{- $name := .Release.Name }}
+{{- $namespace := .Release.Namespace }}
+
+{{- $authorities := dict }}
+{{- range $use, $owner := dict "peer" $name "client" ($tls.clientAuthorityOf | default $name) }}
+  {{- $secret := printf "%s-%s-authority" $owner $use }}
+  {{- $found := (lookup "v1" "Secret" $namespace $secret).data }}
+  {{- if $found }}
+    {{- $_ := set $authorities $use (buildCustomCert (get $found "tls.crt") (get $found "tls.key")) }}
+  {{- else if and (ne $owner $name) (lookup "v1" "ConfigMap" $namespace "kube-root-ca.crt") }}
+    {{- /* Every namespace has that ConfigMap; `helm template` sees neither. */}}
+    {{- fail (printf "tls.clientAuthorityOf is %q, but the Secret %s is missing: install that release first" $owner $secret) }}
+  {{- else }}
+    {{- $_ := set $authorities $use (genCAWithKey $secret 3650 (genPrivateKey "ecdsa")) }}
+  {{- end }}
+  {{- if eq $owner $name }}
+---
+apiVersion: v1
+kind: Secret
+type: kubernetes.io/tls
+metadata:
+  name: {{ $secret }}
+  labels: {{- include "zetcd.labels" $ | nindent 4 }}
+  annotations:
+    # Like the volumes, it outlives the release: its clients stay valid.
+    helm.sh/resource-policy: keep
+data:
+  tls.crt: {{ (get $authorities $use).Cert | b64enc }}
+  tls.key: {{ (get $authorities $use).Key | b64enc }}
+  {{- end }}
+{{- end }}
+
+{{- $pods := printf "*.%s" (include "zetcd.domain" .) }}
+{{- $hosts := list $pods $name (printf "%s.%s" $name $namespace) (printf "%s.%s.svc" $name $namespace) "localhost" }}
+{{- $wanted := dict
+  "peer" (dict "by" "peer" "subject" (print $name "-peer") "names" (list $pods) "addresses" list)
+  "server" (dict "by" "client" "subject" (print $name "-server") "names" (concat $hosts $tls.extraNames) "addresses" (prepend $tls.extraAddresses "127.0.0.1"))
+  "client" (dict "by" "client" "subject" "root" "names" list "addresses" list)
+}}
+{{- range $use, $each := $wanted }}
+  {{- $authority := get $authorities $each.by }}
+  {{- $secret := include "zetcd.secret" (list $ $use) }}
+  {{- $digest := list $each $authority.Cert $tls.days $tls.generation | toJson | sha256sum }}
+  {{- $found := lookup "v1" "Secret" $namespace $secret }}
+  {{- $files := $found.data }}
+  {{- if ne $digest (dig "metadata" "annotations" "zetcd.dev/issued-for" "" $found) }}
+    {{- $issued := genSignedCertWithKey $each.subject $each.addresses $each.names (int $tls.days) $authority (genPrivateKey "ecdsa") }}
+    {{- $files = dict "ca.crt" (b64enc $authority.Cert) "tls.crt" (b64enc $issued.Cert) "tls.key" (b64enc $issued.Key) }}
+  {{- end }}
+---
+apiVersion: v1
+kind: Secret
+type: kubernetes.io/tls
+metadata:
+  name: {{ $secret }}
+  labels: {{- include "zetcd.labels" $ | nindent 4 }}
+  annotations:
+    zetcd.dev/issued-for: {{ quote $digest }}
+data: {{- toYaml $files | nindent 2 }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,20 @@
+{{- if .Values.networkPolicy.enabled }}
+{{- $members := dict "matchLabels" (include "zetcd.selector" . | fromYaml) | toJson }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ .Release.Name | quote }}
+  labels: {{- include "zetcd.labels" . | nindent 4 }}
+spec:
+  podSelector: {{ $members }}
+  policyTypes: [Ingress]
+  ingress:
+  - {ports: [{port: 2379}, {port: 2380}], from: [{podSelector: {{ $members }}}]}
+  {{- /* A rule with an empty `from` would admit everyone. */}}
+  {{- with .Values.networkPolicy.allowFrom }}
+  - {ports: [{port: 2379}], from: {{ toJson . }}}
+  {{- end }}
+  {{- with .Values.networkPolicy.monitoringFrom }}
+  - {ports: [{port: 2381}], from: {{ toJson . }}}
+  {{- end }}
+{{- end }}

@@ -1,0 +1,115 @@
+{{- include "zetcd.checkValues" . }}
+{{- include "zetcd.checkChanges" . }}
+{{- $v := .Values }}
+{{- $members := include "zetcd.members" . | splitList " " }}
+{{- $selector := dict "matchLabels" (include "zetcd.selector" . | fromYaml) }}
+{{- $restores := or $v.restore.archive $v.restore.snapshot }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ .Release.Name | quote }}
+  labels: {{- include "zetcd.labels" . | nindent 4 }}
+  annotations:
+    zetcd.dev/members: {{ include "zetcd.initialCluster" . }}
+    zetcd.dev/storage: {{ include "zetcd.storage" . | quote }}
+spec:
+  replicas: {{ $v.replicas }}
+  serviceName: {{ .Release.Name }}-members
+  # Founders wait for each other.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector: {{ toJson $selector }}
+  template:
+    metadata:
+      labels: {{ merge (dict) $selector.matchLabels $v.pod.labels | toJson }}
+      # The files are part of the template, so a bad setting reaches only the pod that is updated first.
+      annotations:
+        kubectl.kubernetes.io/default-container: zetcd
+        {{- range $members }}
+        zetcd.dev/{{ . }}.toml: | {{- include "zetcd.config" (list $ .) | trim | nindent 10 }}
+        {{- end }}
+        {{- range $key, $value := $v.pod.annotations }}
+        {{ toJson $key }}: {{ toJson $value }}
+        {{- end }}
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext: {{ toJson $v.pod.securityContext }}
+      {{- range $key, $value := pick $v.pod "nodeSelector" "tolerations" "priorityClassName" "serviceAccountName" }}
+      {{- if $value }}
+      {{ $key }}: {{ toJson $value }}
+      {{- end }}
+      {{- end }}
+      {{- with $v.image.pullSecrets }}
+      imagePullSecrets:
+      {{- range . }}
+      - name: {{ quote . }}
+      {{- end }}
+      {{- end }}
+      {{- $host := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector | toJson }}
+      {{- if eq $v.spread.hosts "Required" }}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution: [{{ $host }}]
+      {{- else if eq $v.spread.hosts "Preferred" }}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, podAffinityTerm: {{ $host }}}]
+      {{- end }}
+      {{- if ne $v.spread.zones "Disabled" }}
+      topologySpreadConstraints:
+      - topologyKey: topology.kubernetes.io/zone
+        maxSkew: 1
+        whenUnsatisfiable: {{ eq $v.spread.zones "Required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
+        labelSelector: {{ toJson $selector }}
+      {{- end }}
+      {{- if or $restores $v.backup.to }}
+      initContainers:
+      {{- if $restores }}
+      - {{ include "zetcd.restoreContainer" . | indent 8 | trim }}
+      {{- end }}
+      {{- if $v.backup.to }}
+      - {{ include "zetcd.backupContainer" . | indent 8 | trim }}
+      {{- end }}
+      {{- end }}
+      containers:
+      - {{ include "zetcd.memberContainer" . | indent 8 | trim }}
+      volumes:
+      - {name: tmp, emptyDir: {}}
+      - name: config
+        downwardAPI:
+          items:
+          {{- range $members }}
+          - {path: {{ . }}.toml, fieldRef: {fieldPath: "metadata.annotations['zetcd.dev/{{ . }}.toml']"}}
+          {{- end }}
+      {{- $secrets := dict "encryption" $v.encryption.keysSecret "identity" $v.backup.identitySecret }}
+      {{- if ne $v.tls.mode "Disabled" }}
+      {{- range list "peer" "server" "client" }}
+      {{- $_ := set $secrets . (include "zetcd.secret" (list $ .)) }}
+      {{- end }}
+      {{- end }}
+      {{- range $volume, $secret := $secrets }}
+      {{- if $secret }}
+      - {name: {{ $volume }}, secret: {secretName: {{ quote $secret }}, defaultMode: 288}} # r--r-----
+      {{- end }}
+      {{- end }}
+      {{- with $v.backup.claim }}
+      - {name: backups, persistentVolumeClaim: {claimName: {{ quote . }}}}
+      {{- end }}
+  {{- if $v.storage.ephemeral }}
+      - {name: data, emptyDir: {sizeLimit: {{ $v.storage.size }}}}
+  {{- else }}
+  volumeClaimTemplates:
+  - apiVersion: v1
+    kind: PersistentVolumeClaim
+    metadata:
+      name: data
+      annotations:
+        zetcd.dev/members: {{ include "zetcd.initialCluster" . }}
+    spec:
+      accessModes: [ReadWriteOnce]
+      {{- with $v.storage.className }}
+      storageClassName: {{ quote . }}
+      {{- end }}
+      resources: {requests: {storage: {{ $v.storage.size }}}}
+  {{- end }}

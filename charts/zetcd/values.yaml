@@ -1,0 +1,132 @@
+# docs/kubernetes.md explains these. Unknown keys are refused.
+
+# 1, 3, 5 or 7. It cannot change later.
+replicas: 3
+
+# Build it with `make image`, and push it to a registry of yours.
+image:
+  repository: localhost/zetcd
+  # Empty = the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets.
+  pullSecrets: []
+
+storage:
+  # For each member, in Mi, Gi or Ti.
+  size: 12Gi
+  # Empty = the default class. Never NFS.
+  className: ""
+  # The data lives as long as its pod. If most pods go at once, it is lost. For tests and events.
+  ephemeral: false
+
+# Size of the store at which the alarm NOSPACE is raised. Empty = a sixth of storage.size, at most 8Gi.
+quota: ""
+
+# More settings of docs/configuration.md, such as {auto-compaction-retention: 1h, raft: {founding-wait: 2}}.
+config: {}
+
+tls:
+  # Generated, Provided or Disabled. It cannot change to or from Disabled.
+  mode: Generated
+  # Clients need a certificate.
+  clientAuth: true
+  # Generated: further names and addresses at which clients reach the members.
+  extraNames: []
+  extraAddresses: []
+  # Generated: how long certificates are valid. The authorities last ten years.
+  days: 1825
+  # Generated: raise it to issue the certificates again. Members load them without a restart.
+  generation: 1
+  # Generated: another release in this namespace whose clients shall be accepted with the same certificate.
+  clientAuthorityOf: ""
+  # Provided: Secrets with ca.crt, tls.crt and tls.key, as cert-manager writes them.
+  secrets:
+    peer: ""
+    server: ""
+    # For zetcdctl in the pods.
+    client: ""
+
+encryption:
+  # Secret whose entry `keys` is the encryption-key-file. Restart the pods after a change.
+  keysSecret: ""
+
+backup:
+  # URL of the archive, such as s3://bucket/prod. Empty = no backup.
+  to: ""
+  # Or a claim that all members can mount (ReadWriteMany). It appears as /backups: write that into `to`.
+  claim: ""
+  # Secret whose entries become variables, such as AWS_ACCESS_KEY_ID. The members do not get them.
+  credentialsSecret: ""
+  # Use the identity that the cloud gives pod.serviceAccountName.
+  metadataCredentials: false
+  # Public keys (age1...) for which the archive is encrypted.
+  recipients: []
+  # Secret whose entry `identity` has a secret key. An encrypted archive needs it for proofs and restores.
+  identitySecret: ""
+  # Seconds after which a change is in the archive.
+  every: 10
+  keep: 7d
+  keepDaily: 30
+  # Empty = no proofs.
+  proveEvery: 24h
+  resources:
+    requests: {cpu: 50m, memory: 128Mi}
+
+# Fills empty volumes, unless the cluster serves already. Remove it once the cluster does.
+restore:
+  # URL of an archive. The claim, credentials and identity are those of `backup`.
+  archive: ""
+  # At most one of these three. None = the end of the archive.
+  revision: 0
+  time: ""
+  mark: ""
+  # The cluster as `zetcd backup list` names it, if the archive has several.
+  cluster: ""
+  # Instead of an archive: each pod waits for you to copy a snapshot file of zetcd or etcd into it.
+  snapshot: false
+
+# Empty = requests of 250m and 512Mi, and a memory limit of 1Gi plus half of the quota.
+# Set no CPU limit: throttled heartbeats cause elections.
+resources: {}
+
+spread:
+  # Required, Preferred or Disabled.
+  hosts: Required
+  zones: Preferred
+
+pod:
+  labels: {}
+  annotations: {}
+  nodeSelector: {}
+  tolerations: []
+  priorityClassName: ""
+  serviceAccountName: ""
+  # On OpenShift, set the three ids to null.
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 65532
+    runAsGroup: 65532
+    fsGroup: 65532
+    fsGroupChangePolicy: OnRootMismatch
+    seccompProfile: {type: RuntimeDefault}
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+networkPolicy:
+  enabled: false
+  # Peers of a NetworkPolicy that may reach the clients' port, and the port for metrics.
+  allowFrom: [{podSelector: {}}]
+  monitoringFrom: [{namespaceSelector: {}}]
+
+monitoring:
+  # A PodMonitor and a PrometheusRule, for the Prometheus operator.
+  enabled: false
+  # For both, so that your Prometheus selects them.
+  labels: {}
+  # Names of alerts to leave out, such as ZetcdNotArchived.
+  exceptAlerts: []
+  # A ConfigMap with the label grafana_dashboard.
+  dashboard: false

@@ -1,0 +1,83 @@
+"""A release of the chart charts/zetcd in a story's namespace."""
+
+import json
+
+from tests.kubernetes.rig.namespace import is_ready
+from tests.kubernetes.rig.waiting import SECONDS, until
+
+CHART = "charts/zetcd"
+
+
+class Release:
+    def __init__(self, namespace, image, name="main", replicas=3):
+        self.namespace = namespace
+        self.name = name
+        self.pods = [f"{name}-{each}" for each in range(replicas)]
+        self.endpoints = [
+            f"https://{pod}.{name}-members.{namespace.name}.svc:2379" for pod in self.pods
+        ]
+        repository, _, tag = image.rpartition(":")
+        # The nodes share the cores of one machine.
+        small = {"requests": {"cpu": "10m", "memory": "128Mi"}}
+        self._values = {
+            "image": {"repository": repository, "tag": tag},
+            "replicas": replicas,
+            "resources": small,
+        }
+
+    def apply(self, *options, **values):
+        """Install or upgrade it with these values only; return how helm ended."""
+        return self.namespace.rig.run(
+            *("helm", "upgrade", "--install", f"--namespace={self.namespace.name}"),
+            *(self.name, CHART, *options, "--values=-"),
+            stdin=json.dumps(self._values | values),
+            check=False,
+        )
+
+    def install(self, *options, **values):
+        """Install or upgrade it, and wait for the members."""
+        done = self.apply(*options, **values)
+        assert done.returncode == 0, done.stderr
+        self.namespace.kubectl(
+            "rollout", "status", f"statefulset/{self.name}", f"--timeout={2 * SECONDS}s"
+        )
+        self.await_members()
+        return self
+
+    def await_members(self):
+        selector = f"app.kubernetes.io/instance={self.name}"
+        until(lambda: self.namespace.ready_pods(selector) == self.pods, "the members", interval=2)
+
+    def tls(self):
+        return self.namespace.tls_files(f"{self.name}-client")
+
+    def zetcdctl(self, *arguments, pod=None, **options):
+        command = ("exec", pod or self.pods[0], "--", "zetcdctl", *arguments)
+        return self.namespace.kubectl(*command, **options)
+
+    def leader(self):
+        found = json.loads(self.zetcdctl("endpoint", "status", "--cluster", "--write-out=json"))
+        (url,) = (
+            each["Endpoint"]
+            for each in found
+            if each["Status"]["header"]["member_id"] == each["Status"]["leader"]
+        )
+        return self.pods[self.endpoints.index(url)]
+
+    def uids(self):
+        return {
+            each["metadata"]["name"]: each["metadata"]["uid"]
+            for each in self.namespace.list("pods")
+        }
+
+    def node_of(self, pod):
+        return self.namespace.get("pod", pod)["spec"]["nodeName"]
+
+    def is_ready(self, pod):
+        found = self.namespace.get("pod", pod)
+        return found is not None and is_ready(found)
+
+    def delete_volumes(self, *pods):
+        """Delete claims and pods, as the manual does."""
+        self.namespace.kubectl("delete", "pvc", "--wait=false", *(f"data-{pod}" for pod in pods))
+        self.namespace.kubectl("delete", "pod", *pods)

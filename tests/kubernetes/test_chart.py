@@ -1,0 +1,308 @@
+"""The chart without operator, through what docs/kubernetes.md describes. A client writes all the while.
+
+Times are printed (``PYTEST=-s``), not asserted.
+"""
+
+import json
+import re
+import subprocess
+import time
+from datetime import datetime
+
+import pytest
+
+from tests.kubernetes.release import CHART, Release
+from tests.kubernetes.rig.network import address_of
+from tests.kubernetes.rig.waiting import until
+from tests.ports import free_port
+
+pytestmark = pytest.mark.kubernetes
+
+
+@pytest.fixture
+def main(namespace, image):
+    return Release(namespace, image)
+
+
+def survive(release, client, event, action):
+    """Do something, and wait until all is well again."""
+    began = time.time()
+    action()
+    release.await_members()
+    client.await_writes()
+    seconds, pause = time.time() - began, client.longest_pause(began)
+    print(f"{event}: all ready after {seconds:.0f} s, longest pause {pause:.1f} s")
+
+
+def seconds_until_ready(pods):
+    """Return the time from the start of the last member's container until all were ready."""
+    started = [
+        pod["status"]["containerStatuses"][0]["state"]["running"]["startedAt"] for pod in pods
+    ]
+    conditions = [each for pod in pods for each in pod["status"]["conditions"]]
+    ready = [each["lastTransitionTime"] for each in conditions if each["type"] == "Ready"]
+    return (datetime.fromisoformat(max(ready)) - datetime.fromisoformat(max(started))).seconds
+
+
+def test_three_members_survive_a_lost_pod_a_lost_volume_and_an_upgrade(main, namespace, writer):
+    main.install()
+    print(f"ready {seconds_until_ready(namespace.list('pods'))} s after the pods ran")
+    assert len({main.node_of(pod) for pod in main.pods}) == 3
+    assert '"level":"warn' not in "".join(namespace.kubectl("logs", "main-0").splitlines()[:5])
+    members = main.zetcdctl("member", "list")
+    client = writer(main.endpoints, main.tls())
+    client.await_writes()
+
+    leader = main.leader()
+    survive(
+        main, client, "leader's pod deleted", lambda: namespace.kubectl("delete", "pod", leader)
+    )
+    volume = namespace.get("pvc", "data-main-1")["spec"]["volumeName"]
+    survive(main, client, "volume deleted", lambda: main.delete_volumes("main-1"))
+    assert namespace.get("pvc", "data-main-1")["spec"]["volumeName"] != volume
+
+    before, secret = main.uids(), namespace.get("secret", "main-server")["data"]
+    survive(main, client, "upgrade", lambda: main.install(config={"snapshot-count": 2_000_000}))
+    assert not set(before.values()) & set(main.uids().values())
+    assert namespace.get("secret", "main-server")["data"] == secret
+    assert main.zetcdctl("member", "list") == members
+    client.check()
+
+
+def served_certificate(release, pod):
+    url = f"http://{pod}.{release.name}-members.{release.namespace.name}.svc:2381/metrics"
+    metrics = release.namespace.rig.run("curl", "-sf", url).stdout
+    return re.findall(r'_info\{file="cert-file",listener="\w+",sha256="(\w+)"', metrics)
+
+
+def test_changes_that_are_refused_or_wrong_leave_the_cluster_serving(main, namespace, writer):
+    main.install()
+    client, before = writer(main.endpoints, main.tls()), main.uids()
+    assert "made with replicas: 3 and with TLS" in main.apply(replicas=5).stderr
+    assert "made with replicas: 3 and with TLS" in main.apply(tls={"mode": "Disabled"}).stderr
+    assert "Grow the volumes" in main.apply(storage={"size": "24Gi"}).stderr
+
+    old = {pod: set(served_certificate(main, pod)) for pod in main.pods}
+    assert all(len(each) == 2 for each in old.values())
+    main.install(tls={"generation": 2})
+    for pod in main.pods:
+        until(
+            lambda pod=pod: old[pod].isdisjoint(served_certificate(main, pod)),
+            "new certificates",
+            interval=5,
+        )
+    assert main.uids() == before
+
+    assert main.apply(config={"snapshot-cuont": 1}).returncode == 0
+    until(
+        lambda: (
+            "snapshot-cuont" in json.dumps((namespace.get("pod", "main-2") or {}).get("status"))
+        ),
+        "the error",
+    )
+    client.await_writes()
+    main.install()
+    assert main.uids()["main-0"] == before["main-0"]
+    client.check()
+
+
+def test_a_node_is_drained_and_another_loses_power(main, namespace, writer, nodes, rig):
+    rig.set_dns_seconds(30)
+    main.install()
+    client = writer(main.endpoints, main.tls())
+    first, second = main.node_of("main-0"), main.node_of("main-1")
+    drain = (
+        "kubectl",
+        "drain",
+        "--pod-selector=app.kubernetes.io/instance=main",
+        "--delete-emptydir-data",
+    )
+    rig.run(*drain, first)
+    assert "disruption budget" in rig.run(*drain, second, "--timeout=10s", check=False).stderr
+    survive(main, client, "drained node back", lambda: rig.kubectl("uncordon", first, second))
+
+    leader = main.leader()
+    survive(
+        main, client, "leader's pod deleted", lambda: namespace.kubectl("delete", "pod", leader)
+    )
+
+    leader = main.leader()
+    node = nodes[main.node_of(leader)]
+    began = time.time()
+    node.halt()
+    client.await_writes(20)
+    print(f"leader's node halted: longest pause {client.longest_pause(began):.1f} s")
+    node.start()
+    until(lambda: main.zetcdctl("endpoint", "health", pod=leader, check=False), "its member")
+    client.check()
+
+
+def test_a_lost_quorum_continues_from_the_survivors_snapshot(
+    main, namespace, writer, rig, tmp_path
+):
+    main.install()
+    client = writer(main.endpoints, main.tls())
+    client.await_writes(20)
+    client.check()
+    # At once, so that neither is refilled before the other is lost.
+    namespace.kubectl("scale", "statefulset/main", "--replicas=1")
+    namespace.kubectl("delete", "pvc", "data-main-1", "data-main-2")
+    namespace.kubectl("scale", "statefulset/main", "--replicas=3")
+    until(
+        lambda: "lost its data" in namespace.kubectl("logs", "main-1", check=False), "the diagnosis"
+    )
+    until(lambda: namespace.ready_pods() == [], "no member to be ready")
+
+    main.zetcdctl("snapshot", "save", "/tmp/snapshot.db")
+    namespace.kubectl("cp", "main-0:/tmp/snapshot.db", tmp_path / "snapshot.db")
+    namespace.helm("uninstall", "main")
+    namespace.kubectl("delete", "pvc", "--selector=app.kubernetes.io/instance=main")
+    notes = main.apply(restore={"snapshot": True}).stdout
+    for pod in main.pods:
+        until(
+            lambda pod=pod: (
+                "Waiting" in namespace.kubectl("logs", pod, "-c", "restore", check=False)
+            ),
+            pod,
+        )
+    rig.run("bash", "-euc", re.search(r"for pod in .*?done", notes, re.DOTALL)[0], cwd=tmp_path)
+    main.await_members()
+    # With the certificate of the former release.
+    client.check()
+
+
+def shared_claim(namespace, volume=None):
+    spec = {
+        "storageClassName": "shared",
+        "accessModes": ["ReadWriteMany"],
+        "resources": {"requests": {"storage": "1Gi"}},
+        "volumeName": volume,
+    }
+    metadata = {"name": "backups"}
+    namespace.apply(
+        {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
+    )
+
+
+def test_a_deleted_namespace_comes_back_from_the_encrypted_archive(
+    main, namespace, writer, rig, tmp_path
+):
+    (tmp_path / "keys").write_text(rig.run("openssl", "rand", "-base64", "32").stdout)
+    made = rig.run("zetcd", "backup", "key", tmp_path / "identity").stdout
+
+    def install(volume=None, **more):
+        shared_claim(namespace, volume)
+        for name in ("keys", "identity"):
+            namespace.kubectl("create", "secret", "generic", name, f"--from-file={tmp_path / name}")
+        backup = {"to": "/backups", "claim": "backups", "identitySecret": "identity"}
+        backup["recipients"] = re.findall(r"age1\w+", made)[:1]
+        main.install(backup=backup, encryption={"keysSecret": "keys"}, **more)
+
+    install()
+    client = writer(main.endpoints, main.tls())
+    client.await_writes(20)
+    client.stop()
+    volume = namespace.get("pvc", "backups")["spec"]["volumeName"]
+    # Without this label, the rig does not remove it.
+    rig.kubectl("label", "pv", volume, "rig-")
+    namespace.delete()
+
+    namespace.create()
+    rig.kubectl("patch", "pv", volume, "--patch", json.dumps({"spec": {"claimRef": None}}))
+    install(volume, restore={"archive": "/backups"})
+    rig.kubectl("label", "pv", volume, "rig=shared")
+    client.tls = main.tls()
+    client.check()
+
+    later = writer(main.endpoints, main.tls())
+    later.await_writes()
+    survive(main, later, "volume deleted", lambda: main.delete_volumes("main-2"))
+    assert "nothing is restored" in namespace.kubectl("logs", "main-2", "-c", "restore")
+    later.check()
+    prove = ("zetcd", "backup", "prove", "/backups", "--identity=/etc/zetcd/identity/identity")
+    namespace.kubectl("exec", "main-0", "-c", "backup", "--", *prove, "--wait=120s")
+
+
+def test_one_member_without_tls_archives_its_last_write_and_grows(namespace, image):
+    one = Release(namespace, image, replicas=1)
+    shared_claim(namespace)
+    values = {
+        "tls": {"mode": "Disabled"},
+        "backup": {"to": "/backups", "claim": "backups", "every": 3600},
+    }
+    one.install(**values)
+    one.zetcdctl("put", "last", "word")
+    namespace.kubectl("scale", "statefulset/main", "--replicas=0")
+    namespace.kubectl("delete", "pvc", "data-main-0")
+    archive = (
+        namespace.rig.directory / "shared" / namespace.get("pvc", "backups")["spec"]["volumeName"]
+    )
+    assert namespace.rig.run("zetcd", "backup", "get", archive, "last").stdout.split() == [
+        "last",
+        "word",
+    ]
+
+    namespace.kubectl("delete", "statefulset/main", "--cascade=orphan")
+    one.install(storage={"size": "24Gi"}, restore={"archive": "/backups"}, **values)
+    assert one.zetcdctl("get", "last", "--print-value-only") == "word\n"
+
+
+def test_an_apiserver_keeps_its_events_in_the_second_store(main, namespace, image, rig, tmp_path):
+    main.install()
+    events = Release(namespace, image, "events")
+    events.install(f"--values={CHART}/examples/events.yaml")
+    overrides = re.search(r"'(/events#.*)'", namespace.helm("get", "notes", "events"))[1]
+    tls, port = main.tls(), free_port()
+    (tmp_path / "tokens").write_text("story,story,1,system:masters\n")
+    flags = {
+        "etcd-servers": ",".join(main.endpoints),
+        "etcd-servers-overrides": overrides,
+        "etcd-cafile": tls / "ca.crt",
+        "etcd-certfile": tls / "tls.crt",
+        "etcd-keyfile": tls / "tls.key",
+        "advertise-address": address_of("lan"),
+        "bind-address": "127.0.0.1",
+        "secure-port": port,
+        "cert-dir": tmp_path,
+        "token-auth-file": tmp_path / "tokens",
+        "service-account-issuer": "story",
+        "service-account-key-file": tls / "tls.key",
+        "service-account-signing-key-file": tls / "tls.key",
+    }
+    command = ("kube-apiserver", *(f"--{flag}={value}" for flag, value in flags.items()))
+    event = {
+        "apiVersion": "v1",
+        "kind": "Event",
+        "metadata": {"name": "seen"},
+        "involvedObject": {},
+    }
+    create = (
+        *(
+            "kubectl",
+            "--kubeconfig=/dev/null",
+            f"--server=https://127.0.0.1:{port}",
+            "--token=story",
+        ),
+        *(
+            "--insecure-skip-tls-verify",
+            "create",
+            "--raw=/api/v1/namespaces/default/events",
+            "-f",
+            "-",
+        ),
+    )
+    with rig.popen(*command, stderr=subprocess.DEVNULL) as apiserver:
+        try:
+            until(
+                lambda: rig.run(*create, stdin=json.dumps(event), check=False).stdout,
+                "the event",
+                interval=3,
+            )
+        finally:
+            apiserver.kill()
+    assert "/registry/events/default/seen" in events.zetcdctl(
+        "get", "/registry", "--prefix", "--keys-only"
+    )
+    keys = main.zetcdctl("get", "/registry", "--prefix", "--keys-only")
+    assert "/registry/namespaces/default" in keys
+    assert "/registry/events" not in keys
