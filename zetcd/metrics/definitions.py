@@ -168,7 +168,7 @@ _TABLE: Final = (
         "task",
     ),
     _gauge("zetcd_certificate_expiry_time_seconds", "Expiry of a certificate in use, since 1970.", "listener", "file"),
-    _gauge("zetcd_certificate_info", "1 for each certificate in use, up to 16 of a file.", "listener", "file", "sha256"),
+    _gauge("zetcd_certificate_info", "A certificate in use; 16 per file at most.", "listener", "file", "sha256"),
     _gauge("zetcd_encryption_members_without_key", "Members whose missing key keeps the log unencrypted."),
     _gauge("zetcd_apply_long_entry_seconds", "Time for which apply has been executing the current long entry."),
     _counter("zetcd_auth_logins_total", "Logins by password, by result.", "result"),
