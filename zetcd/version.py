@@ -19,8 +19,9 @@ STORAGE_VERSION: Final = "3.6.0"
 LOG_VERSION_USERS: Final = 1
 #: 2: write rates, and limits on the keys and bytes of a user.
 LOG_VERSION_LIMITS: Final = 2
-#: 3: budgets for the work of a request.
+#: 3: budgets for the work of a request, and fences.
 LOG_VERSION_BUDGETS: Final = 3
+LOG_VERSION_FENCES: Final = 3
 #: What this release can execute.
 LOG_VERSION: Final = 3
 #: By log version.

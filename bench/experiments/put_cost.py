@@ -22,7 +22,7 @@ from bench.systems.zetcd import ZetcdCluster, zetcd_cluster
 from zetcd.client import Client
 from zetcd.compiled import kind_of_modules
 
-_ACTORS = ("etcd-gateway", "raft", "wal", "apply")
+_ACTORS = ("etcd-gateway", "gateway", "raft", "wal", "apply")
 _EVENTS = ("instructions", "system calls")
 _SETTINGS = (
     "heartbeat-interval = 1000\nelection-timeout = 10000\nsupervisor.silent-seconds-max = 120\n"
@@ -83,10 +83,12 @@ def _dump(actors: dict[int, str], folder: Path, number: int) -> Counts:
     return counts
 
 
-def measure(cluster: ZetcdCluster, puts: int) -> Counts:
-    """Return what so many puts at the leader cost, over gRPC."""
+def measure(cluster: ZetcdCluster, puts: int, *, is_native: bool = False) -> Counts:
+    """Return what this many puts at the leader cost, over gRPC or the native protocol."""
     actors, folder = _actors(cluster), cluster.directory.path
-    with Client([f"http://{cluster.endpoints[cluster.leader()]}"], timeout=30) as client:
+    leader = cluster.leader()
+    endpoint = cluster.native[leader] if is_native else f"http://{cluster.endpoints[leader]}"
+    with Client([endpoint], timeout=30) as client:
         _tell(actors, "instrumentation", "on")
         for number in range(_WARM_UP_PUTS):
             client.put(b"warm/%08d" % number, bytes(256))
@@ -104,6 +106,7 @@ def main() -> None:
     """Measure and print."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--puts", type=int, default=500)
+    parser.add_argument("--native", action="store_true", help="use the native protocol")
     parser.add_argument("--base-port", type=int, default=24_800)
     parser.add_argument("--keep", type=Path, help="a directory for callgrind's profiles")
     arguments = parser.parse_args()
@@ -113,7 +116,7 @@ def main() -> None:
         cluster = counted_cluster(Directory("zetcd", RUNS_DIR), arguments.base_port)
         cluster.start_seconds_max = _START_SECONDS_MAX
         with cluster:
-            counts = measure(cluster, arguments.puts)
+            counts = measure(cluster, arguments.puts, is_native=arguments.native)
             for pid, actor in _actors(cluster).items() if arguments.keep else ():
                 arguments.keep.mkdir(exist_ok=True)
                 shutil.copy(

@@ -12,6 +12,7 @@ from typing import Final
 
 from tests.simulation.directories import Directories
 from tests.simulation.faults import Faults
+from tests.simulation.fencing import FencingClient
 from tests.simulation.gateway import Gateway
 from tests.simulation.history import Operation, Outcome
 from tests.simulation.invariants.alarms_justified import AlarmsJustified
@@ -78,7 +79,7 @@ class Result:
 class Cluster:
     """Nodes, network, clients, faults and invariants of one seed."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: World, *, is_fenced: bool = False) -> None:
         self.world = world
         rng = self.world.rng("cluster")
         size = rng.choice((1, 2, 3, 3, 3, 3, 4, 5))
@@ -138,6 +139,7 @@ class Cluster:
             self.nodes.append(node)
             self._node_of[node.node_id] = node
         self.workload.clients = [Client(number, self.workload) for number in range(4)]
+        self.fencers = [FencingClient(each, self.workload) for each in (11, 12) if is_fenced]
         self.watchers = [
             Watcher(number, self.world, self.gateways, (watch_order, watch_progress))
             for number in range(3)
@@ -164,6 +166,8 @@ class Cluster:
         self._found()
         self.membership.start()
         self.workload.start()
+        for fencer in self.fencers:
+            fencer.start()
         for watcher in self.watchers:
             watcher.start()
         self.faults.start()
@@ -192,6 +196,8 @@ class Cluster:
         self._await_calm(healed_at + LIVENESS_SECONDS)
         recovery_seconds = self.world.now - healed_at
         self.invariants.finish(self.membership.members)
+        for fencer in self.fencers:
+            fencer.check(list(self.reference.changes.values()))
         return Result(
             self.world.digest,
             self.workload.history.counts(),
@@ -342,7 +348,12 @@ def config_of(number: int, size: int, world: World) -> Config:
 
 
 def run_seed(
-    seed: int, *, is_traced: bool = False, is_mild: bool = False, is_upgraded: bool = False
+    seed: int,
+    *,
+    is_traced: bool = False,
+    is_mild: bool = False,
+    is_upgraded: bool = False,
+    is_fenced: bool = False,
 ) -> Result:
     """Run the cluster of a seed; see `World` for what else there is to choose.
 
@@ -353,6 +364,6 @@ def run_seed(
     gc.disable()
     try:
         world = World(seed, is_traced=is_traced, is_mild=is_mild, is_upgraded=is_upgraded)
-        return Cluster(world).run()
+        return Cluster(world, is_fenced=is_fenced).run()
     finally:
         gc.enable()

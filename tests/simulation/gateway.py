@@ -49,6 +49,7 @@ from zetcd.mvcc.state import load_state
 from zetcd.mvcc.view import View
 from zetcd.runtime.mailbox import MemoryMailbox
 from zetcd.scalars import Index, LeaseID
+from zetcd.version import LOG_VERSION_FENCES
 
 _RESPONSE: Final = UnionDecoder(UnaryResponse | ErrorBody)
 _ANSWERS: Final = decoder_of(tuple[LeaseKeepAliveResponse, ...])
@@ -99,6 +100,8 @@ class Gateway:
             WatchDelivery: self._on_delivery,
         }
         self._sessions: dict[int, WatchSession] = {}
+        #: The member is in service, and all members can execute fences.
+        self.has_fences = False
         #: The store, open for reading; None = not yet.
         self._store: SimulatedStore | None = None
 
@@ -160,7 +163,15 @@ class Gateway:
         self._next_id += 1
         start_id = node.config.start_id
         origin = Origin(node.node_id, ActorRole.GATEWAY, 0, box.incarnation, start_id)
-        batch = node.encoded(ProposalBatch(origin, self._next_id, operation.requests))
+        batch = node.encoded(
+            ProposalBatch(
+                origin,
+                self._next_id,
+                operation.requests,
+                write_ids=operation.write_ids,
+                fences=operation.fences,
+            )
+        )
         self._batches[self._next_id] = (operation, finished, batch)
         if not box.send(RAFT, Propose(self._next_id, batch)):
             del self._batches[self._next_id]
@@ -287,6 +298,8 @@ class Gateway:
 
     def _on_member_table(self, table: MemberTable) -> None:
         """Open the store: by now apply has made of it what it is to be."""
+        is_published = any(each.native_urls or each.client_urls for each in table.members)
+        self.has_fences = is_published and table.log_version >= LOG_VERSION_FENCES
         if self._store is None:
             self._store = self.node.open_store()
             self._waits = [wait for wait in self._waits if not self._read_store(*wait)]

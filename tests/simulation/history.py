@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from zetcd.messages.base import Message
+from zetcd.messages.fence import Fence
 from zetcd.messages.kv import RangeResponse
 from zetcd.messages.node import Proposal
 
@@ -36,6 +37,9 @@ class Operation:
     #: One per request.
     responses: tuple[Message, ...] = ()
     read: RangeResponse | None = None
+    #: As in `ProposalBatch`.
+    write_ids: bytes = b""
+    fences: tuple[Fence, ...] = ()
 
 
 @dataclass(slots=True)

@@ -53,6 +53,8 @@ _KINDS = (
     "unknown",
     "watch resumed",
 )
+#: Seeds with clients that fence.
+_FENCES = range(1, 9)
 #: Seeds of rolling upgrades, and what must happen in them.
 _UPGRADES = range(39, 47)
 _UPGRADE_KINDS = ("released leads", "today's leads", "released sends", "upgraded", "rolled back")
@@ -66,12 +68,12 @@ def regressions() -> list[tuple[int, str]]:
 
 def run(seed: int, kind: str = "") -> dict[str, int]:
     """Run one seed; a failure names the command that replays it."""
-    is_mild, is_upgraded = kind == "mild", kind == "upgrade"
+    is_mild, is_upgraded, is_fenced = kind == "mild", kind == "upgrade", kind == "fence"
     try:
         with quiet_log():
-            result = run_seed(seed, is_mild=is_mild, is_upgraded=is_upgraded)
+            result = run_seed(seed, is_mild=is_mild, is_upgraded=is_upgraded, is_fenced=is_fenced)
     except BaseException as error:
-        hint = f" {kind.upper()}=1" if is_mild or is_upgraded else ""
+        hint = f" {kind.upper()}=1" if is_mild or is_upgraded or is_fenced else ""
         error.add_note(f"replay: make sim SEED={seed}{hint}")
         raise
     return {**result.counts, **result.operations}
@@ -92,6 +94,15 @@ def test_promises_hold(group: int, seed: int | None) -> None:
     assert totals["ok"] > 50 * _GROUP
     for kind in _KINDS:
         assert totals.get(kind), f"no {kind} in any of these seeds"
+
+
+@pytest.mark.timeout(600)
+def test_a_fenced_put_happens_before_its_fence_or_never(seed: int | None) -> None:
+    kinds: set[str] = set()
+    for number in _FENCES if seed is None else (seed,):
+        kinds.update(run(number, "fence"))
+    if seed is None:
+        assert {"fenced, executed, known", "fenced, skipped, known", "restore"} <= kinds
 
 
 @pytest.mark.timeout(600)

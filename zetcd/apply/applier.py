@@ -22,16 +22,20 @@ import msgspec
 from zetcd.apply import tables
 from zetcd.apply.alarms import Alarms, load_alarms
 from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
-from zetcd.apply.batch_execution import BatchExecution
+from zetcd.apply.batch_execution import FENCED_BODIES, RESPONSE_GIVEN_UP, BatchExecution
+from zetcd.apply.fences import SESSIONS_MAX, Fences
 from zetcd.apply.later_entries import check_requirement, check_undecodable
 from zetcd.apply.limits import Limits
 from zetcd.apply.membership import changed_member
 from zetcd.apply.output import ApplyOutput, ChangeDue, ResultsDue
+from zetcd.apply.recent_writes import RecentWrites, without
 from zetcd.auth import Rights
 from zetcd.errors import InvariantViolation
 from zetcd.lease import Lessor
 from zetcd.messages.cluster import Member
-from zetcd.messages.codec import DECODE_ERRORS, decoder_of
+from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
+from zetcd.messages.fence import Fence, FenceResponse
+from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.node import ApplyResults, MemberChanged, Origin, ProposalBatch
 from zetcd.messages.raft import ConfChange, ConfState, EntryType, LogEntry
 from zetcd.mvcc.backend import Backend, WriteTransaction
@@ -65,6 +69,8 @@ class ApplierOptions:
     response_bytes_max: int = 1 << 30
     #: Work between two pauses.
     slice_keys: int = SLICE_KEYS
+    #: Sessions in the table of fences; the same on every member.
+    fenced_sessions_max: int = SESSIONS_MAX
 
 
 class Applier:
@@ -103,6 +109,11 @@ class Applier:
             #: What users may do; read-only for others, who refresh it in their own transaction.
             self.rights = Rights(AuthTables(transaction))
             self._limits = Limits(AuthTables(transaction))
+            #: Which writes must do nothing; read-only for others.
+            self.fences = Fences(transaction, options.fenced_sessions_max)
+            self._recent = RecentWrites(
+                self.state.current_revision, is_first=not self.state.consistent_index
+            )
             #: How many keys live where; read-only for others.
             self.key_counts = KeyCounts()
             self.key_counts.restore(transaction, self.state)
@@ -202,6 +213,7 @@ class Applier:
             )
             execution.now = now
             execution.alarms = self.alarms
+            execution.fences = self.fences
             execution.members = self._members
             execution.abilities = self._abilities
             self.transaction, self._execution, self._pause = transaction, execution, pause
@@ -266,6 +278,11 @@ class Applier:
             assert not set(self._members) & set(self._removed)
             assert load_alarms(transaction) == self.alarms.listed()
             assert tables.load_abilities(transaction) == self._abilities
+            fences = Fences(transaction)
+            assert (fences.floor, dict(fences.sessions)) == (
+                self.fences.floor,
+                dict(self.fences.sessions),
+            )
             auth = AuthTables(transaction).state()
             assert (auth.is_enabled, auth.revision) == (
                 self.rights.is_enabled,
@@ -357,8 +374,13 @@ class Applier:
         bodies: list[bytes] = []
         errors: list[int] = []
         kinds, failed = output.counts.kinds, output.counts.failed_kinds
+        refusals = self.fences.refusals(batch.write_ids) if batch.write_ids else None
         for position, request in enumerate(batch.requests):
-            body, is_error = execution.execute(request, position)
+            if refusals and position in refusals:
+                body, is_error = FENCED_BODIES[refusals[position]], True
+                output.counts.fenced += 1
+            else:
+                body, is_error = execution.execute(request, position)
             bodies.append(body)
             kind = type(request)
             kinds[kind] = kinds.get(kind, 0) + 1
@@ -367,9 +389,37 @@ class Applier:
                 failed[kind] = failed.get(kind, 0) + 1
         output.counts.requests += len(bodies)
         output.counts.errors += len(errors)
+        if batch.write_ids:
+            self._remember(batch.write_ids, bodies, errors)
+        if batch.fences:
+            bodies += self._fence(batch.fences, entry, wants_responses=wants_responses)
+            output.counts.fences += len(batch.fences)
         if wants_responses:
             results = ApplyResults(batch.batch_id, tuple(map(msgspec.Raw, bodies)), tuple(errors))
             output.results.append(ResultsDue(batch.origin, results, execution.compact_revision))
+
+    def _remember(self, write_ids: bytes, bodies: list[bytes], errors: list[int]) -> None:
+        """Note which writes of a batch were executed."""
+        if errors:
+            write_ids = without(
+                write_ids, [each for each in errors if bodies[each] != RESPONSE_GIVEN_UP]
+            )
+        self._recent.add(write_ids, self.state.current_revision)
+
+    def _fence(
+        self, fences: tuple[Fence, ...], entry: LogEntry, *, wants_responses: bool
+    ) -> list[bytes]:
+        """Execute fences, which nothing refuses; return their responses."""
+        assert self.transaction is not None
+        header = ResponseHeader(self.state.current_revision, entry.term)
+        self._recent.begin_entry()
+        bodies: list[bytes] = []
+        for fence in fences:
+            self.fences.add(self.transaction, fence, entry.index)
+            if wants_responses:
+                executed = self._recent.executed(fence)
+                bodies.append(encode(FenceResponse(header, executed is not None, executed or ())))
+        return bodies
 
     def _room_for(self, batch: ProposalBatch, entry: LogEntry) -> int:
         """Return how many bytes of keys and values the responses to a batch may have."""

@@ -15,10 +15,12 @@ from msgspec.structs import replace
 from zetcd.apply import tables
 from zetcd.apply.alarms import Alarms, check_alarm
 from zetcd.apply.auth_tables import WritableAuthTables
+from zetcd.apply.fences import BELOW_FLOOR, FENCED, Fences
 from zetcd.apply.limits import Limits
 from zetcd.apply.output import ApplyOutput, AuthChanging
 from zetcd.auth import Rights, change, limit_of, set_limit
 from zetcd.errors import (
+    Fenced,
     InvariantViolation,
     LeaseNotFound,
     LimitReached,
@@ -114,6 +116,7 @@ from zetcd.mvcc.txn import (
 )
 from zetcd.mvcc.validation import check_delete_range, check_put, check_range, check_txn
 from zetcd.scalars import LeaseID, NodeID, Revision, Term
+from zetcd.version import LOG_VERSION_FENCES
 
 #: Answer to internal requests, which have no response of their own.
 NIL: Final = encode(None)
@@ -146,6 +149,15 @@ def error_body(error: ZetcdError) -> bytes:
     )
 
 
+#: The one error of a request that was executed.
+RESPONSE_GIVEN_UP: Final = error_body(UnknownError(_TOO_LARGE))
+#: Answers to fenced writes.
+FENCED_BODIES: Final = {
+    FENCED: error_body(Fenced()),
+    BELOW_FLOOR: error_body(Fenced("the session is older than the table of fences; send it again")),
+}
+
+
 class BatchExecution:
     """Executes requests in one write transaction; lives as long as that.
 
@@ -175,6 +187,7 @@ class BatchExecution:
         self._writer.usage = limits.usage
         #: Changed in place, too.
         self.alarms = Alarms()
+        self.fences: Fences | None = None
         self.members: dict[NodeID, Member] = {}
         self.abilities: dict[NodeID, tables.Abilities] = {}
         #: Of the batch that is being executed, as in `ProposalBatch`.
@@ -225,7 +238,7 @@ class BatchExecution:
             self._writer.room.is_exceeded = False
             if not self.wants_responses:
                 return b"", False
-            return error_body(UnknownError(_TOO_LARGE)), True
+            return RESPONSE_GIVEN_UP, True
         except ZetcdError as error:
             if not error.is_deterministic:
                 raise
@@ -435,6 +448,11 @@ class BatchExecution:
         self.members[member.id] = member
         tables.save_member(self._transaction, member)
         abilities = tables.Abilities(request.log_version, request.encryption_keys)
+        before = self.abilities.get(member.id, abilities).log_version
+        if min(before, request.log_version) < LOG_VERSION_FENCES or not self.abilities:
+            # A member of an earlier version keeps no fences, and may have a stale table when it is upgraded again.
+            assert self.fences is not None
+            self.fences.clear(self._transaction)
         self.abilities[member.id] = abilities
         tables.save_abilities(self._transaction, member.id, abilities)
         self._output.has_new_members = True

@@ -63,6 +63,9 @@ class ApplyCounts:
     leases_granted: int = 0
     leases_revoked: int = 0
     leases_expired: int = 0
+    #: Fences executed, and writes that did nothing because of one.
+    fences: int = 0
+    fenced: int = 0
 
 
 @dataclass(slots=True)

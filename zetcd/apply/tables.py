@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
+from zetcd.apply.fences import delete_fences
 from zetcd.auth import has_budget, is_extended
 from zetcd.errors import DataDirMismatch
 from zetcd.lease import Lease
@@ -124,12 +125,13 @@ def adopt(backend: Backend, identity: Identity) -> None:
 def refound(transaction: WriteTransaction, identity: Identity, members: tuple[Member, ...]) -> None:
     """Make a store that of the first member of a new cluster: keys, leases and users stay.
 
-    Members, those that were removed, and alarms belong to the old cluster. So does the key that signs tokens.
+    Members, those that were removed, alarms and fences belong to the old cluster. So does the key that signs tokens.
     With a shared key, an admin of one of the two clusters could become an admin of the other.
     The first leader of the new cluster makes a new key.
     """
     meta = transaction.table(Table.META)
     meta.delete(FORMER_KEYS_KEY)
+    delete_fences(transaction)
     gone = [
         (table, key)
         for table in (Table.MEMBER, Table.ALARM)

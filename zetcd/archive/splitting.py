@@ -8,6 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.messages.codec import decoder_of, encode
+from zetcd.messages.fence import WRITE_ID_BYTES
 from zetcd.messages.lease import LeaseExpireRequest
 from zetcd.messages.node import Proposal, ProposalBatch
 from zetcd.messages.raft import EntryType, LogEntry
@@ -23,8 +24,11 @@ def requests_of(entry: LogEntry) -> Iterator[LogEntry]:
     batch = _BATCH_DECODER.decode(entry.data)
     for position, request in enumerate(batch.requests):
         caller = batch.caller_of[position : position + 1]
+        write_id = batch.write_ids[position * WRITE_ID_BYTES : (position + 1) * WRITE_ID_BYTES]
         for single in _single(request):
-            data = encode(replace(batch, requests=(single,), caller_of=caller))
+            data = encode(
+                replace(batch, requests=(single,), caller_of=caller, write_ids=write_id, fences=())
+            )
             yield replace(entry, data=data)
 
 

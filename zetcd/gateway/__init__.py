@@ -45,6 +45,7 @@ Files
     maintenance       status, snapshots, ...          destinations      the parts that routes lead to
     overviews         asks the supervisor for overviews
     quota             refuses what a full store cannot take
+    fencing           secrets of sessions, ids of their writes
     timeouts          ends requests whose time is up
     leader_absence    ends streams that want a leader
     reads             the steps of each kind of read  read_queue        whose step is next

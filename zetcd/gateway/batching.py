@@ -27,11 +27,13 @@ import msgspec
 from zetcd.apply.batch_execution import error_body
 from zetcd.errors import NoLeader, RequestTooManyRequests, UserEmpty, ZetcdError, error_of
 from zetcd.gateway.batch_wait import BatchWait
+from zetcd.gateway.fencing import fence_of, write_ids_of
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies, begun_nothing
 from zetcd.keys.encryption import LOG
 from zetcd.messages.auth import Caller
 from zetcd.messages.codec import encode
+from zetcd.messages.fence import Fence, FenceRequest
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.limits import Budget
 from zetcd.messages.node import (
@@ -137,6 +139,8 @@ class ProposalQueue:
         self._term: Term = 0
         #: Returns the budget of a user's request; None: some member would ignore budgets, so entries have none.
         self.budget_of: Callable[[str], Budget] | None = None
+        #: A session has asked for the feature, so that requests may have write ids or be fences.
+        self.is_fencing = False
         #: Figures for status.
         self.batches_count = 0
         self.requests_count = 0
@@ -227,12 +231,30 @@ class ProposalQueue:
         # costs the same (one encoder call for the batch), and what every member will decode is then
         # canonical: no unknown trailing fields, no nesting that this member could decode and
         # another one could not.
-        requests = cast(tuple[Proposal, ...], tuple([pending.request for pending in pendings]))
-        callers, caller_of = callers_of(pendings) if has_callers else ((), b"")
+        writes, write_ids = pendings, b""
+        fences: tuple[Fence, ...] = ()
+        if self.is_fencing:
+            writes = [each for each in pendings if type(each.request) is not FenceRequest]
+            write_ids = write_ids_of(writes)
+            if len(writes) < len(pendings):
+                asking = [each for each in pendings if type(each.request) is FenceRequest]
+                fences = tuple([fence_of(cast(FenceRequest, each.request)) for each in asking])
+                pendings = writes + asking
+        requests = cast(tuple[Proposal, ...], tuple([pending.request for pending in writes]))
+        callers, caller_of = callers_of(writes) if has_callers and writes else ((), b"")
         budgets: tuple[Budget, ...] = ()
         if self.budget_of is not None and _needs_budgets(requests):
             budgets = tuple([self.budget_of(each.user) for each in callers or (_NOBODY,)])
-        batch = ProposalBatch(self._origin, batch_id, requests, callers, caller_of, budgets=budgets)
+        batch = ProposalBatch(
+            self._origin,
+            batch_id,
+            requests,
+            callers,
+            caller_of,
+            budgets=budgets,
+            write_ids=write_ids,
+            fences=fences,
+        )
         data = encode(batch)
         if self._encryption_keys is not None:
             data = self._encryption_keys.encrypt(data, LOG)

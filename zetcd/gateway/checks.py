@@ -22,6 +22,7 @@ from zetcd.membership.versions import older_than
 from zetcd.messages.auth import AuthChange
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import HashKVRequest
+from zetcd.messages.fence import FenceRequest
 from zetcd.messages.kv import (
     CompactionRequest,
     DeleteRangeRequest,
@@ -50,7 +51,7 @@ from zetcd.mvcc.validation import (
     is_serializable,
     newest_revision,
 )
-from zetcd.version import LOG_VERSION_BUDGETS
+from zetcd.version import LOG_VERSION_BUDGETS, LOG_VERSION_FENCES
 
 #: Bytes a put costs the quota beside its key and value, as in etcd.
 PUT_COST_BYTES: Final = 256
@@ -184,6 +185,9 @@ def check_versions(request: Message, table: MemberTable) -> None:
     elif type(request) is BudgetLimitSetRequest:
         earlier = older_than(LOG_VERSION_BUDGETS, table.versions)
         lacking = "limit on the connections of a user, or on the cost of one request"
+    elif type(request) is FenceRequest:
+        earlier = older_than(LOG_VERSION_FENCES, table.versions)
+        lacking = "fences"
     else:
         return
     if earlier:

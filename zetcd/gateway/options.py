@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import secrets
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
@@ -31,6 +32,8 @@ class GatewayOptions:
     incarnation: int
     #: Random number of the start of the node; part of batch origins and lease ids.
     start_id: int = 0
+    #: Makes the secrets of sessions unguessable.
+    fence_key: bytes = field(default_factory=secrets.token_bytes, repr=False)
     #: The ``[gateway]`` section of the configuration.
     limits: GatewayConfig
     #: Largest request body, in bytes; etcd's ``max-request-bytes``.

@@ -74,6 +74,7 @@ class Pending:
         "request",
         "request_id",
         "started",
+        "write_id_start",
     )
 
     def __init__(
@@ -108,6 +109,8 @@ class Pending:
         self.credentials = NOTHING
         #: On whose behalf it is made; None: not found out, as while authentication is off.
         self.caller: Caller | None = None
+        #: Of its write id in the log (`zetcd.gateway.fencing`); empty = it cannot be fenced.
+        self.write_id_start = b""
         self.is_open = True
         #: It may be in the log, whatever becomes of its answer.
         self.is_proposed = False

@@ -11,12 +11,12 @@ from msgspec.structs import replace
 from zetcd.auth import has_budget, is_extended
 from zetcd.errors import (
     CannotEncrypt,
-    NotCapable,
     NotSupportedForLearner,
     Unhealthy,
 )
 from zetcd.gateway import checks
 from zetcd.gateway.destinations import Destinations
+from zetcd.gateway.fencing import fence_of
 from zetcd.gateway.lease_ids import LeaseIDs
 from zetcd.gateway.maintenance import NO_VOTE
 from zetcd.gateway.options import GatewayOptions
@@ -42,6 +42,7 @@ from zetcd.messages.cluster import (
     SnapshotReadRequest,
     StatusRequest,
 )
+from zetcd.messages.fence import FenceRequest
 from zetcd.messages.kv import (
     PutRequest,
     PutTTLRequest,
@@ -158,7 +159,16 @@ class Routing:
         self._propose(pending)
 
     def _fence(self, pending: Pending) -> None:
-        raise NotCapable("no session of this member has a fence secret")
+        """Propose a fence. An error that is not SAFE makes the client give its guarantee up."""
+        fence_of(cast(FenceRequest, pending.request))
+        members = self._to.members
+        if self._to.info.is_learner or not members.versions:
+            raise Unhealthy("this member cannot propose a fence; ask another one")
+        checks.check_versions(pending.request, members)
+        if members.write_refusal:
+            raise CannotEncrypt(members.write_refusal)
+        self._to.proposals.is_fencing = True
+        self._to.proposals.add(pending)
 
     def _propose(self, pending: Pending) -> None:
         if self._to.info.is_learner:

@@ -82,7 +82,7 @@ from zetcd.messages.node import (
 )
 from zetcd.metrics import figure
 from zetcd.mvcc.backend import Backend
-from zetcd.version import LOG_VERSION_BUDGETS
+from zetcd.version import LOG_VERSION_BUDGETS, LOG_VERSION_FENCES
 
 
 class _Barrier(Message, frozen=True):
@@ -348,6 +348,19 @@ class Service:
     def alarms(self) -> tuple[AlarmType, ...]:
         """Return the alarms that are on, as far as this member has applied."""
         return tuple(each.alarm for each in self._to.reads.alarms())
+
+    @property
+    def has_fences(self) -> bool:
+        """Whether every member can execute fences."""
+        return self._to.members.log_version >= LOG_VERSION_FENCES
+
+    def begin_write_ids(self) -> None:
+        """Note that requests may have write ids from now on."""
+        self._to.proposals.is_fencing = True
+
+    def applied_index(self) -> int:
+        """Return the index of the last entry that is in the store."""
+        return self._to.reads.applied_index()
 
     def has_applied(self) -> bool:
         """Whether this member has ever applied anything, so that its cluster once had a leader."""

@@ -2,9 +2,16 @@
 
 from __future__ import annotations
 
+import struct
+from typing import Final
+
 from zetcd.messages.base import ConfidentialMessage, Message
 from zetcd.messages.kv import ResponseHeader
 from zetcd.scalars import RequestID, Revision
+
+#: What an entry says of a write: session, index, request id (`zetcd.apply.fences`). All zeros: it cannot be fenced.
+WRITE_ID: Final = struct.Struct(">QQQ")
+WRITE_ID_BYTES: Final = WRITE_ID.size
 
 
 class FenceRequest(ConfidentialMessage, frozen=True, tag=18):
@@ -27,3 +34,14 @@ class FenceResponse(Message, frozen=True, tag=82):
     is_known: bool = False
     #: Ids of the writes that were executed without an error, ascending.
     executed: tuple[RequestID, ...] = ()
+
+
+class Fence(Message, frozen=True):
+    """A `FenceRequest` as the log has it: without the secret."""
+
+    #: The hash of the secret.
+    session: int
+    last_id: RequestID
+    first_id: RequestID = 0
+    #: A revision that existed before ``first_id`` was sent.
+    revision: Revision = 0

@@ -15,6 +15,7 @@ from zetcd.messages.auth import AuthChange, Caller
 from zetcd.messages.base import ConfidentialMessage, Message
 from zetcd.messages.client import WatchRequest
 from zetcd.messages.cluster import AlarmRequest, Member, PublishRequest
+from zetcd.messages.fence import Fence
 from zetcd.messages.health import ClusterView, MemberReport
 from zetcd.messages.kv import (
     CompactionRequest,
@@ -231,6 +232,10 @@ class ProposalBatch(Message, frozen=True):
     budgets: tuple[Budget, ...] = ()
     #: Set by releases after 0.3.0 if earlier ones cannot execute the batch. Those then stop and name it.
     needs: Requirement | None = None
+    #: For each request its write id (`zetcd.apply.fences`); empty = none of them can be fenced.
+    write_ids: bytes = b""
+    #: Executed after the requests, and answered behind them. Only if all members have version 3 of the log.
+    fences: tuple[Fence, ...] = ()
 
 
 class RawProposalBatch(Message, frozen=True):

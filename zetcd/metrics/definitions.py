@@ -176,6 +176,8 @@ _TABLE: Final = (
     _counter("zetcd_contained_errors_total", "Unexpected errors that ended one connection or call."),
     _counter("zetcd_limits_refused_total", "Requests and watches that a gateway refused because of a limit."),
     _counter("zetcd_audit_lines_total", "Lines of the audit log, by result: written, lost or omitted.", "result"),
+    _counter("zetcd_fences_total", "Fences of native clients that this member executed."),
+    _counter("zetcd_fenced_writes_total", "Writes that did nothing, because their client had fenced them or may have."),
     _counter("zetcd_copies_given_up_total", "Copies of the store that failed, mostly for lack of disk space.", "kind"),
     _gauge("zetcd_gateway_connections", "Connections of clients.", "protocol"),
     _counter("zetcd_gateway_batches_total", "Proposals sent to raft. Each holds a batch of requests."),

@@ -46,6 +46,8 @@ OF_TROUBLE = {
     "zetcd_apply_long_entry_seconds",
     "zetcd_contained_errors_total",
     "zetcd_copies_given_up_total",
+    "zetcd_fenced_writes_total",
+    "zetcd_fences_total",
     # `tests/unit/gateway/auth/test_limits.py` looks at it.
     "zetcd_limits_refused_total",
     # `test_readiness.py` promotes a learner.

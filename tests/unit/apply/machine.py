@@ -50,12 +50,15 @@ class Machine:
         caller_of: bytes = b"",
         is_internal: bool = False,
         budgets: tuple[Budget, ...] = (),
+        **fencing: object,
     ) -> LogEntry:
         """Return the next entry of the log."""
         self.index += 1
         origin = Origin(node, ActorRole.GATEWAY, 0, 1)
         data = encode(
-            ProposalBatch(origin, self.index, requests, callers, caller_of, is_internal, budgets)
+            ProposalBatch(
+                origin, self.index, requests, callers, caller_of, is_internal, budgets, **fencing
+            )
         )
         return LogEntry(EntryType.NORMAL, self.term, self.index, data)
 

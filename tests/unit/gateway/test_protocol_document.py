@@ -28,6 +28,7 @@ INTERNAL: Final = {
     "AuthState",
     "Budget",
     "Caller",
+    "Fence",
     "ExtendedLimitSetRequest",
     "BudgetLimitSetRequest",
     "Role",

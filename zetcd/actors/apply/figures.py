@@ -47,6 +47,7 @@ class ApplyFigures:
         self._slow = 0
         self._puts = self._deletes = self._txns = 0
         self._granted = self._revoked = self._expired = 0
+        self._fences = self._fenced = 0
 
     def applied(self, counts: ApplyCounts, seconds: float, *, is_slow: bool) -> None:
         """Count a batch of entries."""
@@ -65,6 +66,8 @@ class ApplyFigures:
         self._granted += counts.leases_granted
         self._revoked += counts.leases_revoked
         self._expired += counts.leases_expired
+        self._fences += counts.fences
+        self._fenced += counts.fenced
 
     def did_slice(self, task: str, seconds: float) -> None:
         """Note a slice of a long task: a batch may have waited for its end."""
@@ -114,6 +117,8 @@ class ApplyFigures:
             figure(
                 "zetcd_copies_given_up_total", self.defragmentations_given_up, "defragmentation"
             ),
+            figure("zetcd_fences_total", self._fences),
+            figure("zetcd_fenced_writes_total", self._fenced),
             figure("etcd_mvcc_db_open_read_transactions", open_reads),
             figure("etcd_disk_defrag_inflight", self.is_defragmenting),
             histogram_figure(_COMMIT_SECONDS, self.commit_seconds),

@@ -38,6 +38,7 @@ from zetcd.gateway.pending import Credentials, Pending, Replies
 from zetcd.gateway.request_kinds import KINDS, Counted, kinds_with
 from zetcd.messages.base import Message
 from zetcd.messages.browse import ChildrenRequest, HistoryRequest
+from zetcd.messages.fence import FenceRequest
 from zetcd.messages.kv import (
     DeleteRangeRequest,
     PutRequest,
@@ -61,6 +62,8 @@ REFUSED_BYTES_MIN: Final = 4096
 #: Watches are counted at most this often, and the pause grows with their number.
 COUNT_SECONDS: Final = 0.02
 _COUNT_SECONDS_PER_WATCH: Final = 0.000_02
+#: Fences are as free as the renewals of one lease; no lease has this id.
+_FENCES: Final = 0
 _COUNTED_FOR_USER: Final = kinds_with(Counted.USER)
 _NEVER_COUNTED: Final = kinds_with(Counted.LOGIN)
 _RENEWALS: Final = kinds_with(Counted.RENEWAL)
@@ -152,7 +155,12 @@ class Limits:
             # A step of something that was counted when it began.
             return True
         accounts = self._accounts_of(pending.credentials, request, now)
-        self._admit_connection(accounts, connection)
+        if type(request) is FenceRequest:
+            # A limit may delay a fence, but must not refuse it for good.
+            if not accounts or accounts[0].is_first_renewal(_FENCES, now):
+                return True
+        else:
+            self._admit_connection(accounts, connection)
         if accounts and self._is_free_for(accounts[0], request, now):
             return True
         refused = self._take(_one_request(accounts), now)

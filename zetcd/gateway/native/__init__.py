@@ -2,6 +2,7 @@
 
 Files
     gateway        frames in, frames out
+    lenient        decodes requests that have str for bin
     session        what is known of one client
     replies        answers → frames
     large_frames   builds a very large frame over several turns

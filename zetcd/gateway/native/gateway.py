@@ -11,7 +11,7 @@ Invariants
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from functools import partial
 from typing import Final, NamedTuple, cast
 
@@ -32,7 +32,9 @@ from zetcd.errors import (
 )
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.destinations import ToApply, ToRaft
+from zetcd.gateway.fencing import INDEX_PING, new_secret, write_id_start
 from zetcd.gateway.gateway import AUTHORIZED_WATCHERS_MAX, Gateway, ToWatch
+from zetcd.gateway.native.lenient import LenientDecoder
 from zetcd.gateway.native.replies import NativeReplies, error_frame, goaway_frame
 from zetcd.gateway.native.session import Session
 from zetcd.gateway.native.watch_router import WatchRouter
@@ -58,7 +60,7 @@ from zetcd.messages.client import (
     pack_frame,
     unpack_header,
 )
-from zetcd.messages.codec import TAGS, UnionDecoder, decoder_of, encode
+from zetcd.messages.codec import TAGS, decoder_of, encode
 from zetcd.messages.kv import RangeRequest
 from zetcd.messages.node import (
     ActorRole,
@@ -72,6 +74,7 @@ from zetcd.metrics import figure
 MINORS: Final = (0,)
 #: Features both sides may rely on if both name them.
 FEATURES: Final = ("partial-range", NEED_LEADER, WRITE_RATE, BUDGETS, FENCE)
+_WITHOUT_FENCE: Final = tuple([each for each in FEATURES if each != FENCE])
 #: How often silent sessions are looked for, as a share of the ping interval.
 _LIVENESS_SHARE: Final = 0.25
 #: Frames kept for a client whose pipe is full are tried again.
@@ -92,8 +95,8 @@ _CLIENT_CHARACTERS_MAX: Final = 100
 DECODE_FAILURES: Final = (ValueError, RecursionError, MemoryError)
 
 _decode_hello: Final = decoder_of(ClientHello).decode
-_decode_unary: Final[Callable[[bytes | memoryview], Message]] = UnionDecoder(UnaryRequest).decode
-_decode_watch: Final[Callable[[bytes | memoryview], Message]] = UnionDecoder(WatchRequest).decode
+_UNARY: Final = LenientDecoder(UnaryRequest)
+_WATCH_REQUEST: Final = LenientDecoder(WatchRequest)
 _decode_credit: Final = decoder_of(WatchCredit).decode
 
 # Plain integers: comparing with an IntEnum costs more.
@@ -128,6 +131,7 @@ class NativeGateway(Gateway):
             self._sessions, slow_requests, options.audit, options.failures
         )
         super().__init__(Service(options, self._replies), slow_requests)
+        self._replies.applied_index = self.service.applied_index
         self._watch = WatchRouter(options, self._replies)
         self.service.limits.watches = self._watches
         self.service.limits.is_connected = self._watch.has_session
@@ -222,12 +226,21 @@ class NativeGateway(Gateway):
         client = hello.client[:_CLIENT_CHARACTERS_MAX]
         session = Session(routing_id, self._last_session, client, now, owner)
         session.token = hello.token
+        if FENCE in hello.features:
+            self._make_secret(session)
         self._sessions[routing_id] = session
         self._watch.session_opened(session)
         self._farewells.pop(routing_id, None)
         self._replies.send(
             session, pack_frame(FrameType.WELCOME, 0, encode(self._welcome(session, hello)))
         )
+
+    def _make_secret(self, session: Session) -> None:
+        """Let the writes of a new session be fenced."""
+        revision = self.service.header().revision
+        session.fence_secret = new_secret(self._options.fence_key, session.session_id, revision)
+        session.write_id_start = write_id_start(session.fence_secret, self.service.applied_index())
+        self.service.begin_write_ids()
 
     def _check_hello(self, routing_id: bytes, hello: ClientHello) -> None:
         """Refuse a session that cannot work."""
@@ -249,7 +262,7 @@ class NativeGateway(Gateway):
         options = self._options
         return Welcome(
             max(set(MINORS).intersection(hello.minors)),
-            FEATURES,
+            FEATURES if self.service.has_fences else _WITHOUT_FENCE,
             options.cluster_id,
             options.node_id,
             options.member_name,
@@ -260,6 +273,7 @@ class NativeGateway(Gateway):
             options.limits.session_requests_max,
             int(options.ping_interval_seconds * 1000),
             int(options.dead_after_seconds * 1000),
+            session.fence_secret,
         )
 
     def _on_request(self, session: Session, header: FrameHeader, frame: bytes, now: float) -> None:
@@ -272,7 +286,7 @@ class NativeGateway(Gateway):
         if header.deadline_ms:
             timeout = min(timeout, header.deadline_ms / 1000)
         try:
-            request = _decode_unary(memoryview(frame)[HEADER_BYTES:])
+            request = _UNARY.decode(memoryview(frame)[HEADER_BYTES:])
         except DECODE_FAILURES as error:
             self._replies.send(session, error_frame(request_id, _decode_error(frame, error)))
             return
@@ -285,6 +299,7 @@ class NativeGateway(Gateway):
             body_bytes=len(frame) - HEADER_BYTES,
         )
         pending.credentials = session
+        pending.write_id_start = session.write_id_start
         if header.deadline_ms:
             pending.client_deadline = now + header.deadline_ms / 1000
         self._replies.open(pending)
@@ -325,7 +340,7 @@ class NativeGateway(Gateway):
         try:
             if self.service.is_learner:
                 raise NotSupportedForLearner
-            request = _decode_watch(memoryview(frame)[HEADER_BYTES:])
+            request = _WATCH_REQUEST.decode(memoryview(frame)[HEADER_BYTES:])
             service = self.service
             if type(request) is WatchCreateRequest and (
                 service.identity.is_enabled or service.audit is not None or service.limits.is_active
@@ -431,6 +446,8 @@ class NativeGateway(Gateway):
 
     def _on_pong(self, session: Session, ping_id: int) -> None:
         session.pinged_at = float("-inf")
+        if ping_id & INDEX_PING and session.fence_secret:
+            session.write_id_start = write_id_start(session.fence_secret, ping_id - INDEX_PING)
         confirmed = session.stream_pings.pop(ping_id, 0)
         session.stream_bytes_confirmed = max(session.stream_bytes_confirmed, confirmed)
 

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Final, cast
 
 import msgspec
 
+from zetcd.apply.batch_execution import FENCED_BODIES
+from zetcd.apply.fences import BELOW_FLOOR
 from zetcd.errors import ZetcdError
 from zetcd.gateway.audit.audit import Audit
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.auth.failure_log import FailureLog
+from zetcd.gateway.fencing import INDEX_PING
 from zetcd.gateway.native.large_frames import TURN_BYTES_MAX, LargeFrames
 from zetcd.gateway.native.session import Session
 from zetcd.gateway.pending import Pending
@@ -73,6 +76,8 @@ class NativeReplies:
         self._large = LargeFrames()
         #: Requests without an answer, over all sessions.
         self.pending_count = 0
+        #: Returns the index of the last entry in the store; set by the gateway.
+        self.applied_index: Callable[[], int] = int
         #: Figures for status.
         self.errors_count = 0
 
@@ -205,6 +210,11 @@ class NativeReplies:
         if pending.is_open:
             routing_id = self._close(pending)
             self.errors_count += 1
+            if bytes(body) == FENCED_BODIES[BELOW_FLOOR]:
+                # What the client sends behind its PONG was sent after this index.
+                self.frames.append(
+                    (routing_id, pack_frame(_PING, INDEX_PING | self.applied_index()))
+                )
             self.frames.append((routing_id, pack_frame(_ERR, pending.request_id, body)))
             if self._audit is not None:
                 self._audit.failed_encoded(pending, body)

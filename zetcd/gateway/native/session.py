@@ -30,6 +30,7 @@ class Session:
         "address",
         "caller",
         "client",
+        "fence_secret",
         "held",
         "is_open",
         "last_seen",
@@ -46,6 +47,7 @@ class Session:
         "streams",
         "token",
         "watchers_count",
+        "write_id_start",
     )
 
     def __init__(
@@ -66,6 +68,9 @@ class Session:
         #: Of the client, without a port; empty = not known.
         self.address = ""
         self.is_open = True
+        #: Both are empty unless its writes can be fenced: see `zetcd.gateway.fencing`.
+        self.fence_secret = b""
+        self.write_id_start = b""
         #: Of who has logged in; empty: nobody.
         self.token = ""
         #: The caller that most recently created a watcher in this session.

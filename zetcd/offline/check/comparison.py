@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 import google_crc32c
 
 from zetcd.apply.auth_tables import record_name, record_text
+from zetcd.apply.fences import FENCE_PREFIX
 from zetcd.apply.tables import (
     ENCRYPTION_KEY,
     FORMER_KEYS_KEY,
@@ -94,9 +95,11 @@ def _merged(
 def _meta_differs(key: bytes, found: list[bytes], expected: list[bytes]) -> bool:
     """Return whether a record of META differs in more than members of one cluster may differ in.
 
-    That is how far the removal of history has come, how a store is encrypted, and what version 0.1.0 did not store.
+    That is how far the removal of history has come, how a store is encrypted, and what earlier versions did not store.
     """
-    if key in (ENCRYPTION_KEY, FORMER_KEYS_KEY, STAMP_KEY) or key.startswith(LOG_VERSION_PREFIX):
+    if key in (ENCRYPTION_KEY, FORMER_KEYS_KEY, STAMP_KEY) or key.startswith(
+        (LOG_VERSION_PREFIX, FENCE_PREFIX)
+    ):
         return False
     if not found or not expected:
         return True

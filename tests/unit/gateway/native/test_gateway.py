@@ -164,12 +164,12 @@ def test_an_unknown_frame_type_is_answered_and_the_session_lives() -> None:
     [
         (b"", InvalidArgument),
         (b"\xc0", InvalidArgument),
-        (b"\x91\x3f", UnknownMessage),
+        (b"\x91\x7f", UnknownMessage),
         (b"\x91\xcc\xc8", InvalidArgument),  # 200 is Actor report: known, but not a client's
         (b"\x91\x40", InvalidArgument),  # a response
         (encode(PutRequest(b"a"))[:-1], InvalidArgument),
         (encode(PutRequest(b"a")) + b"\xc0", InvalidArgument),
-        (b"\x92\x02\xa1a", InvalidArgument),  # text for bytes
+        (b"\x92\x02\x07", InvalidArgument),  # a number for bytes
         (b"\x92\x02\xc6\xff\xff\xff\xff", InvalidArgument),  # a 4 GiB key that is not there
         (b"\x94\x04\xdd\xff\xff\xff\xff", InvalidArgument),  # 4 G compares that are not there
         (b"\x97\x01\xc4\x01a\xc4\x00\x00\x00\x09\x00", InvalidSortOption),

@@ -1,0 +1,116 @@
+"""Fences from the frame to the store."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.unit.gateway.stage import ALICE, BOB, MEMBERS, NODE, TERM, Stage
+from zetcd.apply import Applier, ApplierOptions
+from zetcd.errors import Fenced, InvalidArgument, NotCapable, RetryClass
+from zetcd.lease import Lessor
+from zetcd.messages.client import FENCE, ClientHello, FrameType, pack_frame
+from zetcd.messages.fence import FenceRequest, FenceResponse
+from zetcd.messages.kv import PutRequest, PutResponse, RangeRequest
+from zetcd.messages.node import LeaderInfo, MemberTable, MemberVersion, Role
+
+ASKING = ClientHello(features=(FENCE,))
+PUT = PutRequest(b"a", b"old")
+
+
+def members_of(*log_versions):
+    versions = tuple(MemberVersion(NODE + at, each, "") for at, each in enumerate(log_versions))
+    return MemberTable(MEMBERS, log_version=min(log_versions), versions=versions)
+
+
+@pytest.fixture
+def stage():
+    stage = Stage()
+    stage.step_node(members_of(3, 3, 3))
+    return stage
+
+
+def test_a_put_that_reaches_the_log_behind_its_fence_does_nothing(stage):
+    secret = stage.hello(ALICE, ASKING).fence_secret
+    stage.hello(BOB)
+    put = stage.request_and_turn(PUT)
+    [late] = stage.proposals()
+    answer = stage.do(FenceRequest(secret, put, put), BOB)
+    assert (answer.is_known, answer.executed) == (True, ())
+    stage.commit(late)
+    stage.settle()
+    assert (stage.error(put).number, secret[:16] in late.data) == (Fenced.number, False)
+    assert not stage.do(RangeRequest(b"a")).kvs
+    assert isinstance(stage.do(PUT), PutResponse)
+
+
+def test_fences_and_writes_of_one_batch_get_their_own_answers(stage):
+    secret = stage.hello(ALICE, ASKING).fence_secret
+    stage.hello(BOB)
+    first = stage.request(PUT)
+    fence = stage.request(FenceRequest(secret, first, first))
+    other = stage.request(PUT, BOB)
+    stage.settle()
+    assert stage.answer(first).header.revision == 2
+    assert stage.answer(fence).executed == (first,)
+    assert stage.answer(other, BOB).header.revision == 3
+
+
+def test_a_client_that_does_not_ask_has_no_secret_and_sessions_share_none(stage):
+    assert stage.hello().fence_secret == b""
+    assert len({stage.hello(ALICE, ASKING).fence_secret for _ in range(3)}) == 3
+
+
+def test_a_guessed_secret_fences_nobody(stage):
+    secret = stage.hello(ALICE, ASKING).fence_secret
+    guess = bytes([secret[0] ^ 1]) + secret[1:]
+    assert isinstance(stage.do(FenceRequest(guess, 2**64 - 1, 1, 2**64 - 1)), FenceResponse)
+    assert isinstance(stage.do(PUT), PutResponse)
+
+
+@pytest.mark.parametrize(
+    ("request_", "field"),
+    [
+        (FenceRequest(b"short", 1), "fence_secret"),
+        (FenceRequest(bytes(24), -1), "last_id"),
+        (FenceRequest(bytes(24), 1, 2), "first_id"),
+    ],
+)
+def test_a_bad_fence_is_refused_by_the_name_of_its_field(stage, request_, field):
+    stage.hello()
+    error = stage.do(request_)
+    assert error.number == InvalidArgument.number
+    assert field in error.detail
+
+
+def test_after_a_flood_of_fences_a_write_is_refused_until_the_client_has_answered_a_ping(stage):
+    stage.applier = Applier(stage.backend, Lessor(), ApplierOptions(NODE, fenced_sessions_max=2))
+    stage.hello(ALICE, ASKING)
+    stage.hello(BOB)
+    for number in range(5):
+        stage.do(FenceRequest(bytes([number]) * 24, 1), BOB)
+    for _ in range(2):
+        error = stage.do(PUT)
+        assert (error.number, error.retry) == (Fenced.number, RetryClass.SAFE)
+    header, _ = stage.received()[0]
+    assert header.type == FrameType.PING
+    stage.frame(ALICE, pack_frame(FrameType.PONG, header.request_id))
+    assert isinstance(stage.do(PUT), PutResponse)
+    assert isinstance(stage.do(PUT, BOB), PutResponse)
+
+
+def test_a_mixed_cluster_says_that_it_has_no_fence_until_it_is_upgraded(stage):
+    stage.step_node(members_of(3, 2, 3))
+    welcome = stage.hello(ALICE, ASKING)
+    assert FENCE not in welcome.features
+    error = stage.do(FenceRequest(welcome.fence_secret, 1))
+    assert error.number == NotCapable.number
+    assert "node1" in error.detail
+    stage.step_node(members_of(3, 3, 3))
+    assert isinstance(stage.do(FenceRequest(welcome.fence_secret, 1)), FenceResponse)
+    assert FENCE in stage.hello(BOB).features
+
+
+def test_a_learner_lets_the_client_ask_elsewhere(stage):
+    secret = stage.hello(ALICE, ASKING).fence_secret
+    stage.step_node(LeaderInfo(TERM, NODE + 1, Role.FOLLOWER, is_learner=True))
+    assert stage.do(FenceRequest(secret, 1)).retry == RetryClass.SAFE

@@ -1,0 +1,70 @@
+"""The secrets of sessions that can be fenced, and what the log gets in their place (`zetcd.apply.fences`).
+
+The log names a session by the hash of its secret, so a reader of a log or a backup cannot fence anybody.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import struct
+from collections.abc import Sequence
+from typing import Final
+
+from zetcd.errors import InvalidArgument
+from zetcd.gateway.pending import Pending
+from zetcd.messages.fence import WRITE_ID_BYTES, Fence, FenceRequest
+from zetcd.scalars import Index, Revision
+
+#: Unguessable bytes, and the revision when the session opened.
+_SECRET: Final = struct.Struct(">16sQ")
+#: A write id without its request id.
+_WRITE_ID_START: Final = struct.Struct(">QQ")
+_NO_WRITE_ID: Final = bytes(WRITE_ID_BYTES)
+#: Set in the id of a PING whose other bits are an index. Below 2**53, which every language can echo.
+INDEX_PING: Final = 1 << 52
+
+
+def new_secret(key: bytes, session_id: int, revision: Revision) -> bytes:
+    """Return the secret of a session that opens at ``revision``; ``key`` is the gateway's own."""
+    unguessable = hashlib.blake2b(b"%d" % session_id, key=key, digest_size=16).digest()
+    return _SECRET.pack(unguessable, revision)
+
+
+def _session_of(secret: bytes) -> int:
+    # 0 stands for no session.
+    return int.from_bytes(hashlib.blake2b(secret, digest_size=8).digest(), "big") | 1
+
+
+def write_id_start(secret: bytes, index: Index) -> bytes:
+    """Return how the ids of writes begin that were sent after ``index`` was committed."""
+    return _WRITE_ID_START.pack(_session_of(secret), index)
+
+
+def write_ids_of(pendings: Sequence[Pending]) -> bytes:
+    """Return a write id for each write."""
+    return b"".join(
+        [
+            each.write_id_start + each.request_id.to_bytes(8, "big")
+            if each.write_id_start
+            else _NO_WRITE_ID
+            for each in pendings
+        ]
+    )
+
+
+def fence_of(request: FenceRequest) -> Fence:
+    """Return what the log gets for a request.
+
+    Raises:
+        InvalidArgument: no member could have made its secret, or a number is out of range.
+    """
+    secret = request.fence_secret
+    if len(secret) != _SECRET.size:
+        limit = f"the {_SECRET.size} bytes of WELCOME"
+        raise InvalidArgument(field="fence_secret", value=f"{len(secret)} bytes", limit=limit)
+    if request.last_id < 1:
+        raise InvalidArgument(field="last_id", value=request.last_id, limit="at least 1")
+    if not 0 <= request.first_id <= request.last_id:
+        raise InvalidArgument(field="first_id", value=request.first_id, limit="0 to last_id")
+    revision = max(request.revision, _SECRET.unpack(secret)[1])
+    return Fence(_session_of(secret), request.last_id, request.first_id, revision)
