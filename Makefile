@@ -182,8 +182,8 @@ life: $(VENV)/.dev-stamp ## run real clusters through random tasks and accidents
 	@exec $(BIN)/python -m tests.life --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,20)) $(if $(STEPS),--steps $(STEPS))
 
 .PHONY: protocol
-protocol: $(VENV)/.dev-stamp ## play the protocol's dialogues to every client, or to one (DRIVER="node driver.js" MATCH=watch CLUSTER=1)
-	@exec $(BIN)/python -m protocol.conformance $(if $(CLUSTER),--cluster) $(if $(MATCH),--match "$(MATCH)") $(if $(DRIVER),-- $(DRIVER))
+protocol: $(VENV)/.dev-stamp ## play the protocol's dialogues to every client, or to one (DRIVER="node driver.js" MATCH=watch CLUSTER=1 LOCK=600)
+	@exec $(BIN)/python -m protocol.conformance $(if $(CLUSTER),--cluster) $(if $(LOCK),--lock $(LOCK)) $(if $(SEED),--seed $(SEED)) $(if $(MATCH),--match "$(MATCH)") $(if $(DRIVER),-- $(DRIVER))
 
 .PHONY: test-clients
 test-clients: $(VENV)/.dev-stamp ## run the tests and linters in clients/, and try keys and users (part of `make test-all`; MATCH=rust)

@@ -7,5 +7,8 @@ Files
     play           the steps of a dialogue
     matrix         every client here, and their table
     failover       a real cluster instead, of which members die
+    party          several clients around a real cluster
+    stories        a paused member executes requests late
+    exclusion      all clients share one lock
     python_driver  the driver of zetcd's Python client
 """

@@ -1,6 +1,7 @@
 """Plays the dialogues to every client here, or to one: `python -m protocol.conformance [DRIVER COMMAND…]`.
 
-With ``--cluster`` the clients work with a real cluster instead, whose members are killed.
+With ``--cluster`` the clients work with a real cluster instead, whose members are killed and paused.
+With ``--lock`` they share one lock there.
 """
 
 from __future__ import annotations
@@ -9,12 +10,15 @@ import argparse
 import asyncio
 import json
 import sys
+from collections.abc import Sequence
 from typing import Final
 
 from protocol.conformance.driver import Driver
+from protocol.conformance.exclusion import contend
 from protocol.conformance.failover import try_all
 from protocol.conformance.matrix import clients_here, run_all
 from protocol.conformance.play import DIALOGUES, play
+from protocol.conformance.stories import tell_all
 
 PYTHON: Final = (sys.executable, "-m", "protocol.conformance.python_driver")
 
@@ -45,15 +49,26 @@ async def run(command: list[str], match: str) -> int:
 def main() -> int:
     """Return the exit code: 1 if a dialogue failed."""
     parser = argparse.ArgumentParser(prog="python -m protocol.conformance", description=__doc__)
-    parser.add_argument("--cluster", action="store_true", help="kill members of a real cluster")
+    parser.add_argument(
+        "--cluster", action="store_true", help="kill and pause members of a real cluster"
+    )
+    parser.add_argument(
+        "--lock", type=float, metavar="SECONDS", help="share one lock for this long"
+    )
+    parser.add_argument("--seed", type=int, default=1, help="chooses the faults of --lock")
     parser.add_argument("--match", default="", help="only dialogues with this text in their names")
     parser.add_argument(
         "driver", nargs="*", help="command of a driver; every client here if left out"
     )
     arguments = parser.parse_args()
-    if arguments.cluster:
-        given = {"driver": arguments.driver} if arguments.driver else {}
-        failed = asyncio.run(try_all(given or {"python": PYTHON, **clients_here()}))
+    clients: dict[str, Sequence[str]] = {"python": PYTHON, **clients_here()}
+    given: dict[str, Sequence[str]] = {"driver": arguments.driver} if arguments.driver else {}
+    if arguments.lock is not None:
+        # One client alone has nobody to exclude.
+        contenders = {"python": PYTHON, **given} if given else clients
+        failed = asyncio.run(contend(contenders, arguments.lock, arguments.seed))
+    elif arguments.cluster:
+        failed = asyncio.run(try_all(given or clients)) + asyncio.run(tell_all(given or clients))
     else:
         failed = asyncio.run(run(arguments.driver, arguments.match))
     return int(failed > 0)

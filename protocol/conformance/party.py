@@ -1,0 +1,122 @@
+"""Several clients around one real cluster, whose members can be paused."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import tempfile
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+from protocol.conformance.driver import Driver
+from protocol.conformance.matrix import built
+from protocol.conformance.play import Failed
+from tests.integration.cluster import Cluster, Node
+from zetcd.client import AsyncClient
+
+#: Seconds for anything that must come about, elections included.
+PATIENCE_SECONDS: Final = 90.0
+_POLL_SECONDS: Final = 0.1
+
+
+class Party:
+    """The cluster, a driver for each client by name, and a client of the harness that looks at the store."""
+
+    def __init__(self, cluster: Cluster, drivers: dict[str, Driver]) -> None:
+        self.cluster = cluster
+        self.drivers = drivers
+        self.observer = AsyncClient(cluster.endpoints, timeout=PATIENCE_SECONDS)
+
+    async def keys(self, name: str) -> list[int]:
+        """Return the create revisions of the keys of a lock, oldest first."""
+        found = await self.observer.get_prefix(f"{name}/".encode())
+        return sorted(kv.create_revision for kv in found.kvs)
+
+    async def wait_keys(self, name: str, count: int) -> None:
+        """Return when a lock has this many keys."""
+
+        async def has_them() -> bool:
+            return len(await self.keys(name)) == count
+
+        await wait_for(has_them, f"{name} has {count} keys")
+
+
+@contextlib.asynccontextmanager
+async def party_of(clients: dict[str, Sequence[str]]) -> AsyncIterator[Party]:
+    """Start a cluster and the drivers that can be built here.
+
+    Raises:
+        Failed: a driver does not build.
+    """
+    async with contextlib.AsyncExitStack() as stack:
+        drivers = {}
+        for name, command in clients.items():
+            reason = await built(command)
+            if reason.startswith("skipped"):
+                print(f"{name}: {reason}", flush=True)
+            elif reason:
+                raise Failed(f"{name}: {reason}")
+            else:
+                drivers[name] = await Driver.start(command)
+                stack.push_async_callback(drivers[name].stop)
+        directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="zetcd-"))
+        party = Party(stack.enter_context(Cluster(Path(directory))), drivers)
+        stack.callback(party.observer.close)
+        yield party
+
+
+@contextlib.contextmanager
+def paused(*nodes: Node) -> Iterator[None]:
+    """Stop every process of these members, as a frozen machine would."""
+    processes = [process for node in nodes for process in node.processes()]
+    try:
+        for process in processes:
+            process.suspend()
+        yield
+    finally:
+        for process in reversed(processes):
+            process.resume()
+
+
+async def wait_for(condition: Callable[[], Awaitable[object]], what: str) -> None:
+    """Return when ``condition`` holds.
+
+    Raises:
+        Failed: it does not in time.
+    """
+    try:
+        async with asyncio.timeout(PATIENCE_SECONDS):
+            while not await condition():  # noqa: ASYNC110 - the condition is in other processes
+                await asyncio.sleep(_POLL_SECONDS)
+    except TimeoutError:
+        raise Failed(f"not within {PATIENCE_SECONDS:g} s: {what}") from None
+
+
+async def attempt(driver: Driver, do: str, **arguments: object) -> dict[str, Any] | None:
+    """Return the result of a command; None: the client reports an error.
+
+    Raises:
+        Failed: the driver has ended or hangs.
+    """
+    try:
+        answer = await asyncio.wait_for(driver.tell(do, **arguments), PATIENCE_SECONDS)
+    except TimeoutError:
+        raise Failed(f"{do} has no answer within {PATIENCE_SECONDS:g} s") from None
+    if "ok" not in answer and "outcome" not in answer["error"]:
+        raise Failed(f"{do}: {answer['error']['text']}")
+    found: dict[str, Any] | None = answer.get("ok")
+    return found
+
+
+async def insist(driver: Driver, do: str, **arguments: object) -> dict[str, Any]:
+    """Repeat a command until it succeeds; return its result."""
+    results: list[dict[str, Any] | None] = [None]
+
+    async def succeeds() -> bool:
+        results[0] = await attempt(driver, do, **arguments)
+        return results[0] is not None
+
+    await wait_for(succeeds, f"{do} succeeds")
+    assert results[0] is not None
+    return results[0]
