@@ -211,7 +211,7 @@ bench: $(VENV)/.bench-stamp ## measure zetcd beside etcd on this machine, in ten
 	$(COMPILED) exec $(BIN)/python -m bench short $(WORKLOADS) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 .PHONY: bench-sweep
-bench-sweep: $(VENV)/.bench-stamp ## measure what slow disks cost zetcd and etcd (takes half an hour)
+bench-sweep: $(VENV)/.bench-stamp ## measure what slow disks cost zetcd and etcd (takes about ten minutes)
 	@$(PREFER_COMPILED)
 	$(COMPILED) exec $(BIN)/python -m bench sweep
 

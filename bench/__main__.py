@@ -16,7 +16,7 @@ from bench.report.publishing import publish
 from bench.results import Session, from_json
 from bench.scenarios import SCENARIOS, Size, run_scenarios
 from bench.session import ETCD, NATIVE, ZETCD, Options, new_session, run_rounds
-from bench.sweep import DELAYS_MS, WHO, SweepPlan, require_strace, run_sweep
+from bench.sweep import DELAYS_MS, PUBLISHED_WHO, WHO, SweepPlan, run_sweep
 from bench.workloads import WORKLOADS, chosen
 
 #: Ignored by git; `publish` copies what stays to bench/results.
@@ -24,6 +24,7 @@ RESULTS_DIR = ROOT / "bench-results"
 #: What `make bench` may take on two cores, the report included.
 _SHORT_MINUTES = 9.0
 _SHORT_SECONDS = 2.5
+_SWEEP_SECONDS = 2.0
 _REPEATS = 5
 
 
@@ -84,12 +85,7 @@ def _run(arguments: argparse.Namespace) -> int:
 def _sweep(arguments: argparse.Namespace) -> int:
     delays = tuple(int(each) for each in arguments.delays.split(","))
     plan = SweepPlan(delays, tuple(arguments.who.split(",")), arguments.clients, arguments.rate)
-
-    def run(session: Session, options: Options) -> None:
-        require_strace()
-        run_sweep(session, plan, options)
-
-    return _measure(arguments, "sweep", run)
+    return _measure(arguments, "sweep", lambda session, options: run_sweep(session, plan, options))
 
 
 def _scenarios(arguments: argparse.Namespace) -> int:
@@ -155,13 +151,17 @@ def parser() -> argparse.ArgumentParser:
             default=_REPEATS,
             help="measure this many disturbed rounds once more, if there is time",
         )
-    sweep = commands.add_parser("sweep", help="slow disks")
-    _common(sweep, rounds=1, seconds=6.0, minutes=0.0)
+    sweep = commands.add_parser("sweep", help="slow disks, in about ten minutes")
+    _common(sweep, rounds=3, seconds=_SWEEP_SECONDS, minutes=0.0)
     sweep.add_argument("--delays", default=",".join(map(str, DELAYS_MS)), help="ms, by comma")
-    sweep.add_argument("--who", default=",".join(WHO), help="whose disks are slow, by comma")
+    sweep.add_argument(
+        "--who",
+        default=",".join(PUBLISHED_WHO),
+        help=f"whose disks are slow, by comma: {', '.join(WHO)}",
+    )
     sweep.add_argument("--clients", type=int, default=100)
     sweep.add_argument("--rate", type=float, default=100.0, help="puts per second of the open loop")
-    sweep.set_defaults(run=_sweep)
+    sweep.set_defaults(run=_sweep, warmup=0.5)
     scenarios = commands.add_parser("scenarios", help="large keyspace, snapshot catch-up")
     _common(scenarios, rounds=1, seconds=10.0, minutes=0.0)
     scenarios.add_argument("names", nargs="*", metavar="SCENARIO")

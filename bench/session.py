@@ -146,7 +146,8 @@ def drop_unpaired(session: Session, options: Options) -> None:
 def _run_group(
     session: Session, group: Sequence[Workload], system: str, number: int, options: Options
 ) -> None:
-    with start_cluster(system, options) as cluster:
+    cluster = start_cluster(system, options)
+    with cluster if group[0].sync_delay_ms is None else cluster.with_slow_disks():
         # Reports are published: they need not say where the repository is.
         command = shlex.join(cluster.members[0].plan.command).replace(f"{ROOT}/", "")
         session.commands.setdefault(f"{system} member 0", command)
@@ -154,6 +155,7 @@ def _run_group(
         for workload in group:
             if system in options.systems:
                 _load_keys(cluster, workload, loaded)
+                cluster.delay_syncs(workload.sync_delay_ms or 0)
                 measured = measure(cluster, workload, system, number, options)
                 session.measurements.append(measured)
                 options.say(_told(measured))

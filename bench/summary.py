@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from bench.histogram import Histogram
 from bench.results import Measurement, Session
+from bench.workloads import delayed_name
 
 
 @dataclass(frozen=True)
@@ -122,6 +123,21 @@ def line_of(
             )
         ),
     )
+
+
+def instrument_costs(session: Session) -> dict[tuple[str, str], Spread]:
+    """Return, by workload and system, the rate on slowed disks with no delay against the rate on untouched ones."""
+    rates = {
+        (each.workload, each.system, each.round): each.report.rate
+        for each in session.measurements
+        if not each.void
+    }
+    ratios: dict[tuple[str, str], list[float]] = {}
+    for (workload, system, number), untouched in rates.items():
+        slowed = rates.get((delayed_name(workload, 0), system, number))
+        if slowed is not None:
+            ratios.setdefault((workload, system), []).append(slowed / untouched)
+    return {key: spread for key in sorted(ratios) if (spread := Spread.of(ratios[key]))}
 
 
 def _latencies(measurements: Sequence[Measurement], name: str) -> Histogram:

@@ -1,39 +1,52 @@
-"""The sweep: what slow disks cost, on both systems alike, from nothing to 3 s per fdatasync.
+"""The sweep: what slow disks cost, on both systems alike.
 
-strace holds the thread before each fdatasync, as a slow disk would: etcd's log and its bbolt file, and
-zetcd's wal process. With 0 ms it traces and delays nothing, so the cost of tracing is in every point.
+`SlowDisk` holds a thread before each fdatasync, as a slow disk would: etcd's log and its bbolt file, and zetcd's log.
 
-For each point a fresh cluster starts healthy. Then the members concerned are started again with their slow
-disks, the leader is moved to where it is wanted, and two loads run: closed loops for the throughput, and
-an open loop, at a rate that both systems can keep when healthy, for the latency.
+First, rounds of workloads run on untouched clusters, and with a few milliseconds on all disks. Some of them also run
+with no delay, which shows what the instrument itself costs (`instrument_costs`).
+
+Then come the points of the plot. For each, a fresh cluster starts healthy, and the disks concerned become slow.
+Two loads run: closed loops for the throughput, and an open loop, at a rate that both systems can keep when healthy,
+for the latency.
 """
 
 from __future__ import annotations
 
-import shutil
-import subprocess
 import urllib.request
-from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+
+import msgspec
 
 from bench.accounting import Account
 from bench.drivers import DriverFailed, run_go
-from bench.guard import Refused
 from bench.results import Session, Spec, SweepPoint
-from bench.session import ETCD, NATIVE, Options, noting_failures, start_cluster
-from bench.systems import Cluster, ClusterLate, Tracing
+from bench.session import ETCD, NATIVE, Options, noting_failures, run_rounds, start_cluster
+from bench.summary import instrument_costs
+from bench.systems import Cluster
+from bench.systems.cluster import MEMBERS
+from bench.systems.slow_disk import require_slow_disks
 from bench.systems.zetcd import ZetcdCluster
 from bench.trust import doubts_of
-from bench.workloads import SEED
+from bench.workloads import BY_NAME, SEED, Workload, delayed_name
 
-DELAYS_MS = (0, 1, 5, 10, 50, 100, 500, 1000, 3000)
+DELAYS_MS = (0, 1, 5, 10, 100, 500, 1000)
+#: Whose disks may be slow, and those of the published sweep.
 WHO = ("leader", "follower", "all")
+PUBLISHED_WHO = ("leader", "all")
 
+#: Each cluster of a round, with its workloads and their delays; None: the members are untouched.
+#: The first two begin alike, so that they differ in the instrument alone.
+_CLUSTERS = (
+    (("put-1", None), ("put-100", None), ("get-100", None)),
+    (("put-1", 0), ("put-100", 0), ("put-1", 1), ("put-1", 5)),
+    (("kubernetes-20", None),),
+    (("kubernetes-20", 1), ("kubernetes-20", 5)),
+)
+#: A rate that the instrument changes by more than this share is reported as distorted.
+_DISTORTION_MAX = 0.15
 #: A load is at least so many delays long: less would show only the first of them.
 _DELAYS_PER_LOAD = 4
-#: For each step until the disks are as wanted, with a delay of 3 s too.
-_PREPARE_SECONDS_MAX = 60.0
 _LEASES = 20
 _LEASE_SECONDS = 5
 _OBSERVE_MS = 100
@@ -46,41 +59,78 @@ class SweepPlan:
     """Which points, and how long each."""
 
     delays_ms: tuple[int, ...] = DELAYS_MS
-    who: tuple[str, ...] = WHO
+    who: tuple[str, ...] = PUBLISHED_WHO
     clients: int = 100
     #: Of the open loop.
     rate: float = 100.0
+
+    def __post_init__(self) -> None:
+        """Refuse what cannot be measured."""
+        for who in self.who:
+            if who not in WHO:
+                raise ValueError(f"--who has {who!r}; choose from {', '.join(WHO)}")
+        if min(self.delays_ms) < 0:
+            raise ValueError(f"--delays has {min(self.delays_ms)}; the least is 0")
 
     def load_seconds(self, options: Options, delay_ms: int) -> float:
         """Return how long each of the two loads runs."""
         return max(options.seconds, _DELAYS_PER_LOAD * delay_ms / 1000)
 
 
-def require_strace() -> None:
-    """Return once there is strace; install it where we may.
-
-    Raises:
-        Refused: it is not there.
-    """
-    if shutil.which("strace"):
-        return
-    with suppress(OSError, subprocess.SubprocessError):
-        command = ["apt-get", "install", "-y", "-qq", "--no-install-recommends", "strace"]
-        subprocess.run(command, check=True, capture_output=True, timeout=300)
-    if not shutil.which("strace"):
-        raise Refused("strace is needed to slow disks down; as root: apt-get install strace")
+def sweep_workloads() -> list[Workload]:
+    """Return the workloads that a sweep measures in rounds."""
+    return [
+        replace(
+            BY_NAME[name],
+            name=delayed_name(name, delay_ms),
+            group=delayed_name(*cluster[0]),
+            is_native=BY_NAME[name].is_native and delay_ms is None,
+            sync_delay_ms=delay_ms,
+        )
+        for cluster in _CLUSTERS
+        for name, delay_ms in cluster
+    ]
 
 
 def run_sweep(session: Session, plan: SweepPlan, options: Options) -> None:
+    """Measure the workloads, check the instrument, and measure the points of the plot.
+
+    Raises:
+        Refused: disks cannot be slowed down on this machine.
+    """
+    require_slow_disks()
+    run_rounds(session, sweep_workloads(), options)
+    for note in distortions(session):
+        session.notes.append(note)
+        options.say(note)
+    _run_points(session, plan, options)
+
+
+def distortions(session: Session) -> list[str]:
+    """Return a note for each rate that the instrument changed although it added no delay."""
+    return [
+        f"the slow disks may be distorted: with no delay, {workload} on {system} "
+        f"had {cost.median:.2f} times the rate of an untouched cluster"
+        for (workload, system), cost in instrument_costs(session).items()
+        if abs(cost.median - 1) > _DISTORTION_MAX
+    ]
+
+
+def _run_points(session: Session, plan: SweepPlan, options: Options) -> None:
     """Measure every point on every system, the systems one after the other at each point."""
     systems = [name for name in options.systems if name != NATIVE]
     for who in plan.who:
         for number, delay_ms in enumerate(plan.delays_ms):
+            if delay_ms == 0 and who != plan.who[0]:
+                # Without a delay it does not matter whose disk it is.
+                healthy = [p for p in session.sweep if (p.who, p.delay_ms) == (plan.who[0], 0)]
+                session.sweep += [msgspec.structs.replace(each, who=who) for each in healthy]
+                continue
             for system in systems if number % 2 == 0 else systems[::-1]:
                 if options.is_late():
                     session.notes.append(f"time was up before {who} {delay_ms} ms on {system}")
                     return
-                point = SweepPoint(system, who, delay_ms)
+                point = SweepPoint(system, who, delay_ms, failure="the cluster did not start")
                 with noting_failures(session, options, f"{system}, {who}, {delay_ms} ms"):
                     point = _measure(point, plan, options)
                 session.sweep.append(point)
@@ -88,8 +138,11 @@ def run_sweep(session: Session, plan: SweepPlan, options: Options) -> None:
 
 
 def _measure(point: SweepPoint, plan: SweepPlan, options: Options) -> SweepPoint:
-    with start_cluster(point.system, options) as cluster:
-        unprepared = slow_down(cluster, point.who, point.delay_ms)
+    with start_cluster(point.system, options).with_slow_disks() as cluster:
+        # Clients use all members, so each system is slow at the same place among their endpoints.
+        cluster.let_lead(1 if point.who == "follower" else 0)
+        cluster.delay_syncs(point.delay_ms, range(MEMBERS if point.who == "all" else 1))
+        syncs_before = _syncs(cluster)
         before = late_heartbeats(cluster)
         account = Account(member.pid for member in cluster.members)
         try:
@@ -100,6 +153,8 @@ def _measure(point: SweepPoint, plan: SweepPlan, options: Options) -> SweepPoint
             latency = run_go(load_spec(cluster, options, seconds, plan.clients, plan.rate))
         except DriverFailed as error:
             return without_figures(point, str(error))
+        if _syncs(cluster) == syncs_before:
+            return without_figures(point, "the slow member made no fdatasync")
         after = late_heartbeats(cluster)
         doubts = doubts_of(throughput, usage, one_thread=False)
         return SweepPoint(
@@ -111,7 +166,7 @@ def _measure(point: SweepPoint, plan: SweepPlan, options: Options) -> SweepPoint
             tick_lateness(cluster),
             None if before is None or after is None else after - before,
             "",
-            (*unprepared, *(doubt for doubt in doubts if doubt != "requests failed")),
+            tuple(doubt for doubt in doubts if doubt != "requests failed"),
         )
 
 
@@ -120,34 +175,11 @@ def without_figures(point: SweepPoint, failure: str) -> SweepPoint:
     return SweepPoint(point.system, point.who, point.delay_ms, failure=failure)
 
 
-def slow_down(cluster: Cluster, who: str, delay_ms: int) -> tuple[str, ...]:
-    """Give the members concerned slow disks, member 0 first, and let the right one lead.
-
-    Returns what could not be brought about. Slow disks may keep a cluster from having a leader at all: the load
-    runs all the same, because that is what is to be shown.
-
-    Raises:
-        ClusterFailed: a member ended.
-    """
-    late: list[str] = []
-
-    def come_to(step: Callable[[], None]) -> None:
-        """Wait for a step, unless an earlier one was not reached: then nothing better is to be expected."""
-        try:
-            if not late:
-                step()
-        except ClusterLate as error:
-            late.append(f"began without {error}")
-
-    for number in range(len(cluster.members)) if who == "all" else range(1):
-        cluster.members[number].stop()
-        cluster.members[number].start(Tracing(delay_ms))
-        come_to(lambda: cluster.wait_ready(_PREPARE_SECONDS_MAX))
-    if who == "leader":
-        come_to(lambda: cluster.let_lead(0, _PREPARE_SECONDS_MAX))
-    elif who == "follower" and cluster.leader() == 0:
-        come_to(lambda: cluster.let_lead(1, _PREPARE_SECONDS_MAX))
-    return tuple(late)
+def _syncs(cluster: Cluster) -> int:
+    """Return how often the first member, which is slow at every point, has called fdatasync."""
+    disk = cluster.members[0].disk
+    assert disk is not None
+    return disk.calls()
 
 
 def load_spec(
@@ -210,4 +242,4 @@ def _told(point: SweepPoint) -> str:
     )
 
 
-__all__ = ["DELAYS_MS", "WHO", "SweepPlan", "require_strace", "run_sweep"]
+__all__ = ["DELAYS_MS", "PUBLISHED_WHO", "WHO", "SweepPlan", "run_sweep"]

@@ -31,6 +31,8 @@ class Workload:
     is_short: bool = False
     #: Seconds of a run whose length is not asked for, because it ends by itself; 0: as asked.
     seconds_max: float = 0.0
+    #: Added to each fdatasync of all members; None: the members are untouched. A group has one kind or the other.
+    sync_delay_ms: int | None = None
 
     @property
     def rate(self) -> float:
@@ -224,6 +226,11 @@ WORKLOADS: tuple[Workload, ...] = (
 )
 
 BY_NAME = {workload.name: workload for workload in WORKLOADS}
+
+
+def delayed_name(name: str, delay_ms: int | None) -> str:
+    """Return the name of a workload that has this much added to each fdatasync: ``put-1+5ms``."""
+    return name if delay_ms is None else f"{name}+{delay_ms}ms"
 
 
 def chosen(names: list[str], *, is_short: bool = False) -> list[Workload]:

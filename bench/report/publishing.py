@@ -1,7 +1,8 @@
 """Publishes a run: keeps its small files in git, and writes its tables and plot into the documents.
 
-``<!-- bench: begin -->`` and ``<!-- bench: end -->`` stand in docs/performance.md, which has both tables, and in
-README.md, which has the headline. The text between them comes from the summaries in ``bench/results``.
+``<!-- bench: begin -->`` and ``<!-- bench: end -->`` stand in docs/performance.md, which has all tables, and in
+README.md, which has the workloads and the plot of the sweep.
+The text between them comes from the summaries in ``bench/results``.
 """
 
 from __future__ import annotations
@@ -12,9 +13,10 @@ from pathlib import Path
 
 import msgspec
 
-from bench.report.tables import NAMES, NOTHING, number, ratio
+from bench.report.tables import NAMES, NOTHING, instrument_table, number, ratio
 from bench.results import Session, SweepPoint
 from bench.summary import Line, lines_of
+from bench.workloads import delayed_name
 
 BEGIN = "<!-- bench: begin -->"
 END = "<!-- bench: end -->"
@@ -23,6 +25,8 @@ _PUBLISHED = "bench/results"
 _PLOT = "slow-disk.svg"
 #: Marks a line with a result that may be wrong.
 _DOUBTED = "\\*"
+_DELAYED = "In a line with `+5ms`, each fdatasync of all members takes 5 ms longer."
+_WHOSE = {"leader": "the leader's", "follower": "one follower's", "all": "every member's"}
 #: The workloads of the headline: one that zetcd loses, and one that it wins, for writes, reads and Kubernetes.
 HEADLINE = ("put-1", "put-100", "get-100", "kubernetes-20")
 
@@ -32,19 +36,31 @@ class Summary(msgspec.Struct, frozen=True):
 
     #: When, where and how it was measured.
     caption: str
-    #: Lines of Markdown tables, with their two lines of heading; empty = not measured.
+    #: Lines of Markdown: tables with their two lines of heading; empty = not measured.
     workloads: list[str]
     sweep: list[str]
+    instrument: list[str] = []
 
 
 def summary_of(session: Session) -> Summary:
     """Return the summary of a run."""
-    lines = lines_of(session)
+    # The runs without a delay are only there to check the instrument.
+    lines = [each for each in lines_of(session) if not each.workload.endswith(delayed_name("", 0))]
     return Summary(
         made_with(session),
         workload_table(lines).splitlines() if lines else [],
-        sweep_table(session.sweep).splitlines() if session.sweep else [],
+        sweep_tables(session.sweep).splitlines(),
+        _instrument(session),
     )
+
+
+def _instrument(session: Session) -> list[str]:
+    costs = [
+        f"{cost} for {workload} on {system}"
+        for workload, system, cost in instrument_table(session).rows
+    ]
+    said = "With a delay of 0 ms, the rates were these shares of an untouched cluster's:"
+    return [said, f"{'; '.join(costs)}."] if costs else []
 
 
 def write_summary(session: Session, directory: Path) -> None:
@@ -125,38 +141,45 @@ def replaced(text: str, figures: str, name: str) -> str:
 
 
 def headline_of(parts: dict[str, Summary], plot: str) -> str:
-    """Return a few workloads and the plot, each with its own caption; ``plot`` is its address, if there is one."""
-    blocks = []
+    """Return the workloads of the sweep and its plot; ``plot`` is its address, if there is one.
+
+    If the sweep has no workloads, a few of the short selection stand in, with their own caption.
+    """
+    sweep, blocks = parts.get("sweep"), []
+    if sweep is not None and sweep.workloads:
+        table = _workloads("Throughput and slow disks", "sweep", sweep, sweep.workloads)
+        return "\n\n".join([*table, _DELAYED, *_picture(plot)])
     if "short" in parts:
         table = parts["short"].workloads
         rows = [row for row in table[2:] if row.split()[1].removesuffix(_DOUBTED) in HEADLINE]
-        blocks += _workloads(parts["short"].caption, table[:2] + rows)
-    if "sweep" in parts and plot:
-        blocks += _slow_disks(parts["sweep"].caption, plot)
+        blocks += _workloads("Throughput", "short", parts["short"], table[:2] + rows)
+    if sweep is not None and plot:
+        blocks += [f"**Slow disks.** {sweep.caption}", *_picture(plot)]
     return "\n\n".join(blocks)
 
 
 def figures_of(parts: dict[str, Summary], plot: str) -> str:
-    """Return both tables and the plot; ``plot`` is its address, if there is one."""
-    blocks = []
+    """Return all tables and the plot; ``plot`` is its address, if there is one."""
+    sweep, blocks = parts.get("sweep"), []
     if "short" in parts:
-        blocks += _workloads(parts["short"].caption, parts["short"].workloads)
-    if "sweep" in parts:
-        blocks += [*_slow_disks(parts["sweep"].caption, plot), "\n".join(parts["sweep"].sweep)]
-    return "\n\n".join(blocks)
+        blocks += _workloads("Throughput", "short", parts["short"], parts["short"].workloads)
+    if sweep is not None:
+        blocks += _workloads("Slow disks", "sweep", sweep, sweep.workloads)
+        blocks += [_DELAYED] if sweep.workloads else []
+        blocks += [*_picture(plot), "\n".join(sweep.sweep), "\n".join(sweep.instrument)]
+    return "\n\n".join(filter(None, blocks))
 
 
-def _workloads(caption: str, table: Sequence[str]) -> list[str]:
-    blocks = [f"**Throughput.** {caption}", "\n".join(table)]
+def _workloads(title: str, part: str, summary: Summary, table: Sequence[str]) -> list[str]:
+    blocks = [f"**{title}.** {summary.caption}", "\n".join(table)]
     if any(_DOUBTED in row for row in table):
-        why = f"`{_PUBLISHED}/short/workloads.csv` gives the reason"
+        why = f"`{_PUBLISHED}/{part}/workloads.csv` gives the reason"
         blocks.append(f"{_DOUBTED} A result of this line may be inexact; {why}.")
     return blocks
 
 
-def _slow_disks(caption: str, plot: str) -> list[str]:
-    picture = f"![Throughput, latency and elections while disks become slow]({plot})"
-    return [f"**Slow disks.** {caption}", *([picture] if plot else [])]
+def _picture(plot: str) -> list[str]:
+    return [f"![Throughput, latency and elections while disks become slow]({plot})"] if plot else []
 
 
 def made_with(session: Session) -> str:
@@ -191,13 +214,17 @@ def workload_table(lines: Sequence[Line]) -> str:
     return "\n".join(rows)
 
 
-def sweep_table(points: Sequence[SweepPoint]) -> str:
-    """Return throughput and elections while the leader's disk is slow, a line for each delay."""
-    own = [point for point in points if point.who == "leader"]
+def sweep_tables(points: Sequence[SweepPoint]) -> str:
+    """Return throughput and elections: a table for each set of slow disks, with a line for each delay."""
+    groups = ([point for point in points if point.who == who] for who in _WHOSE)
+    return "\n\n".join(_sweep_table(own) for own in groups if own)
+
+
+def _sweep_table(own: Sequence[SweepPoint]) -> str:
     systems = [name for name in ("etcd", "zetcd") if any(p.system == name for p in own)]
     heads = [f"{NAMES[system]} puts/s | of healthy | elections | failed" for system in systems]
     rows = [
-        f"| ms added to the leader's fdatasync | {' | '.join(heads)} |",
+        f"| ms added to {_WHOSE[own[0].who]} fdatasync | {' | '.join(heads)} |",
         f"| --: |{' --: | --: | --: | --: |' * len(systems)}",
     ]
     found = {(point.system, point.delay_ms): point for point in own}

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from bench.histogram import Histogram
 from bench.results import Noise, Report, Session, SweepPoint
-from bench.summary import PERCENTILES, Line, Spread, lines_of
+from bench.summary import PERCENTILES, Line, Spread, instrument_costs, lines_of
 
 _MIB = 1024 * 1024
 #: What a cell shows when there is no result.
@@ -61,6 +61,7 @@ def tables_of(session: Session) -> list[Table]:
         _wakeups(session),
         _batches(session),
         _noise(session),
+        instrument_table(session),
         _sweep(session.sweep),
         _scenarios(session),
     ]
@@ -212,6 +213,16 @@ def _milliseconds(report: Report, share: float) -> str:
         Histogram(report.latencies["all"]).percentile(share) if "all" in report.latencies else None
     )
     return number(None if found is None else found / 1000)
+
+
+def instrument_table(session: Session) -> Table:
+    """Return what slowing the disks costs when it adds no delay."""
+    rows = tuple(
+        (workload, NAMES.get(system, system), ratio(cost))
+        for (workload, system), cost in instrument_costs(session).items()
+    )
+    title = "The instrument alone: rates with a delay of 0 ms, against an untouched cluster"
+    return Table("instrument", title, ("workload", "system", "to untouched"), rows)
 
 
 def _sweep(points: Sequence[SweepPoint]) -> Table:

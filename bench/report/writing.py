@@ -19,6 +19,7 @@ _WIDTH_MAX = 100
 #: The tables that are printed, with their columns; empty = all. The files have the rest.
 _SHOWN = {
     "workloads": ("workload", "system", "per s", "to etcd", "p50 ms", "p99 ms", "failed"),
+    "instrument": (),
     "sweep": (
         *("slow disk of", "ms added", "system", "puts/s", "of healthy"),
         *("p99 ms", "elections", "failed"),

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from types import TracebackType
 from typing import Self
 
 from bench.drivers import MemberView, ask_members, move_leader
 from bench.guard import Directory
 from bench.systems.member import Member, MemberPlan
+from bench.systems.slow_disk import SlowDisk
 
 MEMBERS = 3
-#: With every fdatasync of every member delayed by 3 s, etcd needs its time.
 _READY_SECONDS_MAX = 90.0
 _LOOK_SECONDS = 0.2
 
@@ -45,6 +45,19 @@ class Cluster:
         """Return where ZeroMQ clients are served."""
         return [member.plan.native for member in self.members if member.plan.native]
 
+    def with_slow_disks(self) -> Self:
+        """Prepare the members for `delay_syncs`; call it before they start."""
+        for member in self.members:
+            member.disk = SlowDisk(self.directory.path / f"{member.plan.name}.disk")
+        return self
+
+    def delay_syncs(self, milliseconds: int, numbers: Iterable[int] = range(MEMBERS)) -> None:
+        """Add this much to each fdatasync of the members with these numbers."""
+        for number in numbers:
+            disk = self.members[number].disk
+            if disk is not None:
+                disk.delay(milliseconds)
+
     def __enter__(self) -> Self:
         """Start all members and wait until they agree on a leader."""
         try:
@@ -67,6 +80,7 @@ class Cluster:
 
     def _end(self) -> None:
         try:
+            self.delay_syncs(0)
             # All at once: one after the other they would wait for a quorum that is going away.
             for member in self.members:
                 member.ask_to_stop()

@@ -11,30 +11,12 @@ from functools import partial
 from pathlib import Path
 
 from bench.guard import Directory, end_if_interrupted
+from bench.systems.slow_disk import SlowDisk
 from zetcd.runtime.processes.process import die_with_parent
 
 #: Beyond the drain time that both systems give themselves.
 _STOP_SECONDS_MAX = 15.0
 _LOG_TAIL_MAX = 2000
-
-
-@dataclass(frozen=True)
-class Tracing:
-    """Makes every fdatasync of a member take longer, by letting strace hold its thread before the call.
-
-    With a delay of 0 only the tracing itself is there, so that it is no part of the comparison.
-    """
-
-    delay_ms: int
-
-    def command(self) -> list[str]:
-        """Return what is put before the member's own command."""
-        inject = f"inject=fdatasync:delay_enter={self.delay_ms * 1000}"
-        return [
-            *("strace", "-f", "-D", "--seccomp-bpf", "-qq", "-o", "/dev/null"),
-            *("-e", "trace=fdatasync"),
-            *(("-e", inject) if self.delay_ms else ()),
-        ]
 
 
 @dataclass(frozen=True)
@@ -58,6 +40,8 @@ class Member:
         self._directory = directory
         self._process: subprocess.Popen[bytes] | None = None
         self._is_asked = False
+        #: Set before the start, if its fdatasync is to be delayed.
+        self.disk: SlowDisk | None = None
 
     @property
     def log(self) -> Path:
@@ -69,10 +53,10 @@ class Member:
         """Return its process; 0: it does not run."""
         return self._process.pid if self._process is not None else 0
 
-    def start(self, tracing: Tracing | None = None) -> None:
+    def start(self) -> None:
         """Start it, in a session of its own: Ctrl-C is ours to handle."""
         assert self._process is None, f"{self.plan.name} runs already"
-        before = tracing.command() if tracing is not None else []
+        before = self.disk.command() if self.disk is not None else []
         with self.log.open("ab") as log:
             self._process = subprocess.Popen(
                 [*before, *self.plan.command],

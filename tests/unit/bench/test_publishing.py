@@ -54,11 +54,32 @@ def test_figures_say_when_where_and_how_they_were_made() -> None:
     assert "| 3,000 | - | - | - | - | - | - | - | - |" in text
 
 
-def test_the_headline_has_the_picture_and_a_few_workloads() -> None:
+def test_the_table_and_the_picture_of_the_headline_are_of_one_run() -> None:
+    sweep = session()
+    sweep.started = "2025-06-07"
+    sweep.measurements = [
+        measurement("zetcd", 0, rate, workload=name)
+        for name, rate in (("put-1", 800), ("put-1+0ms", 720), ("put-1+5ms", 150))
+    ]
+    parts = {"short": summary_of(session()), "sweep": summary_of(sweep)}
+    text = headline_of(parts, "images/slow-disk.svg")
+    marks = (
+        "2025-06-07",
+        "| put-1 | - | 800 |",
+        "| put-1+5ms | - | 150 |",
+        "(images/slow-disk.svg)",
+    )
+    assert sorted(marks, key=text.index) == list(marks)
+    assert "2026-01-02" not in text
+    assert "+0ms" not in text
+    assert "0.90x for put-1 on zetcd (gRPC)" in figures_of(parts, "")
+
+
+def test_a_sweep_without_workloads_has_those_of_the_short_selection_above_it() -> None:
     made = session()
     made.measurements.append(measurement("zetcd", 0, 70, workload="watch-100"))
     earlier = session()
-    earlier.started = "2025-06-07"
+    earlier.started, earlier.measurements = "2025-06-07", []
     parts = {"short": summary_of(made), "sweep": summary_of(earlier)}
     text = headline_of(parts, "images/slow-disk.svg")
     marks = ("2026-01-02", "| put-100 |", "2025-06-07", "(images/slow-disk.svg)")

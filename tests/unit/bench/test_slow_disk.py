@@ -1,0 +1,62 @@
+"""The instrument that slows disks down, and the sweep's check of it."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+
+import pytest
+
+from bench.guard import Refused
+from bench.sweep import SweepPlan, distortions
+from bench.systems.slow_disk import SlowDisk, require_slow_disks
+from tests.unit.bench.samples import measurement, session
+
+_SYNCING = """
+import os, sys, time
+from concurrent.futures import ThreadPoolExecutor
+file = os.open(sys.argv[1], os.O_CREAT | os.O_WRONLY)
+def sync(_):
+    began = time.monotonic()
+    os.fdatasync(file)
+    return time.monotonic() - began
+os.write(file, b"x")
+os.fsync(file)
+if os.fork() == 0:
+    print(list(ThreadPoolExecutor(3).map(sync, range(3))), flush=True)
+    os._exit(0)
+os.wait()
+"""
+
+
+def test_each_fdatasync_of_threads_and_children_is_delayed_and_no_other_call_is_held(tmp_path):
+    try:
+        require_slow_disks()
+    except Refused as error:
+        pytest.skip(str(error))
+    disk = SlowDisk(tmp_path / "disk")
+    disk.delay(200)
+    command = [*disk.command(), sys.executable, "-c", _SYNCING, str(tmp_path / "log")]
+    # The output ends only when the notifier has ended too.
+    seconds = json.loads(subprocess.check_output(command))
+    assert min(seconds) >= 0.2
+    assert disk.calls() == len(seconds) == 3
+
+
+def test_a_rate_that_the_instrument_changes_is_reported():
+    made = session()
+    made.measurements += [
+        measurement("etcd", 0, 950, workload="put-100+0ms"),
+        measurement("zetcd", 0, 1000, workload="put-100+0ms"),
+        measurement("zetcd", 1, 250, workload="put-100+0ms"),
+    ]
+    (note,) = distortions(made)
+    assert "put-100 on zetcd had 0.50 times the rate of an untouched cluster" in note
+
+
+def test_a_plan_names_what_it_refuses():
+    with pytest.raises(ValueError, match="'nobody'; choose from leader, follower, all"):
+        SweepPlan(who=("nobody",))
+    with pytest.raises(ValueError, match="--delays has -1"):
+        SweepPlan(delays_ms=(0, -1))
