@@ -114,6 +114,7 @@ test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## run those tests on the co
 	@$(COMPILED) ZETCD_IS_COMPILED=1 $(BIN)/python -m pytest -n $(or $(JOBS),3) -o pythonpath= -m "not interpreted" \
 	  tests/unit/test_compiled.py tests/unit/{actors,apply,gateway,http2,lease,mvcc,raft,runtime,wal,watch} tests/datadriven \
 	  tests/integration/test_single_node.py tests/integration/test_cluster_faults.py tests/integration/grpc_transport \
+	  tests/unit/test_supervisor.py tests/integration/test_{actor_faults,large_reads,slow_disk}.py \
 	  tests/integration/etcd_api/test_{http,kv,metrics,services,watch}.py $(PYTEST)
 	$(COMPILED) ZETCD_IS_COMPILED=1 ZETCD_EXTENSION=0 exec $(BIN)/python -m pytest -o pythonpath= \
 	  tests/unit/test_compiled.py tests/unit/runtime/{sockets,test_mailbox.py} tests/integration/test_single_node.py $(PYTEST)

@@ -136,8 +136,9 @@ def test_five_deaths_in_a_row_stop_the_member(node: Node) -> None:
 def test_sigkill_of_the_supervisor_leaves_no_orphan(node: Node) -> None:
     """The kernel ends every actor with the supervisor: no process is left, and the ports are free."""
     assert node.process is not None
+    # A node may serve before its last actors have been forked.
+    wait_until(lambda: len(node.processes()) == len(ACTORS) + 2, "every actor has its process")
     processes = node.processes()
-    assert len(processes) == len(ACTORS) + 2
     os.kill(node.process.pid, signal.SIGKILL)
     node.process.wait()
     node.process = None

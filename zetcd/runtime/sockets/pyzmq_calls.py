@@ -85,7 +85,8 @@ def wait(
         milliseconds: The longest wait.
         _are_empty: The last call on each inlet found it empty. The extension then trusts their descriptors.
     """
-    ready = dict(zmq.zmq_poll([(each, _POLLIN) for each in (*inlets, *others)], milliseconds))
+    polled = [(each, _POLLIN) for each in (*inlets, *others)]
+    ready: dict[object, int] = dict(zmq.zmq_poll(polled, milliseconds))
     return [receive(each, limit) if each in ready else [] for each in inlets]
 
 
