@@ -70,6 +70,7 @@ test-rest: ## run what CI runs after `make test`
 	@$(MAKE) --no-print-directory test-extended
 	$(MAKE) --no-print-directory test-compiled
 	$(MAKE) --no-print-directory test-lowest
+	$(MAKE) --no-print-directory charts
 
 .PHONY: test-all
 test-all: ## run everything that CI runs

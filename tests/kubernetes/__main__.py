@@ -5,7 +5,7 @@ import signal
 
 import click
 
-from tests.kubernetes.rig.cluster import Rig, obstacle
+from tests.kubernetes.rig.cluster import NODES, Rig, obstacle
 from tests.kubernetes.rig.images import RELEASE_NAME
 from tests.kubernetes.rig.volumes import provide_volumes
 
@@ -21,8 +21,8 @@ def main():
 
 @main.command()
 def up():
-    """Start it, unless it runs, and leave it running."""
-    _running()
+    """Start it, unless it runs, and leave it running. Replaces the volumes that were used up."""
+    provide_volumes(_running())
 
 
 @main.command()
@@ -36,6 +36,20 @@ def down():
 def image():
     """Build the image again, and give it to the nodes under the name that the charts use."""
     _load_image(_running())
+
+
+@main.command()
+@click.argument("node", type=click.Choice(NODES))
+def halt(node):
+    """Cut the power of a node."""
+    Rig().machine(node).halt()
+
+
+@main.command()
+@click.argument("node", type=click.Choice(NODES))
+def boot(node):
+    """Start a node again, with its disk."""
+    _running().restart_node(node)
 
 
 @main.command(context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})

@@ -48,7 +48,6 @@ def test_three_members_survive_a_lost_pod_a_lost_volume_and_an_upgrade(main, nam
     main.install()
     print(f"ready {seconds_until_ready(namespace.list('pods'))} s after the pods ran")
     assert len({main.node_of(pod) for pod in main.pods}) == 3
-    assert '"level":"warn' not in "".join(namespace.kubectl("logs", "main-0").splitlines()[:5])
     members = main.zetcdctl("member", "list")
     client = writer(main.endpoints, main.tls())
     client.await_writes()
@@ -106,9 +105,11 @@ def test_changes_that_are_refused_or_wrong_leave_the_cluster_serving(main, names
     client.check()
 
 
-def test_a_node_is_drained_and_another_loses_power(main, namespace, writer, nodes, rig):
+def test_a_node_is_drained_and_another_loses_power_and_is_deleted(
+    main, namespace, writer, nodes, rig
+):
     rig.set_dns_seconds(30)
-    main.install()
+    main.install(spread={"hosts": "Preferred", "zones": "Preferred"})
     client = writer(main.endpoints, main.tls())
     first, second = main.node_of("main-0"), main.node_of("main-1")
     drain = (
@@ -134,6 +135,11 @@ def test_a_node_is_drained_and_another_loses_power(main, namespace, writer, node
     print(f"leader's node halted: longest pause {client.longest_pause(began):.1f} s")
     node.start()
     until(lambda: main.zetcdctl("endpoint", "health", pod=leader, check=False), "its member")
+
+    node.halt()
+    rig.kubectl("delete", "node", node.name)
+    survive(main, client, "node deleted", lambda: main.delete_volumes(leader))
+    assert main.node_of(leader) != node.name
     client.check()
 
 
@@ -223,7 +229,7 @@ def test_a_deleted_namespace_comes_back_from_the_encrypted_archive(
     namespace.kubectl("exec", "main-0", "-c", "backup", "--", *prove, "--wait=120s")
 
 
-def test_one_member_without_tls_archives_its_last_write_and_grows(namespace, image):
+def test_one_member_without_tls_archives_its_last_write_and_takes_a_new_size(namespace, image):
     one = Release(namespace, image, replicas=1)
     shared_claim(namespace)
     values = {

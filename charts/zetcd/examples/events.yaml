@@ -5,6 +5,8 @@
 # Its notes print the apiserver's flag --etcd-servers-overrides.
 
 # Events expire after an hour. They need no volume and no backup.
+backup:
+  to: ""
 storage:
   size: 6Gi
   ephemeral: true

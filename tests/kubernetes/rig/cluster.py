@@ -15,7 +15,7 @@ from pathlib import Path
 from tests.kubernetes.rig import settings
 from tests.kubernetes.rig.cgroups import CONTROLLERS, own_cgroups
 from tests.kubernetes.rig.downloads import download, locked
-from tests.kubernetes.rig.images import KUBEADM_TAG, REGISTRY, RELEASE_NAME, Images
+from tests.kubernetes.rig.images import ETCD_TAG, KUBEADM_TAG, REGISTRY, RELEASE_NAME, Images
 from tests.kubernetes.rig.machines import Machine
 from tests.kubernetes.rig.network import address_of, plug_in
 from tests.kubernetes.rig.programs import PROJECT, run
@@ -23,8 +23,9 @@ from tests.kubernetes.rig.volumes import provide_volumes
 from tests.kubernetes.rig.waiting import SECONDS, until
 
 NODES = ("node1", "node2", "node3")
-#: kubeadm's section ``etcd`` for zetcd.
+#: kubeadm's section ``etcd``, for each of the two stores.
 ZETCD = {"local": {"imageRepository": REGISTRY, "imageTag": KUBEADM_TAG}}
+ETCD = {"local": {"imageRepository": REGISTRY, "imageTag": ETCD_TAG}}
 _HOST_PROGRAMS = ("unshare", "nsenter", "setpriv", "ip", "apt-get", "dpkg", "micromamba")
 #: Only the program's own mount namespace sees the rig's name server.
 _WITH_NAMES = 'mount --bind "$0" /etc/resolv.conf; exec "$@"'
@@ -47,6 +48,8 @@ class Rig:
         self.directory = self._downloads / name
         self.images = Images(self._downloads)
         self._machines = {}
+        #: The images of a control-plane node, each with the names that it gets there.
+        self._control_images = {}
 
     # --- life -------------------------------------------------------------------------------------
 
@@ -55,8 +58,11 @@ class Rig:
         """Whether it outlives the process that started it."""
         return (self.directory / "kept").exists()
 
-    def start(self, *, etcd=ZETCD, nodes=NODES, is_kept=False):
-        """Start a control plane and ``nodes``. Call `remove` afterwards, also if this fails."""
+    def start(self, *, etcd=None, nodes=NODES, is_kept=False):
+        """Start a control plane and ``nodes``. Call `remove` afterwards, also if this fails.
+
+        With ``etcd``, the paths of etcd's programs by their names, the store is etcd.
+        """
         download(self._downloads)
         self.remove()
         (self.directory / "shared").mkdir(parents=True)
@@ -65,8 +71,9 @@ class Rig:
         servers = "search svc.cluster.local cluster.local\noptions ndots:5"
         (self.directory / "resolv.conf").write_text(f"nameserver {address_of('lan')}\n{servers}\n")
         self.images.directory.mkdir(exist_ok=True)
+        self._build_control_images(etcd)
         self._boot("lan")
-        self._init(etcd)
+        self._init(ETCD if etcd else ZETCD)
         self.set_dns_seconds(1)
         self.machine("lan").start_service("coredns", "coredns", "-conf", "/rig/Corefile")
         self.machine("lan").start_service("proxy", *settings.KUBE_PROXY)
@@ -84,22 +91,27 @@ class Rig:
                 each.unlink()
 
     def _init(self, etcd):
-        control = self._boot_node("control1")
-        self._load_control_plane(control, etcd)
+        control = self._boot_control("control1")
         configuration = settings.kubeadm_init(self.images.kubernetes_version(), etcd)
-        control.write("/root/kubeadm.yaml", configuration)
+        control.write("/etc/kubeadm.yaml", configuration)
         print("rig: kubeadm init", flush=True)
-        control.run("kubeadm", "init", "--config", "/root/kubeadm.yaml")
+        control.run("kubeadm", "init", "--config", "/etc/kubeadm.yaml")
         control.run("cp", "/etc/kubernetes/admin.conf", "/rig/")
 
-    def _load_control_plane(self, machine, etcd):
+    def _build_control_images(self, etcd):
         names = [self.images.pause(), *self.images.control_plane()]
-        if etcd != ZETCD:
-            names.append(f"{REGISTRY}/etcd:{etcd['local']['imageTag']}")
-        for name in names:
-            self._import(machine, name)
+        if etcd:
+            names.append(self.images.etcd(etcd))
         variant = self.images.export(self.images.zetcd()[1])
-        self._import(machine, variant, f"{REGISTRY}/etcd:{KUBEADM_TAG}")
+        self._control_images = dict.fromkeys(names, ()) | {
+            variant: [f"{REGISTRY}/etcd:{KUBEADM_TAG}"]
+        }
+
+    def _boot_control(self, name):
+        machine = self._boot_node(name)
+        for image, aliases in self._control_images.items():
+            self._import(machine, image, *aliases)
+        return machine
 
     def join(self, *names):
         """Add nodes, all at once."""
@@ -108,10 +120,9 @@ class Rig:
         with ThreadPoolExecutor() as pool:
             list(pool.map(self._join, machines))
 
-    def join_control_plane(self, name, etcd=ZETCD):
+    def join_control_plane(self, name):
         """Add a node with an apiserver and a member of the store; its keys are copied by hand."""
-        machine = self._boot_node(name)
-        self._load_control_plane(machine, etcd)
+        machine = self._boot_control(name)
         keys = "{ca,front-proxy-ca,etcd/ca}.{crt,key} sa.{pub,key}"
         pack = f"cd /etc/kubernetes/pki; tar -cf /rig/keys.tar {keys}"
         self.machine("control1").run("bash", "-ec", pack)
@@ -120,8 +131,8 @@ class Rig:
 
     def _join(self, machine):
         self._import(machine, self.images.pause())
-        machine.write("/root/kubeadm.yaml", settings.kubeadm_join(machine.name))
-        machine.run("kubeadm", "join", "--config", "/root/kubeadm.yaml")
+        machine.write("/etc/kubeadm.yaml", settings.kubeadm_join(machine.name))
+        machine.run("kubeadm", "join", "--config", "/etc/kubeadm.yaml")
         machine.start_service("proxy", *settings.KUBE_PROXY)
         self.await_node(machine.name)
 
@@ -228,4 +239,5 @@ class Rig:
 
     def apply(self, *objects, namespace="default"):
         content = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-        self.kubectl("apply", f"--namespace={namespace}", "--filename=-", stdin=content)
+        # Validation by kubectl would download the whole OpenAPI document.
+        self.kubectl("apply", f"--namespace={namespace}", "--validate=false", "-f-", stdin=content)

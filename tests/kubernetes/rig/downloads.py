@@ -68,5 +68,8 @@ def _bootstrap(target):
         *("bookworm", target),
         env=os.environ | {"DEBOOTSTRAP_DIR": str(usr / "share/debootstrap")},
     )
-    for package in target.glob("var/cache/apt/archives/*.deb"):
-        package.unlink()
+    for downloaded in (
+        *target.glob("var/cache/*/archives/*.deb"),
+        *target.glob("var/lib/*/lists/*_*"),
+    ):
+        downloaded.unlink()

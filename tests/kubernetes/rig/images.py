@@ -18,6 +18,7 @@ REGISTRY = "localhost"
 #: What `make image` calls them.
 RELEASE_NAME = f"{REGISTRY}/zetcd:{__version__}"
 KUBEADM_TAG = f"{API_VERSION}-zetcd.{__version__}"
+ETCD_TAG = f"{API_VERSION}-0"
 PAUSE = f"{REGISTRY}/pause:1"
 _BASE = f"{REGISTRY}/debian:12"
 _SOURCES = ("deploy/Containerfile", "*.toml", "*.lock", "*.py", "zetcd/**/*.*")
@@ -50,11 +51,12 @@ class Images:
             self._from_file(name, _BASE, f"/tools/bin/{program}")
         return list(names.values())
 
-    def etcd(self, program, tag):
-        """Return an image with a real etcd, in place of the one that kubeadm pulls."""
-        name = f"{REGISTRY}/etcd:{tag}"
+    def etcd(self, programs):
+        """Return an image with etcd's programs, in place of the one that kubeadm pulls."""
+        name = f"{REGISTRY}/etcd:{ETCD_TAG}"
         self._base()
-        self._from_file(name, _BASE, "/etcd", binds={"/etcd": (program, "ro")})
+        binds = {f"/{each}": (path, "ro") for each, path in programs.items()}
+        self._from_file(name, _BASE, " ".join(binds), binds=binds)
         return name
 
     def zetcd(self):
@@ -88,7 +90,7 @@ class Images:
         self._build(
             _BASE,
             f"""container=$(buildah from scratch); root=$(buildah mount "$container")
-            tar -C /base --exclude './dev/*' --exclude './var/cache/apt/*' -c . | tar -C "$root" -x
+            tar -C /base --exclude './dev/*' -c . | tar -C "$root" -x
             cp /etc/host-authorities.crt "$root/etc/"
             printf '[global]\\ncert = /etc/host-authorities.crt\\nindex-url = %s\\n' '{index}' > "$root/etc/pip.conf"
             buildah commit --rm "$container" {_BASE}""",

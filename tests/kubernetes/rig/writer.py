@@ -9,8 +9,6 @@ from typing import NamedTuple
 
 from tests.kubernetes.rig.waiting import until
 
-_CLIENT = (sys.executable, "-m", "tests.kubernetes.rig.writing_client")
-
 
 class Write(NamedTuple):
     key: str
@@ -20,15 +18,16 @@ class Write(NamedTuple):
 
 
 class Writer:
-    def __init__(self, rig, scratch, endpoints, tls=None):
+    def __init__(self, rig, scratch, endpoints, tls=None, program="writing_client"):
         """Start to write; ``tls`` is a directory with ca.crt, tls.crt and tls.key."""
         self._rig = rig
+        self._program = (sys.executable, "-m", f"tests.kubernetes.rig.{program}")
         self._endpoints = tuple(endpoints)
         self.tls = tls
-        self._prefix = f"writer-{secrets.token_hex(3)}/"
-        self._output = scratch / self._prefix.strip("/")
+        self._prefix = f"writer-{secrets.token_hex(3)}-"
+        self._output = scratch / f"{self._prefix}acknowledged"
         with self._output.open("w") as output:
-            command = (*_CLIENT, "write", self._prefix, tls or "", *endpoints)
+            command = (*self._program, "write", self._prefix, tls or "", *endpoints)
             self._process = rig.popen(*command, stdin=subprocess.PIPE, stdout=output)
 
     @property
@@ -69,7 +68,7 @@ class Writer:
 
     def _read(self, endpoints):
         arguments = (self._prefix, self.tls or "", *(endpoints or self._endpoints))
-        lines = self._rig.run(*_CLIENT, "read", *arguments).stdout.splitlines()
+        lines = self._rig.run(*self._program, "read", *arguments).stdout.splitlines()
         return list(map(json.loads, lines))
 
     def _missing(self, writes, members):

@@ -16,8 +16,9 @@ from zetcd.errors import ZetcdError
 
 
 def connect(tls, endpoints, seconds):
-    files = [f"{tls}/{name}" for name in ("ca.crt", "tls.crt", "tls.key")] if tls else []
-    options = ClientOptions(tuple(endpoints), timeout=seconds, tls=TlsOptions(*files))
+    names = {"ca_file": "ca.crt", "cert_file": "tls.crt", "key_file": "tls.key"}
+    files = {option: f"{tls}/{name}" for option, name in names.items() if tls}
+    options = ClientOptions(endpoints=tuple(endpoints), timeout=seconds, tls=TlsOptions(**files))
     return Client(options=options)
 
 

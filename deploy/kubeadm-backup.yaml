@@ -1,0 +1,19 @@
+# A static pod that archives the member of a kubeadm node: docs/kubeadm.md.
+# Mount another machine's disk at /var/backups/zetcd, or name a bucket in --to and add its variables.
+apiVersion: v1
+kind: Pod
+metadata:
+  name: etcd-backup
+  namespace: kube-system
+spec:
+  hostNetwork: true
+  containers:
+  - name: backup
+    image: localhost/etcd:3.6.14-zetcd.0.3.0
+    command: [zetcd, backup, run, --data-dir=/var/lib/etcd, --to=/backups, --keep=7d, --keep-daily=30, --prove-every=24h]
+    volumeMounts:
+    - {name: data, mountPath: /var/lib/etcd}
+    - {name: backups, mountPath: /backups}
+  volumes:
+  - {name: data, hostPath: {path: /var/lib/etcd, type: Directory}}
+  - {name: backups, hostPath: {path: /var/backups/zetcd, type: Directory}}
