@@ -85,14 +85,13 @@ class Images:
         return name
 
     def _base(self):
-        """Stand in for Debian's image. pip in it trusts and asks whom the host's pip does."""
-        index = os.environ.get("PIP_INDEX_URL", "https://pypi.org/simple")
+        """Stand in for Debian's image. pip in it trusts the authorities that the host trusts."""
         self._build(
             _BASE,
             f"""container=$(buildah from scratch); root=$(buildah mount "$container")
             tar -C /base --exclude './dev/*' -c . | tar -C "$root" -x
             cp /etc/host-authorities.crt "$root/etc/"
-            printf '[global]\\ncert = /etc/host-authorities.crt\\nindex-url = %s\\n' '{index}' > "$root/etc/pip.conf"
+            printf '[global]\\ncert = /etc/host-authorities.crt\\n' > "$root/etc/pip.conf"
             buildah commit --rm "$container" {_BASE}""",
         )
 
