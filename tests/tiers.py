@@ -27,6 +27,7 @@ STORIES = {
     "durability": f"{_REAL}/test_cluster_faults.py::test_all_nodes_killed_at_once_keep_what_was_acknowledged",
     "slow disks": f"{_REAL}/test_slow_disk.py::test_a_leader_with_a_slow_disk_commits_through_its_followers",
     "watches": f"{_REAL}/test_watch_lease.py::test_a_watch_from_the_past_and_one_from_now_see_the_same",
+    "fence": f"{_REAL}/test_fence.py::test_a_put_that_timed_out_does_not_overwrite_a_later_one",
     "leases": f"{_REAL}/test_watch_lease.py::test_a_lease_expires_everywhere_and_never_early",
     "large deletions": f"{_REAL}/test_large_requests.py::test_a_large_deletion_costs_no_process_and_no_leadership",
     "large reads": f"{_REAL}/test_large_reads.py::test_sorted_reads_transactions_and_the_keys_of_a_lease_come_whole",

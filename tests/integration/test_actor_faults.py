@@ -97,12 +97,13 @@ def test_a_key_and_the_lease_that_ends_it_survive_or_not_together(
             with client_of(cluster) as other:
                 wait_until(lambda: other.get_prefix(prefix, limit=1).count > 0, "some are there")
             os.kill(pid, signal.SIGKILL)
+            assert not answers.done(), "every answer came before the death"
             unknown = sum(isinstance(each, UnknownOutcome) for each in answers.result())
     hurt.wait_actor_back(actor, pid)
-    assert unknown, "every answer came before the death"
     with client_of(cluster) as client:
         kvs = client.get_prefix(prefix).kvs
         assert len(kvs) >= len(requests) - unknown
+        assert {kv.version for kv in kvs} == {1}, "a put that had happened was sent again"
         assert sorted(kv.lease for kv in kvs) == sorted(client.leases().leases)
         client.delete_prefix(prefix)
         assert client.leases().leases == ()

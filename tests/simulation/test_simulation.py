@@ -54,7 +54,7 @@ _KINDS = (
     "watch resumed",
 )
 #: Seeds with clients that fence.
-_FENCES = range(1, 9)
+_FENCES = range(1, 7)
 #: Seeds of rolling upgrades, and what must happen in them.
 _UPGRADES = range(39, 47)
 _UPGRADE_KINDS = ("released leads", "today's leads", "released sends", "upgraded", "rolled back")

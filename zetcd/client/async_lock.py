@@ -160,17 +160,13 @@ class _AsyncContender(Holding[asyncio.Lock]):
 
     async def _acquire(self, value: bytes, *, waits: bool) -> bool:
         session = self._session
-        if self._claim is None:
-            if not waits and session._claims.is_wanted(self._name):
-                return False
-            claim = session._claims.begin(self._name)
-            try:
-                await claim.mutex.acquire()
-            except BaseException:
-                session._end(claim)
-                raise
-        else:
+        self._clock.check()
+        if self._claim is not None:
             claim, self._claim = self._claim, None
+        elif waits or not session._claims.is_wanted(self._name):
+            claim = await self._take_claim()
+        else:
+            return False
         try:
             own = await session._client.run(claim.acquire(value, waits=waits))
         except BaseException:
@@ -185,6 +181,20 @@ class _AsyncContender(Holding[asyncio.Lock]):
             return False
         self._claim, self._own = claim, own
         return True
+
+    async def _take_claim(self) -> Claim[asyncio.Lock]:
+        """Wait for other attempts and their clean-ups, and return the claim with its mutex held."""
+        claim = self._session._claims.begin(self._name)
+        try:
+            while True:
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(CLEAN_UP_SECONDS):
+                        await claim.mutex.acquire()
+                    return claim
+                self._clock.check()
+        except BaseException:
+            self._session._end(claim)
+            raise
 
     async def _leave(self, claim: Claim[asyncio.Lock]) -> None:
         try:

@@ -105,17 +105,19 @@ class Claim(Generic[Mutex]):
 
     def _enqueue(self, value: bytes) -> Generator[Step, StepResult, tuple[Ownership, bool]]:
         before, self._revision, self._is_abandoned = self._revision, 0, True
-        if self._unfenced_before is None:
+        earlier_doubt = self._unfenced_before
+        if earlier_doubt is None:
             self._unfenced_before = self._fence.unfenced_count
         try:
             own, is_owner, found = yield from recipe.enqueue(self.contender, value)
         except ZetcdError as error:
             if not isinstance(error, UnknownOutcome):
                 self._revision, self._is_abandoned = before, False
-                self._forget_fenced()
+                self._unfenced_before = earlier_doubt
             raise
         self._revision, self._is_abandoned = own.fencing_token, False
-        self._forget_fenced()
+        if self._is_fenced():
+            self._unfenced_before = None
         if found != value:
             yield from recipe.proclaim(own, value, self.contender.lease_id)
         return own, is_owner
@@ -123,10 +125,6 @@ class Claim(Generic[Mutex]):
     def _is_fenced(self) -> bool:
         """Return whether no enqueue can be executed any more."""
         return self._fence.call is None and self._fence.unfenced_count == self._unfenced_before
-
-    def _forget_fenced(self) -> None:
-        if self._is_fenced():
-            self._unfenced_before = None
 
     def abandon(self) -> bool:
         """Give the key up; return whether there may be one."""
@@ -138,7 +136,10 @@ class Claim(Generic[Mutex]):
         logger().warning("cannot delete the key %r yet: %s", self.contender.key, error)
 
     def clean_up(self) -> Generator[Step, StepResult, None]:
-        """Delete the key, if there is one."""
+        """Delete the key, if there is one that nobody wants."""
+        if not self.needs_clean_up:
+            # Another claim may have taken the place of this one, and its key.
+            return
         is_fenced = self._is_fenced()
         if not self._clock.is_gone:
             if not self._revision:

@@ -156,6 +156,7 @@ class _Contender(Holding[threading.Lock]):
 
     def _acquire(self, value: bytes, timeout: float | None, *, waits: bool) -> bool:
         session, begun = self._session, time.monotonic()
+        self._clock.check()
         if self._claim is not None:
             claim, self._claim = self._claim, None
         elif not session._claims.is_wanted(self._name):

@@ -512,15 +512,14 @@ class ClientSession:
     def _fail_everything(self, error: ZetcdError) -> None:
         """No endpoint will ever take us: say so at once instead of at each deadline."""
         self._refusals.clear()
-        fence = self.fence.call
-        for call in self._unsent():
-            if not call.is_done and call is not fence:
-                self._fail(call, error)
+        unsent = self._unsent()
         self._waiting.clear()
         self._retries.clear()
-        if fence is not None:
-            # Keys and passwords may fit again later.
-            self._waiting.append(fence)
+        for call in unsent:
+            if call is self.fence.call:
+                self._waiting.append(call)  # Keys and passwords may fit again later.
+            elif not call.is_done:
+                self._fail(call, error)
         for stream in self._watches:
             stream.error = error
             self.woken.append(stream)

@@ -5,6 +5,8 @@ from collections.abc import Generator
 import pytest
 
 from zetcd.client import recipe
+from zetcd.client.claims import Claim, LeaseClock
+from zetcd.client.fence import Fence
 from zetcd.client.recipe import (
     CloseWatch,
     Contender,
@@ -16,6 +18,7 @@ from zetcd.client.recipe import (
     StepResult,
 )
 from zetcd.errors import (
+    Compacted,
     ElectionNoLeader,
     ElectionNotLeader,
     LeaseNotFound,
@@ -195,3 +198,26 @@ def test_observing_emits_the_leader_its_changes_and_the_next_leader() -> None:
     assert [step.kv.value for step in steps if isinstance(step, Emit)] == [b"one", b"two", b"three"]
     starts = [step.request.start_revision for step in steps if isinstance(step, OpenWatch)]
     assert starts == [21, 24, 31]
+
+
+def test_observing_survives_a_compaction_and_shows_nothing_twice() -> None:
+    steps, _ = play(
+        recipe.observe(b"job"),
+        found(kv(b"job/a", 15, b"one")),
+        None,
+        None,
+        Compacted(),
+        found(kv(b"job/a", 15, b"one")),
+        None,
+        Compacted(),
+        found(kv(b"job/b", 30, b"two")),
+    )
+    assert [step.kv.value for step in steps if isinstance(step, Emit)] == [b"one", b"two"]
+
+
+def test_a_clean_up_that_was_planned_before_the_key_was_settled_does_nothing() -> None:
+    claim = Claim(NAME, None, LeaseClock(float("inf")), Fence())
+    play(claim.acquire(b"", waits=True), enqueued(21, kv(KEY, 21)))
+    assert claim.abandon()
+    play(claim.clean_up(), TxnResponse(header(22), True))
+    assert list(claim.clean_up()) == []

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import pytest
 
+from tests.unit.gateway.auth.test_guard import ENABLE, SCENE, GuardedStage
 from tests.unit.gateway.stage import ALICE, BOB, MEMBERS, NODE, TERM, Stage
 from zetcd.apply import Applier, ApplierOptions
-from zetcd.errors import Fenced, InvalidArgument, NotCapable, RetryClass
+from zetcd.errors import Fenced, InvalidArgument, NotCapable, RateLimited, RetryClass, UserEmpty
 from zetcd.lease import Lessor
 from zetcd.messages.client import FENCE, ClientHello, FrameType, pack_frame
 from zetcd.messages.fence import FenceRequest, FenceResponse
 from zetcd.messages.kv import PutRequest, PutResponse, RangeRequest
+from zetcd.messages.limits import Limit, LimitSetRequest
 from zetcd.messages.node import LeaderInfo, MemberTable, MemberVersion, Role
 
 ASKING = ClientHello(features=(FENCE,))
@@ -114,3 +116,18 @@ def test_a_learner_lets_the_client_ask_elsewhere(stage):
     secret = stage.hello(ALICE, ASKING).fence_secret
     stage.step_node(LeaderInfo(TERM, NODE + 1, Role.FOLLOWER, is_learner=True))
     assert stage.do(FenceRequest(secret, 1)).retry == RetryClass.SAFE
+
+
+def test_a_fence_needs_a_user_and_a_limit_only_delays_it():
+    stage = GuardedStage(*SCENE, LimitSetRequest(Limit("al", requests=1)), ENABLE)
+    stage.step_node(members_of(3, 3, 3))
+    fence = FenceRequest(bytes(24), 1)
+    assert stage.refusal(fence, BOB) is UserEmpty
+    flood = [stage.request(fence) for _ in range(10)]
+    stage.settle()
+    stage.turn(2)
+    error = stage.error(flood[-1])
+    assert (error.number, error.retry) == (RateLimited.number, RetryClass.SAFE)
+    for _ in range(10):
+        stage.request(PUT)
+    assert isinstance(stage.do(fence), FenceResponse)
