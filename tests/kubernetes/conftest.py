@@ -3,7 +3,6 @@
 They use the rig that `python -m tests.kubernetes up` has left running. Otherwise they start one and remove it.
 """
 
-import fcntl
 import os
 import signal
 from contextlib import ExitStack
@@ -51,10 +50,9 @@ def session_rig(new_rig):
 
 
 @pytest.fixture
-def rig(session_rig, request):
-    """Return the rig. A story with `nodes` waits until no other process runs a story on it."""
-    kind = fcntl.LOCK_EX if "nodes" in request.fixturenames else fcntl.LOCK_SH
-    with locked(session_rig.directory / "stories.lock", kind):
+def rig(session_rig):
+    """Return the rig, once no other process runs a story on it: its nodes share the cores of one machine."""
+    with locked(session_rig.directory / "stories.lock"):
         provide_volumes(session_rig)
         yield session_rig
 

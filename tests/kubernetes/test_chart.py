@@ -253,8 +253,8 @@ def test_one_member_without_tls_archives_its_last_write_and_takes_a_new_size(nam
     assert one.zetcdctl("get", "last", "--print-value-only") == "word\n"
 
 
-def test_an_apiserver_keeps_its_events_in_the_second_store(main, namespace, image, rig, tmp_path):
-    main.install()
+def test_an_apiserver_keeps_its_events_in_the_second_store(namespace, image, rig, tmp_path):
+    main = Release(namespace, image, replicas=1).install()
     events = Release(namespace, image, "events")
     events.install(f"--values={CHART}/examples/events.yaml")
     overrides = re.search(r"'(/events#.*)'", namespace.helm("get", "notes", "events"))[1]

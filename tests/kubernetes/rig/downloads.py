@@ -26,11 +26,11 @@ _ROOTS = {
 
 
 @contextmanager
-def locked(file, kind=fcntl.LOCK_EX):
+def locked(file):
     """Keep out the other processes that use this rig."""
     file.parent.mkdir(parents=True, exist_ok=True)
     with file.open("a") as lock:
-        fcntl.flock(lock, kind)
+        fcntl.flock(lock, fcntl.LOCK_EX)
         yield
 
 
