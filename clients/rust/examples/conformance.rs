@@ -1,20 +1,26 @@
 //! The driver of `protocol/conformance`: a command in each line of its input, an answer in each line of its output.
 
 use serde_json::{Value, json};
+use std::collections::HashMap;
 use std::io::Write;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use zetcd::messages::EventType;
-use zetcd::{Client, Error, Events, Key, Lock, Options, Result};
+use zetcd::{Client, Error, Events, Lease, Lock, Options};
+
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// The client of one dialogue.
 struct Stage {
     client: Client,
     events: Mutex<Option<Events>>,
-    locks: Mutex<Vec<Lock>>,
+    lease: Mutex<Option<Lease>>,
+    /// By handle, the last one that was acquired.
+    locks: Mutex<HashMap<String, Arc<Lock>>>,
 }
 
 fn text(command: &Value, name: &str) -> String {
@@ -25,8 +31,8 @@ fn number(command: &Value, name: &str) -> u64 {
     command[name].as_u64().unwrap_or_default()
 }
 
-fn file(command: &Value, name: &str) -> Option<String> {
-    command[name].as_str().map(|path| std::fs::read_to_string(path).expect("a file of keys"))
+fn handle(command: &Value) -> String {
+    command["handle"].as_str().map_or_else(|| text(command, "key"), str::to_owned)
 }
 
 impl Stage {
@@ -34,13 +40,18 @@ impl Stage {
         let endpoints = command["endpoints"].as_array().into_iter().flatten();
         let options = Options::new(endpoints.filter_map(Value::as_str))?;
         let timeout = Duration::from_millis(number(command, "timeout_ms"));
-        let options =
+        let mut options =
             options.timeout(timeout).user(text(command, "user"), text(command, "password"));
-        let members = file(command, "server_keys_file").map(|text| Key::public_keys(&text));
-        let own = file(command, "key_file").map(|text| Key::secret_key(&text));
-        let options = options.keys(members.transpose()?.unwrap_or_default(), own.transpose()?);
+        if let Some(members) = command["server_keys_file"].as_str() {
+            options = options.key_files(members, command["key_file"].as_str().map(Path::new))?;
+        }
         let client = Client::with(options)?;
-        Ok(Self { client, events: Mutex::default(), locks: Mutex::default() })
+        Ok(Self {
+            client,
+            events: Mutex::default(),
+            lease: Mutex::default(),
+            locks: Mutex::default(),
+        })
     }
 
     async fn obey(&self, command: &Value) -> Result<Value> {
@@ -70,19 +81,55 @@ impl Stage {
                 *self.events.lock().await = Some(watch.events());
                 Ok(json!({}))
             }
-            Some("lock") => self.lock(key, true).await,
-            Some("try_lock") => self.lock(key, false).await,
+            Some("lock" | "try_lock") => self.lock(command).await,
+            Some("unlock") => match self.acquired(command).await {
+                Some(lock) => Ok(lock.unlock().await.map(|()| json!({}))?),
+                None => Ok(json!({})),
+            },
+            Some("is_held") => {
+                Ok(json!({"held": self.acquired(command).await.is_some_and(|lock| lock.is_held())}))
+            }
+            Some("end_lease") => {
+                let lease = self.lease.lock().await.take();
+                if let Some(lease) = lease {
+                    lease.revoke().await?;
+                }
+                Ok(json!({}))
+            }
+            Some("has_fence") => Ok(json!({"fence": self.client.has_fence()})),
             Some("events") => self.events(number(command, "count")).await,
             other => panic!("unknown command: {other:?}"),
         }
     }
 
-    async fn lock(&self, name: String, waits: bool) -> Result<Value> {
-        let lease = self.client.lease(Duration::from_secs(3600)).await?;
-        let lock = if waits { Some(lease.lock(name).await?) } else { lease.try_lock(name).await? };
-        let token = lock.as_ref().map_or(0, Lock::fencing_token);
-        self.locks.lock().await.extend(lock);
-        Ok(json!({"token": token.to_string()}))
+    async fn acquired(&self, command: &Value) -> Option<Arc<Lock>> {
+        self.locks.lock().await.get(&handle(command)).cloned()
+    }
+
+    async fn living_lease(&self, command: &Value) -> Result<Lease> {
+        let mut lease = self.lease.lock().await;
+        if let Some(lease) = lease.as_ref().filter(|lease| !lease.is_lost()) {
+            return Ok(lease.clone());
+        }
+        let ttl = Duration::from_secs(command["ttl"].as_u64().unwrap_or(3600));
+        Ok(lease.insert(self.client.lease(ttl).await?).clone())
+    }
+
+    async fn lock(&self, command: &Value) -> Result<Value> {
+        let (lease, name) = (self.living_lease(command).await?, text(command, "key"));
+        let lock = if command["do"] == "lock" {
+            let patience = command["wait_ms"].as_u64().map_or(Duration::MAX, Duration::from_millis);
+            Some(tokio::time::timeout(patience, lease.lock(name)).await??)
+        } else {
+            lease.try_lock(name).await?
+        };
+        let Some(lock) = lock else {
+            return Ok(json!({"token": "0"}));
+        };
+        let key = String::from_utf8_lossy(lock.key());
+        let answer = json!({"token": lock.fencing_token().to_string(), "key": key});
+        self.locks.lock().await.insert(handle(command), Arc::new(lock));
+        Ok(answer)
     }
 
     async fn events(&self, count: u64) -> Result<Value> {
@@ -101,11 +148,12 @@ impl Stage {
     }
 }
 
-fn answer(id: &Value, result: Result<Value, Error>) {
+fn answer(id: &Value, result: Result<Value>) {
     let answer = match result {
         Ok(result) => json!({"id": id, "ok": result}),
         Err(error) => {
-            let outcome = if error.may_have_happened() { "unknown" } else { "none" };
+            let is_unknown = error.downcast_ref().is_none_or(Error::may_have_happened);
+            let outcome = if is_unknown { "unknown" } else { "none" };
             json!({"id": id, "error": {"outcome": outcome, "text": error.to_string()}})
         }
     };

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// A request that is sent when it is awaited.
 ///
-/// If the future is dropped before it has its answer, a change may still happen.
+/// If the future is dropped before it has its answer, a change may have happened. The client fences it.
 #[derive(Clone)]
 #[must_use = "a call is only made when it is awaited"]
 pub struct Call<R> {

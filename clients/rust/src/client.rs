@@ -6,15 +6,15 @@ use crate::link::Link;
 use crate::messages::{DeleteRangeRequest, PutRequest, PutTTLRequest, RangeRequest};
 use crate::messages::{Message, StatusRequest, TxnRequest};
 use crate::options::Options;
-use crate::request::{Request, encode};
-use crate::session::{Credit, Exchange, Session, Stream};
+use crate::request::Request;
+use crate::session::{Credit, Exchange, Guarantee, Session, Stream};
 use crate::watch::OpenWatch;
 use crate::zmtp::Broken;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
@@ -47,6 +47,7 @@ pub(crate) enum Command {
 pub struct Client {
     pub(crate) commands: mpsc::UnboundedSender<Command>,
     pub(crate) runtime: Handle,
+    pub(crate) guarantee: Arc<Guarantee>,
     places: Arc<Semaphore>,
     watches: Arc<AtomicU64>,
     timeout: Duration,
@@ -69,14 +70,16 @@ impl Client {
         let runtime = Handle::try_current();
         let runtime = runtime.map_err(|_| Error::invalid("a client needs a tokio runtime"))?;
         let (commands, receiver) = mpsc::unbounded_channel();
+        let session = Session::new(options.clone(), Instant::now());
         let client = Self {
             commands,
+            guarantee: session.guarantee(),
             places: Arc::new(Semaphore::new(options.calls_max)),
             watches: Arc::default(),
             timeout: options.timeout,
             runtime: runtime.clone(),
         };
-        runtime.spawn(serve(options, receiver));
+        runtime.spawn(serve(session, Link::new(options), receiver));
         Ok(client)
     }
 
@@ -126,6 +129,12 @@ impl Client {
         Call::new(self.clone(), request)
     }
 
+    /// Whether a write whose outcome is unknown is fenced: it has happened before the next read or write of this
+    /// client, or it never will. False before the first call, and while a member runs a version before 0.3.0.
+    pub fn has_fence(&self) -> bool {
+        self.guarantee.has_fence()
+    }
+
     /// Goes on with another member, unless a change waits for its answer. Watches resume there.
     pub fn change_member(&self) {
         let _ = self.commands.send(Command::ChangeMember);
@@ -154,13 +163,20 @@ impl Client {
         let Ok(Ok(place)) = place else {
             return Err(Error::timed_out());
         };
+        self.exchange(request, deadline, Some(place)).await
+    }
+
+    /// Makes a call. Without a place among the `calls_max`, it does not wait for other calls.
+    pub(crate) async fn exchange<R: Request>(
+        &self,
+        request: R,
+        deadline: Instant,
+        place: Option<OwnedSemaphorePermit>,
+    ) -> Result<R::Response> {
         let is_repeatable = request.is_repeatable();
-        let message = request.into();
-        // Who moves the leader wants to hear that this member does not lead.
-        let is_retried = !matches!(message, Message::MoveLeaderRequest(_));
         let (answer, mut waiting) = Waiting::new(self);
-        let exchange = Exchange::new(encode(message), deadline, is_repeatable, answer);
-        let exchange = Exchange { _place: Some(place), is_retried, ..exchange };
+        let exchange = Exchange::new(request.into(), deadline, is_repeatable, answer);
+        let exchange = Exchange { _place: place, ..exchange };
         if self.commands.send(Command::Exchange(exchange)).is_err() {
             return Err(Error::closed());
         }
@@ -209,9 +225,11 @@ pub(crate) fn whole_seconds(time: Duration) -> i64 {
 }
 
 /// Serves the session of a client until nobody has a handle of it any more.
-async fn serve(options: Options, mut commands: mpsc::UnboundedReceiver<Command>) {
-    let mut session = Session::new(options.clone(), Instant::now());
-    let mut link = Link::new(options);
+async fn serve(
+    mut session: Session,
+    mut link: Link,
+    mut commands: mpsc::UnboundedReceiver<Command>,
+) {
     let mut is_closed = false;
     while !is_closed {
         link.follow(&mut session, Instant::now());
@@ -225,7 +243,7 @@ async fn serve(options: Options, mut commands: mpsc::UnboundedReceiver<Command>)
             biased;
             ready = link.ready() => match ready {
                 Ok(()) => link.serve(&mut session, Instant::now()),
-                Err(error) => link.fail(&mut session, &Broken(error.to_string().into()), Instant::now()),
+                Err(error) => link.fail(&mut session, &Broken::new(error.to_string()), Instant::now()),
             },
             command = commands.recv(), if !link.is_congested() => {
                 is_closed = command.is_none();

@@ -1,5 +1,7 @@
 //! Bodies of frames: MessagePack arrays, read without trust in any length that they claim.
 
+use rmp::{Marker, decode, encode};
+
 /// Transactions within transactions, which are the only nesting without an end of its own.
 /// A member sends at most 64 of them, and one more response inside.
 const DEPTH_MAX: u32 = 100;
@@ -63,8 +65,8 @@ impl<'a> Reader<'a> {
         self.rest.len()
     }
 
-    pub fn is_nil(&self) -> bool {
-        self.rest.first() == Some(&0xc0)
+    fn marker(&self) -> Option<Marker> {
+        self.rest.first().copied().map(Marker::from_u8)
     }
 
     fn take(&mut self, count: usize) -> Result<&'a [u8]> {
@@ -76,94 +78,63 @@ impl<'a> Reader<'a> {
         Ok(taken)
     }
 
-    fn byte(&mut self) -> Result<u8> {
-        Ok(self.take(1)?[0])
-    }
-
-    /// A big-endian number of so many bytes.
-    fn unsigned(&mut self, bytes: usize) -> Result<u64> {
-        let taken = self.take(bytes)?;
-        Ok(taken.iter().fold(0, |number, &byte| number << 8 | u64::from(byte)))
-    }
-
-    fn length(&mut self, bytes: usize) -> Result<usize> {
-        usize::try_from(self.unsigned(bytes)?).map_err(|_| BadBody("it breaks off"))
-    }
-
-    /// An integer of any form; i128 holds both the signed and the unsigned ones.
-    fn integer(&mut self) -> Result<i128> {
-        let first = self.byte()?;
-        let size = 1 << (first & 3);
-        match first {
-            0..=0x7f => Ok(i128::from(first)),
-            0xe0..=0xff => Ok(i128::from(first as i8)),
-            0xcc..=0xcf => Ok(i128::from(self.unsigned(size)?)),
-            0xd0..=0xd3 => {
-                let unused_bits = 64 - 8 * size as u32;
-                let number = self.unsigned(size)? << unused_bits;
-                Ok(i128::from(number as i64 >> unused_bits))
-            }
-            _ => Err(BadBody("no integer where one should be")),
-        }
+    /// Reads with a function of rmp; `problem` says what is wrong if that fails.
+    fn decode<T, E>(
+        &mut self,
+        read: impl FnOnce(&mut &'a [u8]) -> std::result::Result<T, E>,
+        problem: &'static str,
+    ) -> Result<T> {
+        read(&mut self.rest).map_err(|_| BadBody(problem))
     }
 
     /// The length of an array that begins here.
     pub fn array(&mut self) -> Result<usize> {
-        match self.byte()? {
-            first @ 0x90..=0x9f => Ok(usize::from(first & 0x0f)),
-            0xdc => self.length(2),
-            0xdd => self.length(4),
-            _ => Err(BadBody("no array where one should be")),
-        }
+        Ok(self.decode(decode::read_array_len, "no array where one should be")? as usize)
     }
 
     fn bytes(&mut self) -> Result<&'a [u8]> {
-        let length = match self.byte()? {
-            0xc4 => self.length(1)?,
-            0xc5 => self.length(2)?,
-            0xc6 => self.length(4)?,
-            _ => return Err(BadBody("no bytes where some should be")),
-        };
-        self.take(length)
+        let length = self.decode(decode::read_bin_len, "no bytes where some should be")?;
+        self.take(length as usize)
     }
 
-    fn text(&mut self) -> Result<&'a str> {
-        let length = match self.byte()? {
-            first @ 0xa0..=0xbf => usize::from(first & 0x1f),
-            0xd9 => self.length(1)?,
-            0xda => self.length(2)?,
-            0xdb => self.length(4)?,
-            _ => return Err(BadBody("no text where one should be")),
-        };
-        std::str::from_utf8(self.take(length)?).map_err(|_| BadBody("a text is not UTF-8"))
+    fn text(&mut self) -> Result<&'a [u8]> {
+        let length = self.decode(decode::read_str_len, "no text where one should be")?;
+        self.take(length as usize)
     }
 
     /// Skips values of any kind and depth, without a call for each level.
+    /// rmp's `MessageLen` cannot do it: it panics at an extension.
     pub fn skip(&mut self, count: usize) -> Result<()> {
         let mut left = count;
         while left > 0 {
-            left -= 1;
-            let first = self.byte()?;
-            let (bytes, values) = match first {
-                0..=0x7f | 0xe0..=0xff | 0xc0 | 0xc2 | 0xc3 => (0, 0),
-                0x80..=0x8f => (0, 2 * usize::from(first & 0x0f)),
-                0x90..=0x9f => (0, usize::from(first & 0x0f)),
-                0xa0..=0xbf => (usize::from(first & 0x1f), 0),
-                0xc4..=0xc6 => (self.length(1 << (first - 0xc4))?, 0),
-                0xc7..=0xc9 => (self.length(1 << (first - 0xc7))?.saturating_add(1), 0),
-                0xca => (4, 0),
-                0xcb => (8, 0),
-                0xcc..=0xd3 => (1 << (first & 3), 0),
-                0xd4..=0xd8 => (1 + (1 << (first - 0xd4)), 0),
-                0xd9..=0xdb => (self.length(1 << (first - 0xd9))?, 0),
-                0xdc | 0xdd => (0, self.length(2 << (first - 0xdc))?),
-                0xde | 0xdf => (0, self.length(2 << (first - 0xde))?.saturating_mul(2)),
-                0xc1 => return Err(BadBody("no MessagePack")),
-            };
-            self.take(bytes)?;
-            left = left.saturating_add(values);
+            left = (left - 1).saturating_add(self.skip_head()?);
         }
         Ok(())
+    }
+
+    /// Skips one value but not its elements; returns how many it has.
+    fn skip_head(&mut self) -> Result<usize> {
+        use Marker::*;
+        const BROKEN: &str = "no MessagePack";
+        match self.marker().unwrap_or(Reserved) {
+            Reserved => return Err(BadBody(BROKEN)),
+            FixArray(_) | Array16 | Array32 => return self.array(),
+            FixMap(_) | Map16 | Map32 => {
+                return Ok((self.decode(decode::read_map_len, BROKEN)? as usize).saturating_mul(2));
+            }
+            FixStr(_) | Str8 | Str16 | Str32 => self.text(),
+            Bin8 | Bin16 | Bin32 => self.bytes(),
+            FixExt1 | FixExt2 | FixExt4 | FixExt8 | FixExt16 | Ext8 | Ext16 | Ext32 => {
+                let extension = self.decode(decode::read_ext_meta, BROKEN)?;
+                self.take(extension.size as usize)
+            }
+            Null | True | False | FixPos(_) | FixNeg(_) => self.take(1),
+            U8 | I8 => self.take(2),
+            U16 | I16 => self.take(3),
+            U32 | I32 | F32 => self.take(5),
+            U64 | I64 | F64 => self.take(9),
+        }?;
+        Ok(0)
     }
 
     /// Reads what may hold others of its kind.
@@ -178,108 +149,60 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Writes the shortest header of an array.
-pub fn write_array(count: usize, out: &mut Vec<u8>) {
-    match count {
-        0..=15 => out.push(0x90 | count as u8),
-        _ => write_length(count, [None, Some(0xdc), Some(0xdd)], out),
-    }
+/// Checks a write to a vector, which cannot fail.
+fn written<T, E: std::fmt::Debug>(result: std::result::Result<T, E>) {
+    result.expect("a vector takes every byte");
 }
 
-/// Writes a length behind the first of `codes` that has room for it: of one byte, two and four.
-fn write_length(length: usize, codes: [Option<u8>; 3], out: &mut Vec<u8>) {
-    let bytes = (length as u32).to_be_bytes();
-    match codes {
-        [Some(code), _, _] if length <= 0xff => out.extend([code, bytes[3]]),
-        [_, Some(code), _] if length <= 0xffff => out.extend([code, bytes[2], bytes[3]]),
-        [_, _, code] => {
-            out.extend(code);
-            out.extend(bytes);
-        }
-    }
+/// Writes the header of an array.
+pub fn write_array(count: usize, out: &mut Vec<u8>) {
+    written(encode::write_array_len(out, count as u32));
 }
 
 impl Wire for u64 {
     fn write(&self, out: &mut Vec<u8>) {
-        let bytes = self.to_be_bytes();
-        match *self {
-            0..=0x7f => out.push(bytes[7]),
-            0x80..=0xff => out.extend([0xcc, bytes[7]]),
-            0x100..=0xffff => out.extend([0xcd, bytes[6], bytes[7]]),
-            0x1_0000..=0xffff_ffff => {
-                out.push(0xce);
-                out.extend(&bytes[4..]);
-            }
-            _ => {
-                out.push(0xcf);
-                out.extend(bytes);
-            }
-        }
+        written(encode::write_uint(out, *self));
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self> {
-        let number = reader.integer()?;
-        number.try_into().map_err(|_| BadBody("an integer is out of range"))
+        reader.decode(decode::read_int, "no unsigned integer where one should be")
     }
 }
 
 impl Wire for i64 {
     fn write(&self, out: &mut Vec<u8>) {
-        let bytes = self.to_be_bytes();
-        match *self {
-            0.. => self.unsigned_abs().write(out),
-            -32..=-1 => out.push(bytes[7]),
-            -0x80..=-33 => out.extend([0xd0, bytes[7]]),
-            -0x8000..=-0x81 => out.extend([0xd1, bytes[6], bytes[7]]),
-            -0x8000_0000..=-0x8001 => {
-                out.push(0xd2);
-                out.extend(&bytes[4..]);
-            }
-            _ => {
-                out.push(0xd3);
-                out.extend(bytes);
-            }
-        }
+        written(encode::write_sint(out, *self));
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self> {
-        let number = reader.integer()?;
-        number.try_into().map_err(|_| BadBody("an integer is out of range"))
+        reader.decode(decode::read_int, "no signed integer where one should be")
     }
 }
 
 impl Wire for bool {
     fn write(&self, out: &mut Vec<u8>) {
-        out.push(0xc2 | u8::from(*self));
+        written(encode::write_bool(out, *self));
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self> {
-        match reader.byte()? {
-            0xc2 => Ok(false),
-            0xc3 => Ok(true),
-            _ => Err(BadBody("no bool where one should be")),
-        }
+        reader.decode(decode::read_bool, "no bool where one should be")
     }
 }
 
 impl Wire for String {
     fn write(&self, out: &mut Vec<u8>) {
-        match self.len() {
-            length @ 0..=31 => out.push(0xa0 | length as u8),
-            length => write_length(length, [Some(0xd9), Some(0xda), Some(0xdb)], out),
-        }
-        out.extend(self.as_bytes());
+        written(encode::write_str(out, self));
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self> {
-        reader.text().map(str::to_owned)
+        let text = std::str::from_utf8(reader.text()?);
+        text.map(str::to_owned).map_err(|_| BadBody("a text is not UTF-8"))
     }
 }
 
 impl Wire for Vec<u8> {
     fn write(&self, out: &mut Vec<u8>) {
-        write_length(self.len(), [Some(0xc4), Some(0xc5), Some(0xc6)], out);
-        out.extend(self);
+        written(encode::write_bin(out, self));
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self> {
@@ -310,12 +233,12 @@ impl<T: Wire> Wire for Option<T> {
     fn write(&self, out: &mut Vec<u8>) {
         match self {
             Some(value) => value.write(out),
-            None => out.push(0xc0),
+            None => written(encode::write_nil(out)),
         }
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self> {
-        if reader.is_nil() {
+        if reader.marker() == Some(Marker::Null) {
             reader.skip(1)?;
             return Ok(None);
         }
@@ -332,8 +255,10 @@ impl Wire for Operand {
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self> {
-        match reader.rest.first() {
-            Some(0xc4..=0xc6) => Vec::read(reader).map(Self::Bytes),
+        match reader.marker() {
+            Some(Marker::Bin8 | Marker::Bin16 | Marker::Bin32) => {
+                Vec::read(reader).map(Self::Bytes)
+            }
             _ => i64::read(reader).map(Self::Number),
         }
     }

@@ -116,7 +116,7 @@ impl Curve {
         };
         let number = u64::from_be_bytes(*short);
         if number <= self.received {
-            return Err(Broken("a nonce came twice".into()));
+            return Err(Broken::new("a nonce came twice"));
         }
         self.received = number;
         unseal(&self.shared, &nonce(prefix, short), sealed)
@@ -165,7 +165,7 @@ impl Mechanism for Curve {
                 return self.decrypt(b"CurveZMQREADY---", ready).map(|_| None);
             }
         }
-        Err(Broken("a command that does not belong in the handshake".into()))
+        Err(Broken::new("a command that does not belong in the handshake"))
     }
 
     fn seal(&mut self, message: &[u8]) -> Vec<u8> {
@@ -177,14 +177,15 @@ impl Mechanism for Curve {
         let sealed = sealed.strip_prefix(b"\x07MESSAGE").ok_or(UNREADABLE)?;
         let mut message = self.decrypt(b"CurveZMQMESSAGES", sealed)?;
         if message.first() != Some(&0) {
-            return Err(Broken("a message of several frames".into()));
+            return Err(Broken::new("a message of several frames"));
         }
         message.remove(0);
         Ok(message)
     }
 }
 
-const UNREADABLE: Broken = Broken(std::borrow::Cow::Borrowed("what it encrypts cannot be read"));
+const UNREADABLE: Broken =
+    Broken { text: std::borrow::Cow::Borrowed("what it encrypts cannot be read"), cause: None };
 
 fn nonce(prefix: &[u8], rest: &[u8]) -> [u8; 24] {
     let mut nonce = [0; 24];

@@ -187,16 +187,26 @@ macro_rules! enumeration {
 
 /// What answers a request, and whether it may be sent again when nobody knows what became of it.
 macro_rules! requests {
-    ($($request:ident => $response:ident, $is_repeatable:expr;)*) => { $(
-        impl crate::request::Request for $request {
+    ($($request:ident => $response:ident, $is_repeatable:expr;)*) => {
+        impl Message {
+            /// Returns the test whether a message answers this request.
+            pub(crate) fn answer_test(&self) -> fn(&Self) -> bool {
+                match self {
+                    $(Self::$request(_) => |answer| matches!(answer, Self::$response(_)),)*
+                    _ => |_| false,
+                }
+            }
+        }
+
+        $(impl crate::request::Request for $request {
             type Response = $response;
 
             fn is_repeatable(&self) -> bool {
                 let judge: fn(&Self) -> bool = $is_repeatable;
                 judge(self)
             }
-        }
-    )* };
+        })*
+    };
 }
 
 pub(crate) use {default, enumeration, fields, messages, missing, one_of, parts, requests};

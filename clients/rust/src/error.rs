@@ -16,6 +16,17 @@ pub struct Error {
     code: i64,
     text: String,
     detail: String,
+    connect_failure: Option<ConnectFailure>,
+}
+
+/// A mistake in the options that keeps a client from connecting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ConnectFailure {
+    /// The port does not speak the native protocol.
+    WrongPort,
+    /// Only one side encrypts, or one side does not know the key of the other.
+    KeysRefused,
 }
 
 /// What went wrong.
@@ -48,7 +59,7 @@ pub enum ErrorKind {
 pub enum Retry {
     /// Nothing was changed. The same call may be made again.
     Safe,
-    /// The change may have happened, or may still happen. Look before you make the call again.
+    /// The change may have happened. Read before you make the call again; see [`Client::has_fence`](crate::Client::has_fence).
     Ambiguous,
     /// Nothing was changed, and the same call will fail again until something else changes.
     Never,
@@ -67,6 +78,11 @@ impl Error {
             ErrorKind::Compacted { .. } => Some(Reason::Compacted),
             _ => None,
         }
+    }
+
+    /// Why no member could be reached, if the endpoints or the keys are the cause.
+    pub fn connect_failure(&self) -> Option<ConnectFailure> {
+        self.connect_failure
     }
 
     /// Whether history is gone that was still needed.
@@ -96,7 +112,7 @@ impl Error {
 
     pub(crate) fn new(kind: ErrorKind, retry: Retry, text: impl Into<String>) -> Self {
         let (text, detail) = (text.into(), String::new());
-        Self { kind, retry, code: 0, text, detail }
+        Self { kind, retry, code: 0, text, detail, connect_failure: None }
     }
 
     pub(crate) fn disconnected(text: impl Into<String>) -> Self {
@@ -135,6 +151,11 @@ impl Error {
         self
     }
 
+    pub(crate) fn with_connect_failure(mut self, failure: Option<ConnectFailure>) -> Self {
+        self.connect_failure = failure;
+        self
+    }
+
     pub(crate) fn with_detail(mut self, detail: impl Into<String>) -> Self {
         self.detail = detail.into();
         self
@@ -164,7 +185,7 @@ impl From<ErrorBody> for Error {
             _ => Retry::Ambiguous,
         };
         let kind = ErrorKind::Refused(Reason::of(body.number, &body.text));
-        Self { kind, retry, code: body.code, text: body.text, detail: body.detail }
+        Self { code: body.code, detail: body.detail, ..Self::new(kind, retry, body.text) }
     }
 }
 

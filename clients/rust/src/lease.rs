@@ -1,14 +1,16 @@
 //! Leases that are kept alive in the background.
 
+use crate::claims::Claims;
 use crate::client::{Client, whole_seconds};
 use crate::error::{Error, ErrorKind, Result};
-use crate::messages::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, Reason};
-use crate::place::BusyKeys;
+use crate::messages::{
+    LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseRevokeRequest, Reason,
+};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, timeout_at};
 
 /// Pause before a renewal that failed is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -27,10 +29,64 @@ pub struct Lease {
 struct Renewal {
     client: Client,
     id: i64,
-    /// When the lease ends if it is not renewed any more; `None` = it has ended.
-    expiry: Arc<watch::Sender<Option<Instant>>>,
+    life: Arc<Life>,
     task: AbortHandle,
-    busy_keys: Arc<BusyKeys>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    /// It lives until then, unless it is renewed before.
+    Until(Instant),
+    /// It may have ended.
+    Lost,
+    /// The cluster has said that it has ended, so its keys are deleted.
+    Gone,
+}
+
+impl State {
+    /// When it expires; `None` if it may have ended already.
+    fn expiry(&self) -> Option<Instant> {
+        match *self {
+            Self::Until(expiry) if Instant::now() < expiry => Some(expiry),
+            _ => None,
+        }
+    }
+}
+
+/// What is known of a lease. Once it counts as lost, it stays so.
+#[derive(Debug)]
+pub(crate) struct Life {
+    state: watch::Sender<State>,
+    pub claims: Claims,
+}
+
+impl Life {
+    pub fn is_lost(&self) -> bool {
+        self.state.borrow().expiry().is_none()
+    }
+
+    pub fn is_gone(&self) -> bool {
+        *self.state.borrow() == State::Gone
+    }
+
+    async fn lost(&self) {
+        let mut state = self.state.subscribe();
+        loop {
+            let Some(expiry) = state.borrow_and_update().expiry() else {
+                return;
+            };
+            let _ = timeout_at(expiry, state.changed()).await;
+        }
+    }
+
+    /// Changes the state, unless the lease is lost already.
+    fn set_if_alive(&self, new: State) {
+        self.state.send_modify(|state| {
+            if state.expiry().is_some() {
+                *state = new;
+            }
+        });
+    }
 }
 
 impl Drop for Renewal {
@@ -55,12 +111,11 @@ impl Client {
     /// # Errors
     /// The lease has ended, or the cluster does not answer.
     pub async fn keep_alive(&self, lease: i64) -> Result<Duration> {
-        renew(self, lease, None).await
+        time_left(&self.call(LeaseKeepAliveRequest { id: lease }).await?)
     }
 }
 
-async fn renew(client: &Client, id: i64, timeout: Option<Duration>) -> Result<Duration> {
-    let response = client.send(LeaseKeepAliveRequest { id }, timeout).await?;
+fn time_left(response: &LeaseKeepAliveResponse) -> Result<Duration> {
     match u64::try_from(response.ttl) {
         Ok(seconds @ 1..) => Ok(Duration::from_secs(seconds.min(TTL_SECONDS_MAX))),
         _ => Err(Error::lease_lost()),
@@ -70,14 +125,15 @@ async fn renew(client: &Client, id: i64, timeout: Option<Duration>) -> Result<Du
 impl Lease {
     fn new(client: Client, id: i64, begun: Instant, ttl: i64) -> Self {
         let ttl = Duration::from_secs(u64::try_from(ttl).unwrap_or(0).clamp(1, TTL_SECONDS_MAX));
-        let expiry = Arc::new(watch::Sender::new(Some(begun + ttl)));
-        let renewing = keep_alive(client.clone(), id, ttl, Arc::clone(&expiry));
+        let state = watch::Sender::new(State::Until(begun + ttl));
+        let life = Arc::new(Life { state, claims: Claims::default() });
+        let renewing = keep_alive(client.clone(), id, ttl, Arc::clone(&life));
         let task = client.runtime.spawn(renewing).abort_handle();
-        Self { renewal: Arc::new(Renewal { client, id, expiry, task, busy_keys: Arc::default() }) }
+        Self { renewal: Arc::new(Renewal { client, id, life, task }) }
     }
 
-    pub(crate) fn busy_keys(&self) -> &Arc<BusyKeys> {
-        &self.renewal.busy_keys
+    pub(crate) fn life(&self) -> &Arc<Life> {
+        &self.renewal.life
     }
 
     /// Its number, for keys that shall end with it: `client.put("a", "1").lease(lease.id())`.
@@ -87,22 +143,12 @@ impl Lease {
 
     /// Whether it has ended, or may have: nothing that stands on it is owned any more.
     pub fn is_lost(&self) -> bool {
-        self.renewal.expiry.borrow().is_none_or(|expiry| expiry <= Instant::now())
+        self.life().is_lost()
     }
 
     /// Waits until it has ended, or may have.
     pub async fn lost(&self) {
-        let mut expiry = self.renewal.expiry.subscribe();
-        loop {
-            let until = *expiry.borrow_and_update();
-            match until {
-                Some(until) if until > Instant::now() => tokio::select! {
-                    () = sleep_until(until) => {}
-                    _ = expiry.changed() => {}
-                },
-                _ => return,
-            }
-        }
+        self.life().lost().await;
     }
 
     /// Ends it, and deletes its keys.
@@ -111,10 +157,13 @@ impl Lease {
     /// The cluster does not answer. The lease then ends when its time is over.
     pub async fn revoke(self) -> Result<()> {
         self.renewal.task.abort();
-        self.renewal.expiry.send_replace(None);
+        self.life().set_if_alive(State::Lost);
         match self.client().call(LeaseRevokeRequest { id: self.id() }).await {
             Err(error) if error.reason() != Some(Reason::LeaseNotFound) => Err(error),
-            _ => Ok(()),
+            _ => {
+                self.life().state.send_replace(State::Gone);
+                Ok(())
+            }
         }
     }
 
@@ -123,37 +172,37 @@ impl Lease {
     }
 }
 
-/// Renews a lease whenever a third of its time has passed.
-async fn keep_alive(
-    client: Client,
-    id: i64,
-    ttl: Duration,
-    expiry: Arc<watch::Sender<Option<Instant>>>,
-) {
+/// Renews a lease until it is lost.
+async fn keep_alive(client: Client, id: i64, ttl: Duration, life: Arc<Life>) {
+    tokio::select! {
+        biased;
+        () = life.lost() => {}
+        () = renew(&client, id, ttl, &life) => {}
+    }
+    log::warn!("lease lost: lease={id:x}");
+}
+
+/// Renews a lease whenever a third of its time has passed, until the cluster says that it has ended.
+async fn renew(client: &Client, id: i64, ttl: Duration, life: &Life) {
     let mut pause = ttl / 3;
     let patience = pause.max(PATIENCE_MIN);
     loop {
         sleep(pause).await;
         let begun = Instant::now();
-        match renew(&client, id, Some(patience)).await {
+        let answer = client.exchange(LeaseKeepAliveRequest { id }, begun + patience, None).await;
+        match answer.and_then(|response| time_left(&response)) {
             Ok(left) => {
-                // Somebody may have revoked it meanwhile.
-                expiry.send_if_modified(|expiry| {
-                    *expiry = expiry.map(|_| begun + left);
-                    expiry.is_some()
-                });
+                life.set_if_alive(State::Until(begun + left));
                 pause = left / 3;
             }
-            Err(error) => {
-                let is_over = expiry.borrow().is_none_or(|expiry| expiry <= Instant::now());
-                let is_known = error.kind() == ErrorKind::LeaseLost
-                    || error.reason() == Some(Reason::LeaseNotFound);
-                if is_over || is_known {
-                    expiry.send_replace(None);
-                    return;
-                }
-                pause = RETRY_PAUSE.min(ttl / 3);
+            Err(error)
+                if error.kind() == ErrorKind::LeaseLost
+                    || error.reason() == Some(Reason::LeaseNotFound) =>
+            {
+                life.state.send_replace(State::Gone);
+                return;
             }
+            Err(_) => pause = RETRY_PAUSE.min(ttl / 3),
         }
     }
 }

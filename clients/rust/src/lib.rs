@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod call;
+mod claims;
 mod client;
 mod codec;
 pub mod compare;
@@ -10,6 +11,8 @@ mod curve;
 mod describe;
 mod error;
 mod frame;
+#[cfg(feature = "curve")]
+mod keyring;
 mod lease;
 mod link;
 mod lock;
@@ -28,7 +31,7 @@ pub use client::Client;
 pub use codec::Operand;
 #[cfg(feature = "curve")]
 pub use curve::Key;
-pub use error::{Error, ErrorKind, Result, Retry};
+pub use error::{ConnectFailure, Error, ErrorKind, Result, Retry};
 pub use lease::Lease;
 pub use lock::{Leaders, Leadership, Lock};
 pub use messages::Reason;

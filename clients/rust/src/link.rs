@@ -1,5 +1,7 @@
 //! The socket of a session: it follows what the session shows, and hands it what arrives.
 
+#[cfg(feature = "curve")]
+use crate::keyring::Keyring;
 use crate::options::Options;
 use crate::session::{Connection, Session};
 use crate::zmtp::{Broken, Mechanism, Zmtp};
@@ -32,16 +34,15 @@ pub(crate) struct Link {
     buffer: Vec<u8>,
     /// Bytes that were read since `share_thread` last let other tasks run.
     taken: usize,
-    /// By endpoint: keys that did not fit there.
     #[cfg(feature = "curve")]
-    misfits: Vec<usize>,
+    keyring: Option<Keyring>,
 }
 
 impl Link {
     pub fn new(options: Options) -> Self {
         Self {
             #[cfg(feature = "curve")]
-            misfits: vec![0; options.endpoints.len()],
+            keyring: options.keys.clone().map(|keys| Keyring::new(keys, options.endpoints.len())),
             zmtp: Zmtp::new(None, options.frame_bytes_max),
             options,
             connection: None,
@@ -55,6 +56,12 @@ impl Link {
     /// Connects as the session wants it, and sends what it has to send.
     pub fn follow(&mut self, session: &mut Session, now: Instant) {
         if self.connection != session.connection {
+            #[cfg(feature = "curve")]
+            if let (Some(keyring), Some(old)) = (&mut self.keyring, self.connection) {
+                if self.zmtp.is_open() {
+                    keyring.accepted(old.endpoint);
+                }
+            }
             self.connection = session.connection;
             self.written = 0;
             self.socket = Socket::None;
@@ -80,14 +87,12 @@ impl Link {
     }
 
     #[cfg(feature = "curve")]
-    fn mechanism(&self, endpoint: usize) -> Option<Box<dyn Mechanism>> {
-        let (members, own) = self.options.keys.as_ref()?;
-        let member = members[self.misfits[endpoint] % members.len()];
-        Some(Box::new(crate::curve::Curve::new(member, *own)))
+    fn mechanism(&mut self, endpoint: usize) -> Option<Box<dyn Mechanism>> {
+        Some(Box::new(self.keyring.as_mut()?.handshake(endpoint)))
     }
 
     #[cfg(not(feature = "curve"))]
-    fn mechanism(&self, _endpoint: usize) -> Option<Box<dyn Mechanism>> {
+    fn mechanism(&mut self, _endpoint: usize) -> Option<Box<dyn Mechanism>> {
         None
     }
 
@@ -155,17 +160,13 @@ impl Link {
             return Ok(());
         }
         match stream.try_read(&mut self.buffer) {
-            Ok(0) if !self.zmtp.is_open() => {
-                let reason = "the member has ended the handshake: it needs other keys, or it stops";
-                return Err(Broken(reason.into()));
-            }
-            Ok(0) => return Err(Broken("the member has closed the connection".into())),
+            Ok(0) => return Err(self.closed("the member has closed the connection".to_owned())),
             Ok(count) => {
                 self.taken += count;
                 self.zmtp.receive(&self.buffer[..count]);
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
-            Err(error) => return Err(Broken(error.to_string().into())),
+            Err(error) => return Err(self.closed(error.to_string())),
         }
         // Frames behind the end of a session are not for the next one.
         while session.connection == self.connection {
@@ -185,7 +186,7 @@ impl Link {
             match stream.try_write(&self.zmtp.output[self.written..]) {
                 Ok(count) => self.written += count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                Err(error) => return Err(Broken(error.to_string().into())),
+                Err(error) => return Err(self.closed(error.to_string())),
             }
         }
         if self.written * 2 >= self.zmtp.output.len() {
@@ -195,18 +196,27 @@ impl Link {
         Ok(())
     }
 
+    /// Explains a connection that the other side has ended.
+    fn closed(&mut self, reason: String) -> Broken {
+        if !self.zmtp.is_greeted() {
+            let text =
+                "closed without a greeting: the member stops, or this is the etcd API over TLS";
+            return Broken::new(text);
+        }
+        #[cfg(feature = "curve")]
+        if let (Some(keyring), Some(connection)) = (&mut self.keyring, self.connection) {
+            if !self.zmtp.is_open() {
+                return keyring.rejected(connection.endpoint);
+            }
+        }
+        Broken::new(reason)
+    }
+
     /// The connection has come to an end.
     pub fn fail(&mut self, session: &mut Session, reason: &Broken, now: Instant) {
-        let is_connected = matches!(self.socket, Socket::Open(_));
         self.socket = Socket::None;
         if let Some(connection) = self.connection {
-            #[cfg(feature = "curve")]
-            if is_connected && !self.zmtp.is_open() {
-                // A member that has another key says nothing.
-                self.misfits[connection.endpoint] += 1;
-            }
-            let _ = is_connected;
-            session.lost(connection.number, &reason.0, now);
+            session.lost(connection.number, reason, now);
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::lease::Lease;
-use crate::messages::{EventType, KeyValue, WatchFilter};
+use crate::messages::{Compare, EventType, KeyValue, WatchFilter};
 use crate::place::{Place, oldest};
 use futures_core::Stream;
 use std::pin::Pin;
@@ -13,17 +13,12 @@ use tokio::sync::mpsc;
 impl Lease {
     /// Waits until this lease has the lock of that name. Dropping the future leaves the queue.
     ///
-    /// The lease is the owner: tasks that must exclude each other need a lease each.
+    /// Tasks may share a lease: the second one waits until the first has released the lock.
     ///
     /// # Errors
     /// The lease has ended, or the cluster does not answer.
     pub async fn lock(&self, name: impl AsRef<[u8]>) -> Result<Lock> {
-        let name = name.as_ref();
-        let (place, is_first) = Place::take(self, name, Vec::new()).await?;
-        if !is_first {
-            place.wait(name).await?;
-        }
-        Ok(Lock { place })
+        Ok(Lock { place: Place::acquire(self, name.as_ref(), Vec::new()).await? })
     }
 
     /// Takes the lock if nobody has it.
@@ -31,12 +26,7 @@ impl Lease {
     /// # Errors
     /// The lease has ended, or the cluster does not answer.
     pub async fn try_lock(&self, name: impl AsRef<[u8]>) -> Result<Option<Lock>> {
-        let (place, is_first) = Place::take(self, name.as_ref(), Vec::new()).await?;
-        if is_first {
-            return Ok(Some(Lock { place }));
-        }
-        place.leave().await?;
-        Ok(None)
+        Ok(Place::try_acquire(self, name.as_ref()).await?.map(|place| Lock { place }))
     }
 
     /// Waits until this lease leads the election of that name; `value` is what it says to others.
@@ -49,12 +39,7 @@ impl Lease {
         name: impl AsRef<[u8]>,
         value: impl Into<Vec<u8>>,
     ) -> Result<Leadership> {
-        let name = name.as_ref();
-        let (place, is_first) = Place::take(self, name, value.into()).await?;
-        if !is_first {
-            place.wait(name).await?;
-        }
-        Ok(Leadership { place })
+        Ok(Leadership { place: Place::acquire(self, name.as_ref(), value.into()).await? })
     }
 }
 
@@ -68,24 +53,37 @@ pub struct Lock {
 impl Lock {
     /// Grows with every owner. What the lock protects can refuse an owner that was overtaken.
     pub fn fencing_token(&self) -> i64 {
-        self.place.token
+        self.place.token()
     }
 
-    /// The key that stands for it. A transaction can test its create revision.
+    /// The key that stands for it.
     pub fn key(&self) -> &[u8] {
-        &self.place.key
+        self.place.key()
     }
 
-    /// Whether its lease lives, as far as this process knows.
+    /// The condition of a transaction that shall only succeed while this is the owner.
+    pub fn is_owner(&self) -> Compare {
+        self.place.is_owner()
+    }
+
+    /// Whether it is not given up and its lease lives, as far as this process knows.
     pub fn is_held(&self) -> bool {
-        !self.place.lease.is_lost()
+        self.place.is_held()
     }
 
     /// Lets the next one have it.
     ///
     /// # Errors
-    /// The cluster does not answer. The lock then ends with its lease.
+    /// The cluster does not answer. The client then keeps trying while the lease lives.
     pub async fn release(self) -> Result<()> {
+        self.unlock().await
+    }
+
+    /// Releases it and keeps the handle. After an error, call it again to wait for the same release.
+    ///
+    /// # Errors
+    /// As [`Lock::release`].
+    pub async fn unlock(&self) -> Result<()> {
         self.place.leave().await
     }
 }
@@ -100,17 +98,22 @@ pub struct Leadership {
 impl Leadership {
     /// Grows with every leader. What the leader writes to can refuse one that was overtaken.
     pub fn fencing_token(&self) -> i64 {
-        self.place.token
+        self.place.token()
     }
 
-    /// The key that stands for it. A transaction can test its create revision.
+    /// The key that stands for it.
     pub fn key(&self) -> &[u8] {
-        &self.place.key
+        self.place.key()
     }
 
-    /// Whether its lease lives, as far as this process knows.
+    /// The condition of a transaction that shall only succeed while this is the owner.
+    pub fn is_owner(&self) -> Compare {
+        self.place.is_owner()
+    }
+
+    /// Whether it is not given up and its lease lives, as far as this process knows.
     pub fn is_held(&self) -> bool {
-        !self.place.lease.is_lost()
+        self.place.is_held()
     }
 
     /// Says something else to others.
@@ -124,7 +127,7 @@ impl Leadership {
     /// Lets another one lead.
     ///
     /// # Errors
-    /// The cluster does not answer. The lead then ends with its lease.
+    /// The cluster does not answer. The client then keeps trying while the lease lives.
     pub async fn resign(self) -> Result<()> {
         self.place.leave().await
     }

@@ -6,7 +6,9 @@ use std::hash::{BuildHasher, Hasher};
 use std::time::Duration;
 
 #[cfg(feature = "curve")]
-use crate::curve::Key;
+use crate::{curve::Key, keyring::Keys};
+#[cfg(feature = "curve")]
+use std::path::Path;
 
 const DEFAULT_PORT: u16 = 2382;
 
@@ -36,7 +38,7 @@ pub struct Options {
     pub(crate) frame_bytes_max: usize,
     pub(crate) calls_max: usize,
     #[cfg(feature = "curve")]
-    pub(crate) keys: Option<(Vec<Key>, Option<Key>)>,
+    pub(crate) keys: Option<Keys>,
 }
 
 impl Options {
@@ -127,8 +129,23 @@ impl Options {
     /// the client, for members that let in known clients only.
     #[cfg(feature = "curve")]
     pub fn keys(mut self, members: Vec<Key>, own: Option<Key>) -> Self {
-        self.keys = (!members.is_empty()).then_some((members, own));
+        self.keys = (!members.is_empty()).then_some(Keys { members, own, files: None });
         self
+    }
+
+    /// Encrypts the connections with the keys in files of `zetcd keys`: the members' public keys, and perhaps the
+    /// client's secret key. Both are read again for each connection, so a running program follows a change of keys.
+    ///
+    /// # Errors
+    /// A file cannot be read, or holds no such key.
+    #[cfg(feature = "curve")]
+    pub fn key_files(
+        mut self,
+        server_keys_file: impl AsRef<Path>,
+        key_file: Option<&Path>,
+    ) -> Result<Self> {
+        self.keys = Some(Keys::read(server_keys_file.as_ref(), key_file)?);
+        Ok(self)
     }
 }
 

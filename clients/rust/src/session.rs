@@ -16,14 +16,17 @@
 //! - `wake_at` is never later than the first moment at which `handle_timer` has something to do.
 
 mod calls;
+mod fence;
 mod login;
 mod stream;
+mod timers;
 mod watches;
 
 #[cfg(test)]
 mod tests;
 
 pub(crate) use calls::Exchange;
+pub(crate) use fence::Guarantee;
 pub(crate) use stream::{Credit, Delivery, Stream};
 
 use crate::codec::BadBody;
@@ -32,8 +35,11 @@ use crate::frame::{Frame, kind, pack};
 use crate::messages::{ClientHello, ErrorBody, GoAway, Reason, Welcome};
 use crate::options::{Options, jitter};
 use crate::request::encode;
+use crate::zmtp::Broken;
+use fence::Fence;
 use login::Login;
 use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -74,6 +80,9 @@ pub(crate) struct Session {
     pub outbox: Vec<Vec<u8>>,
     welcome: Welcome,
     login: Login,
+    fence: Fence,
+    /// Whether any member has ever accepted this client.
+    was_welcomed: bool,
     /// Why the last connection failed or ended.
     last_error: Option<Error>,
     connections: u64,
@@ -89,6 +98,8 @@ pub(crate) struct Session {
     inflight: BTreeMap<u64, Exchange>,
     /// Calls without a session, or beyond what the member allows at once; oldest first.
     waiting: VecDeque<Exchange>,
+    /// Calls that wait for the pending fence; oldest first.
+    held: VecDeque<Exchange>,
     /// Calls that were refused, by the time at which they are sent again.
     retries: BTreeMap<(Instant, u64), Exchange>,
     retries_count: u64,
@@ -104,6 +115,8 @@ pub(crate) struct Session {
     timer_at: Option<Instant>,
     /// No later than any call's deadline.
     deadline_at: Option<Instant>,
+    /// When idle watches ask for progress next.
+    progress_at: Option<Instant>,
 }
 
 impl Session {
@@ -116,6 +129,8 @@ impl Session {
             connection: None,
             outbox: Vec::new(),
             welcome: Welcome::default(),
+            fence: Fence::default(),
+            was_welcomed: false,
             last_error: None,
             connections: 0,
             endpoint: 0,
@@ -124,6 +139,7 @@ impl Session {
             last_id: 0,
             inflight: BTreeMap::new(),
             waiting: VecDeque::new(),
+            held: VecDeque::new(),
             retries: BTreeMap::new(),
             retries_count: 0,
             watches: BTreeMap::new(),
@@ -135,7 +151,12 @@ impl Session {
             unavailable: 0,
             timer_at: None,
             deadline_at: None,
+            progress_at: None,
         }
+    }
+
+    pub fn guarantee(&self) -> Arc<Guarantee> {
+        Arc::clone(&self.fence.guarantee)
     }
 
     // --- frames of the member ---------------------------------------------------------------------
@@ -150,6 +171,7 @@ impl Session {
         if let Err(error) = self.dispatch(frame, now) {
             self.end_connection(error.into(), now, Duration::ZERO, true);
         }
+        self.tend_fence(now);
     }
 
     fn dispatch(&mut self, frame: &[u8], now: Instant) -> Result<(), BadBody> {
@@ -174,7 +196,11 @@ impl Session {
             let error = Error::refused(Reason::ClusterIDMismatch).with_detail(detail);
             return self.session_refused(error, now);
         }
+        log::info!("session opened: endpoint={}", self.member());
+        let is_offered = welcome.features.iter().any(|each| each == fence::FEATURE);
+        self.fence.set_available(is_offered && !welcome.fence_secret.is_empty());
         self.welcome = welcome;
+        self.was_welcomed = true;
         self.ready_at = now;
         self.last_answer = now;
         self.unavailable = 0;
@@ -222,6 +248,7 @@ impl Session {
         let moves = error.reason() != Some(Reason::SessionExpired);
         self.end_connection(error.clone(), now, Duration::ZERO, moves);
         if self.refusals.len() >= self.options.endpoints.len() {
+            self.fence.forget_call();
             self.fail_everything(&error);
         }
     }
@@ -230,7 +257,7 @@ impl Session {
     fn fail_everything(&mut self, error: &Error) {
         self.refusals.clear();
         let retries = std::mem::take(&mut self.retries).into_values();
-        for call in self.waiting.drain(..).chain(retries) {
+        for call in self.held.drain(..).chain(self.waiting.drain(..)).chain(retries) {
             call.fail(error.clone());
         }
         for (_, watch) in std::mem::take(&mut self.watches) {
@@ -263,22 +290,34 @@ impl Session {
         self.state = State::Connecting;
         let client = format!("{}/{}", self.options.name, env!("CARGO_PKG_VERSION"));
         let token = self.login.token().to_owned();
-        let hello = ClientHello { client, token, ..Default::default() };
+        let mut hello = ClientHello { client, token, ..Default::default() };
+        hello.features.push(fence::FEATURE.to_owned());
         self.outbox = vec![pack(kind::HELLO, 0, &encode(hello))];
         self.last_received = now;
         self.timer_at = Some(now + self.options.connect_timeout);
     }
 
     /// The socket of connection `number` has come to an end.
-    pub fn lost(&mut self, number: u64, reason: &str, now: Instant) {
-        if self.connection.is_some_and(|connection| connection.number == number) {
-            let error = Error::disconnected(format!("{}: {reason}", self.member()));
+    pub fn lost(&mut self, number: u64, reason: &Broken, now: Instant) {
+        if self.connection.is_none_or(|connection| connection.number != number) {
+            return;
+        }
+        let error = Error::disconnected(format!("{}: {}", self.member(), reason.text));
+        let error = error.with_connect_failure(reason.cause);
+        // Options that have worked once may work again, for example after a change of keys.
+        if reason.cause.is_some() && !self.was_welcomed {
+            self.session_refused(error.with_retry(Retry::Never), now);
+        } else {
             self.end_connection(error, now, Duration::ZERO, true);
         }
+        self.tend_fence(now);
     }
 
     /// Gives the connection up, and goes on with the next member if anything is wanted.
     fn end_connection(&mut self, error: Error, now: Instant, pause: Duration, moves: bool) {
+        let event =
+            if self.state == State::Connecting { "connection failed" } else { "session ended" };
+        log::warn!("{event}: endpoint={} error={:?}", self.member(), error.to_string());
         self.connection = None;
         self.outbox.clear();
         self.streams.clear();
@@ -289,13 +328,15 @@ impl Session {
         for watch in self.watches.values_mut() {
             watch.suspend();
         }
-        for call in std::mem::take(&mut self.inflight).into_values().rev() {
+        for (id, call) in std::mem::take(&mut self.inflight).into_iter().rev() {
+            self.abandon(id, &call);
             if let Some(call) = call.survive(&error) {
                 self.waiting.push_front(call);
             }
         }
         self.last_error = Some(error);
-        if self.waiting.is_empty() && self.retries.is_empty() && self.watches.is_empty() {
+        let has_calls = !self.waiting.is_empty() || !self.retries.is_empty();
+        if !has_calls && self.watches.is_empty() && !self.fence.is_pending() {
             self.state = State::Idle;
             self.timer_at = None;
             return;
@@ -342,80 +383,6 @@ impl Session {
         connection.map_or("no member", |connection| &self.options.endpoints[connection.endpoint])
     }
 
-    // --- time -------------------------------------------------------------------------------------
-
-    /// When `handle_timer` must be called at the latest.
-    pub fn wake_at(&self) -> Option<Instant> {
-        let retry_at = self.retries.first_key_value().map(|((at, _), _)| *at);
-        [self.timer_at, self.deadline_at, retry_at].into_iter().flatten().min()
-    }
-
-    /// Notes a turn. After a long time without one, the member may have given the session up, and
-    /// nobody should learn that from the answer to a change, whose outcome would then be unknown.
-    pub fn wake(&mut self, now: Instant) {
-        let has_overslept = self.has_overslept(now);
-        self.last_turn = now;
-        if has_overslept {
-            let error = Error::disconnected("the client was idle for too long");
-            self.end_connection(error, now, Duration::ZERO, false);
-            if self.state == State::Paused {
-                self.connect(now);
-            }
-        }
-    }
-
-    pub fn has_overslept(&self, now: Instant) -> bool {
-        let slept = now.saturating_duration_since(self.last_turn);
-        self.state == State::Ready && slept + self.ping_interval() / 2 >= self.dead_after()
-    }
-
-    /// Does what is due: deadlines, retries, pings, fail-over.
-    pub fn handle_timer(&mut self, now: Instant) {
-        if self.deadline_at.is_some_and(|at| at <= now) {
-            self.expire(now);
-        }
-        while let Some(entry) = self.retries.first_entry() {
-            if entry.key().0 > now {
-                break;
-            }
-            let call = entry.remove();
-            self.submit(call, now);
-        }
-        if self.timer_at.is_none_or(|at| at > now) {
-            return;
-        }
-        match self.state {
-            State::Idle => self.timer_at = None,
-            State::Paused => self.connect(now),
-            State::Ready => self.check_liveness(now),
-            State::Connecting | State::LoggingIn => {
-                let error = Error::disconnected(format!("{}: no answer", self.member()));
-                self.end_connection(error, now, Duration::ZERO, true);
-            }
-        }
-    }
-
-    fn check_liveness(&mut self, now: Instant) {
-        let (interval, dead_at) = (self.ping_interval(), self.last_received + self.dead_after());
-        if now >= dead_at {
-            let error = Error::disconnected(format!("{}: silent for too long", self.member()));
-            self.end_connection(error, now, Duration::ZERO, true);
-        } else if now >= self.last_received + interval {
-            self.outbox.push(pack(kind::PING, 0, &[]));
-            self.timer_at = Some(dead_at.min(now + interval));
-        } else {
-            self.timer_at = Some(self.last_received + interval);
-        }
-    }
-
-    fn ping_interval(&self) -> Duration {
-        milliseconds(self.welcome.ping_interval_ms, 2000)
-    }
-
-    fn dead_after(&self) -> Duration {
-        milliseconds(self.welcome.dead_after_ms, 6000)
-    }
-
     /// Ends everything; `outbox` has what is still to be sent.
     pub fn close(&mut self) {
         self.fail_everything(&Error::closed());
@@ -430,12 +397,14 @@ impl Session {
         self.state = State::Idle;
         self.timer_at = None;
         self.deadline_at = None;
+        self.progress_at = None;
     }
 
     /// What keeps requests from being sent now.
     fn obstacle(&self) -> Option<Error> {
         if self.state == State::Ready {
-            return None;
+            let unfenced = || Error::timed_out().with_detail("an earlier write is not fenced yet");
+            return self.fence.is_pending().then(unfenced);
         }
         let unknown = || Error::disconnected(format!("{}: no answer yet", self.member()));
         let error = self.last_error.clone().unwrap_or_else(unknown);
@@ -444,14 +413,6 @@ impl Session {
             _ => Error::disconnected(error.to_string()),
         })
     }
-}
-
-/// A number of WELCOME, within reason.
-fn milliseconds(number: i64, default: u64) -> Duration {
-    Duration::from_millis(match u64::try_from(number) {
-        Ok(1..) => number.unsigned_abs().clamp(50, 3_600_000),
-        _ => default,
-    })
 }
 
 /// A pause that doubles with each attempt, half of it random.

@@ -82,6 +82,30 @@ fn unreadable_frames_are_refused() {
 }
 
 #[test]
+fn unknown_fields_of_every_type_are_skipped() {
+    let values = [
+        "c0",
+        "c3",
+        "ff",
+        "cc01",
+        "d10001",
+        "ca00000000",
+        "cb0000000000000000",
+        "a161",
+        "c40161",
+        "d40100",
+        "c7020100ff",
+        "81a161dc0001c2",
+    ];
+    for value in values {
+        let bytes = bytes_of(value);
+        let mut reader = Reader::new(&bytes);
+        assert_eq!(reader.skip(1).and_then(|()| reader.finish()), Ok(()), "{value}");
+        assert!(Reader::new(&bytes[..bytes.len() - 1]).skip(1).is_err(), "{value}");
+    }
+}
+
+#[test]
 fn the_deepest_answer_of_a_member_is_read() {
     let body = bytes_of(&("9443920702c391".repeat(64) + "93409207029191c40161"));
     Frame { kind: 4, id: 1, deadline_ms: 0, body: &body }.message().unwrap();

@@ -4,23 +4,44 @@
 //! GREETING ──> HANDSHAKE ──> OPEN
 //! ```
 
+use crate::error::ConnectFailure::{self, KeysRefused, WrongPort};
 use std::borrow::Cow;
 
 const GREETING_BYTES: usize = 64;
+/// Signature and version. ZMTP ignores the padding; the empty line in it makes an HTTP server answer at once.
+const GREETING_START: &[u8] = b"\xff\r\n\r\n\0\0\0\0\x7f\x03\0";
+const NOT_NATIVE: &str =
+    "the port does not speak the native protocol; it may be the etcd API (native default: 2382)";
+const PEER_PORT: &str = "the port is for the other members, not for clients (native default: 2382)";
 const MORE: u8 = 1;
 const LONG: u8 = 2;
 const COMMAND: u8 = 4;
 const READY: &[u8] = b"\x05READY";
+const PEER_READY: &[u8] = b"\x05READY\x0bSocket-Type\0\0\0\x04PULL";
 const ERROR: &[u8] = b"\x05ERROR";
 /// What is read may lie before what is not, until it is this much.
 const SLACK_BYTES: usize = 1 << 16;
 
-/// Why a connection cannot go on; a text for people.
+/// Why a connection cannot go on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Broken(pub Cow<'static, str>);
+pub struct Broken {
+    pub text: Cow<'static, str>,
+    /// Set if another connection would fail alike.
+    pub cause: Option<ConnectFailure>,
+}
+
+impl Broken {
+    pub fn new(text: impl Into<Cow<'static, str>>) -> Self {
+        Self { text: text.into(), cause: None }
+    }
+
+    pub fn caused(cause: ConnectFailure, text: &'static str) -> Self {
+        Self { text: text.into(), cause: Some(cause) }
+    }
+}
 
 fn broken<T>(reason: impl Into<Cow<'static, str>>) -> Result<T, Broken> {
-    Err(Broken(reason.into()))
+    Err(Broken::new(reason))
 }
 
 /// How messages are protected. Without one they travel as they are.
@@ -61,18 +82,18 @@ pub fn metadata() -> Vec<u8> {
 
 impl Zmtp {
     pub fn new(mechanism: Option<Box<dyn Mechanism>>, frame_bytes_max: usize) -> Self {
-        let name = mechanism.as_ref().map_or("NULL", |each| each.name());
-        let mut output = Vec::with_capacity(GREETING_BYTES);
-        output.extend(b"\xff\0\0\0\0\0\0\0\0\x7f\x03\0");
-        output.extend(name.as_bytes());
-        output.resize(GREETING_BYTES, 0);
-        let (stage, input) = (Stage::Greeting, Vec::new());
+        let (stage, output, input) = (Stage::Greeting, GREETING_START.to_vec(), Vec::new());
         Self { stage, mechanism, output, input, position: 0, frame_bytes_max }
     }
 
     /// Whether messages may be sent.
     pub fn is_open(&self) -> bool {
         self.stage == Stage::Open
+    }
+
+    /// Whether the other side has sent its greeting.
+    pub fn is_greeted(&self) -> bool {
+        self.stage != Stage::Greeting
     }
 
     /// Adds what the socket has brought.
@@ -139,22 +160,26 @@ impl Zmtp {
     /// Takes the server's greeting; false: it is not there yet.
     fn greet(&mut self) -> Result<bool, Broken> {
         if self.input.first().is_some_and(|&first| first != 0xff) {
-            return broken("it does not speak ZMTP");
+            return Err(Broken::caused(WrongPort, NOT_NATIVE));
         }
         let Some(greeting) = self.input.get(..GREETING_BYTES) else {
             return Ok(false);
         };
         if greeting[9] & 1 == 0 || greeting[10] < 3 {
-            return broken("it does not speak ZMTP 3");
+            return Err(Broken::caused(WrongPort, NOT_NATIVE));
         }
         let expected = self.mechanism.as_ref().map_or("NULL", |each| each.name());
         let name = greeting[12..32].split(|&byte| byte == 0).next();
         if name != Some(expected.as_bytes()) {
-            return broken(match expected {
-                "NULL" => "it wants encryption: give the client keys",
-                _ => "it does not encrypt: leave the keys out",
-            });
+            let text = match expected {
+                "NULL" => "the member encrypts and the client has no keys",
+                _ => "the member does not encrypt and the client has keys",
+            };
+            return Err(Broken::caused(KeysRefused, text));
         }
+        // Only now: a member that reads another mechanism closes the connection before it has named its own.
+        self.output.extend(expected.as_bytes());
+        self.output.extend(&[0; GREETING_BYTES][GREETING_START.len() + expected.len()..]);
         self.position = GREETING_BYTES;
         self.stage = Stage::Handshake;
         let command = match &mut self.mechanism {
@@ -169,12 +194,17 @@ impl Zmtp {
         let command = &self.input[start..end];
         if let Some(reason) = command.strip_prefix(ERROR) {
             let reason = String::from_utf8_lossy(reason.get(1..).unwrap_or_default());
-            return broken(match reason.as_ref() {
-                "400" => "it does not know the client's key".to_owned(),
-                reason => format!("it refuses the handshake: {reason}"),
+            return Err(match reason.as_ref() {
+                "400" => {
+                    Broken::caused(KeysRefused, "the member does not know the key of this client")
+                }
+                reason => Broken::new(format!("the member refuses the handshake: {reason}")),
             });
         }
         let next = match &mut self.mechanism {
+            None if command.starts_with(PEER_READY) => {
+                return Err(Broken::caused(WrongPort, PEER_PORT));
+            }
             None if command.starts_with(READY) => None,
             None => return broken("no READY in the handshake"),
             Some(mechanism) => mechanism.answer(command)?,
@@ -273,11 +303,20 @@ mod tests {
             zmtp.receive(bytes);
             assert!(zmtp.next().is_err(), "{bytes:?}");
         }
-        for greeting in [b"HTTP/1.1 400", b"\xff\0\0\0\0\0\0\0\0\x7f\x01\0"] {
+    }
+
+    #[test]
+    fn a_wrong_port_and_missing_keys_are_named() {
+        let encrypted = [&GREETING[..12], b"CURVE", &[0; 47]].concat();
+        for (answer, cause) in [
+            (b"HTTP/1.1 400".to_vec(), WrongPort),
+            ([&b"\xff\0\0\0\0\0\0\0\0\x7f\x01\0"[..], &[0; 64]].concat(), WrongPort),
+            ([GREETING, b"\x04\x1a", PEER_READY].concat(), WrongPort),
+            (encrypted, KeysRefused),
+        ] {
             let mut zmtp = Zmtp::new(None, 1000);
-            zmtp.receive(greeting);
-            zmtp.receive(&[0; 64]);
-            assert!(zmtp.next().is_err());
+            zmtp.receive(&answer);
+            assert_eq!(zmtp.next().unwrap_err().cause, Some(cause), "{answer:?}");
         }
     }
 }

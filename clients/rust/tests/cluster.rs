@@ -107,6 +107,24 @@ async fn a_lock_has_one_owner_and_its_token_grows() -> Result<()> {
     other.revoke().await
 }
 
+#[tokio::test]
+#[ignore = "needs a cluster"]
+async fn one_lease_holds_a_lock_once() -> Result<()> {
+    let (client, name) = (client(), unique("once"));
+    let lease = client.lease(Duration::from_secs(600)).await?;
+    let first = lease.lock(&name).await?;
+    assert!(lease.try_lock(&name).await?.is_none());
+    let (second, released) = tokio::join!(lease.lock(&name), first.unlock());
+    let second = released.and(second)?;
+    assert!(second.is_held() && !first.is_held());
+    assert!(client.txn().when(second.is_owner()).await?.succeeded);
+    assert!(!client.txn().when(first.is_owner()).await?.succeeded);
+    let (third, revoked) = tokio::join!(lease.lock(&name), lease.clone().revoke());
+    assert_eq!(third.expect_err("the lease has ended").kind(), zetcd::ErrorKind::LeaseLost);
+    assert!(!second.is_held());
+    revoked.and(second.release().await)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a cluster"]
 async fn a_dropped_lock_does_not_release_the_next_one() -> Result<()> {

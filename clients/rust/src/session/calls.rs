@@ -1,11 +1,14 @@
 //! Calls: each is sent, repeated, refused or given up here, and is answered exactly once.
 
+use super::fence::must_wait;
 use super::login::is_stale;
 use super::{GRPC_UNAVAILABLE, Session, State, UNAVAILABLE_MAX, earliest, growing_pause};
 use crate::codec::BadBody;
 use crate::error::{Error, ErrorKind, Result, Retry};
 use crate::frame::{Frame, kind, pack};
 use crate::messages::{KeyValue, Message, RangeResponse, Reason};
+use crate::request::encode;
+use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
@@ -23,6 +26,8 @@ pub(crate) struct Exchange {
     pub is_repeatable: bool,
     /// Whether it waits for a member that can do it.
     pub is_retried: bool,
+    pub waits_for_fence: bool,
+    pub is_answered_by: fn(&Message) -> bool,
     pub answer: oneshot::Sender<Result<Message>>,
     /// Its place among the calls that a client may have.
     pub _place: Option<OwnedSemaphorePermit>,
@@ -37,16 +42,19 @@ pub(crate) struct Exchange {
 
 impl Exchange {
     pub fn new(
-        body: Vec<u8>,
+        request: Message,
         deadline: Instant,
         is_repeatable: bool,
         answer: oneshot::Sender<Result<Message>>,
     ) -> Self {
         Self {
-            body,
+            // Who moves the leader wants to hear that this member does not lead.
+            is_retried: !matches!(request, Message::MoveLeaderRequest(_)),
+            waits_for_fence: must_wait(&request),
+            is_answered_by: request.answer_test(),
+            body: encode(request),
             deadline,
             is_repeatable,
-            is_retried: true,
             answer,
             _place: None,
             sent_at: None,
@@ -96,7 +104,9 @@ impl Exchange {
         }
         let known = self.last_error.clone();
         let obstacle = if self.sent_at.is_none() { obstacle } else { None };
-        self.fail(known.or(obstacle).unwrap_or_else(Error::timed_out));
+        // A call that has waited for a connection hears why the last one failed.
+        let cause = obstacle.clone().filter(|error| error.connect_failure().is_some());
+        self.fail(cause.or(known).or(obstacle).unwrap_or_else(Error::timed_out));
     }
 }
 
@@ -105,6 +115,11 @@ impl Session {
     pub fn submit(&mut self, call: Exchange, now: Instant) {
         self.deadline_at = earliest(self.deadline_at, call.deadline);
         self.waiting.push_back(call);
+        self.proceed(now);
+    }
+
+    /// Sends the calls that wait, or connects for them.
+    pub(super) fn proceed(&mut self, now: Instant) {
         self.send_waiting(now);
         if self.state == State::Idle {
             self.connect(now);
@@ -116,6 +131,9 @@ impl Session {
         while self.state == State::Ready && self.inflight.len() < most {
             match self.waiting.pop_front() {
                 Some(call) if call.is_abandoned() => {}
+                Some(call) if call.waits_for_fence && self.fence.is_pending() => {
+                    self.held.push_back(call)
+                }
                 Some(call) => self.send(call, now),
                 None => return,
             }
@@ -151,6 +169,12 @@ impl Session {
         let Some(call) = self.inflight.remove(&frame.id) else {
             return Ok(());
         };
+        if !(call.is_answered_by)(&message) {
+            self.abandon(frame.id, &call);
+            call.fail(Error::bad_answer(false));
+            self.send_waiting(now);
+            return Ok(());
+        }
         if let (Message::RangeResponse(response), false) = (&mut message, call.parts.is_empty()) {
             response.kvs.splice(..0, call.parts);
         }
@@ -182,6 +206,9 @@ impl Session {
             self.waiting.push_front(call);
             return self.log_in_after(id, now);
         }
+        if error.may_have_happened() {
+            self.abandon(id, &call);
+        }
         let is_unavailable = error.grpc_code() == GRPC_UNAVAILABLE;
         let may_repeat = match error.retry() {
             Retry::Safe => !error.reason().is_some_and(is_stale),
@@ -208,18 +235,29 @@ impl Session {
         }
     }
 
-    /// Forgets calls that nobody waits for any more. What was proposed still happens.
+    /// Forgets the calls that nobody waits for any more.
     pub fn reap(&mut self, now: Instant) {
         self.waiting.retain(|call| !call.is_abandoned());
+        self.held.retain(|call| !call.is_abandoned());
         self.retries.retain(|_, call| !call.is_abandoned());
-        let outbox = &mut self.outbox;
-        self.inflight.retain(|id, call| {
-            if call.is_abandoned() {
-                outbox.push(pack(kind::CANCEL, *id, &[]));
-            }
-            !call.is_abandoned()
-        });
+        self.cancel(Exchange::is_abandoned);
         self.send_waiting(now);
+        self.tend_fence(now);
+    }
+
+    /// Gives up on some of the calls in flight, and returns them.
+    fn cancel(&mut self, is_chosen: impl Fn(&Exchange) -> bool) -> Vec<Exchange> {
+        let chosen = self.inflight.iter().filter(|(_, call)| is_chosen(call));
+        let ids: Vec<_> = chosen.map(|(id, _)| *id).collect();
+        let mut calls = Vec::new();
+        for id in ids {
+            if let Some(call) = self.inflight.remove(&id) {
+                self.outbox.push(pack(kind::CANCEL, id, &[]));
+                self.abandon(id, &call);
+                calls.push(call);
+            }
+        }
+        calls
     }
 
     /// Ends every call whose deadline has passed.
@@ -227,21 +265,14 @@ impl Session {
         self.deadline_at = None;
         let obstacle = self.obstacle();
         let mut needs_move = false;
-        for (id, call) in std::mem::take(&mut self.inflight) {
-            if call.deadline > now {
-                self.inflight.insert(id, call);
-                continue;
-            }
-            self.outbox.push(pack(kind::CANCEL, id, &[]));
+        for call in self.cancel(|call| call.deadline <= now) {
             needs_move |= call.sent_at.is_some_and(|sent_at| self.last_answer < sent_at);
             call.expire(None);
         }
-        for call in std::mem::take(&mut self.waiting) {
-            if call.deadline > now {
-                self.waiting.push_back(call);
-            } else {
-                call.expire(obstacle.clone());
-            }
+        for queue in [&mut self.held, &mut self.waiting] {
+            let late: VecDeque<_>;
+            (late, *queue) = queue.drain(..).partition(|call| call.deadline <= now);
+            late.into_iter().for_each(|call| call.expire(obstacle.clone()));
         }
         for (at, call) in std::mem::take(&mut self.retries) {
             if call.deadline > now {
@@ -251,7 +282,8 @@ impl Session {
             }
         }
         self.expire_watches(obstacle, now);
-        let calls = self.inflight.values().chain(&self.waiting).chain(self.retries.values());
+        let unsent = self.held.iter().chain(&self.waiting).chain(self.retries.values());
+        let calls = self.inflight.values().chain(unsent);
         let watches = self.watches.values().filter_map(|watch| watch.created_by());
         self.deadline_at = calls.map(|call| call.deadline).chain(watches).min();
         if needs_move {

@@ -59,7 +59,12 @@ pub(crate) struct Stream {
     /// Delivered responses that are not read, as far as the reader has said.
     unread: i64,
     pub logins: u32,
+    /// The user has asked for progress, and the request is not sent yet.
     pub is_progress_wanted: bool,
+    /// The user has asked for progress, and has not got it yet.
+    pub is_progress_awaited: bool,
+    /// Whether events have come since `is_idle` was last asked.
+    has_news: bool,
 }
 
 /// What a response means for its stream.
@@ -91,6 +96,8 @@ impl Stream {
             unread: 0,
             logins: 0,
             is_progress_wanted: false,
+            is_progress_awaited: false,
+            has_news: false,
         }
     }
 
@@ -120,6 +127,12 @@ impl Stream {
 
     pub fn is_open(&self) -> bool {
         self.stream_id != 0 && self.is_created
+    }
+
+    /// Whether it has brought no event since the last question, and has credit for progress.
+    pub fn is_idle(&mut self) -> bool {
+        let has_credit = self.credit.messages > 0 && self.credit.bytes > 0;
+        !std::mem::take(&mut self.has_news) && self.is_open() && has_credit
     }
 
     /// Until when the server must have it, as long as somebody waits for that.
@@ -158,12 +171,22 @@ impl Stream {
             self.fragments.append(&mut response.events);
             response.events = std::mem::take(&mut self.fragments);
         }
+        self.deliver(response);
+        Progress::Continues
+    }
+
+    /// Hands a complete response to the reader, unless it is progress that only the client has asked for.
+    fn deliver(&mut self, response: WatchResponse) {
         // The header says up to where the watcher has everything.
         self.next_revision = self.next_revision.max(response.header.revision.saturating_add(1));
         let (stream_id, credit) = (self.stream_id, std::mem::take(&mut self.fragments_credit));
+        if !response.events.is_empty() {
+            self.has_news = true;
+        } else if !std::mem::take(&mut self.is_progress_awaited) && !self.request.progress_notify {
+            return self.consumed.add(credit);
+        }
         self.unread += 1;
         let _ = self.reader.send(Ok(Delivery { stream_id, credit, response }));
-        Progress::Continues
     }
 
     fn created(&mut self, response: &WatchResponse) {

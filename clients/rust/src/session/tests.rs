@@ -12,12 +12,14 @@ type Answer = oneshot::Receiver<crate::Result<Message>>;
 struct Scene {
     session: Session,
     now: Instant,
+    /// Of the next WELCOME.
+    secret: Vec<u8>,
 }
 
 impl Scene {
     fn new(options: Options) -> Self {
         let now = Instant::now();
-        Self { session: Session::new(options, now), now }
+        Self { session: Session::new(options, now), now, secret: Vec::new() }
     }
 
     /// A session that is open.
@@ -31,7 +33,7 @@ impl Scene {
     fn call(&mut self, request: impl Into<Message>, is_repeatable: bool) -> Answer {
         let (sender, answer) = oneshot::channel();
         let deadline = self.now + Duration::from_secs(5);
-        let exchange = Exchange::new(encode(request), deadline, is_repeatable, sender);
+        let exchange = Exchange::new(request.into(), deadline, is_repeatable, sender);
         self.session.submit(exchange, self.now);
         answer
     }
@@ -67,6 +69,7 @@ impl Scene {
             requests_inflight_max: 100,
             ping_interval_ms: 2000,
             dead_after_ms: 6000,
+            fence_secret: self.secret.clone(),
             ..Default::default()
         };
         self.say(kind::WELCOME, 0, welcome);
@@ -155,6 +158,96 @@ fn a_call_that_nobody_waits_for_is_canceled() {
     assert!(scene.session.connection.is_some());
 }
 
+/// A session with a secret, whose put was dropped by its caller; returns the id of its fence.
+fn fencing() -> (Scene, u64) {
+    let mut scene =
+        Scene { secret: b"secret".to_vec(), ..Scene::new(Options::new(["a"]).unwrap()) };
+    let put = scene.call(PutRequest::new("a", "1"), false);
+    scene.welcome();
+    let put_id = scene.sent()[0].1;
+    drop(put);
+    scene.session.reap(scene.now);
+    let sent = scene.sent();
+    let [(kind::CANCEL, ..), (kind::REQ, id, Some(Message::FenceRequest(fence)))] = &sent[..]
+    else {
+        panic!("{sent:?}");
+    };
+    assert_eq!((&fence.fence_secret[..], fence.last_id), (&b"secret"[..], put_id));
+    (scene, *id)
+}
+
+#[test]
+fn a_dropped_write_is_fenced_before_the_next_linearizable_read() {
+    let (mut scene, fence) = fencing();
+    let _get = scene.call(RangeRequest::new("a"), true);
+    let _renewal = scene.call(LeaseKeepAliveRequest { id: 1 }, true);
+    assert!(matches!(scene.sent()[..], [(_, _, Some(Message::LeaseKeepAliveRequest(_)))]));
+    scene.say(kind::RES, fence, FenceResponse::default());
+    assert!(matches!(scene.sent()[..], [(_, _, Some(Message::RangeRequest(_)))]));
+    assert!(scene.session.guarantee().has_fence());
+    assert!(!scene.session.guarantee().has_unfenced_write());
+}
+
+#[test]
+fn a_write_that_has_waited_for_a_fence_in_vain_has_changed_nothing() {
+    let (mut scene, _) = fencing();
+    let mut put = scene.call(PutRequest::new("a", "2"), false);
+    scene.pass(5000);
+    let error = error(&mut put);
+    assert!(error.can_retry() && error.to_string().contains("not fenced yet"), "{error}");
+}
+
+#[test]
+fn a_fence_stays_pending_while_every_member_refuses_the_session() {
+    let (mut scene, _) = fencing();
+    scene.session.lost(scene.session.connections, &Broken::new("cut"), scene.now);
+    scene.pass(1000);
+    scene.refuse(0, 0, 2);
+    scene.pass(1000);
+    scene.welcome();
+    assert!(matches!(scene.sent()[..], [(_, _, Some(Message::FenceRequest(_)))]));
+}
+
+#[test]
+fn wrong_keys_fail_calls_at_once_only_if_the_client_never_had_a_session() {
+    let refusal = Broken::caused(crate::ConnectFailure::KeysRefused, "other keys");
+    let mut scene = Scene::new(Options::new(["a"]).unwrap());
+    let mut get = scene.call(RangeRequest::new("a"), true);
+    scene.session.lost(scene.session.connections, &refusal, scene.now);
+    assert_eq!(error(&mut get).retry(), Retry::Never);
+
+    let (mut scene, mut get) = Scene::open(Options::new(["a"]).unwrap());
+    for _ in 0..5 {
+        scene.session.lost(scene.session.connections, &refusal, scene.now);
+        assert!(get.try_recv().is_err());
+        scene.pass(1000);
+    }
+    let error = error(&mut get);
+    assert_eq!((error.retry(), error.connect_failure()), (Retry::Safe, refusal.cause));
+}
+
+#[test]
+fn progress_reaches_the_reader_only_if_the_reader_has_asked() {
+    let (mut scene, _first) = Scene::open(Options::new(["a"]).unwrap());
+    let (reader, mut deliveries) = mpsc::unbounded_channel();
+    let (creation, _created) = oneshot::channel();
+    let stream = Stream::new(WatchCreateRequest::default(), reader, (creation, scene.now));
+    scene.session.watch(1, stream, scene.now);
+    let id = scene.sent()[1].1;
+    let response =
+        |sequence| WatchResponse { sequence, created: sequence == 1, ..Default::default() };
+    scene.say(kind::WATCH, id, response(1));
+    scene.pass(5000);
+    assert!(
+        scene.sent().iter().any(|sent| matches!(sent.2, Some(Message::WatchProgressRequest(_))))
+    );
+    scene.say(kind::WATCH, id, response(2));
+    assert!(deliveries.try_recv().is_err());
+    scene.session.request_progress(1);
+    scene.say(kind::WATCH, id, response(3));
+    assert!(deliveries.try_recv().is_ok());
+}
+
 #[test]
 fn a_request_that_is_too_large_is_not_sent() {
     let (mut scene, _first) = Scene::open(options());
@@ -203,7 +296,8 @@ fn a_member_that_sends_without_credit_is_left_before_memory_is_full() {
     let id = scene.sent()[1].1;
     let first = scene.session.connection;
     for sequence in 1..=3 * CREDIT.messages {
-        scene.say(kind::WATCH, id, WatchResponse { sequence, ..Default::default() });
+        let events = vec![Event::default()];
+        scene.say(kind::WATCH, id, WatchResponse { sequence, events, ..Default::default() });
         if scene.session.connection != first {
             assert!(sequence > CREDIT.messages);
             return;
@@ -215,11 +309,17 @@ fn a_member_that_sends_without_credit_is_left_before_memory_is_full() {
 /// Whatever a member sends, the session goes on, and its timers do not stand still.
 #[test]
 fn frames_of_any_kind_and_order_neither_panic_nor_hang() {
-    let messages: [Message; 8] = [
+    let messages: [Message; 9] = [
+        FenceResponse::default().into(),
         Welcome { requests_inflight_max: -1, ping_interval_ms: i64::MIN, ..Default::default() }
             .into(),
-        Welcome { request_bytes_max: i64::MAX, dead_after_ms: i64::MAX, ..Default::default() }
-            .into(),
+        Welcome {
+            request_bytes_max: i64::MAX,
+            dead_after_ms: i64::MAX,
+            fence_secret: vec![1],
+            ..Default::default()
+        }
+        .into(),
         ErrorBody { number: 41, retry: 99, ..Default::default() }.into(),
         GoAway { reconnect_after_ms: i64::MAX, ..Default::default() }.into(),
         RangeResponse::default().into(),
@@ -237,8 +337,8 @@ fn frames_of_any_kind_and_order_neither_panic_nor_hang() {
         let choice = (random >> 33) as usize;
         let id = [0, scene.session.last_id, scene.session.last_id.saturating_sub(1)][choice % 3];
         let message = messages[choice / 3 % messages.len()].clone();
-        scene.say((choice / 24 % 14) as u8, id, message);
-        match choice / 336 % 4 {
+        scene.say((choice / 27 % 14) as u8, id, message);
+        match choice / 378 % 4 {
             0 => answers.push(scene.call(RangeRequest::new("a"), true)),
             1 => answers.push(scene.call(PutRequest::new("a", "1"), false)),
             2 => {

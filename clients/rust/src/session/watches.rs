@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 /// The feature of members that do not ignore `need_leader`.
 const NEED_LEADER: &str = "need-leader";
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Session {
     /// Begins a watch; it goes on across connections until `close_watch` or an error.
@@ -19,6 +20,7 @@ impl Session {
         if let Some(deadline) = stream.created_by() {
             self.deadline_at = earliest(self.deadline_at, deadline);
         }
+        self.progress_at.get_or_insert(now + PROGRESS_INTERVAL);
         self.watches.insert(watch, stream);
         self.open_stream(watch);
         if self.state == State::Idle {
@@ -76,10 +78,19 @@ impl Session {
             return;
         };
         stream.is_progress_wanted = !stream.is_open();
+        stream.is_progress_awaited = true;
         if stream.is_open() {
-            let stream_id = stream.stream_id;
-            let body = encode(WatchProgressRequest { stream_id });
-            self.outbox.push(pack(kind::WATCH, stream_id, &body));
+            self.outbox.push(progress_request(stream.stream_id));
+        }
+    }
+
+    /// Asks how far idle watches have come. Otherwise a compaction would end them at the next reconnect.
+    pub(super) fn refresh_idle_watches(&mut self, now: Instant) {
+        self.progress_at = (!self.watches.is_empty()).then(|| now + PROGRESS_INTERVAL);
+        for stream in self.watches.values_mut() {
+            if stream.is_idle() {
+                self.outbox.push(progress_request(stream.stream_id));
+            }
         }
     }
 
@@ -125,7 +136,7 @@ impl Session {
         Ok(())
     }
 
-    /// The member has ended a stream. If a new log-in mends that, the watch goes on.
+    /// The member has ended a stream. If a new log-in fixes that, the watch goes on.
     pub(super) fn stream_refused(&mut self, watch: u64, id: u64, error: Error, now: Instant) {
         let Some(mut stream) = self.watches.remove(&watch) else {
             return;
@@ -155,4 +166,8 @@ impl Session {
             }
         }
     }
+}
+
+fn progress_request(stream_id: u64) -> Vec<u8> {
+    pack(kind::WATCH, stream_id, &encode(WatchProgressRequest { stream_id }))
 }

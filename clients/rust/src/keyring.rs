@@ -1,0 +1,114 @@
+//! Chooses the keys of each connection, and tells when a member has none of them.
+
+use crate::curve::{Curve, Key};
+use crate::error::{ConnectFailure, Error, Result};
+use crate::zmtp::Broken;
+use std::path::{Path, PathBuf};
+
+/// Handshakes that a member must end in a row before its key is blamed. One that stops ends a single one.
+const FAILURES_MIN: usize = 3;
+
+/// The members' public keys, the client's secret key, and the files that they come from.
+#[derive(Clone)]
+pub(crate) struct Keys {
+    pub members: Vec<Key>,
+    pub own: Option<Key>,
+    pub files: Option<(PathBuf, Option<PathBuf>)>,
+}
+
+impl Keys {
+    pub fn read(members_file: &Path, own_file: Option<&Path>) -> Result<Self> {
+        let members = read("server_keys_file", members_file, Key::public_keys)?;
+        let own = own_file.map(|file| read("key_file", file, Key::secret_key)).transpose()?;
+        let files = Some((members_file.to_owned(), own_file.map(Path::to_owned)));
+        Ok(Self { members, own, files })
+    }
+}
+
+fn read<T>(field: &str, file: &Path, parse: fn(&str) -> Result<T>) -> Result<T> {
+    let text = std::fs::read_to_string(file).map_err(|error| error.to_string());
+    let keys = text.and_then(|text| parse(&text).map_err(|error| error.to_string()));
+    keys.map_err(|error| Error::invalid(format!("{field} {}: {error}", file.display())))
+}
+
+/// What is known of one member's key.
+#[derive(Clone, Copy, Default)]
+struct Trial {
+    /// Selects the key that is shown next.
+    position: usize,
+    failures: usize,
+}
+
+pub(crate) struct Keyring {
+    keys: Keys,
+    /// By endpoint.
+    trials: Vec<Trial>,
+}
+
+impl Keyring {
+    pub fn new(keys: Keys, endpoints: usize) -> Self {
+        Self { keys, trials: vec![Trial::default(); endpoints] }
+    }
+
+    /// Begins a handshake with what the files hold now, or held when they were last readable.
+    pub fn handshake(&mut self, endpoint: usize) -> Curve {
+        if let Some((members, own)) = &self.keys.files {
+            match Keys::read(members, own.as_deref()) {
+                Ok(keys) => self.keys = keys,
+                Err(error) => log::warn!("key file unreadable: error={:?}", error.to_string()),
+            }
+        }
+        let members = &self.keys.members;
+        Curve::new(members[self.trials[endpoint].position % members.len()], self.keys.own)
+    }
+
+    pub fn accepted(&mut self, endpoint: usize) {
+        self.trials[endpoint].failures = 0;
+    }
+
+    /// Notes that a member has ended the handshake without a reason, as one with another key does.
+    pub fn rejected(&mut self, endpoint: usize) -> Broken {
+        let trial = &mut self.trials[endpoint];
+        trial.position += 1;
+        trial.failures += 1;
+        if trial.failures < FAILURES_MIN.max(2 * self.keys.members.len()) {
+            return Broken::new(
+                "the member has ended the handshake: it has another key, or it stops",
+            );
+        }
+        Broken::caused(ConnectFailure::KeysRefused, "the member has none of the server keys")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OLD: &str = "curve-public JTKVSB%%)wK0E.X)V>+}o?pNmC{O&4W4b!Ni{Lh6 old\n";
+    const NEW: &str = "curve-public rq:rM>}U?@Lns47E1%kR.o@n%FcmmsL/@{H8]yf7 new\n";
+
+    #[test]
+    fn files_are_read_for_each_connection_and_a_broken_one_changes_nothing() {
+        let file = std::env::temp_dir().join(format!("zetcd-keyring-{}.pub", std::process::id()));
+        std::fs::write(&file, OLD).unwrap();
+        let mut keyring = Keyring::new(Keys::read(&file, None).unwrap(), 1);
+        std::fs::write(&file, [OLD, NEW].concat()).unwrap();
+        keyring.handshake(0);
+        assert_eq!(keyring.keys.members.len(), 2);
+        std::fs::remove_file(&file).unwrap();
+        keyring.handshake(0);
+        assert_eq!(keyring.keys.members.len(), 2);
+        let error = Keys::read(&file, None).err().unwrap().to_string();
+        assert!(error.starts_with(&format!("server_keys_file {}", file.display())), "{error}");
+    }
+
+    #[test]
+    fn keys_are_blamed_when_each_has_failed_twice_in_a_row() {
+        let members = Key::public_keys(&[OLD, NEW].concat()).unwrap();
+        let mut keyring = Keyring::new(Keys { members, own: None, files: None }, 1);
+        keyring.rejected(0);
+        keyring.accepted(0);
+        let causes = [(); 4].map(|()| keyring.rejected(0).cause);
+        assert_eq!(causes, [None, None, None, Some(ConnectFailure::KeysRefused)]);
+    }
+}
