@@ -2,8 +2,7 @@ package zetcd.client;
 
 import java.util.ArrayList;
 import java.util.List;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Executor;
+import java.util.function.BiConsumer;
 import zetcd.messages.KeyValue;
 import zetcd.messages.MalformedException;
 import zetcd.messages.MoveLeaderRequest;
@@ -16,13 +15,13 @@ import zetcd.messages.TxnRequest;
 
 /** One request until it has its answer or its error. Only the thread of the client changes it. */
 final class Call<R extends Response> {
-    final CompletableFuture<R> future = new CompletableFuture<>();
     final byte[] body;
     final long deadline;
     /** Whether doing it twice is doing it once. */
     final boolean isRepeatable;
     /** False if who asked wants to hear that this member does not do it. */
     final boolean isRetried;
+    final boolean waitsForFence;
 
     long id;
     /** Whether the current session may have carried it to the member. */
@@ -33,15 +32,17 @@ final class Call<R extends Response> {
     boolean isDone;
 
     private final Class<R> type;
-    private final Executor executor;
+    /** Takes the answer or the error, and the other one as null. */
+    private final BiConsumer<R, Throwable> onEnd;
     private final List<KeyValue> parts = new ArrayList<>();
     private long partBytes;
 
-    Call(Request request, Class<R> type, long deadline, Executor executor) {
+    Call(Request request, Class<R> type, long deadline, BiConsumer<R, Throwable> onEnd) {
         this.body = request.toBytes();
         this.type = type;
         this.deadline = deadline;
-        this.executor = executor;
+        this.onEnd = onEnd;
+        this.waitsForFence = Fence.holdsBack(request);
         this.isRepeatable = request instanceof TxnRequest txn
                 ? txn.success().stream().allMatch(RangeRequest.class::isInstance)
                         && txn.failure().stream().allMatch(RangeRequest.class::isInstance)
@@ -78,13 +79,12 @@ final class Call<R extends Response> {
         if (!type.isInstance(whole)) {
             throw new MalformedException(whole.getClass().getSimpleName() + " is no answer to this request");
         }
-        R result = type.cast(whole);
         isDone = true;
-        executor.execute(() -> future.complete(result));
+        onEnd.accept(type.cast(whole), null);
     }
 
     void fail(ZetcdException error) {
         isDone = true;
-        executor.execute(() -> future.completeExceptionally(error));
+        onEnd.accept(null, error);
     }
 }

@@ -30,6 +30,8 @@ final class Calls {
     private final Session session;
     private final Map<Long, Call<?>> inflight = new HashMap<>();
     private final Deque<Call<?>> waiting = new ArrayDeque<>();
+    /** Calls that wait for the pending fence. */
+    private final Deque<Call<?>> held = new ArrayDeque<>();
     private final PriorityQueue<Retrial> retrials = new PriorityQueue<>(Comparator.comparingLong(Retrial::at));
     private int inflightMax = 1;
     private long bytesMax;
@@ -50,7 +52,7 @@ final class Calls {
     }
 
     boolean isEmpty() {
-        return waiting.isEmpty() && retrials.isEmpty();
+        return waiting.isEmpty() && retrials.isEmpty() && !session.fence.isPending();
     }
 
     long wakeAt() {
@@ -78,13 +80,30 @@ final class Calls {
     private void drop(Call<?> call) {
         if (inflight.remove(call.id, call)) {
             session.send(Frame.encode(Frame.CANCEL, call.id));
+            session.fence.abandon(call);
+        }
+    }
+
+    /** Sends the calls that have waited for a fence. */
+    void resume(long now) {
+        while (!held.isEmpty()) {
+            waiting.addFirst(held.removeLast());
+        }
+        if (!waiting.isEmpty()) {
+            session.want(now);
+            sendWaiting(now);
         }
     }
 
     void sendWaiting(long now) {
         while (session.isReady() && !waiting.isEmpty() && inflight.size() < inflightMax) {
             Call<?> call = waiting.remove();
-            if (!call.isDone) {
+            if (call.isDone) {
+                continue;
+            }
+            if (call.waitsForFence && session.fence.isPending()) {
+                held.add(call);
+            } else {
                 send(call, now);
             }
         }
@@ -156,6 +175,9 @@ final class Calls {
             }
         } else {
             boolean isUnknown = error.retry() == Retry.AMBIGUOUS && !call.isRepeatable;
+            if (isUnknown) {
+                session.fence.abandon(call);
+            }
             call.fail(isUnknown ? new UnknownOutcomeException(error) : explained(error));
         }
         if (error.isUnavailable() && ++unavailableCount >= UNAVAILABLE_MAX) {
@@ -190,6 +212,7 @@ final class Calls {
                 call.isSent = false;
                 waiting.addFirst(call);
             } else {
+                session.fence.abandon(call);
                 call.fail(new UnknownOutcomeException("the connection was lost: " + error.getMessage()));
             }
         }
@@ -204,6 +227,8 @@ final class Calls {
     void failWaiting(ZetcdException error) {
         retrials.forEach(each -> waiting.add(each.call));
         retrials.clear();
+        waiting.addAll(held);
+        held.clear();
         waiting.stream().filter(each -> !each.isDone).forEach(each -> each.fail(error));
         waiting.clear();
     }
@@ -222,6 +247,7 @@ final class Calls {
         deadline = Session.NEVER;
         ZetcdException unanswered = null;
         List<Call<?>> all = new ArrayList<>(inflight.values());
+        all.addAll(held);
         all.addAll(waiting);
         retrials.forEach(each -> all.add(each.call));
         for (Call<?> call : all) {
@@ -239,6 +265,7 @@ final class Calls {
                 unanswered = error;
             }
         }
+        held.removeIf(each -> each.isDone);
         waiting.removeIf(each -> each.isDone);
         retrials.removeIf(each -> each.call.isDone);
         if (unanswered != null) {
@@ -251,12 +278,14 @@ final class Calls {
         if (call.isSent && !call.isRepeatable) {
             return new UnknownOutcomeException("no answer before the deadline");
         }
+        if (!call.isSent && !session.isReady()) {
+            NotConnectedException obstacle = session.obstacle();
+            return call.lastError == null || obstacle.connectFailure().isPresent() ? obstacle : call.lastError;
+        }
         if (call.lastError != null) {
             return call.lastError;
         }
-        if (!call.isSent && !session.isReady()) {
-            return new NotConnectedException(session.obstacle());
-        }
-        return new ZetcdException(ErrorKind.DEADLINE_EXCEEDED, 4, Retry.SAFE, "no answer before the deadline");
+        boolean isHeld = !call.isSent && session.fence.isPending();
+        return ZetcdException.timedOut(isHeld ? "an earlier write is not fenced yet" : "no answer before the deadline");
     }
 }

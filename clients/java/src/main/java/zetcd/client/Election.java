@@ -3,8 +3,10 @@ package zetcd.client;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import zetcd.messages.Bytes;
+import zetcd.messages.Compare;
 import zetcd.messages.ErrorKind;
 import zetcd.messages.KeyValue;
+import zetcd.messages.RangeResponse;
 
 /** One leader among those who campaign for a name. Make it with {@link Lease#election}. */
 public final class Election {
@@ -24,23 +26,42 @@ public final class Election {
         return contest.token();
     }
 
+    /** The key that stands for this candidate. */
+    public Bytes key() {
+        return contest.key;
+    }
+
+    /** The condition of a transaction that shall only succeed while this candidate leads. */
+    public Compare isOwner() {
+        return contest.isOwner();
+    }
+
+    /** Says whether this candidate leads, as far as this process knows. */
+    public boolean isHeld() {
+        return contest.token() != 0;
+    }
+
     /** Changes what the leader says. Fails if this candidate does not lead. */
     public CompletableFuture<Void> proclaim(String value) {
-        long token = contest.token();
-        // No key has the revision -1.
-        return contest.write(token == 0 ? -1 : token, Bytes.of(value)).thenCompose(isDone -> isDone
+        return contest.proclaim(Bytes.of(value)).thenCompose(isDone -> isDone
                 ? CompletableFuture.completedFuture(null)
                 : CompletableFuture.failedFuture(
                         new ZetcdException(ErrorKind.ELECTION_NOT_LEADER, 2, Retry.NEVER, "")));
     }
 
-    /** Lets another one lead. */
+    /** Lets another one lead, as {@link Lock#release} does. */
     public CompletableFuture<Void> resign() {
         return contest.release();
     }
 
     /** Returns the key of the leader and what it says, if there is one. */
     public CompletableFuture<Optional<KeyValue>> leader() {
-        return contest.owner().thenApply(Optional::ofNullable);
+        return contest.client.call(Contest.oldest(contest.name), RangeResponse.class)
+                .thenApply(found -> found.kvs().stream().findFirst());
+    }
+
+    /** Observes the leaders of this election. */
+    public Leaders observe() {
+        return new Leaders(contest.client, contest.name);
     }
 }

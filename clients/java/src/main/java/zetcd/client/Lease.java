@@ -1,9 +1,11 @@
 package zetcd.client;
 
 import java.time.Duration;
-import java.util.Set;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import zetcd.messages.Bytes;
 import zetcd.messages.ErrorKind;
@@ -16,14 +18,19 @@ import zetcd.messages.LeaseRevokeResponse;
 public final class Lease implements AutoCloseable {
     private static final long RETRY_NANOS = TimeUnit.MILLISECONDS.toNanos(500);
 
+    /** The keys that its locks use. They belong to the client's thread. */
+    final Map<Bytes, Claim> claims = new HashMap<>();
+
     private final ZetcdClient client;
     private final long id;
     private final long ttl;
     private final CompletableFuture<Void> lost = new CompletableFuture<>();
-    /** What fails when the lease is lost. */
-    private final Set<CompletableFuture<?>> dependents = ConcurrentHashMap.newKeySet();
-    private volatile long expiry;
-    private volatile boolean isClosed;
+    private long expiry;
+    /** It is closed, or may have ended. That never changes again. */
+    private boolean isOver;
+    /** The cluster has said that it has ended, so its keys are deleted. */
+    private volatile boolean isGone;
+    private Future<?> timer;
 
     Lease(ZetcdClient client, long id, long ttl, long begun) {
         this.client = client;
@@ -50,9 +57,13 @@ public final class Lease implements AutoCloseable {
         return Duration.ofSeconds(ttl);
     }
 
-    /** Says whether the lease has ended, or may have. Nothing that hangs on it is owned then. */
-    public boolean isLost() {
-        return lost.isDone() || System.nanoTime() - expiry >= 0;
+    /** Says whether the lease is closed, has ended, or may have. Nothing that hangs on it is owned then. */
+    public synchronized boolean isLost() {
+        return isOver || System.nanoTime() - expiry >= 0;
+    }
+
+    boolean isGone() {
+        return isGone;
     }
 
     /** Completes if the lease ends before it is closed. */
@@ -60,23 +71,18 @@ public final class Lease implements AutoCloseable {
         return lost.copy();
     }
 
-    /** Returns the lock of a name. Keep it: two locks of one lease and name are one owner. */
+    /** Returns a lock of a name. Each is a contender of its own: two of one lease exclude each other too. */
     public Lock lock(String name) {
-        return new Lock(new Contest(client, this, Bytes.of(name)));
+        return new Lock(new Contest(client, this, Bytes.of(name), false));
     }
 
-    /** Returns the election of a name. Keep it: two candidates of one lease and name are one. */
+    /** Returns a candidate for a name. Two of one lease exclude each other too. */
     public Election election(String name) {
-        return new Election(new Contest(client, this, Bytes.of(name)));
+        return new Election(new Contest(client, this, Bytes.of(name), true));
     }
 
-    /** Fails a future if the lease is lost before it is done. */
-    void guard(CompletableFuture<?> future) {
-        dependents.add(future);
-        future.whenComplete((value, error) -> dependents.remove(future));
-        if (isLost()) {
-            future.completeExceptionally(expired());
-        }
+    Claim claim(Bytes key) {
+        return claims.computeIfAbsent(key, each -> new Claim(client, this, each));
     }
 
     static ZetcdException expired() {
@@ -87,52 +93,78 @@ public final class Lease implements AutoCloseable {
         return TimeUnit.SECONDS.toNanos(ttl) / 3;
     }
 
-    private void renewAfter(long nanos) {
-        CompletableFuture.delayedExecutor(nanos, TimeUnit.NANOSECONDS).execute(this::renew);
+    private synchronized void renewAfter(long nanos) {
+        if (!isOver) {
+            timer = client.loop.after(Math.min(nanos, left()), this::renew);
+        }
+    }
+
+    private synchronized long left() {
+        return expiry - System.nanoTime();
     }
 
     private void renew() {
-        if (isClosed) {
-            return;
-        }
         long begun = System.nanoTime();
-        long left = expiry - begun;
-        if (left <= 0) {
+        if (isLost()) {
             lose();
             return;
         }
-        client.withTimeout(Duration.ofNanos(Math.min(left, interval())))
-                .call(new LeaseKeepAliveRequest(id), LeaseKeepAliveResponse.class)
+        client.loop.ask(new LeaseKeepAliveRequest(id), LeaseKeepAliveResponse.class, Math.min(left(), interval()))
                 .whenComplete((renewed, error) -> renewed(renewed, begun));
     }
 
     private void renewed(LeaseKeepAliveResponse renewed, long begun) {
         if (renewed == null) {
-            renewAfter(Math.max(0, Math.min(RETRY_NANOS, expiry - System.nanoTime())));
+            renewAfter(RETRY_NANOS);
         } else if (renewed.ttl() <= 0) {
+            isGone = true;
             lose();
-        } else {
-            expiry = begun + TimeUnit.SECONDS.toNanos(renewed.ttl());
+        } else if (extend(begun + TimeUnit.SECONDS.toNanos(renewed.ttl()))) {
             renewAfter(interval());
+        } else {
+            lose();
         }
     }
 
+    /** Takes a new expiry unless the lease counts as lost already, and says whether. */
+    private synchronized boolean extend(long until) {
+        boolean isAlive = !isLost();
+        expiry = isAlive ? until : expiry;
+        return isAlive;
+    }
+
     private void lose() {
-        if (!isClosed) {
-            lost.complete(null);
-            dependents.forEach(each -> each.completeExceptionally(expired()));
+        if (end()) {
+            client.loop.log.warn("lease lost", "lease=" + Long.toHexString(id));
+            client.loop.callbacks.execute(() -> lost.complete(null));
         }
+    }
+
+    /** Stops the renewals, and fails the locks that wait; returns false if that was done before. */
+    private boolean end() {
+        synchronized (this) {
+            if (isOver) {
+                return false;
+            }
+            isOver = true;
+            timer.cancel(false);
+        }
+        client.loop.run(() -> List.copyOf(claims.values()).forEach(each -> each.fail(expired())));
+        return true;
     }
 
     /** Ends the lease, which deletes its keys. If no member answers, it ends by itself. */
     @Override
     public void close() {
-        if (isClosed || lost.isDone()) {
-            return;
+        if (end()) {
+            client.ask(new LeaseRevokeRequest(id), LeaseRevokeResponse.class).handle(this::revoked).join();
         }
-        isClosed = true;
-        client.call(new LeaseRevokeRequest(id), LeaseRevokeResponse.class)
-                .handle((revoked, error) -> revoked)
-                .join();
+    }
+
+    private Void revoked(LeaseRevokeResponse response, Throwable error) {
+        if (error == null || error instanceof ZetcdException known && known.kind() == ErrorKind.LEASE_NOT_FOUND) {
+            isGone = true;
+        }
+        return null;
     }
 }

@@ -2,6 +2,7 @@ package zetcd.client;
 
 import java.util.concurrent.CompletableFuture;
 import zetcd.messages.Bytes;
+import zetcd.messages.Compare;
 
 /** A lock with a name in the cluster. Make it with {@link Lease#lock}. */
 public final class Lock implements AutoCloseable {
@@ -30,12 +31,25 @@ public final class Lock implements AutoCloseable {
         return contest.token();
     }
 
+    /** The key that stands for this contender. */
+    public Bytes key() {
+        return contest.key;
+    }
+
+    /** The condition of a transaction that shall only succeed while this lock is held. */
+    public Compare isOwner() {
+        return contest.isOwner();
+    }
+
     /** Says whether it is held, as far as this process knows. */
     public boolean isHeld() {
         return contest.token() != 0;
     }
 
-    /** Lets the next one have it. */
+    /**
+     * Lets the next one have it. If the future fails, the client keeps trying while the lease lives, and another
+     * call waits for the same release.
+     */
     public CompletableFuture<Void> release() {
         return contest.release();
     }
@@ -43,10 +57,10 @@ public final class Lock implements AutoCloseable {
     /**
      * Releases the lock and waits until that is done.
      *
-     * @throws ZetcdException it could not be released; the end of the lease does it
+     * @throws ZetcdException it is not released yet; the client keeps trying while the lease lives
      */
     @Override
     public void close() {
-        ZetcdClient.await(release());
+        ZetcdClient.join(release());
     }
 }

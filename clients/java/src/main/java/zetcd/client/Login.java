@@ -3,7 +3,7 @@ package zetcd.client;
 import zetcd.messages.AuthenticateRequest;
 import zetcd.messages.ErrorKind;
 
-/** Who a session speaks for, and which refusals a new log-in mends. */
+/** Who a session speaks for, and which refusals a new log-in fixes. */
 final class Login {
     private static final int LOGINS_MAX = 3;
 

@@ -4,6 +4,7 @@ import java.util.Queue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.Executor;
+import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -12,8 +13,9 @@ import java.util.random.RandomGenerator;
 import zetcd.messages.ErrorKind;
 import zetcd.messages.Request;
 import zetcd.messages.Response;
+import zetcd.messages.WatchCreateRequest;
 
-/** The thread of a client: it alone touches the session and its socket. */
+/** The thread of a client: it alone touches the session and its socket. Leases and locks work on it too. */
 final class Loop implements AutoCloseable {
     /** Frames taken at once, before other work has its turn. */
     private static final int FRAMES_MAX = 1000;
@@ -25,22 +27,25 @@ final class Loop implements AutoCloseable {
         void run(Session session, long now);
     }
 
-    private final ClientOptions options;
     /** The user's, unless it takes no more work: then the client's thread does it, and nobody waits for ever. */
-    private final Executor executor;
+    final Executor callbacks;
+    final Log log;
+
+    private final ClientOptions options;
     private final Session session;
     private final Transport transport;
     private final Queue<Task> tasks = new ConcurrentLinkedQueue<>();
     private final AtomicInteger callsCount = new AtomicInteger();
     private final long start = System.nanoTime();
-    private final Thread thread = new Thread(this::run, "zetcd-client");
+    private final Thread thread = Threads.daemon("zetcd-client", this::serve);
     private volatile boolean isClosing;
     /** The thread takes no tasks any more. */
     private volatile boolean isOver;
 
     Loop(ClientOptions options) {
         this.options = options;
-        this.executor = task -> {
+        this.log = new Log(options.logger());
+        this.callbacks = task -> {
             try {
                 options.executor().execute(task);
             } catch (RejectedExecutionException full) {
@@ -48,9 +53,7 @@ final class Loop implements AutoCloseable {
             }
         };
         this.session = new Session(options, RandomGenerator.getDefault());
-        this.transport = new Transport(
-                options, (number, reason) -> execute((session, now) -> session.lost(number, reason, now)));
-        thread.setDaemon(true);
+        this.transport = new Transport(options, this);
         thread.start();
     }
 
@@ -70,31 +73,78 @@ final class Loop implements AutoCloseable {
         }
     }
 
-    /** Completes a future where the user wants it; what hangs on it never holds up the client. */
-    <T> void complete(CompletableFuture<T> future, T value) {
-        executor.execute(() -> future.complete(value));
+    void run(Runnable task) {
+        execute((session, now) -> task.run());
     }
 
-    void fail(CompletableFuture<?> future, ZetcdException error) {
-        executor.execute(() -> future.completeExceptionally(error));
+    /** Does something on the thread, after some nanoseconds. */
+    Future<?> after(long nanos, Runnable task) {
+        return Threads.after(nanos, () -> run(task));
     }
 
+    boolean isClosed() {
+        return isClosing;
+    }
+
+    boolean hasFence() {
+        return session.fence.isAvailable;
+    }
+
+    /** Only the thread may ask this. */
+    boolean hasUnfencedWrite() {
+        return session.fence.hasUnfencedWrite;
+    }
+
+    /** Makes a call of the user. What hangs on its future never holds up the client. */
     <R extends Response> CompletableFuture<R> call(Request request, Class<R> type, long nanos) {
-        Call<R> call = new Call<>(request, type, now() + nanos, executor);
+        Pending<R> pending = new Pending<>(request, type, nanos, callbacks);
         if (callsCount.incrementAndGet() > options.callsMax()) {
             callsCount.decrementAndGet();
             String detail = "this client has " + options.callsMax() + " unanswered calls";
             return CompletableFuture.failedFuture(
                     new ZetcdException(ErrorKind.REQUEST_TOO_MANY_REQUESTS, 8, Retry.SAFE, detail));
         }
-        call.future.whenComplete((response, error) -> {
-            callsCount.decrementAndGet();
-            if (call.future.isCancelled()) {
-                execute((session, now) -> session.calls.cancel(call, now));
+        pending.outcome.whenComplete((response, error) -> callsCount.decrementAndGet());
+        return pending.submit();
+    }
+
+    /** Makes a call of the client's own. It ends on the thread, so the user's calls and executor cannot delay it. */
+    <R extends Response> CompletableFuture<R> ask(Request request, Class<R> type, long nanos) {
+        return new Pending<>(request, type, nanos, this::run).submit();
+    }
+
+    /** Joins a call to the future of its caller. */
+    private final class Pending<R extends Response> {
+        private final Outcome<R> outcome = new Outcome<>(this::cancel);
+        private final Call<R> call;
+
+        Pending(Request request, Class<R> type, long nanos, Executor executor) {
+            this.call = new Call<>(request, type, now() + nanos,
+                    (response, error) -> executor.execute(() -> outcome.settle(response, error)));
+        }
+
+        CompletableFuture<R> submit() {
+            execute((session, now) -> session.calls.submit(call, now));
+            return outcome;
+        }
+
+        private void cancel() {
+            execute((session, now) -> session.calls.cancel(call, now));
+        }
+    }
+
+    /** Begins a watch, which fails if no member has it in time. Its futures complete on the executor. */
+    Watch watch(WatchCreateRequest request, long nanos, Executor executor) {
+        Watch watch = new Watch(request, this, executor);
+        execute((session, now) -> session.watches.add(watch, now));
+        Future<?> timer = after(nanos, () -> watch.failUnlessCreated(session.obstacle()));
+        watch.opened.whenComplete((made, error) -> {
+            timer.cancel(false);
+            if (error != null) {
+                watch.close();
             }
         });
-        execute((session, now) -> session.calls.submit(call, now));
-        return call.future;
+        return watch;
     }
 
     /** Ends the thread and everything that waits. */
@@ -117,7 +167,7 @@ final class Loop implements AutoCloseable {
 
     // --- the thread ---------------------------------------------------------------------------
 
-    private void run() {
+    private void serve() {
         try {
             while (!isClosing) {
                 tryTurn();
@@ -146,7 +196,7 @@ final class Loop implements AutoCloseable {
     private void turn() {
         long wakeAt = session.wakeAt();
         long millis = wakeAt == Session.NEVER ? POLL_MILLIS_MAX : TimeUnit.NANOSECONDS.toMillis(wakeAt - now()) + 1;
-        transport.poll(Math.max(0, Math.min(millis, POLL_MILLIS_MAX)));
+        transport.poll(tasks.isEmpty() ? Math.max(0, Math.min(millis, POLL_MILLIS_MAX)) : 0);
         long now = now();
         // In this order: what arrived before the end of a connection counts.
         Session.Connection connection = session.connection;
@@ -162,6 +212,7 @@ final class Loop implements AutoCloseable {
         if (now >= session.wakeAt()) {
             session.handleTimer(now);
         }
+        session.fence.tend(now());
         flush();
     }
 
@@ -179,7 +230,7 @@ final class Loop implements AutoCloseable {
         transport.open(session.connection);
         while (!session.outbox.isEmpty() && transport.isOpen()) {
             if (!transport.send(session.outbox.remove())) {
-                session.lost(session.connection.number(), "the member does not read", now());
+                session.lost(session.connection.number(), new Loss("the member does not read"), now());
                 transport.open(session.connection);
             }
         }

@@ -18,9 +18,7 @@ final class Names {
         }
         CompletableFuture<InetAddress[]> found = new CompletableFuture<>();
         pending.put(host, found);
-        Thread thread = new Thread(() -> look(host, found), "zetcd-name-" + host);
-        thread.setDaemon(true);
-        thread.start();
+        Threads.daemon("zetcd-name-" + host, () -> look(host, found)).start();
         return found;
     }
 

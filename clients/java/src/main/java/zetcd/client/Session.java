@@ -45,9 +45,11 @@ final class Session {
 
     final ClientOptions options;
     final RandomGenerator random;
+    final Log log;
     final Route route;
     final Login login;
     final Calls calls = new Calls(this);
+    final Fence fence = new Fence(this);
     final Watches watches = new Watches(this);
     /** Frames to send on the current connection, in order. */
     final Deque<byte[]> outbox = new ArrayDeque<>();
@@ -62,8 +64,8 @@ final class Session {
     private long pingInterval = 2 * SECOND;
     private long deadAfter = 6 * SECOND;
     private long readyAt;
-    /** The member has not answered on a first connection. */
-    private boolean isRetried;
+    /** Whether any member has ever accepted this client. */
+    private boolean wasWelcomed;
     private long lastReceived;
     private long lastTurn;
     private long timerAt = NEVER;
@@ -71,6 +73,7 @@ final class Session {
     Session(ClientOptions options, RandomGenerator random) {
         this.options = options;
         this.random = random;
+        this.log = new Log(options.logger());
         this.route = new Route(options.endpoints(), random);
         this.login = new Login(options.user(), options.password());
     }
@@ -80,8 +83,13 @@ final class Session {
     }
 
     /** Says why nothing can be sent now. */
-    String obstacle() {
-        return lastError != null ? lastError.getMessage() : route.endpoint() + ": no answer yet";
+    NotConnectedException obstacle() {
+        if (lastError == null) {
+            return new NotConnectedException(route.endpoint() + ": no answer yet");
+        }
+        ConnectFailure failure =
+                lastError instanceof NotConnectedException known ? known.connectFailure().orElse(null) : null;
+        return new NotConnectedException(lastError.getMessage(), failure, Retry.SAFE);
     }
 
     long nextId() {
@@ -99,7 +107,7 @@ final class Session {
         if (state == State.IDLE) {
             connectFrom(now, now);
         } else if (state == State.CLOSED) {
-            calls.failWaiting(new NotConnectedException("the client is closed"));
+            failEverything(new NotConnectedException("the client is closed"));
         }
     }
 
@@ -138,7 +146,10 @@ final class Session {
         pingInterval = ping > 0 ? TimeUnit.MILLISECONDS.toNanos(ping) : 2 * SECOND;
         long dead = Math.min(welcome.deadAfterMs(), 10 * PING_INTERVAL_MILLIS_MAX);
         deadAfter = dead > 0 ? TimeUnit.MILLISECONDS.toNanos(dead) : 3 * pingInterval;
+        log.info("session opened", "endpoint=" + route.endpoint());
         features = welcome.features();
+        fence.begin(welcome);
+        wasWelcomed = true;
         readyAt = lastTurn = now;
         route.forgetRefusals();
         calls.begin(welcome.requestsInflightMax(), welcome.requestBytesMax(), now);
@@ -171,12 +182,17 @@ final class Session {
         if (state == State.LOGGING_IN && id == login.requestId) {
             logInRefused(error, now);
         } else if (id == 0) {
-            boolean isFinal = state == State.CONNECTING && error.retry() == Retry.NEVER && route.refused(error);
-            // A session that only fell asleep goes on where it was.
-            end(error, now, error.kind() != ErrorKind.SESSION_EXPIRED);
-            if (isFinal) {
-                failEverything(error);
-            }
+            sessionRefused(error, now);
+        }
+    }
+
+    private void sessionRefused(ZetcdException error, long now) {
+        boolean isFinal = state == State.CONNECTING && error.retry() == Retry.NEVER && route.refused(error);
+        // A session that only fell asleep goes on where it was.
+        end(error, now, error.kind() != ErrorKind.SESSION_EXPIRED);
+        if (isFinal) {
+            fence.forgetCall();
+            failEverything(error);
         }
     }
 
@@ -232,35 +248,35 @@ final class Session {
             timerAt = from;
             return;
         }
-        isRetried = false;
-        connect(now);
+        state = State.CONNECTING;
+        lastReceived = now;
+        timerAt = now + options.connectTimeout().toNanos();
+        connect();
     }
 
-    private void connect(long now) {
-        state = State.CONNECTING;
+    private void connect() {
         connection = new Connection(++connectionsCount, route.endpoint());
         outbox.clear();
-        send(Frame.encode(Frame.HELLO, 0, 0,
-                new ClientHello().withClient(options.clientName()).withToken(login.token).toBytes()));
-        lastReceived = now;
-        timerAt = now + options.connectTimeout().toNanos() / 2;
+        ClientHello hello = new ClientHello().withFeatures(List.of(Fence.FEATURE));
+        send(Frame.encode(Frame.HELLO, 0, 0, hello.withClient(options.clientName()).withToken(login.token).toBytes()));
     }
 
-    /** Connects to the same member once more: JeroMQ 0.6.0 now and then forgets to read from a new connection. */
-    private void connectAgain(long now) {
-        if (isRetried) {
-            end(new NotConnectedException(route.endpoint() + ": no answer in time"), now, true);
-        } else {
-            isRetried = true;
-            connect(now);
+    /** Replaces a connection that has carried nothing by another one to the same member. */
+    void connectAgain(long number) {
+        if (state == State.CONNECTING && connection.number == number) {
+            connect();
         }
     }
 
     /** Notes that the socket of a connection came to its end. */
-    void lost(long number, String reason, long now) {
-        if (connection != null && connection.number == number) {
-            end(new NotConnectedException(connection.endpoint + ": " + reason), now, true);
+    void lost(long number, Loss loss, long now) {
+        if (connection == null || connection.number != number) {
+            return;
         }
+        // Options that have worked once may work again, for example after a change of keys.
+        Retry retry = loss.failure() != null && !wasWelcomed ? Retry.NEVER : Retry.SAFE;
+        String detail = connection.endpoint + ": " + loss.reason();
+        sessionRefused(new NotConnectedException(detail, loss.failure(), retry), now);
     }
 
     void end(ZetcdException error, long now, boolean moves) {
@@ -268,6 +284,8 @@ final class Session {
     }
 
     private void end(ZetcdException error, long now, boolean moves, long pause) {
+        String event = state == State.CONNECTING ? "connection failed" : "session ended";
+        log.warn(event, "endpoint=" + route.endpoint() + " error=" + error.getMessage());
         lastError = error;
         connection = null;
         outbox.clear();
@@ -306,7 +324,7 @@ final class Session {
     // --- time ---------------------------------------------------------------------------------
 
     long wakeAt() {
-        return Math.min(timerAt, calls.wakeAt());
+        return Math.min(timerAt, Math.min(calls.wakeAt(), watches.wakeAt()));
     }
 
     /**
@@ -324,13 +342,13 @@ final class Session {
 
     void handleTimer(long now) {
         calls.handleTimer(now);
+        watches.handleTimer(now);
         if (now < timerAt) {
             return;
         }
         switch (state) {
             case READY -> checkLiveness(now);
-            case CONNECTING -> connectAgain(now);
-            case LOGGING_IN ->
+            case CONNECTING, LOGGING_IN ->
                 end(new NotConnectedException(route.endpoint() + ": no answer in time"), now, true);
             case PAUSED -> connectFrom(now, now);
             default -> timerAt = NEVER;

@@ -4,16 +4,15 @@ import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.net.Inet6Address;
 import java.net.InetAddress;
+import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
 import java.nio.channels.Pipe;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.function.BiConsumer;
 import org.zeromq.SocketType;
 import org.zeromq.ZContext;
-import org.zeromq.ZEvent;
 import org.zeromq.ZMQ;
 import org.zeromq.ZMQException;
 
@@ -26,16 +25,10 @@ final class Transport implements AutoCloseable {
     private static final int FAREWELL_MILLIS = 200;
     /** Place of the pipe in the poller: it is registered first. */
     private static final int PIPE = 0;
-    private static final int LOSSES = ZMQ.EVENT_DISCONNECTED
-            | ZMQ.EVENT_CLOSED
-            | ZMQ.EVENT_CONNECT_RETRIED
-            | ZMQ.HANDSHAKE_FAILED_NO_DETAIL
-            | ZMQ.HANDSHAKE_FAILED_PROTOCOL
-            | ZMQ.HANDSHAKE_FAILED_AUTH;
 
     private final ClientOptions options;
-    /** Takes the number of a connection and why it has ended, on any thread. */
-    private final BiConsumer<Long, String> lost;
+    private final Loop loop;
+    private final Keyring keyring;
     private ZContext context;
     private ZMQ.Poller poller;
     /** ZeroMQ's own thread has ended by an error: what it served is of no more use. */
@@ -43,17 +36,18 @@ final class Transport implements AutoCloseable {
     private final Pipe pipe;
     private final AtomicBoolean isWoken = new AtomicBoolean();
     private final Names names = new Names();
-    /** Connections to an endpoint that brought nothing: its next address, or the next key, may do better. */
+    /** Connections to an endpoint that brought nothing: its next address may do better. */
     private final Map<String, Integer> fruitless = new HashMap<>();
     private ZMQ.Socket socket;
     private volatile Session.Connection connection;
     /** Of the address of the connection; null = it is known. */
     private CompletableFuture<InetAddress[]> lookup;
-    private boolean isProven;
+    private Monitor monitor;
 
-    Transport(ClientOptions options, BiConsumer<Long, String> lost) {
+    Transport(ClientOptions options, Loop loop) {
         this.options = options;
-        this.lost = lost;
+        this.loop = loop;
+        this.keyring = new Keyring(options);
         try {
             pipe = Pipe.open();
             pipe.source().configureBlocking(false);
@@ -78,14 +72,17 @@ final class Transport implements AutoCloseable {
         Session.Connection current = connection;
         boolean isLength = error instanceof NegativeArraySizeException || error instanceof IllegalArgumentException;
         if (isLength && current != null) {
-            lost.accept(current.number(), "a frame has an impossible length");
+            lose(current, "a frame has an impossible length");
         }
+    }
+
+    private void lose(Session.Connection lost, String reason) {
+        loop.execute((session, now) -> session.lost(lost.number(), new Loss(reason), now));
     }
 
     /** Ends ZeroMQ's threads. That takes for ever if one has ended by an error, so nobody waits for it. */
     private Thread end() {
-        Thread thread = new Thread(context::close, "zetcd-end");
-        thread.setDaemon(true);
+        Thread thread = Threads.daemon("zetcd-end", context::close);
         poller.close();
         thread.start();
         return thread;
@@ -147,51 +144,33 @@ final class Transport implements AutoCloseable {
     private void connect(InetAddress[] addresses) {
         int tries = fruitless.getOrDefault(connection.endpoint(), 0);
         if (addresses.length == 0) {
-            lost.accept(connection.number(), "the host is unknown");
+            lose(connection, "the host is unknown");
             return;
         }
         InetAddress address = addresses[tries % addresses.length];
-        String port = connection.endpoint().substring(connection.endpoint().lastIndexOf(':'));
+        int port = Integer.parseInt(connection.endpoint().substring(connection.endpoint().lastIndexOf(':') + 1));
         boolean isSix = address instanceof Inet6Address;
         String host = isSix ? "[" + address.getHostAddress() + "]" : address.getHostAddress();
-        socket = newSocket(connection.number(), tries / addresses.length);
+        monitor = new Monitor(loop, keyring, connection.number(), new InetSocketAddress(address, port));
+        socket = newSocket();
         socket.setIPv6(isSix);
         poller.register(socket, ZMQ.Poller.POLLIN);
         try {
-            socket.connect("tcp://" + host + port);
+            socket.connect("tcp://" + host + ":" + port);
         } catch (ZMQException error) {
-            lost.accept(connection.number(), error.getMessage());
+            lose(connection, error.getMessage());
         }
     }
 
-    private ZMQ.Socket newSocket(long number, int tries) {
+    private ZMQ.Socket newSocket() {
         ZMQ.Socket made = context.createSocket(SocketType.DEALER);
         made.setSndHWM(SEND_QUEUE_FRAMES);
         made.setRcvHWM(RECEIVE_QUEUE_FRAMES);
         made.setLinger(0);
         made.setReconnectIVL(NEVER_MILLIS);
         made.setMaxMsgSize(options.answerBytesMax());
-        made.setEventHook(event -> lost.accept(number, reason(event)), LOSSES);
-        CurveKeys keys = options.curve();
-        if (keys != null) {
-            boolean isOwn = !keys.publicKey().isEmpty();
-            ZMQ.Curve.KeyPair pair =
-                    isOwn ? new ZMQ.Curve.KeyPair(keys.publicKey(), keys.secretKey()) : ZMQ.Curve.generateKeyPair();
-            String member = keys.memberKeys().get(tries % keys.memberKeys().size());
-            made.setCurvePublicKey(ZMQ.Curve.z85Decode(pair.publicKey));
-            made.setCurveSecretKey(ZMQ.Curve.z85Decode(pair.secretKey));
-            made.setCurveServerKey(ZMQ.Curve.z85Decode(member));
-        }
+        monitor.attach(made);
         return made;
-    }
-
-    private static String reason(ZEvent event) {
-        return switch (event.getEvent()) {
-            case CONNECT_RETRIED, CLOSED -> "nobody answers there";
-            case HANDSHAKE_FAILED_AUTH -> "the member does not know the key of this client";
-            case HANDSHAKE_FAILED_PROTOCOL -> "one side encrypts and the other does not, or the key is another one";
-            default -> "the connection was lost";
-        };
     }
 
     /** Sends a frame; returns false if the member has not read for so long that there is no room. */
@@ -202,9 +181,8 @@ final class Transport implements AutoCloseable {
     /** Returns the next frame, or null. */
     byte[] receive() {
         byte[] frame = socket != null ? socket.recv(ZMQ.DONTWAIT) : null;
-        if (frame != null && !isProven) {
-            isProven = true;
-            fruitless.remove(connection.endpoint());
+        if (frame != null) {
+            monitor.received();
         }
         return frame;
     }
@@ -215,10 +193,10 @@ final class Transport implements AutoCloseable {
             socket.setLinger(lingerMillis);
             socket.close();
         }
-        if (connection != null && !isProven) {
+        if (monitor != null && monitor.detach()) {
             fruitless.merge(connection.endpoint(), 1, Integer::sum);
         }
-        isProven = false;
+        monitor = null;
         socket = null;
         lookup = null;
         connection = null;

@@ -8,6 +8,7 @@ import java.util.Iterator;
 import java.util.List;
 import java.util.NoSuchElementException;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
 import zetcd.messages.ErrorKind;
 import zetcd.messages.Event;
 import zetcd.messages.MalformedException;
@@ -33,7 +34,14 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
 
     private final WatchCreateRequest request;
     private final Loop loop;
+    /** Completes its futures. */
+    private final Executor executor;
     private final Deque<Unread> queue = new ArrayDeque<>();
+    /** What an iterator has left of an update, and the revision of that update. */
+    private final Deque<Event> rest = new ArrayDeque<>();
+    private long restRevision;
+    /** Whether events have come since {@link #isIdle} was last asked. */
+    private boolean hasBroughtEvents;
     private CompletableFuture<Void> ready = new CompletableFuture<>();
     /** Ends the watch once everything before was read. */
     private ZetcdException error;
@@ -53,9 +61,10 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
     private long readMessages;
     private long readBytes;
 
-    Watch(WatchCreateRequest request, Loop loop) {
+    Watch(WatchCreateRequest request, Loop loop, Executor executor) {
         this.request = request;
         this.loop = loop;
+        this.executor = executor;
         this.nextRevision = Math.max(request.startRevision(), 0);
     }
 
@@ -70,6 +79,11 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
         Unread next;
         boolean needsCare;
         synchronized (this) {
+            if (!rest.isEmpty()) {
+                WatchUpdate update = new WatchUpdate(restRevision, List.copyOf(rest));
+                rest.clear();
+                return update;
+            }
             next = queue.poll();
             if (next == null) {
                 if (error != null) {
@@ -125,23 +139,17 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
         return poll();
     }
 
-    /** Iterates over the events, waiting for each. It ends when the watch is closed or the thread interrupted. */
+    /**
+     * Iterates over the events, waiting for each. It ends when the watch is closed or the thread interrupted.
+     * After a {@code break}, the next reader continues with the next event.
+     */
     @Override
     public Iterator<Event> iterator() {
         return new Iterator<>() {
-            private Iterator<Event> current = List.<Event>of().iterator();
-
             @Override
             public boolean hasNext() {
                 try {
-                    while (!current.hasNext()) {
-                        WatchUpdate update = Watch.this.next();
-                        if (update == null) {
-                            return false;
-                        }
-                        current = update.events().iterator();
-                    }
-                    return true;
+                    return awaitEvent();
                 } catch (InterruptedException interrupted) {
                     Thread.currentThread().interrupt();
                     return false;
@@ -153,9 +161,30 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
                 if (!hasNext()) {
                     throw new NoSuchElementException();
                 }
-                return current.next();
+                synchronized (Watch.this) {
+                    return rest.remove();
+                }
             }
         };
+    }
+
+    /** Waits until {@link #rest} has an event; returns false if the watch is closed. */
+    private boolean awaitEvent() throws InterruptedException {
+        while (!hasRest()) {
+            WatchUpdate update = next();
+            if (update == null) {
+                return false;
+            }
+            synchronized (this) {
+                rest.addAll(update.events());
+                restRevision = update.revision();
+            }
+        }
+        return true;
+    }
+
+    private synchronized boolean hasRest() {
+        return !rest.isEmpty();
     }
 
     /** Ends the watch. What was not read can still be read. */
@@ -163,20 +192,23 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
     public void close() {
         synchronized (this) {
             isClosed = true;
-            tell();
+            notifyAll();
         }
-        loop.execute((session, now) -> session.watches.close(this));
+        loop.execute((session, now) -> {
+            session.watches.close(this);
+            tell();
+        });
     }
 
     private boolean hasNews() {
-        return !queue.isEmpty() || error != null || isClosed;
+        return !rest.isEmpty() || !queue.isEmpty() || error != null || isClosed;
     }
 
-    private void tell() {
+    private synchronized void tell() {
         notifyAll();
         CompletableFuture<Void> news = ready;
         ready = new CompletableFuture<>();
-        loop.complete(news, null);
+        executor.execute(() -> news.complete(null));
     }
 
     // --- for the session ----------------------------------------------------------------------
@@ -188,6 +220,13 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
     /** Whether it needs a stream, and so little is unread that the credit of a new one is due. */
     synchronized boolean canOpen() {
         return streamId == 0 && !isClosed && error == null && queue.size() <= CREDIT_MESSAGES / 2;
+    }
+
+    /** Whether it has nothing unread, and has brought no event since the last question. */
+    synchronized boolean isIdle() {
+        boolean isIdle = isCreated && expectedSequence > 1 && !hasBroughtEvents && queue.isEmpty();
+        hasBroughtEvents = false;
+        return isIdle;
     }
 
     boolean needsLeader() {
@@ -247,7 +286,7 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
         if (!isCreated) {
             isCreated = true;
             nextRevision = nextRevision > 0 ? nextRevision : revision + 1;
-            loop.complete(opened, this);
+            executor.execute(() -> opened.complete(this));
         }
     }
 
@@ -260,9 +299,14 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
         }
         long revision = response.header().revision();
         nextRevision = Math.max(nextRevision, revision + 1);
-        queue.add(new Unread(streamId, fragmentMessages, fragmentBytes, new WatchUpdate(revision, fragments)));
+        hasBroughtEvents |= !fragments.isEmpty();
+        if (fragments.isEmpty() && !request.progressNotify()) {
+            read(fragmentMessages, fragmentBytes); // Only the client has asked for this progress.
+        } else {
+            queue.add(new Unread(streamId, fragmentMessages, fragmentBytes, new WatchUpdate(revision, fragments)));
+            tell();
+        }
         clearFragments();
-        tell();
     }
 
     /** Returns why a member has ended a watch. */
@@ -275,11 +319,17 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
         return new ZetcdException(kind, text.isEmpty() ? kind.text() : text, 2, Retry.NEVER, "");
     }
 
+    synchronized void failUnlessCreated(ZetcdException reason) {
+        if (!isCreated) {
+            fail(reason);
+        }
+    }
+
     /** Ends it with an error. */
     synchronized void fail(ZetcdException reason) {
         if (error == null && !isClosed) {
             error = reason;
-            loop.fail(opened, reason);
+            executor.execute(() -> opened.completeExceptionally(reason));
             tell();
         }
     }

@@ -6,20 +6,24 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.TimeUnit;
 import zetcd.messages.ErrorKind;
 import zetcd.messages.Frame;
 import zetcd.messages.WatchCloseRequest;
 import zetcd.messages.WatchCredit;
+import zetcd.messages.WatchProgressRequest;
 import zetcd.messages.WatchResponse;
 
 /** The watches of a session, each with a stream of its own: who does not read one holds up that one only. */
 final class Watches {
     /** The feature of members that do not ignore {@code needLeader}. */
     private static final String NEED_LEADER = "need-leader";
+    private static final long PROGRESS_INTERVAL = TimeUnit.SECONDS.toNanos(5);
 
     private final Session session;
     private final Set<Watch> all = new LinkedHashSet<>();
     private final Map<Long, Watch> streams = new HashMap<>();
+    private long progressAt = Session.NEVER;
 
     Watches(Session session) {
         this.session = session;
@@ -30,9 +34,27 @@ final class Watches {
     }
 
     void add(Watch watch, long now) {
+        progressAt = Math.min(progressAt, now + PROGRESS_INTERVAL);
         all.add(watch);
         session.want(now);
         tend(watch);
+    }
+
+    long wakeAt() {
+        return progressAt;
+    }
+
+    /** Asks how far idle watches have come. Otherwise a compaction would end them at the next reconnect. */
+    void handleTimer(long now) {
+        if (now < progressAt) {
+            return;
+        }
+        progressAt = all.isEmpty() ? Session.NEVER : now + PROGRESS_INTERVAL;
+        streams.forEach((id, watch) -> {
+            if (watch.isIdle()) {
+                session.send(Frame.encode(Frame.WATCH, id, 0, new WatchProgressRequest(id).toBytes()));
+            }
+        });
     }
 
     /** Opens every watch that has no stream. */
@@ -76,6 +98,8 @@ final class Watches {
         session.route.works();
         if (response.canceled()) {
             ended(watch, frame.requestId(), Watch.reason(response), now);
+        } else {
+            tend(watch);
         }
     }
 

@@ -3,7 +3,7 @@ package zetcd.client;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
-import java.util.concurrent.TimeUnit;
+import java.util.concurrent.ExecutionException;
 import zetcd.messages.Bytes;
 import zetcd.messages.DeleteRangeResponse;
 import zetcd.messages.LeaseGrantRequest;
@@ -26,7 +26,8 @@ import zetcd.messages.WatchCreateRequest;
  * <p>Futures fail with a {@link ZetcdException}. {@link #await} waits for one and throws it as it is.
  */
 public final class ZetcdClient implements AutoCloseable {
-    private final Loop loop;
+    final Loop loop;
+
     private final Duration timeout;
 
     private ZetcdClient(Loop loop, Duration timeout) {
@@ -50,11 +51,36 @@ public final class ZetcdClient implements AutoCloseable {
     }
 
     /**
-     * Waits for a future of this client.
+     * Says whether a write whose outcome is unknown is fenced: it has happened before the next read or write of this
+     * client, or it never will. False before the first call, and while a member runs a version before 0.3.0.
+     */
+    public boolean hasFence() {
+        return loop.hasFence();
+    }
+
+    /**
+     * Waits for a future of this client. An interrupt cancels the future, and the thread stays interrupted.
      *
-     * @throws ZetcdException the call has failed
+     * @throws ZetcdException the call has failed; {@link UnknownOutcomeException} after an interrupt
      */
     public static <T> T await(CompletableFuture<T> future) {
+        try {
+            return future.get();
+        } catch (ExecutionException failed) {
+            return join(future);
+        } catch (InterruptedException interrupted) {
+            Thread.currentThread().interrupt();
+            if (!future.cancel(true)) {
+                return join(future);
+            }
+            UnknownOutcomeException error = new UnknownOutcomeException("the thread was interrupted");
+            error.initCause(interrupted);
+            throw error;
+        }
+    }
+
+    /** Waits for a future, also if the thread is interrupted. */
+    static <T> T join(CompletableFuture<T> future) {
         try {
             return future.join();
         } catch (CompletionException wrapped) {
@@ -66,9 +92,18 @@ public final class ZetcdClient implements AutoCloseable {
         }
     }
 
-    /** Sends any request. If the future is cancelled, a change may happen all the same. */
+    /** Sends any request. If the future is cancelled, a change may have happened all the same. */
     public <R extends Response> CompletableFuture<R> call(Request request, Class<R> type) {
-        return loop.call(request, type, timeout.toNanos());
+        return loop.call(request, type, timeoutNanos());
+    }
+
+    /** Sends a request of the client's own: see {@link Loop#ask}. */
+    <R extends Response> CompletableFuture<R> ask(Request request, Class<R> type) {
+        return loop.ask(request, type, timeoutNanos());
+    }
+
+    long timeoutNanos() {
+        return timeout.toNanos();
     }
 
     /** Reads a key. */
@@ -140,20 +175,12 @@ public final class ZetcdClient implements AutoCloseable {
 
     /** Watches what a request of {@link Requests} says. Its stream id does not count. */
     public CompletableFuture<Watch> watch(WatchCreateRequest request) {
-        Watch watch = new Watch(request, loop);
-        loop.execute((session, now) -> session.watches.add(watch, now));
-        CompletableFuture<Watch> opened = watch.opened;
-        CompletableFuture.delayedExecutor(timeout.toNanos(), TimeUnit.NANOSECONDS).execute(() -> {
-            if (!opened.isDone()) {
-                loop.execute((session, now) -> loop.fail(opened, new NotConnectedException(session.obstacle())));
-            }
-        });
-        opened.whenComplete((made, error) -> {
-            if (error != null) {
-                watch.close();
-            }
-        });
-        return opened;
+        return loop.watch(request, timeoutNanos(), loop.callbacks).opened;
+    }
+
+    /** Observes the leaders of an election, without taking part in it. */
+    public Leaders observe(String name) {
+        return new Leaders(this, Bytes.of(name));
     }
 
     /** Ends every call and every watch. What waits fails; the outcome of unanswered changes is unknown. */

@@ -35,6 +35,10 @@ public sealed class ZetcdException extends RuntimeException
         return new ZetcdException(kind, body.text(), (int) body.code(), Retry.of(body.retry()), body.detail());
     }
 
+    static ZetcdException timedOut(String detail) {
+        return new ZetcdException(ErrorKind.DEADLINE_EXCEEDED, 4, Retry.SAFE, detail);
+    }
+
     /** Which error of the protocol it is. */
     public final ErrorKind kind() {
         return kind;

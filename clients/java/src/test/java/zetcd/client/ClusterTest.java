@@ -3,6 +3,7 @@ package zetcd.client;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static zetcd.client.ZetcdClient.await;
@@ -11,6 +12,7 @@ import java.time.Duration;
 import java.util.Iterator;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -19,6 +21,7 @@ import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 import zetcd.messages.Bytes;
 import zetcd.messages.CompactionRequest;
 import zetcd.messages.CompactionResponse;
+import zetcd.messages.ErrorKind;
 import zetcd.messages.Event;
 import zetcd.messages.EventType;
 import zetcd.messages.PutResponse;
@@ -34,9 +37,13 @@ class ClusterTest {
 
     private ZetcdClient client;
 
+    private static ClientOptions options() {
+        return new ClientOptions(System.getProperty("zetcd.endpoints").split(",")).withTimeout(Duration.ofSeconds(30));
+    }
+
     @BeforeEach
     void open() {
-        client = new ZetcdClient(System.getProperty("zetcd.endpoints").split(","));
+        client = new ZetcdClient(options());
         await(client.deletePrefix(PREFIX));
     }
 
@@ -106,6 +113,68 @@ class ClusterTest {
             CompletableFuture<Long> third = one.lock(PREFIX + "lock").acquire();
             two.close();
             assertTrue(await(third) > 0);
+        }
+    }
+
+    @Test
+    void oneLeaseHoldsALockOnce() {
+        Lease lease = await(client.lease(Duration.ofMinutes(10)));
+        Lock first = lease.lock(PREFIX + "lock");
+        Lock second = lease.lock(PREFIX + "lock");
+        assertFalse(await(client.transaction().when(first.isOwner()).commit()).succeeded());
+        assertEquals(await(first.acquire()), await(first.acquire()));
+        assertEquals(first.fencingToken(), await(client.get(first.key())).kvs().get(0).createRevision());
+        assertFalse(await(second.tryAcquire()));
+        CompletableFuture<Long> waiting = second.acquire();
+        first.close();
+        await(waiting);
+        assertTrue(await(client.transaction().when(second.isOwner()).commit()).succeeded());
+        CompletableFuture<Long> third = first.acquire();
+        lease.close();
+        assertEquals(ErrorKind.MUTEX_SESSION_EXPIRED, assertThrows(ZetcdException.class, () -> await(third)).kind());
+        assertFalse(second.isHeld());
+        second.close();
+    }
+
+    @Test
+    void leasesAndLocksNeedNoExecutor() throws Exception {
+        AtomicBoolean isStuck = new AtomicBoolean();
+        ClientOptions options = options().withExecutor(task -> {
+            if (!isStuck.get()) {
+                task.run();
+            }
+        });
+        try (ZetcdClient busy = new ZetcdClient(options);
+                Watch watch = await(client.watchPrefix(PREFIX));
+                Lease lease = await(busy.lease(Duration.ofSeconds(8)))) {
+            isStuck.set(true);
+            lease.lock(PREFIX + "lock").acquire();
+            assertEquals(EventType.PUT, watch.iterator().next().type());
+            // A key that was written later, with the same TTL, expires first.
+            await(client.put(Bytes.of(PREFIX + "clock"), Bytes.EMPTY, lease.ttl()));
+            watch.iterator().next();
+            assertEquals(PREFIX + "clock", watch.iterator().next().kv().key().toString());
+            assertFalse(lease.isLost());
+        }
+    }
+
+    @Test
+    void observersSeeEachLeaderAndValue() throws Exception {
+        try (Lease one = await(client.lease(Duration.ofMinutes(10)));
+                Lease two = await(client.lease(Duration.ofMinutes(10)));
+                Leaders leaders = client.observe(PREFIX + "leader")) {
+            assertNull(leaders.next(Duration.ZERO));
+            Election first = one.election(PREFIX + "leader");
+            await(first.campaign("a"));
+            await(first.campaign("b"));
+            CompletableFuture<Long> second = two.election(PREFIX + "leader").campaign("c");
+            await(first.resign());
+            await(second);
+            for (String value : List.of("a", "b", "c")) {
+                assertEquals(value, leaders.next().value().toString());
+            }
+            leaders.close();
+            assertNull(leaders.next());
         }
     }
 

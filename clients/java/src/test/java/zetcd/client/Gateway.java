@@ -5,6 +5,7 @@ import java.util.function.Consumer;
 import org.zeromq.SocketType;
 import org.zeromq.ZContext;
 import org.zeromq.ZMQ;
+import zetcd.messages.Bytes;
 import zetcd.messages.ErrorBody;
 import zetcd.messages.ErrorKind;
 import zetcd.messages.Frame;
@@ -17,6 +18,12 @@ final class Gateway implements AutoCloseable {
     interface Script {
         void take(Frame frame, Consumer<byte[]> answer);
     }
+
+    private static final Welcome WELCOME =
+            new Welcome(0, List.of(), 1, 1, "test", 1, "0", 1 << 20, 128, 4096, 2000, 6000);
+
+    /** Of the sessions that begin from now on. */
+    volatile Bytes fenceSecret = Bytes.EMPTY;
 
     private final ZContext context = new ZContext();
     private final Thread thread;
@@ -52,8 +59,8 @@ final class Gateway implements AutoCloseable {
                 socket.send(bytes);
             };
             switch (frame.type()) {
-                case Frame.HELLO -> answer.accept(Frame.encode(Frame.WELCOME, 0, 0, new Welcome(
-                        0, List.of(), 1, 1, "test", 1, "0", 1 << 20, 128, 4096, 2000, 6000).toBytes()));
+                case Frame.HELLO -> answer.accept(Frame.encode(
+                        Frame.WELCOME, 0, 0, WELCOME.withFenceSecret(fenceSecret).toBytes()));
                 case Frame.GOAWAY -> { }
                 case Frame.PING -> answer.accept(Frame.encode(Frame.PONG, frame.requestId()));
                 default -> script.take(frame, answer);

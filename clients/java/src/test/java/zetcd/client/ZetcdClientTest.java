@@ -11,19 +11,29 @@ import java.io.OutputStream;
 import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
+import java.util.Optional;
+import java.util.ResourceBundle;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeoutException;
 import java.util.function.Consumer;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
 import org.zeromq.ZMQ;
 import zetcd.messages.AuthenticateRequest;
 import zetcd.messages.AuthenticateResponse;
+import zetcd.messages.Bytes;
 import zetcd.messages.ErrorKind;
+import zetcd.messages.FenceRequest;
 import zetcd.messages.Frame;
 import zetcd.messages.PutRequest;
 import zetcd.messages.PutResponse;
@@ -76,6 +86,115 @@ class ZetcdClientTest {
             Frame cancel = frames.take();
             assertEquals(Frame.CANCEL, cancel.type());
             assertEquals(request.requestId(), cancel.requestId());
+        }
+    }
+
+    /** This is what {@code orTimeout} does when the time is over. */
+    @Test
+    void aWriteThatItsCallerGivesUpIsFencedBeforeTheNextRead() throws Exception {
+        BlockingQueue<Frame> frames = new LinkedBlockingQueue<>();
+        try (Gateway gateway = new Gateway((frame, answer) -> frames.add(frame));
+                ZetcdClient client = new ZetcdClient(patient(gateway.endpoint))) {
+            gateway.fenceSecret = Bytes.of("secret");
+            CompletableFuture<PutResponse> put = client.put("a", "1");
+            put.whenComplete((response, error) -> client.get("a"));
+            long id = frames.take().requestId();
+            put.completeExceptionally(new TimeoutException());
+            assertEquals(Frame.CANCEL, frames.take().type());
+            assertEquals(new FenceRequest(gateway.fenceSecret, id), frames.take().body(Request.class));
+        }
+    }
+
+    @Test
+    void anInterruptEndsAwaitAndCancelsTheCall() throws Exception {
+        try (Gateway gateway = new Gateway((frame, answer) -> { });
+                ZetcdClient client = new ZetcdClient(patient(gateway.endpoint))) {
+            CompletableFuture<PutResponse> put = client.put("a", "1");
+            Thread.currentThread().interrupt();
+            assertThrows(UnknownOutcomeException.class, () -> await(put));
+            assertTrue(Thread.interrupted());
+            assertTrue(put.isCancelled());
+        }
+    }
+
+    @Test
+    void aBusyCommonPoolHoldsUpNoCall() throws Exception {
+        int threads = ForkJoinPool.getCommonPoolParallelism();
+        Semaphore end = new Semaphore(0);
+        for (int i = 0; i < threads; i++) {
+            ForkJoinPool.commonPool().execute(end::acquireUninterruptibly);
+        }
+        try (Gateway gateway = new Gateway(ZetcdClientTest::answer);
+                ZetcdClient client = new ZetcdClient(patient(gateway.endpoint))) {
+            assertEquals(7, await(client.get("a")).header().revision());
+        } finally {
+            end.release(threads);
+        }
+    }
+
+    /** JeroMQ does not read from some of them. No timer of the session would end such a connection here. */
+    @Test
+    @Timeout(400)
+    void everyNewConnectionIsServed() throws Exception {
+        try (Gateway gateway = new Gateway(ZetcdClientTest::answer)) {
+            ClientOptions options = patient(gateway.endpoint).withConnectTimeout(Duration.ofMinutes(10));
+            for (int i = 0; i < 50; i++) {
+                try (ZetcdClient client = new ZetcdClient(options)) {
+                    assertEquals(7, await(client.get("a")).header().revision());
+                }
+            }
+        }
+    }
+
+    @Test
+    void missingKeysAreNamedAndLogged() throws Exception {
+        Lines log = new Lines(new LinkedBlockingQueue<>());
+        try (Gateway gateway = new Gateway(ZetcdClientTest::answer, ZMQ.Curve.generateKeyPair());
+                ZetcdClient client = new ZetcdClient(patient(gateway.endpoint).withLogger(log))) {
+            NotConnectedException error = assertThrows(NotConnectedException.class, () -> await(client.get("a")));
+            assertEquals(Optional.of(ConnectFailure.KEYS_REFUSED), error.connectFailure());
+            assertFalse(error.canRetry());
+            assertTrue(log.lines.take().startsWith("WARNING connection failed: endpoint=" + gateway.endpoint));
+        }
+    }
+
+    private record Lines(BlockingQueue<String> lines) implements System.Logger {
+        @Override
+        public String getName() {
+            return "test";
+        }
+
+        @Override
+        public boolean isLoggable(Level level) {
+            return true;
+        }
+
+        @Override
+        public void log(Level level, ResourceBundle bundle, String text, Throwable error) {
+            lines.add(level + " " + text);
+        }
+
+        @Override
+        public void log(Level level, ResourceBundle bundle, String format, Object... arguments) {
+            lines.add(level + " " + format);
+        }
+    }
+
+    @Test
+    void keyFilesGiveTheWholePairAndOutliveTheirDeletion(@TempDir Path folder) throws Exception {
+        ZMQ.Curve.KeyPair member = ZMQ.Curve.generateKeyPair();
+        ZMQ.Curve.KeyPair own = ZMQ.Curve.generateKeyPair();
+        Path members = Files.writeString(folder.resolve("members.pub"), "curve-public " + member.publicKey + " a");
+        Path secret = Files.writeString(folder.resolve("own.key"), "curve-secret " + own.secretKey + " own\n");
+        try (Gateway gateway = new Gateway(ZetcdClientTest::answer, member)) {
+            ClientOptions options =
+                    patient(gateway.endpoint).withConnectTimeout(Duration.ofSeconds(15)).withKeyFiles(members, secret);
+            assertEquals(new CurveKeys(List.of(member.publicKey), own.publicKey, own.secretKey), options.curve());
+            assertThrows(IllegalArgumentException.class, () -> options.withKeyFiles(secret, null));
+            Files.delete(members);
+            try (ZetcdClient client = new ZetcdClient(options)) {
+                assertEquals(7, await(client.get("a")).header().revision());
+            }
         }
     }
 

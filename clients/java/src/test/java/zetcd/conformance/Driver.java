@@ -5,23 +5,24 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
-import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
-import java.util.ArrayDeque;
 import java.util.ArrayList;
-import java.util.Deque;
+import java.util.Iterator;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Executor;
+import java.util.concurrent.Executors;
+import java.util.concurrent.TimeUnit;
 import zetcd.client.ClientOptions;
-import zetcd.client.CurveKeys;
+import zetcd.client.Lease;
 import zetcd.client.Lock;
 import zetcd.client.Requests;
 import zetcd.client.Watch;
-import zetcd.client.WatchUpdate;
 import zetcd.client.ZetcdClient;
 import zetcd.client.ZetcdException;
 import zetcd.messages.Event;
@@ -33,10 +34,14 @@ import zetcd.tool.Json;
 /** Takes the commands of protocol/conformance from standard input, and answers on standard output. */
 public final class Driver {
     private static final PrintStream OUT = new PrintStream(System.out, true, StandardCharsets.UTF_8);
+    /** Runs the commands that block. */
+    private static final Executor THREADS = Executors.newCachedThreadPool();
 
     private final ZetcdClient client;
     private volatile Watch watch;
-    private final Deque<Event> unread = new ArrayDeque<>();
+    private CompletableFuture<Lease> lease;
+    /** By handle, the last one that was acquired. */
+    private final Map<Object, Lock> locks = new ConcurrentHashMap<>();
 
     private Driver(ZetcdClient client) {
         this.client = client;
@@ -63,7 +68,7 @@ public final class Driver {
         System.exit(0);
     }
 
-    private static ZetcdClient open(Map<?, ?> command) throws IOException {
+    private static ZetcdClient open(Map<?, ?> command) {
         String[] endpoints = ((List<?>) command.get("endpoints")).toArray(String[]::new);
         Duration timeout = Duration.ofMillis((Long) command.get("timeout_ms"));
         ClientOptions options = new ClientOptions(endpoints).withTimeout(timeout);
@@ -71,18 +76,10 @@ public final class Driver {
             options = options.withUser(user, (String) command.get("password"));
         }
         if (command.get("server_keys_file") instanceof String members) {
-            options = options.withCurve(command.get("key_file") instanceof String own
-                    ? new CurveKeys(keysIn(members), keysIn(own.replaceAll("key$", "pub")).get(0), keysIn(own).get(0))
-                    : new CurveKeys(keysIn(members), "", ""));
+            Path own = command.get("key_file") instanceof String file ? Path.of(file) : null;
+            options = options.withKeyFiles(Path.of(members), own);
         }
         return new ZetcdClient(options);
-    }
-
-    private static List<String> keysIn(String file) throws IOException {
-        return Files.readAllLines(Path.of(file)).stream()
-                .filter(line -> line.startsWith("curve-"))
-                .map(line -> line.split(" ")[1])
-                .toList();
     }
 
     private static void answer(Object id, Object result, Throwable error) {
@@ -104,6 +101,8 @@ public final class Driver {
 
     private CompletableFuture<?> run(String what, Map<?, ?> command) {
         String key = (String) command.get("key");
+        Object handle = command.containsKey("handle") ? command.get("handle") : key;
+        Lock acquired = handle == null ? null : locks.get(handle);
         return switch (what) {
             case "put" -> client.put(key, (String) command.get("value"))
                     .thenApply(done -> Map.of("revision", Long.toString(done.header().revision())));
@@ -111,8 +110,14 @@ public final class Driver {
             case "watch" -> watch(Requests.watch(key)
                     .withStartRevision(command.get("start_revision") instanceof String start ? Long.parseLong(start) : 0)
                     .withNeedLeader(command.get("need_leader") == Boolean.TRUE));
-            case "lock", "try_lock" -> lock(key, what.equals("lock"));
-            case "events" -> events(((Long) command.get("count")).intValue());
+            case "lock", "try_lock" -> livingLease(command).thenCompose(each -> lock(each.lock(key), handle, command));
+            case "unlock" -> acquired == null
+                    ? CompletableFuture.completedFuture(Map.of())
+                    : acquired.release().thenApply(done -> Map.of());
+            case "is_held" -> CompletableFuture.completedFuture(Map.of("held", acquired != null && acquired.isHeld()));
+            case "end_lease" -> endLease();
+            case "has_fence" -> CompletableFuture.completedFuture(Map.of("fence", client.hasFence()));
+            case "events" -> CompletableFuture.supplyAsync(() -> events((Long) command.get("count")), THREADS);
             default -> CompletableFuture.failedFuture(new IllegalArgumentException("unknown command " + what));
         };
     }
@@ -125,11 +130,31 @@ public final class Driver {
         return Map.of("revision", Long.toString(found.header().revision()), "kvs", kvs);
     }
 
-    private CompletableFuture<?> lock(String name, boolean waits) {
-        return client.lease(Duration.ofHours(1)).thenCompose(lease -> {
-            Lock lock = lease.lock(name);
-            CompletableFuture<?> taken = waits ? lock.acquire() : lock.tryAcquire();
-            return taken.thenApply(done -> Map.of("token", Long.toString(lock.fencingToken())));
+    private CompletableFuture<Lease> livingLease(Map<?, ?> command) {
+        if (lease == null || lease.isCompletedExceptionally() || lease.isDone() && lease.join().isLost()) {
+            lease = client.lease(Duration.ofSeconds(command.get("ttl") instanceof Long ttl ? ttl : 3600));
+        }
+        return lease;
+    }
+
+    private CompletableFuture<?> endLease() {
+        CompletableFuture<?> ended =
+                lease == null ? CompletableFuture.completedFuture(null) : lease.thenAcceptAsync(Lease::close, THREADS);
+        lease = null;
+        return ended.thenApply(done -> Map.of());
+    }
+
+    private CompletableFuture<?> lock(Lock lock, Object handle, Map<?, ?> command) {
+        CompletableFuture<?> taken = command.get("do").equals("lock") ? lock.acquire() : lock.tryAcquire();
+        if (command.get("wait_ms") instanceof Long millis) {
+            taken.orTimeout(millis, TimeUnit.MILLISECONDS);
+        }
+        return taken.thenApply(result -> {
+            if (!Boolean.FALSE.equals(result)) {
+                locks.put(handle, lock);
+            }
+            long token = result instanceof Long given ? given : lock.fencingToken();
+            return Map.of("token", Long.toString(token), "key", lock.key().toString());
         });
     }
 
@@ -140,26 +165,12 @@ public final class Driver {
         });
     }
 
-    private CompletableFuture<Object> events(int count) {
-        synchronized (unread) {
-            try {
-                WatchUpdate update = null;
-                do {
-                    unread.addAll(update == null ? List.of() : update.events());
-                    update = unread.size() < count ? watch.poll() : null;
-                } while (update != null);
-            } catch (ZetcdException error) {
-                return CompletableFuture.failedFuture(error);
-            }
-            if (unread.size() >= count) {
-                List<Object> taken = new ArrayList<>();
-                for (int i = 0; i < count; i++) {
-                    taken.add(described(unread.remove()));
-                }
-                return CompletableFuture.completedFuture(Map.of("events", taken));
-            }
+    private Map<String, Object> events(long count) {
+        List<Object> taken = new ArrayList<>();
+        for (Iterator<Event> events = watch.iterator(); taken.size() < count; ) {
+            taken.add(described(events.next()));
         }
-        return watch.ready().thenCompose(ready -> events(count));
+        return Map.of("events", taken);
     }
 
     private static Map<String, Object> described(Event event) {

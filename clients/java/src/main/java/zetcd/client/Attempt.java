@@ -1,0 +1,247 @@
+package zetcd.client;
+
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+import java.util.function.Consumer;
+import zetcd.messages.Bytes;
+import zetcd.messages.KeyValue;
+import zetcd.messages.RangeRequest;
+import zetcd.messages.RangeResponse;
+import zetcd.messages.SortOrder;
+import zetcd.messages.TxnRequest;
+import zetcd.messages.TxnResponse;
+import zetcd.messages.WatchCreateRequest;
+import zetcd.messages.WatchFilter;
+
+/**
+ * One attempt to own a name, from the creation of its key to the clean-up. It belongs to the client's thread.
+ *
+ * <p>It waits for the key before its own only, so that a release wakes one contender and not all.
+ */
+final class Attempt {
+    /** Completes on the client's thread with the fencing token; with 0 if it only tries and the name is taken. */
+    final CompletableFuture<Long> result = new CompletableFuture<>();
+    /** It owns the name, and its release has not begun. */
+    volatile boolean isHeld;
+    /** That created the key; 0 = it is not known. */
+    volatile long revision;
+
+    private final Contest contest;
+    private final ZetcdClient client;
+    private final Bytes value;
+    private final boolean waits;
+    private Claim claim;
+    /** What it waits for. */
+    private Future<?> step = CompletableFuture.completedFuture(null);
+    private Watch watch;
+    /** Of the key; null = the attempt has not begun. */
+    private Repetition creation;
+    /** Not null once it has given the key up. */
+    private CompletableFuture<Void> cleanUp;
+
+    Attempt(Contest contest, Bytes value, boolean waits) {
+        this.contest = contest;
+        this.client = contest.client;
+        this.value = value;
+        this.waits = waits;
+    }
+
+    /** Waits for the other attempts of the lease. One that only tries does so as long as a call may take. */
+    void start() {
+        if (contest.lease.isLost()) {
+            result.completeExceptionally(Lease.expired());
+            return;
+        }
+        if (!waits) {
+            step = client.loop.after(client.timeoutNanos(), () -> {
+                if (creation == null) {
+                    fail(ZetcdException.timedOut("an earlier key is not deleted yet"));
+                }
+            });
+        }
+        claim = contest.lease.claim(contest.key);
+        claim.add(this);
+    }
+
+    /** Says whether it need not wait for the attempt that has the key, and ends it then. */
+    boolean endsBehind(Attempt current) {
+        boolean isOwner = current.contest == contest && current.isHeld;
+        if (!isOwner && waits) {
+            return false;
+        }
+        step.cancel(false);
+        cleanUp = CompletableFuture.completedFuture(null);
+        if (isOwner && contest.isElection) {
+            // One Election is one candidate. It may campaign again, to say something else.
+            current.say(value).whenComplete((done, error) -> settle(current.revision, error));
+        } else {
+            result.complete(isOwner ? current.revision : 0L);
+        }
+        return true;
+    }
+
+    /** Creates the key, or finds the one that a late request has created. */
+    void begin() {
+        step.cancel(false);
+        TxnRequest create = new TxnRequest(
+                List.of(Condition.createRevision(contest.key).is(0)),
+                List.of(contest.put(value), Contest.oldest(contest.name)),
+                List.of(Requests.get(contest.key), Contest.oldest(contest.name)));
+        creation = new Repetition(client, create);
+        then(creation.result, this::enqueued);
+    }
+
+    private void enqueued(TxnResponse answer) {
+        KeyValue own = answer.succeeded() ? null : first(answer, 0);
+        revision = own == null ? answer.header().revision() : own.createRevision();
+        boolean isFirst = first(answer, 1).createRevision() == revision;
+        Runnable next = isFirst ? this::own : waits ? this::waitForTurn : this::giveWay;
+        if (own == null || own.value().equals(value)) {
+            next.run();
+        } else {
+            then(say(value), done -> next.run());
+        }
+    }
+
+    private CompletableFuture<TxnResponse> say(Bytes news) {
+        return contest.write(Condition.createRevision(contest.key).is(revision), news);
+    }
+
+    private static KeyValue first(TxnResponse answer, int position) {
+        if (position < answer.responses().size()
+                && answer.responses().get(position) instanceof RangeResponse found
+                && !found.kvs().isEmpty()) {
+            return found.kvs().get(0);
+        }
+        throw new UnknownOutcomeException("the member answers a transaction with something else");
+    }
+
+    /** Waits for the youngest of the older keys, until there is none. */
+    private void waitForTurn() {
+        RangeRequest before =
+                Contest.oldest(contest.name).withSortOrder(SortOrder.DESCEND).withMaxCreateRevision(revision - 1);
+        then(client.ask(before, RangeResponse.class), found -> {
+            if (found.kvs().isEmpty()) {
+                then(client.ask(Requests.get(contest.key), RangeResponse.class), this::checkOwnKey);
+                return;
+            }
+            WatchCreateRequest deletion = Requests.watch(found.kvs().get(0).key())
+                    .withStartRevision(found.header().revision() + 1)
+                    .withFilters(List.of(WatchFilter.NOPUT));
+            watch = client.loop.watch(deletion, client.timeoutNanos(), client.loop::run);
+            then(watch.opened, opened -> waitForDeletion());
+        });
+    }
+
+    private void waitForDeletion() {
+        then(watch.ready(), ready -> {
+            if (isDeletionPossible()) {
+                watch.close();
+                waitForTurn();
+            } else {
+                waitForDeletion();
+            }
+        });
+    }
+
+    private boolean isDeletionPossible() {
+        try {
+            WatchUpdate update = watch.poll();
+            return update != null && !update.events().isEmpty();
+        } catch (WatchCompactedException missed) {
+            return true;
+        }
+    }
+
+    private void checkOwnKey(RangeResponse own) {
+        if (own.kvs().isEmpty() || own.kvs().get(0).createRevision() != revision) {
+            throw Lease.expired();
+        }
+        own();
+    }
+
+    private void own() {
+        if (contest.lease.isLost()) {
+            throw Lease.expired();
+        }
+        isHeld = true;
+        contest.owner = this;
+        result.complete(revision);
+        claim.advance();
+    }
+
+    private void giveWay() {
+        release().whenComplete((done, error) -> settle(0, error));
+    }
+
+    private void settle(long token, Throwable error) {
+        if (error == null) {
+            result.complete(token);
+        } else {
+            result.completeExceptionally(error);
+        }
+    }
+
+    /** Continues after a future, unless the attempt has ended meanwhile. */
+    private <T> void then(CompletableFuture<T> future, Consumer<T> next) {
+        step = future;
+        future.whenComplete((found, error) -> client.loop.run(() -> {
+            if (cleanUp != null) {
+                return;
+            }
+            if (error != null) {
+                fail(error);
+                return;
+            }
+            try {
+                next.accept(found);
+            } catch (ZetcdException failure) {
+                fail(failure);
+            }
+        }));
+    }
+
+    /** Ends an attempt that does not own the name yet. */
+    void fail(Throwable error) {
+        if (!result.isDone()) {
+            leave();
+            result.completeExceptionally(error);
+        }
+    }
+
+    /** Gives the key up, and waits for its deletion as long as a call may take. */
+    CompletableFuture<Void> release() {
+        CompletableFuture<Void> released = new CompletableFuture<>();
+        Future<?> timer = client.loop.after(client.timeoutNanos(), () -> released.completeExceptionally(
+                new UnknownOutcomeException("no answer before the deadline; the key is deleted in the background")));
+        leave().whenComplete((done, error) -> {
+            timer.cancel(false);
+            if (error == null || contest.lease.isGone()) {
+                released.complete(null);
+            } else {
+                released.completeExceptionally(error);
+            }
+        });
+        return released;
+    }
+
+    /** Stops waiting or holding; returns the end of the clean-up. */
+    CompletableFuture<Void> leave() {
+        isHeld = false;
+        if (cleanUp != null) {
+            return cleanUp;
+        }
+        step.cancel(false);
+        if (watch != null) {
+            watch.close();
+        }
+        cleanUp = CompletableFuture.completedFuture(null);
+        if (creation != null && creation.mayHaveHappened()) {
+            cleanUp = claim.cleanUp(revision, creation.mayComeLate());
+        } else if (claim != null) {
+            claim.remove(this);
+        }
+        return cleanUp;
+    }
+}

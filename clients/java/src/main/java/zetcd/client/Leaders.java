@@ -1,0 +1,133 @@
+package zetcd.client;
+
+import java.time.Duration;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.List;
+import zetcd.messages.Bytes;
+import zetcd.messages.Event;
+import zetcd.messages.EventType;
+import zetcd.messages.KeyValue;
+import zetcd.messages.RangeResponse;
+import zetcd.messages.WatchCreateRequest;
+import zetcd.messages.WatchFilter;
+
+/**
+ * The key of an election's leader, now and whenever the leader or its value changes.
+ * Make it with {@link ZetcdClient#observe}. One thread reads at a time; any thread may close it.
+ */
+public final class Leaders implements AutoCloseable {
+    private static final Duration FOR_EVER = Duration.ofDays(100 * 365);
+
+    private final ZetcdClient client;
+    private final Bytes name;
+    private final Deque<Event> unread = new ArrayDeque<>();
+    /** Of the leader's key, or of all candidates while nobody leads; null = the leader must be read. */
+    private volatile Watch watch;
+    private volatile boolean isClosed;
+    private boolean hasLeader;
+    /** The revision of what was returned last. */
+    private long returned;
+
+    Leaders(ZetcdClient client, Bytes name) {
+        this.client = client;
+        this.name = name;
+    }
+
+    /**
+     * Waits for the next leader, or for another value of the same one; returns null once it is closed.
+     *
+     * @throws ZetcdException the cluster does not answer; a later call tries again
+     */
+    public KeyValue next() throws InterruptedException {
+        return next(FOR_EVER);
+    }
+
+    /**
+     * Waits for the next leader, or for another value of the same one; returns null if the time is over.
+     *
+     * @throws ZetcdException the cluster does not answer; a later call tries again
+     */
+    public KeyValue next(Duration patience) throws InterruptedException {
+        long end = System.nanoTime() + patience.toNanos();
+        while (!isClosed) {
+            if (watch != null && unread.isEmpty() && !read(Duration.ofNanos(end - System.nanoTime()))) {
+                return null;
+            }
+            KeyValue leader = watch == null ? findLeader() : take();
+            if (leader != null && leader.modRevision() != returned) {
+                returned = leader.modRevision();
+                return leader;
+            }
+        }
+        return null;
+    }
+
+    /** Waits for an update of the watch; returns false if there is none in time. */
+    private boolean read(Duration patience) throws InterruptedException {
+        try {
+            WatchUpdate update = watch.next(patience);
+            unread.addAll(update == null ? List.of() : update.events());
+            return update != null;
+        } catch (WatchCompactedException missed) {
+            stopWatching();
+            return true;
+        } catch (ZetcdException error) {
+            stopWatching();
+            throw error;
+        }
+    }
+
+    private KeyValue findLeader() {
+        RangeResponse found = ZetcdClient.await(client.call(Contest.oldest(name), RangeResponse.class));
+        KeyValue leader = found.kvs().isEmpty() ? null : found.kvs().get(0);
+        follow(leader, found.header().revision());
+        return leader;
+    }
+
+    private KeyValue take() {
+        Event event = unread.poll();
+        if (event == null) {
+            return null;
+        }
+        if (event.type() == EventType.DELETE) {
+            stopWatching();
+            return null;
+        }
+        if (!hasLeader) {
+            follow(event.kv(), event.kv().modRevision());
+        }
+        return event.kv();
+    }
+
+    /** Watches what happens after a revision: to the leader, or to all candidates if there is none. */
+    private void follow(KeyValue leader, long revision) {
+        stopWatching();
+        hasLeader = leader != null;
+        WatchCreateRequest request = hasLeader
+                ? Requests.watch(leader.key())
+                : Requests.watchPrefix(Contest.prefix(name)).withFilters(List.of(WatchFilter.NODELETE));
+        watch = client.loop.watch(request.withStartRevision(revision + 1), client.timeoutNanos(), Runnable::run);
+        if (isClosed) {
+            watch.close();
+        }
+    }
+
+    private void stopWatching() {
+        if (watch != null) {
+            watch.close();
+        }
+        watch = null;
+        unread.clear();
+    }
+
+    /** Stops observing. */
+    @Override
+    public void close() {
+        isClosed = true;
+        Watch last = watch;
+        if (last != null) {
+            last.close();
+        }
+    }
+}

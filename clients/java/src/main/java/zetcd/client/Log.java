@@ -1,0 +1,26 @@
+package zetcd.client;
+
+import java.lang.System.Logger.Level;
+
+/** Writes the client's events to the user's logger, if there is one. */
+record Log(System.Logger logger) {
+    void info(String event, String fields) {
+        write(Level.INFO, event, fields);
+    }
+
+    void warn(String event, String fields) {
+        write(Level.WARNING, event, fields);
+    }
+
+    private void write(Level level, String event, String fields) {
+        if (logger == null) {
+            return;
+        }
+        try {
+            // Keys, and the texts of members, must not begin a line of their own.
+            logger.log(level, () -> event + ": " + fields.replaceAll("\\p{Cc}", "?"));
+        } catch (RuntimeException broken) {
+            return; // The client works without its log.
+        }
+    }
+}
