@@ -29,8 +29,9 @@ endif()
 
 # Compiled once: the tests look inside, where the library shows its users nothing.
 add_library(zetcd_objects OBJECT
-  src/arena.c src/calls.c src/client.c src/decode.c src/encode.c src/errors.c src/keys.c src/lease.c src/messages.c
-  src/parts.c src/recipes.c src/requests.c src/session.c src/streams.c src/transport.c)
+  src/arena.c src/calls.c src/claims.c src/client.c src/decode.c src/encode.c src/errors.c src/fence.c src/keys.c
+  src/lease.c src/log.c src/loss.c src/messages.c src/parts.c src/probe.c src/recipes.c src/requests.c src/session.c
+  src/streams.c src/transport.c)
 target_include_directories(zetcd_objects PUBLIC include)
 target_link_libraries(zetcd_objects PUBLIC PkgConfig::ZMQ Threads::Threads)
 set_target_properties(zetcd_objects PROPERTIES C_VISIBILITY_PRESET hidden POSITION_INDEPENDENT_CODE ON)
@@ -50,6 +51,7 @@ endif()
 configure_file(zetcd.pc.in zetcd.pc @ONLY)
 install(TARGETS zetcd)
 install(FILES include/zetcd.h include/zetcd_messages.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
+install(FILES LICENSE DESTINATION ${CMAKE_INSTALL_DATAROOTDIR}/doc/libzetcd)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/zetcd.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
 
 if(ZETCD_TESTS)

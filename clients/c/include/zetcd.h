@@ -109,7 +109,10 @@ typedef struct zetcd_options {
     const char *password;
     /** Of somebody who has logged in already; NULL = none. */
     const char *token;
-    /** File with the members' public keys (lines "curve-public KEY NAME"); NULL = nothing is encrypted. */
+    /**
+     * File with the members' public keys (lines "curve-public KEY NAME"); NULL = nothing is encrypted.
+     * Both files are read again for each connection.
+     */
     const char *server_keys_file;
     /** File with the client's own key ("curve-secret KEY NAME"); NULL = a new key for each connection. */
     const char *key_file;
@@ -135,6 +138,32 @@ ZETCD_API void zetcd_close(zetcd *client);
 
 /** Change how long calls may take from now on; 0 = as the client was opened. */
 ZETCD_API void zetcd_set_timeout(zetcd *client, int64_t timeout_ms);
+
+/**
+ * Whether a write whose outcome is unknown is fenced: it has happened before the next read or write of this client,
+ * or it never will. False before the first call, and while a member runs a version before 0.3.0.
+ */
+ZETCD_API bool zetcd_has_fence(const zetcd *client);
+
+/** A mistake in the options that keeps a client from connecting. */
+enum zetcd_connect_failure {
+    ZETCD_CONNECT_FAILURE_NONE,
+    /** The port does not speak the native protocol. */
+    ZETCD_CONNECT_FAILURE_WRONG_PORT,
+    /** Only one side encrypts, or one side does not know the key of the other. */
+    ZETCD_CONNECT_FAILURE_KEYS_REFUSED
+};
+
+/** After ZETCD_ERROR_NOT_CONNECTED: say whether the endpoints or the keys have made the last connection fail. */
+ZETCD_API enum zetcd_connect_failure zetcd_last_connect_failure(const zetcd *client);
+
+enum zetcd_log_level { ZETCD_LOG_INFO, ZETCD_LOG_WARNING };
+
+/** Takes one line, without its end. It must not use the client. The threads of leases call it too. */
+typedef void zetcd_log(void *context, enum zetcd_log_level level, const char *line);
+
+/** Log connections, fences, lost leases and failed releases, also those of later leases; NULL = log nothing. */
+ZETCD_API void zetcd_set_log(zetcd *client, zetcd_log *function, void *context);
 
 /* --- Keys --------------------------------------------------------------------------------------------- */
 
@@ -206,11 +235,16 @@ ZETCD_API int64_t zetcd_lease_id(const zetcd_lease *lease);
 /** Whether the lease has ended, or may have: nothing that hangs on it is owned any more. */
 ZETCD_API bool zetcd_lease_is_lost(const zetcd_lease *lease);
 
-/** Revoke a lease, which deletes its keys, and free it. After an error the lease ends by itself, with its TTL. */
+/**
+ * Revoke a lease, which deletes its keys, and free it. After an error the lease ends by itself, with its TTL.
+ * Locks that wait with it in other threads fail.
+ */
 ZETCD_API int zetcd_lease_end(zetcd *client, zetcd_lease *lease, zetcd_error *error);
 
 /**
  * Wait until a lock is held. The lock is etcd's: other clients of etcd and zetcd can contend for it.
+ * A second call with the same lease and name waits like any other contender.
+ * After a failure, its key is deleted in the background, for as long as the lease lives.
  *
  * @param timeout_ms     0 = only if it is free; -1 = wait for ever
  * @param fencing_token  takes a number that grows with every owner. Pass it to what the lock protects:
@@ -220,7 +254,26 @@ ZETCD_API int zetcd_lease_end(zetcd *client, zetcd_lease *lease, zetcd_error *er
 ZETCD_API int zetcd_lock(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int64_t timeout_ms,
     int64_t *fencing_token, zetcd_error *error);
 
-/** Give a lock back; does nothing if it was lost already. */
+/** Whether a lock or a lead is not given back and its lease lives, as far as this process knows. */
+ZETCD_API bool zetcd_lock_is_held(const zetcd_lease *lease, zetcd_bytes name, int64_t fencing_token);
+
+/** Bytes that the key of a lock needs beyond those of its name. */
+#define ZETCD_LOCK_KEY_EXTRA 18
+
+/**
+ * Return the key that stands for a lease in a lock or an election.
+ *
+ * @param room  for the key: name.size + ZETCD_LOCK_KEY_EXTRA bytes
+ */
+ZETCD_API zetcd_bytes zetcd_lock_key(const zetcd_lease *lease, zetcd_bytes name, char *room);
+
+/** Return the condition of a transaction that shall only succeed while the lock with this key and token is held. */
+ZETCD_API zetcd_compare zetcd_lock_is_owner(zetcd_bytes key, int64_t fencing_token);
+
+/**
+ * Give a lock back; does nothing if it was lost already.
+ * After an error the lease keeps trying while it lives, and another call waits for the same release.
+ */
 ZETCD_API int zetcd_unlock(
     zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int64_t fencing_token, zetcd_error *error);
 
@@ -232,12 +285,22 @@ ZETCD_API int zetcd_campaign(zetcd *client, const zetcd_lease *lease, zetcd_byte
 ZETCD_API int zetcd_proclaim(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int64_t fencing_token,
     zetcd_bytes value, zetcd_error *error);
 
-/** Let another one lead; does nothing if it does not lead any more. */
+/** Let another one lead, as zetcd_unlock does. */
 ZETCD_API int zetcd_resign(
     zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int64_t fencing_token, zetcd_error *error);
 
 /** Read who leads: leader->kvs[0]. ZETCD_ERROR_ELECTION_NO_LEADER if nobody does. Free the answer. */
 ZETCD_API int zetcd_leader(zetcd *client, zetcd_bytes name, zetcd_range_response **leader, zetcd_error *error);
+
+/**
+ * Wait for another leader, or for another value of the known one. Changes between two calls are skipped.
+ *
+ * @param known       mod_revision of the leader's key that was returned last; 0 = none
+ * @param timeout_ms  0 = do not wait; -1 = wait for ever
+ * @param leader      takes the answer, as of zetcd_leader; NULL if nothing has changed in time. Free it
+ */
+ZETCD_API int zetcd_observe(zetcd *client, zetcd_bytes name, int64_t known, int64_t timeout_ms,
+    zetcd_range_response **leader, zetcd_error *error);
 
 /* --- Event loops ---------------------------------------------------------------------------------------- */
 
@@ -267,7 +330,7 @@ typedef void zetcd_done(void *context, const zetcd_error *error, void *response)
 ZETCD_API uint64_t zetcd_submit(zetcd *client, int tag, const void *request, int64_t timeout_ms, zetcd_done *done,
     void *context, zetcd_error *error);
 
-/** Forget a call: done will not be called. What it changes may still be changed. */
+/** Forget a call: done will not be called. A change may have happened; the client fences it. */
 ZETCD_API void zetcd_cancel(zetcd *client, uint64_t call);
 
 #ifdef __cplusplus

@@ -91,6 +91,7 @@ static void finish_unknown(zetcd *client, call *each, const char *detail)
 {
     zetcd_error error;
     set_unknown(&error, detail);
+    fence_abandon(client, each);
     finish(client, each, &error);
 }
 
@@ -122,6 +123,9 @@ void calls_send(zetcd *client)
             set_error(
                 &error, ZETCD_ERROR_REQUEST_TOO_LARGE, CODE_INVALID_ARGUMENT, "etcdserver: request is too large", "");
             finish(client, each, &error);
+        } else if (each->waits_for_fence && client->fence.pending_id != 0) {
+            list_remove(each);
+            list_append(&client->held, each);
         } else if (!send_call(client, each)) {
             return; /* The connection has just ended: the next session gets it. */
         }
@@ -196,6 +200,8 @@ void call_refused(zetcd *client, call *each, const zetcd_error *refusal, int64_t
     bool is_harmless = retry == RETRY_SAFE || (retry == RETRY_AMBIGUOUS && each->is_repeatable);
     error.is_retryable = is_harmless && !is_login_wanted(&error);
     error.may_have_happened = retry == RETRY_AMBIGUOUS && !each->is_repeatable;
+    if (error.may_have_happened)
+        fence_abandon(client, each);
     /* Who moves the leader wants to hear that this member does not lead. */
     bool is_question = each->type->request == &type_move_leader_request;
     if (error.is_retryable && !is_question)
@@ -224,6 +230,8 @@ void calls_session_ended(zetcd *client, const zetcd_error *error)
 
 void calls_fail_all(zetcd *client, const zetcd_error *error)
 {
+    while (client->held.first != NULL)
+        finish(client, client->held.first, error);
     while (client->waiting.first != NULL)
         finish(client, client->waiting.first, error);
     while (client->paused.first != NULL)
@@ -242,11 +250,11 @@ static void expire(zetcd *client, call *each)
         return;
     }
     zetcd_error error = each->error;
-    if (error.number == 0 && client->state != READY)
+    bool is_held = each->list == &client->held;
+    if (client->state != READY && (error.number == 0 || client->connect_failure != ZETCD_CONNECT_FAILURE_NONE))
         error = client->last_error;
     if (error.number == 0)
-        set_error(&error, ZETCD_ERROR_DEADLINE_EXCEEDED, CODE_DEADLINE_EXCEEDED,
-            "etcdserver: context deadline exceeded", "no answer before the deadline");
+        set_timed_out(&error, is_held ? "an earlier write is not fenced yet" : "no answer before the deadline");
     error.is_retryable = true;
     error.may_have_happened = false;
     finish(client, each, &error);
@@ -273,6 +281,7 @@ void calls_timers(zetcd *client)
     if (client->now >= client->deadline_at) {
         client->deadline_at = FAR;
         bool is_mute = expire_list(client, &client->in_flight);
+        expire_list(client, &client->held);
         expire_list(client, &client->waiting);
         expire_list(client, &client->paused);
         if (is_mute) {

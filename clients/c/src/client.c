@@ -1,5 +1,6 @@
 /* Clients, and the step in which everything happens. */
 #include <poll.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -72,7 +73,7 @@ static void destroy(zetcd *client)
         transport_send(&client->transport, FRAME_GOAWAY, 0, 0, NULL, 0);
     while (client->watches != NULL)
         zetcd_watch_close(client->watches);
-    call_list *lists[] = {&client->waiting, &client->in_flight, &client->paused, &client->finished};
+    call_list *lists[] = {&client->waiting, &client->held, &client->in_flight, &client->paused, &client->finished};
     for (size_t i = 0; i < sizeof(lists) / sizeof(*lists); i++) {
         while (lists[i]->first != NULL) {
             call *each = lists[i]->first;
@@ -80,6 +81,7 @@ static void destroy(zetcd *client)
             call_free(each);
         }
     }
+    cleaners_free(client);
     transport_free(&client->transport);
     const zetcd_options *options = &client->options;
     const char *texts[] = {options->user, options->password, options->token, options->server_keys_file,
@@ -101,19 +103,18 @@ zetcd *zetcd_open(const char *endpoints, const zetcd_options *options, zetcd_err
         return NULL;
     }
     client->transport.poll_fd = client->transport.timer_fd = -1;
-    client->timer_at = client->deadline_at = client->retry_at = FAR;
+    client->timer_at = client->deadline_at = client->retry_at = client->progress_at = FAR;
+    static atomic_uint_fast64_t clients_count;
+    client->number = atomic_fetch_add(&clients_count, 1) + 1;
     struct timespec now;
     clock_gettime(CLOCK_REALTIME, &now);
     client->random = ((uint64_t)now.tv_nsec << 32 ^ (uint64_t)now.tv_sec ^ (uintptr_t)client) | 1;
     client->now = client->turn_at = clock_ms();
-    char keys[1][KEY_TEXT_BYTES];
+    const char *problem;
     if (!own_options(client, options))
         fail_memory(error);
-    else if (client->options.server_keys_file != NULL &&
-             keys_read(client->options.server_keys_file, "curve-public", keys, 1) != 1)
-        fail_argument(error, "server_keys_file holds no public key");
-    else if (client->options.key_file != NULL && keys_read(client->options.key_file, "curve-secret", keys, 1) != 1)
-        fail_argument(error, "key_file holds no secret key");
+    else if ((problem = keys_load(&client->transport.keys, &client->options)) != NULL)
+        fail_argument(error, problem);
     else if (own_endpoints(client, endpoints, error) == 0 && transport_init(&client->transport, error))
         return client;
     destroy(client);
@@ -139,13 +140,12 @@ void zetcd_set_timeout(zetcd *client, int64_t timeout_ms)
 /** Read frames of the current connection, and notice its end. */
 static void receive(zetcd *client)
 {
-    bool is_for_ever = false;
-    const char *loss = transport_loss(&client->transport, &is_for_ever);
+    loss cause = transport_loss(&client->transport, client->now);
     uint64_t connection = client->connection;
     zmq_msg_t frame;
     int count = 0, result = 0;
     /* What arrived before the end is read first, and completely. */
-    while (client->connection == connection && (loss != NULL || count < STEP_FRAMES)) {
+    while (client->connection == connection && (cause.reason != NULL || count < STEP_FRAMES)) {
         zmq_msg_init(&frame);
         result = transport_receive(&client->transport, &frame);
         if (result > 0)
@@ -157,15 +157,10 @@ static void receive(zetcd *client)
     }
     if (client->connection != connection)
         return;
-    if (result < 0) {
+    if (result < 0)
         session_lost(client, "it sent a message of several frames");
-    } else if (loss != NULL && is_for_ever) {
-        zetcd_error error;
-        set_not_connected(&error, client->endpoints[client->position].url, loss);
-        session_refused(client, &error, true);
-    } else if (loss != NULL) {
-        session_lost(client, loss);
-    }
+    else if (cause.reason != NULL)
+        session_broken(client, cause);
 }
 
 /** Call the callbacks that are due. They may do anything but wait. */
@@ -196,6 +191,8 @@ static bool has_work(zetcd *client)
 {
     if (client->finished.count > 0 || client->timer_at <= client->now || transport_has_input(&client->transport))
         return true;
+    if (fence_is_due(client))
+        return true;
     if (client->state == IDLE)
         return client->waiting.count > 0 || streams_are_wanted(client);
     return client->state == READY && client->waiting.count > 0 && client->in_flight.count < client->in_flight_max;
@@ -209,14 +206,18 @@ void zetcd_step(zetcd *client)
     client->now = clock_ms();
     session_wake(client);
     bool has_more = true;
+    int64_t clean_at = cleaners_tend(client);
     for (int round = 0; has_more && round < STEP_ROUNDS && !client->is_closing; round++) {
         calls_timers(client);
+        streams_timer(client);
+        fence_tend(client);
         if (client->state == IDLE && (client->waiting.count > 0 || streams_are_wanted(client)))
             session_connect(client);
         session_timer(client);
         calls_send(client);
         receive(client);
         deliver(client);
+        clean_at = cleaners_tend(client);
         has_more = has_work(client);
     }
     client->is_stepping = false;
@@ -225,6 +226,7 @@ void zetcd_step(zetcd *client)
         return;
     }
     int64_t due = earliest(client->timer_at, earliest(client->deadline_at, client->retry_at));
+    due = earliest(earliest(due, clean_at), earliest(client->progress_at, client->transport.probe_at));
     transport_arm(&client->transport, has_more ? client->now : due, client->now);
 }
 

@@ -1,15 +1,17 @@
 /*
  * The inside of a client: one thread, one session, and what waits for it.
  *
- *   transport   sockets, monitor, keys, the file descriptor with its timer
+ *   transport   sockets, the file descriptor with its timer; with keys, loss and probe
  *   session     HELLO to the end of a connection, log-in, which member is next
  *   calls       requests, from the moment they are made until they have their answer
+ *   fence       keeps a write whose outcome is unknown from happening later
  *   streams     watches across connections
+ *   recipes     locks and elections; claims deletes their keys, and lease keeps them alive
  *   client      what users call, and the step that does everything that is due
  *
- * A call is in exactly one list: waiting (for a session, or for room in it), in_flight, paused (refused,
- * will be sent again) or finished (its callback is due). A mutation that was sent goes back to waiting only if
- * a server said that nothing was done.
+ * A call is in exactly one list: waiting (for a session, or for room in it), held (for a fence), in_flight, paused
+ * (refused, will be sent again) or finished (its callback is due). A mutation that was sent goes back to waiting only
+ * if a server said that nothing was done.
  */
 #ifndef CLIENT_H
 #define CLIENT_H
@@ -25,7 +27,7 @@ enum {
     CODE_FAILED_PRECONDITION = 9,
     CODE_UNAVAILABLE = 14
 };
-enum { ID_BUCKETS = 1024 };
+enum { ID_BUCKETS = 1024, FENCE_SECRET_BYTES_MAX = 64 };
 #define FAR INT64_MAX
 
 /** Add to a number that is not negative; what is too much becomes FAR. */
@@ -81,6 +83,7 @@ typedef struct call {
     int64_t retry_at;
     int attempts;
     bool is_repeatable;
+    bool waits_for_fence;
     /** The current session may have carried it to the server. */
     bool is_sent;
     part_list parts;
@@ -121,6 +124,8 @@ struct zetcd_watch {
     zetcd_error error;
     zetcd_watch_ready *ready;
     void *context;
+    /** Events have come since the last round of progress requests. */
+    bool has_brought_events;
     bool is_woken;
     zetcd_watch *next_woken;
 };
@@ -131,12 +136,36 @@ typedef struct endpoint {
     bool is_refused;
     /** It asked not to be called before. */
     int64_t not_before;
-    /** Which of the members' keys is shown to it next. */
-    size_t key_position;
+    key_trial trial;
 } endpoint;
 
+typedef struct fence_secret {
+    char data[FENCE_SECRET_BYTES_MAX];
+    size_t size;
+} fence_secret;
+
+typedef struct fence {
+    /** Of the current session. */
+    fence_secret secret;
+    fence_secret pending_secret;
+    /** The highest id of a write that must be fenced; 0 = no fence is pending. */
+    uint64_t pending_id;
+    /** The call that carries the fence, 0 = there is none; and the id that it covers. */
+    uint64_t call;
+    uint64_t asked_id;
+    bool is_available;
+    /** Whether the client has ever given up on a write that it could not fence. */
+    bool has_unfenced_write;
+} fence;
+
+typedef struct cleaner cleaner;
+
 struct zetcd {
+    /** Unique in the process, and not 0. */
+    uint64_t number;
     zetcd_options options;
+    zetcd_log *log;
+    void *log_context;
     /** As the user gave them. */
     char *urls;
     char *endpoints_text;
@@ -154,6 +183,10 @@ struct zetcd {
     int failures;
     /** Why the last connection failed or ended. */
     zetcd_error last_error;
+    enum zetcd_connect_failure connect_failure;
+    /** Whether any member has ever accepted this client. */
+    bool was_welcomed;
+    fence fence;
     char *token;
     uint64_t login_id;
     int64_t request_bytes_max;
@@ -173,6 +206,7 @@ struct zetcd {
     uint64_t last_serial;
     named *ids[ID_BUCKETS];
     call_list waiting;
+    call_list held;
     call_list in_flight;
     call_list paused;
     call_list finished;
@@ -180,11 +214,14 @@ struct zetcd {
     size_t watches_count;
     /** Those that have news nobody was told of. */
     zetcd_watch *woken;
+    cleaner *cleaners;
 
     /** When the state's own timer is due; lower bounds of every deadline and every pause. */
     int64_t timer_at;
     int64_t deadline_at;
     int64_t retry_at;
+    /** When idle watches ask for progress next. */
+    int64_t progress_at;
     bool is_stepping;
     bool is_closing;
 };
@@ -192,6 +229,7 @@ struct zetcd {
 /* errors.c */
 void set_error(zetcd_error *error, int number, int code, const char *text, const char *detail);
 void set_not_connected(zetcd_error *error, const char *where, const char *detail);
+void set_timed_out(zetcd_error *error, const char *detail);
 void set_unknown(zetcd_error *error, const char *detail);
 int fail_argument(zetcd_error *error, const char *detail);
 int fail_memory(zetcd_error *error);
@@ -199,13 +237,18 @@ int fail_busy(zetcd_error *error, const char *detail);
 /** Take over what a server said; returns the retry class, an unknown one as ambiguous. */
 int64_t read_error(const zetcd_error_body *body, zetcd_error *error);
 
+/* log.c */
+__attribute__((format(printf, 3, 4))) void log_event(
+    const zetcd *client, enum zetcd_log_level level, const char *format, ...);
+
 /* session.c */
 void session_connect(zetcd *client);
 void session_frame(zetcd *client, const uint8_t *frame, size_t size);
 /** Give the connection up, and go on with the next endpoint (or the same one) if anything is wanted. */
 void session_end(zetcd *client, const zetcd_error *error, int64_t pause, bool moves);
 void session_lost(zetcd *client, const char *reason);
-void session_refused(zetcd *client, const zetcd_error *error, bool is_for_ever);
+/** End the session for a reason of the transport. */
+void session_broken(zetcd *client, loss cause);
 /** Leave a member that lives and does not serve, unless that would leave outcomes unknown. */
 void session_move_on(zetcd *client, const zetcd_error *error);
 void session_timer(zetcd *client);
@@ -234,7 +277,31 @@ void id_set(zetcd *client, named *each, uint64_t id);
 void id_clear(zetcd *client, named *each);
 named *id_find(const zetcd *client, uint64_t id);
 
+/* requests.c */
+/** As zetcd_submit, also if the client has calls_max calls. */
+uint64_t call_begin(zetcd *client, int tag, const void *request, int64_t timeout_ms, zetcd_done *done, void *context,
+    zetcd_error *error);
+
+/* fence.c */
+/** Whether a request could show, or be overwritten by, a write that is not fenced yet. */
+bool fence_holds_back(int tag, const void *request);
+void fence_welcomed(zetcd *client, zetcd_bytes secret, bool is_offered);
+/** Note that a call of the current session ends without a certain answer. */
+void fence_abandon(zetcd *client, const call *each);
+/** Whether a fence is pending, and no call carries it. */
+bool fence_is_due(const zetcd *client);
+void fence_tend(zetcd *client);
+/** End the call of the fence without a verdict: another one follows. */
+void fence_withdraw(zetcd *client);
+
+/* claims.c */
+/** Begin the requests that the clean-up of locks needs; returns when to do so again. */
+int64_t cleaners_tend(zetcd *client);
+void cleaners_free(zetcd *client);
+
 /* streams.c */
+/** Ask how far idle watches have come. Otherwise a compaction would end them at the next reconnect. */
+void streams_timer(zetcd *client);
 /** Whether any watch goes on. */
 bool streams_are_wanted(const zetcd *client);
 void streams_open(zetcd *client);

@@ -41,6 +41,13 @@ void set_not_connected(zetcd_error *error, const char *where, const char *detail
     error->is_retryable = true;
 }
 
+void set_timed_out(zetcd_error *error, const char *detail)
+{
+    set_error(
+        error, ZETCD_ERROR_DEADLINE_EXCEEDED, CODE_DEADLINE_EXCEEDED, "etcdserver: context deadline exceeded", detail);
+    error->is_retryable = true;
+}
+
 void set_unknown(zetcd_error *error, const char *detail)
 {
     set_error(error, ZETCD_ERROR_UNKNOWN_OUTCOME, CODE_UNAVAILABLE, "the outcome is unknown", detail);

@@ -1,16 +1,21 @@
-/* Files of keys for encrypted connections: lines "curve-public KEY NAME" or "curve-secret KEY NAME". */
+/* Reads key files, and chooses the keys of each connection. */
+#include "keys.h"
+
 #include <stdio.h>
 #include <string.h>
+#include <zmq.h>
 
-#include "transport.h"
+/* Handshakes that a member must end in a row before its key is blamed. One that stops ends a single one. */
+enum { FAILURES_MIN = 3 };
 
-int keys_read(const char *path, const char *word, char keys[][KEY_TEXT_BYTES], int max)
+/** Read the keys of a file's lines that begin with this word; returns how many there are. */
+static size_t read_keys(const char *path, const char *word, char keys[][KEY_TEXT_BYTES], size_t max)
 {
     FILE *file = fopen(path, "re");
     if (file == NULL)
-        return -1;
+        return 0;
     char line[1024];
-    int count = 0;
+    size_t count = 0;
     while (count < max && fgets(line, sizeof(line), file) != NULL) {
         char *rest = NULL;
         const char *first = strtok_r(line, " \t\r\n", &rest);
@@ -24,4 +29,36 @@ int keys_read(const char *path, const char *word, char keys[][KEY_TEXT_BYTES], i
     }
     fclose(file);
     return count;
+}
+
+const char *keys_load(keyring *keys, const zetcd_options *options)
+{
+    keyring found = {0};
+    if (options->server_keys_file != NULL) {
+        found.servers_count = read_keys(options->server_keys_file, "curve-public", found.servers, SERVER_KEYS_MAX);
+        if (found.servers_count == 0)
+            return "server_keys_file cannot be read, or holds no public key";
+    }
+    if (options->key_file != NULL && read_keys(options->key_file, "curve-secret", &found.secret, 1) == 0)
+        return "key_file cannot be read, or holds no secret key";
+    *keys = found;
+    return NULL;
+}
+
+bool keys_set(const keyring *keys, const key_trial *trial, void *socket)
+{
+    char public[KEY_TEXT_BYTES], secret[KEY_TEXT_BYTES];
+    memcpy(secret, keys->secret, sizeof(secret));
+    const char *server = keys->servers[trial->position % keys->servers_count];
+    return (secret[0] == 0 ? zmq_curve_keypair(public, secret) : zmq_curve_public(public, secret)) == 0 &&
+           zmq_setsockopt(socket, ZMQ_CURVE_SERVERKEY, server, KEY_TEXT_BYTES) == 0 &&
+           zmq_setsockopt(socket, ZMQ_CURVE_PUBLICKEY, public, KEY_TEXT_BYTES) == 0 &&
+           zmq_setsockopt(socket, ZMQ_CURVE_SECRETKEY, secret, KEY_TEXT_BYTES) == 0;
+}
+
+bool keys_rejected(const keyring *keys, key_trial *trial)
+{
+    trial->position++;
+    trial->failures++;
+    return trial->failures >= FAILURES_MIN && trial->failures >= 2 * keys->servers_count;
 }

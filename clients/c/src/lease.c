@@ -1,26 +1,61 @@
 /* A lease with a thread that renews it: a program may do nothing else for as long as it likes, and keeps it. */
-#include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <time.h>
 
-#include "client.h"
+#include "lease.h"
 
-enum { RENEW_SHARE = 3, RETRY_PAUSE = 500 };
-
-struct zetcd_lease {
-    int64_t id;
-    int64_t ttl_ms;
-    /** The thread's own. */
-    zetcd *client;
-    pthread_t thread;
-    /** Guards what follows. */
-    pthread_mutex_t mutex;
-    pthread_cond_t ending;
-    bool is_ending;
-    bool is_lost;
-    int64_t expires_at;
+enum {
+    RENEW_SHARE = 3,
+    RETRY_PAUSE = 500,
+    /* How long the thread works on clean-ups before it checks whether the lease is being ended. */
+    CLEANING_TURN = 100
 };
+
+zetcd_lease *lease_enter(const zetcd_lease *lease)
+{
+    zetcd_lease *entered = (zetcd_lease *)(uintptr_t)lease;
+    pthread_mutex_lock(&entered->mutex);
+    return entered;
+}
+
+void lease_leave(zetcd_lease *lease)
+{
+    pthread_mutex_unlock(&lease->mutex);
+}
+
+bool lease_is_over(const zetcd_lease *lease)
+{
+    return lease->is_ending || lease->is_gone || clock_ms() >= lease->expires_at;
+}
+
+bool lease_is_gone(const zetcd_lease *lease)
+{
+    zetcd_lease *entered = lease_enter(lease);
+    bool is_gone = lease->is_gone;
+    lease_leave(entered);
+    return is_gone;
+}
+
+zetcd_lease *lease_retain(const zetcd_lease *lease)
+{
+    zetcd_lease *entered = lease_enter(lease);
+    entered->users++;
+    lease_leave(entered);
+    return entered;
+}
+
+void lease_release(zetcd_lease *lease)
+{
+    size_t users = --lease_enter(lease)->users;
+    lease_leave(lease);
+    if (users > 0)
+        return;
+    claims_free(lease);
+    pthread_cond_destroy(&lease->news);
+    pthread_mutex_destroy(&lease->mutex);
+    free(lease);
+}
 
 /** Return a TTL in milliseconds; a sane one has ten digits at most. */
 static int64_t to_ms(int64_t ttl)
@@ -28,13 +63,20 @@ static int64_t to_ms(int64_t ttl)
     return ttl < 1 ? 1000 : ttl < FAR / 1000 ? ttl * 1000 : FAR;
 }
 
-/** Sleep with the mutex held, until the lease is to end or the time has passed. */
-static void sleep_for(zetcd_lease *lease, int64_t pause)
+/** Sleep until a renewal or a clean-up is due; returns false if the lease is over. */
+static bool sleep_until_due(zetcd_lease *lease, int64_t renew_at)
 {
-    int64_t until = add(clock_ms(), pause);
-    struct timespec moment = {.tv_sec = until / 1000, .tv_nsec = until % 1000 * 1000000};
-    while (!lease->is_ending && clock_ms() < until)
-        pthread_cond_timedwait(&lease->ending, &lease->mutex, &moment);
+    lease_enter(lease);
+    for (;;) {
+        int64_t until = earliest(earliest(renew_at, lease->expires_at), claims_take_over_at(lease));
+        bool is_over = lease_is_over(lease);
+        if (is_over || clock_ms() >= until) {
+            lease_leave(lease);
+            return !is_over;
+        }
+        struct timespec moment = {.tv_sec = until / 1000, .tv_nsec = until % 1000 * 1000000};
+        pthread_cond_timedwait(&lease->news, &lease->mutex, &moment);
+    }
 }
 
 /** Renew once; returns how long to wait before the next time. */
@@ -46,29 +88,33 @@ static int64_t renew(zetcd_lease *lease)
     int number = zetcd_call_lease_keep_alive(lease->client, &request, &renewed, NULL);
     int64_t ttl = renewed != NULL ? renewed->ttl : 0;
     zetcd_free(renewed);
-    pthread_mutex_lock(&lease->mutex);
-    if (number == 0 && ttl > 0)
+    lease_enter(lease);
+    if ((number == 0 && ttl <= 0) || number == ZETCD_ERROR_LEASE_NOT_FOUND)
+        lease->is_gone = true;
+    else if (number == 0 && !lease_is_over(lease))
         lease->expires_at = add(begun, to_ms(ttl));
-    else if (number == 0 || number == ZETCD_ERROR_LEASE_NOT_FOUND || clock_ms() >= lease->expires_at)
-        lease->is_lost = true;
-    pthread_mutex_unlock(&lease->mutex);
+    lease_leave(lease);
     return number == 0 ? lease->ttl_ms / RENEW_SHARE : RETRY_PAUSE;
 }
 
 static void *keep(void *context)
 {
     zetcd_lease *lease = context;
-    int64_t pause = lease->ttl_ms / RENEW_SHARE;
-    pthread_mutex_lock(&lease->mutex);
-    for (;;) {
-        sleep_for(lease, pause);
-        if (lease->is_ending || lease->is_lost)
-            break;
-        pthread_mutex_unlock(&lease->mutex);
-        pause = renew(lease);
-        pthread_mutex_lock(&lease->mutex);
+    int64_t renew_at = add(clock_ms(), lease->ttl_ms / RENEW_SHARE);
+    while (sleep_until_due(lease, renew_at)) {
+        if (clock_ms() >= renew_at) {
+            int64_t pause = renew(lease);
+            renew_at = add(clock_ms(), pause);
+        } else {
+            cleaner_attach(lease->client, lease);
+            zetcd_step(lease->client);
+            client_wait(lease->client, earliest(renew_at, clock_ms() + CLEANING_TURN));
+        }
     }
-    pthread_mutex_unlock(&lease->mutex);
+    bool is_ending = lease_enter(lease)->is_ending;
+    lease_leave(lease);
+    if (!is_ending)
+        log_event(lease->client, ZETCD_LOG_WARNING, "lease lost: lease=%llx", (unsigned long long)lease->id);
     return NULL;
 }
 
@@ -77,7 +123,7 @@ static bool start(zetcd_lease *lease)
     pthread_condattr_t clock;
     pthread_condattr_init(&clock);
     pthread_condattr_setclock(&clock, CLOCK_MONOTONIC);
-    pthread_cond_init(&lease->ending, &clock);
+    pthread_cond_init(&lease->news, &clock);
     pthread_condattr_destroy(&clock);
     pthread_mutex_init(&lease->mutex, NULL);
     /* Signals are for the program's own threads. */
@@ -109,6 +155,7 @@ zetcd_lease *zetcd_lease_keep(zetcd *client, int64_t ttl_seconds, zetcd_error *e
         fail_memory(error);
     } else {
         lease->id = granted->id;
+        lease->users = 1;
         lease->ttl_ms = to_ms(granted->ttl);
         lease->expires_at = add(begun, lease->ttl_ms);
         lease->client = zetcd_open(client->urls, &client->options, error);
@@ -118,6 +165,7 @@ zetcd_lease *zetcd_lease_keep(zetcd *client, int64_t ttl_seconds, zetcd_error *e
     if (lease != NULL && lease->client != NULL) {
         /* Never waits longer for an answer than until the next renewal is due. */
         zetcd_set_timeout(lease->client, earliest(client->options.timeout_ms, lease->ttl_ms / RENEW_SHARE));
+        zetcd_set_log(lease->client, client->log, client->log_context);
         if (start(lease))
             return lease;
         zetcd_close(lease->client);
@@ -135,11 +183,9 @@ int64_t zetcd_lease_id(const zetcd_lease *lease)
 
 bool zetcd_lease_is_lost(const zetcd_lease *lease)
 {
-    /* Only the mutex is touched; the lease does not change for its owner. */
-    pthread_mutex_t *mutex = (pthread_mutex_t *)(uintptr_t)&lease->mutex;
-    pthread_mutex_lock(mutex);
-    bool is_lost = lease->is_lost || clock_ms() >= lease->expires_at;
-    pthread_mutex_unlock(mutex);
+    zetcd_lease *entered = lease_enter(lease);
+    bool is_lost = lease_is_over(lease);
+    lease_leave(entered);
     return is_lost;
 }
 
@@ -148,17 +194,20 @@ int zetcd_lease_end(zetcd *client, zetcd_lease *lease, zetcd_error *error)
     zetcd_error ended = {0};
     if (lease == NULL)
         return 0;
-    pthread_mutex_lock(&lease->mutex);
+    bool is_lost = lease_is_over(lease_enter(lease));
     lease->is_ending = true;
-    pthread_cond_signal(&lease->ending);
-    pthread_mutex_unlock(&lease->mutex);
+    pthread_cond_signal(&lease->news);
+    lease_leave(lease);
     pthread_join(lease->thread, NULL);
-    zetcd_close(lease->client);
-    if (!lease->is_lost)
+    zetcd *own = lease_enter(lease)->client;
+    lease->client = NULL;
+    lease_leave(lease);
+    zetcd_close(own);
+    if (!is_lost)
         revoke(client, lease->id, &ended);
-    pthread_cond_destroy(&lease->ending);
-    pthread_mutex_destroy(&lease->mutex);
-    free(lease);
+    lease_enter(lease)->is_gone |= !is_lost && ended.number == 0;
+    lease_leave(lease);
+    lease_release(lease);
     if (error != NULL)
         *error = ended;
     return ended.number;

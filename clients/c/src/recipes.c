@@ -7,18 +7,21 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "client.h"
+#include "lease.h"
 
 enum {
     /* Times that a transaction of unknown outcome is executed: each tests first what it changes. */
     ATTEMPTS = 3,
     /* How often a waiting contender looks whether its lease lives. */
-    LOOK_INTERVAL = 1000
+    LOOK_INTERVAL = 1000,
+    /* How often it checks whether another thread has finished with its key. */
+    CLAIM_INTERVAL = 20
 };
 
 typedef struct contender {
     zetcd *client;
-    const zetcd_lease *lease;
+    /** NULL = it only reads. */
+    zetcd_lease *lease;
     /** NAME/LEASE; prefix is a part of it. */
     zetcd_bytes key;
     zetcd_bytes prefix;
@@ -27,39 +30,64 @@ typedef struct contender {
     char *room;
 } contender;
 
+zetcd_bytes zetcd_lock_key(const zetcd_lease *lease, zetcd_bytes name, char *room)
+{
+    if (name.size > 0)
+        memcpy(room, name.data, name.size);
+    uint64_t id = lease != NULL ? (uint64_t)zetcd_lease_id(lease) : 0;
+    int size = snprintf(room + name.size, ZETCD_LOCK_KEY_EXTRA, "/%" PRIx64, id);
+    return (zetcd_bytes){room, name.size + (size_t)size};
+}
+
+zetcd_compare zetcd_lock_is_owner(zetcd_bytes key, int64_t fencing_token)
+{
+    /* 0 would hold for a key that does not exist. */
+    int64_t revision = fencing_token > 0 ? fencing_token : -1;
+    return (zetcd_compare){.target = ZETCD_COMPARE_TARGET_CREATE, .key = key, .operand = {.number = revision}};
+}
+
+/** Begin a call of a contender; retire ends it. */
 static bool contend(contender *self, zetcd *client, const zetcd_lease *lease, zetcd_bytes name, zetcd_error *error)
 {
-    *self = (contender){.client = client, .lease = lease, .room = malloc(2 * name.size + 32)};
+    *error = (zetcd_error){0};
+    if (!client_can_wait(client, error))
+        return false;
+    *self = (contender){.client = client, .room = malloc(2 * (name.size + ZETCD_LOCK_KEY_EXTRA))};
     if (self->room == NULL) {
         fail_memory(error);
         return false;
     }
-    if (name.size > 0)
-        memcpy(self->room, name.data, name.size);
-    int size = snprintf(self->room + name.size, 18, "/%" PRIx64, lease != NULL ? (uint64_t)zetcd_lease_id(lease) : 0);
     zetcd_bytes unused;
+    self->lease = lease != NULL ? lease_retain(lease) : NULL;
+    self->key = zetcd_lock_key(lease, name, self->room);
     self->prefix = (zetcd_bytes){self->room, name.size + 1};
-    self->key = (zetcd_bytes){self->room, name.size + (size_t)size};
     zetcd_prefix(self->prefix, self->room + self->key.size + 1, &unused, &self->prefix_end);
     return true;
 }
 
-static int transact(
+static int retire(const contender *self, const zetcd_error *error)
+{
+    if (self->lease != NULL)
+        lease_release(self->lease);
+    free(self->room);
+    return error->number;
+}
+
+/** Make a transaction, again if its outcome is unknown; returns whether that was so for any attempt. */
+static bool transact(
     const contender *self, const zetcd_txn_request *request, zetcd_txn_response **response, zetcd_error *error)
 {
-    int number = 0;
     for (int i = 0; i < ATTEMPTS; i++) {
-        number = zetcd_call_txn(self->client, request, response, error);
-        if (number == 0)
-            break;
+        if (zetcd_call_txn(self->client, request, response, error) == 0)
+            return i > 0;
         if (!error->may_have_happened) {
             /* This attempt has changed nothing, but an earlier one may have. */
             error->may_have_happened = i > 0;
             error->is_retryable = error->is_retryable && i == 0;
-            break;
+            return i > 0;
         }
     }
-    return number;
+    return true;
 }
 
 static zetcd_range_request oldest(const contender *self)
@@ -74,8 +102,8 @@ static zetcd_range_request oldest(const contender *self)
 /** Do something if the contender's key was created at this revision; returns whether it was. */
 static bool if_created_at(const contender *self, int64_t revision, zetcd_any operation, zetcd_error *error)
 {
-    zetcd_compare is_own = {.target = ZETCD_COMPARE_TARGET_CREATE, .key = self->key, .operand = {.number = revision}};
-    zetcd_txn_request request = {&is_own, revision >= 0, &operation, 1, NULL, 0};
+    zetcd_compare is_own = zetcd_lock_is_owner(self->key, revision);
+    zetcd_txn_request request = {&is_own, 1, &operation, 1, NULL, 0};
     zetcd_txn_response *response = NULL;
     transact(self, &request, &response, error);
     bool is_done = response != NULL && response->succeeded;
@@ -83,12 +111,16 @@ static bool if_created_at(const contender *self, int64_t revision, zetcd_any ope
     return is_done;
 }
 
-/** Delete the contender's key if it is of this revision; -1 = of whichever. */
-static int leave(const contender *self, int64_t revision, zetcd_error *error)
+/** Wait for a clean-up as long as a call may take, or until the lease is lost; returns whether it is done. */
+static bool wait_cleaned(const contender *self, uint64_t clean_up)
 {
-    zetcd_delete_range_request request = {.key = self->key};
-    if_created_at(self, revision, (zetcd_any){ZETCD_DELETE_RANGE_REQUEST, &request}, error);
-    return error->number;
+    int64_t until = add(clock_ms(), self->client->timeout_ms);
+    while (!claim_is_cleaned(self->lease, self->key, clean_up)) {
+        if (clock_ms() >= until || zetcd_lease_is_lost(self->lease))
+            return false;
+        client_wait(self->client, earliest(until, clock_ms() + LOOK_INTERVAL));
+    }
+    return true;
 }
 
 /** Change the value of the contender's key; returns whether it still was of this revision. */
@@ -103,8 +135,8 @@ static bool is_same(zetcd_bytes one, zetcd_bytes other)
     return one.size == other.size && (one.size == 0 || memcmp(one.data, other.data, one.size) == 0);
 }
 
-/** Create the contender's key unless it exists; takes its revision, and whether it is the oldest. */
-static int enqueue(const contender *self, zetcd_bytes value, int64_t *revision, bool *is_first, zetcd_error *error)
+/** Create the contender's key unless it exists; takes what is known of it, and whether it is the oldest. */
+static int enqueue(const contender *self, zetcd_bytes value, key_state *key, bool *is_first, zetcd_error *error)
 {
     zetcd_compare is_new = {.target = ZETCD_COMPARE_TARGET_CREATE, .key = self->key};
     zetcd_put_request put = {.key = self->key, .value = value, .lease = zetcd_lease_id(self->lease)};
@@ -113,7 +145,8 @@ static int enqueue(const contender *self, zetcd_bytes value, int64_t *revision, 
     zetcd_any look[] = {{ZETCD_RANGE_REQUEST, &own}, {ZETCD_RANGE_REQUEST, &first}};
     zetcd_txn_request request = {&is_new, 1, create, 2, look, 2};
     zetcd_txn_response *response = NULL;
-    if (transact(self, &request, &response, error) != 0)
+    key->may_come_late = transact(self, &request, &response, error);
+    if (error->number != 0)
         return error->number;
     const zetcd_range_response *found[2] = {NULL, NULL};
     for (size_t i = 0; i < 2 && i < response->responses_count; i++)
@@ -122,13 +155,14 @@ static int enqueue(const contender *self, zetcd_bytes value, int64_t *revision, 
     bool is_sound = found[1] != NULL && found[1]->kvs_count > 0 &&
                     (response->succeeded || (found[0] != NULL && found[0]->kvs_count > 0));
     if (!is_sound) {
+        key->may_come_late = true;
         set_unknown(error, "the member answers a transaction with something else");
     } else {
-        *revision = response->succeeded ? response->header.revision : found[0]->kvs[0].create_revision;
-        *is_first = found[1]->kvs[0].create_revision == *revision;
+        key->revision = response->succeeded ? response->header.revision : found[0]->kvs[0].create_revision;
+        *is_first = found[1]->kvs[0].create_revision == key->revision;
         bool is_said = response->succeeded || is_same(found[0]->kvs[0].value, value);
         if (!is_said)
-            write_value(self, *revision, value, error);
+            write_value(self, key->revision, value, error);
     }
     zetcd_free(response);
     return error->number;
@@ -139,39 +173,36 @@ static int fail_taken(zetcd_error *error, bool is_lost)
     if (is_lost)
         set_error(error, ZETCD_ERROR_MUTEX_SESSION_EXPIRED, CODE_UNKNOWN, "mutex: session is expired", "");
     else
-        set_error(error, ZETCD_ERROR_DEADLINE_EXCEEDED, CODE_DEADLINE_EXCEEDED, "etcdserver: context deadline exceeded",
-            "somebody else has it");
-    error->is_retryable = !is_lost;
+        set_timed_out(error, "somebody else has it");
     return error->number;
 }
 
-/** Wait until a key is deleted after this revision. */
-static int wait_deleted(const contender *self, zetcd_bytes key, int64_t revision, int64_t until, zetcd_error *error)
+/** Wait for an event after a revision; returns false if there is none in time, or after an error. */
+static bool wait_event(
+    const contender *self, zetcd_watch_create_request request, int64_t revision, int64_t until, zetcd_error *error)
 {
-    static const int64_t no_puts[] = {ZETCD_WATCH_FILTER_NOPUT};
-    zetcd_watch_create_request request = {
-        .key = key, .start_revision = revision > 0 ? add(revision, 1) : 1, .filters = no_puts, .filters_count = 1};
+    request.start_revision = revision > 0 ? add(revision, 1) : 1;
     zetcd_watch *watch = zetcd_watch_begin(self->client, &request, NULL, NULL, error);
-    if (watch == NULL)
-        return error->number;
-    bool is_deleted = false;
-    int number = 0;
-    while (number == 0 && !is_deleted) {
+    bool has_event = false, is_over = watch == NULL;
+    while (!has_event && !is_over) {
         zetcd_watch_response *response = NULL;
         int64_t left = until == FAR ? LOOK_INTERVAL : earliest(until - clock_ms(), LOOK_INTERVAL);
-        number = zetcd_watch_next(watch, left > 0 ? left : 0, &response, error);
-        is_deleted = response != NULL && response->events_count > 0;
-        if (response == NULL && number == 0 && (clock_ms() >= until || zetcd_lease_is_lost(self->lease)))
-            number = fail_taken(error, zetcd_lease_is_lost(self->lease));
+        zetcd_watch_next(watch, left > 0 ? left : 0, &response, error);
+        /* What is compacted may have been an event. */
+        has_event = error->number == ZETCD_ERROR_COMPACTED || (response != NULL && response->events_count > 0);
+        bool is_lost = self->lease != NULL && zetcd_lease_is_lost(self->lease);
+        is_over = error->number != 0 || clock_ms() >= until || is_lost;
         zetcd_free(response);
     }
     zetcd_watch_close(watch);
-    return number;
+    return has_event;
 }
 
 /** Wait until every older key is gone: always for the youngest of them. */
 static int wait_turn(const contender *self, int64_t revision, int64_t until, zetcd_error *error)
 {
+    static const int64_t no_puts[] = {ZETCD_WATCH_FILTER_NOPUT};
+    zetcd_watch_create_request deletion = {.filters = no_puts, .filters_count = 1};
     zetcd_range_request older = oldest(self);
     older.sort_order = ZETCD_SORT_ORDER_DESCEND;
     older.max_create_revision = revision > 0 ? revision - 1 : 0;
@@ -180,11 +211,11 @@ static int wait_turn(const contender *self, int64_t revision, int64_t until, zet
         if (zetcd_call_range(self->client, &older, &found, error) != 0)
             return error->number;
         bool is_first = found->kvs_count == 0;
-        if (!is_first)
-            wait_deleted(self, found->kvs[0].key, found->header.revision, until, error);
+        deletion.key = is_first ? self->key : found->kvs[0].key;
+        bool is_deleted = !is_first && wait_event(self, deletion, found->header.revision, until, error);
         zetcd_free(found);
-        if (is_first || (error->number != 0 && error->number != ZETCD_ERROR_COMPACTED))
-            return error->number;
+        if (!is_deleted)
+            return is_first || error->number != 0 ? error->number : fail_taken(error, zetcd_lease_is_lost(self->lease));
     }
 }
 
@@ -199,33 +230,82 @@ static int check_own(const contender *self, int64_t revision, zetcd_error *error
     return is_own ? 0 : fail_taken(error, true);
 }
 
+/** Wait until no other attempt of the lease has the key. One that only tries waits for a clean-up alone. */
+static int take_claim(const contender *self, bool waits, int64_t until, zetcd_error *error)
+{
+    until = waits ? until : add(clock_ms(), self->client->timeout_ms);
+    while (!zetcd_lease_is_lost(self->lease)) {
+        claim_result result = claim_take(self->client, self->lease, self->key);
+        if (result == CLAIM_TAKEN || result == CLAIM_NO_MEMORY)
+            return result == CLAIM_TAKEN ? 0 : fail_memory(error);
+        if (clock_ms() >= until || (result == CLAIM_IS_USED && !waits))
+            return fail_taken(error, false);
+        client_wait(self->client, earliest(until, clock_ms() + CLAIM_INTERVAL));
+    }
+    return fail_taken(error, true);
+}
+
+/** Own the name, or leave the queue; returns the fencing token, 0 after an error. */
+static int64_t attempt(const contender *self, zetcd_bytes value, bool waits, int64_t until, zetcd_error *error)
+{
+    key_state key = {0};
+    bool is_first = false;
+    if (enqueue(self, value, &key, &is_first, error) == 0 && !is_first) {
+        if (!waits)
+            fail_taken(error, false);
+        else if (wait_turn(self, key.revision, until, error) == 0)
+            check_own(self, key.revision, error);
+    }
+    if (error->number == 0 && zetcd_lease_is_lost(self->lease))
+        fail_taken(error, true);
+    if (error->number == 0) {
+        claim_hold(self->client, self->lease, self->key, key);
+        return key.revision;
+    }
+    uint64_t clean_up = claim_give_up(self->client, self->lease, self->key, key);
+    if (clean_up != 0)
+        wait_cleaned(self, clean_up);
+    return 0;
+}
+
 int zetcd_campaign(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, zetcd_bytes value, int64_t timeout_ms,
     int64_t *fencing_token, zetcd_error *error)
 {
     zetcd_error unseen = {0};
     error = error != NULL ? error : &unseen;
     int64_t until = timeout_ms < 0 ? FAR : add(clock_ms(), timeout_ms);
-    int64_t revision = 0;
-    bool is_first = false;
     contender self;
-    if (zetcd_lease_is_lost(lease))
-        return fail_taken(error, true);
     if (!contend(&self, client, lease, name, error))
         return error->number;
-    if (enqueue(&self, value, &revision, &is_first, error) == 0 && !is_first) {
-        if (timeout_ms == 0)
-            fail_taken(error, false);
-        else if (wait_turn(&self, revision, until, error) == 0)
-            check_own(&self, revision, error);
+    if (take_claim(&self, timeout_ms != 0, until, error) == 0) {
+        int64_t token = attempt(&self, value, timeout_ms != 0, until, error);
+        if (error->number == 0 && fencing_token != NULL)
+            *fencing_token = token;
     }
-    /* Nobody must wait for a contender that does not want it any more. */
-    zetcd_error ignored;
-    if (error->number != 0)
-        leave(&self, -1, &ignored);
-    else if (fencing_token != NULL)
-        *fencing_token = revision;
-    free(self.room);
-    return error->number;
+    return retire(&self, error);
+}
+
+bool zetcd_lock_is_held(const zetcd_lease *lease, zetcd_bytes name, int64_t fencing_token)
+{
+    char *room = malloc(name.size + ZETCD_LOCK_KEY_EXTRA);
+    bool is_held = room != NULL && claim_is_held(lease, zetcd_lock_key(lease, name, room), fencing_token);
+    free(room);
+    return is_held;
+}
+
+/** Release the name that was owned with this token. */
+static void release(const contender *self, int64_t fencing_token, zetcd_error *error)
+{
+    uint64_t clean_up = claim_release(self->client, self->lease, self->key, fencing_token);
+    if (clean_up != 0 ? wait_cleaned(self, clean_up) : lease_is_gone(self->lease))
+        return;
+    if (clean_up != 0 && !zetcd_lease_is_lost(self->lease)) {
+        set_unknown(error, "no answer before the deadline; the key is deleted in the background");
+        return;
+    }
+    /* Nothing works in the background for a lost lease, or for a token that it does not know. */
+    zetcd_delete_range_request request = {.key = self->key};
+    if_created_at(self, fencing_token, (zetcd_any){ZETCD_DELETE_RANGE_REQUEST, &request}, error);
 }
 
 int zetcd_lock(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int64_t timeout_ms, int64_t *fencing_token,
@@ -241,9 +321,8 @@ int zetcd_resign(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int6
     contender self;
     if (!contend(&self, client, lease, name, error))
         return error->number;
-    leave(&self, fencing_token, error);
-    free(self.room);
-    return error->number;
+    release(&self, fencing_token, error);
+    return retire(&self, error);
 }
 
 int zetcd_unlock(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int64_t fencing_token, zetcd_error *error)
@@ -261,8 +340,7 @@ int zetcd_proclaim(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, in
         return error->number;
     if (!write_value(&self, fencing_token, value, error) && error->number == 0)
         set_error(error, ZETCD_ERROR_ELECTION_NOT_LEADER, CODE_UNKNOWN, "election: not leader", "");
-    free(self.room);
-    return error->number;
+    return retire(&self, error);
 }
 
 int zetcd_leader(zetcd *client, zetcd_bytes name, zetcd_range_response **leader, zetcd_error *error)
@@ -280,6 +358,40 @@ int zetcd_leader(zetcd *client, zetcd_bytes name, zetcd_range_response **leader,
         set_error(error, ZETCD_ERROR_ELECTION_NO_LEADER, CODE_UNKNOWN, "election: no leader", "");
         error->is_retryable = true;
     }
-    free(self.room);
-    return error->number;
+    return retire(&self, error);
+}
+
+/** Take the leader unless it is the known one. Otherwise wait for a change; returns whether one came. */
+static bool observe_once(
+    const contender *self, int64_t known, int64_t until, zetcd_range_response **leader, zetcd_error *error)
+{
+    zetcd_range_request request = oldest(self);
+    zetcd_range_response *found = NULL;
+    if (zetcd_call_range(self->client, &request, &found, error) != 0)
+        return false;
+    if (found->kvs_count > 0 && found->kvs[0].mod_revision != known) {
+        *leader = found;
+        return false;
+    }
+    zetcd_watch_create_request change = {.key = self->prefix, .range_end = self->prefix_end};
+    if (found->kvs_count > 0)
+        change = (zetcd_watch_create_request){.key = found->kvs[0].key};
+    bool has_changed = clock_ms() < until && wait_event(self, change, found->header.revision, until, error);
+    zetcd_free(found);
+    return has_changed;
+}
+
+int zetcd_observe(zetcd *client, zetcd_bytes name, int64_t known, int64_t timeout_ms, zetcd_range_response **leader,
+    zetcd_error *error)
+{
+    zetcd_error unseen = {0};
+    error = error != NULL ? error : &unseen;
+    int64_t until = timeout_ms < 0 ? FAR : add(clock_ms(), timeout_ms);
+    *leader = NULL;
+    contender self;
+    if (!contend(&self, client, NULL, name, error))
+        return error->number;
+    while (observe_once(&self, known, until, leader, error))
+        continue;
+    return retire(&self, error);
 }

@@ -18,17 +18,12 @@ static bool is_repeatable(const request_type *type, const void *request)
     return true;
 }
 
-static uint64_t submit(zetcd *client, int tag, const void *request, int64_t timeout_ms, zetcd_done *done, void *context,
+uint64_t call_begin(zetcd *client, int tag, const void *request, int64_t timeout_ms, zetcd_done *done, void *context,
     zetcd_error *error)
 {
     const request_type *type = request_of_tag(tag);
-    size_t open = client->waiting.count + client->in_flight.count + client->paused.count + client->finished.count;
     if (type == NULL || request == NULL || done == NULL) {
         fail_argument(error, "there is no such request");
-        return 0;
-    }
-    if (open >= client->options.calls_max) {
-        fail_busy(error, "it has calls_max calls without an answer");
         return 0;
     }
     call *made = calloc(1, sizeof(*made));
@@ -45,12 +40,23 @@ static uint64_t submit(zetcd *client, int tag, const void *request, int64_t time
     made->serial = ++client->last_serial;
     made->type = type;
     made->is_repeatable = is_repeatable(type, request);
+    made->waits_for_fence = fence_holds_back(tag, request);
     made->done = done;
     made->context = context;
     made->deadline = add(clock_ms(), timeout_ms > 0 ? timeout_ms : client->timeout_ms);
     client->deadline_at = earliest(client->deadline_at, made->deadline);
     list_append(&client->waiting, made);
     return made->serial;
+}
+
+static uint64_t submit(zetcd *client, int tag, const void *request, int64_t timeout_ms, zetcd_done *done, void *context,
+    zetcd_error *error)
+{
+    size_t unsent = client->waiting.count + client->held.count + client->paused.count;
+    if (unsent + client->in_flight.count + client->finished.count < client->options.calls_max)
+        return call_begin(client, tag, request, timeout_ms, done, context, error);
+    fail_busy(error, "it has calls_max calls without an answer");
+    return 0;
 }
 
 uint64_t zetcd_submit(zetcd *client, int tag, const void *request, int64_t timeout_ms, zetcd_done *done, void *context,
@@ -64,7 +70,7 @@ uint64_t zetcd_submit(zetcd *client, int tag, const void *request, int64_t timeo
 
 void zetcd_cancel(zetcd *client, uint64_t number)
 {
-    call_list *lists[] = {&client->waiting, &client->in_flight, &client->paused, &client->finished};
+    call_list *lists[] = {&client->waiting, &client->held, &client->in_flight, &client->paused, &client->finished};
     for (size_t i = 0; i < sizeof(lists) / sizeof(*lists); i++) {
         call *each = lists[i]->first;
         while (each != NULL && each->serial != number)
@@ -73,6 +79,7 @@ void zetcd_cancel(zetcd *client, uint64_t number)
             continue;
         if (each->named.id != 0) {
             transport_send(&client->transport, FRAME_CANCEL, each->named.id, 0, NULL, 0);
+            fence_abandon(client, each);
             id_clear(client, &each->named);
         }
         list_remove(each);

@@ -82,17 +82,23 @@ void session_connect(zetcd *client)
     client->received_at = client->now;
     client->timer_at = add(client->now, client->options.connect_timeout_ms);
     endpoint *member = &client->endpoints[client->position];
-    transport_open(&client->transport, member->url, &member->key_position, &client->options);
+    const char *problem = keys_load(&client->transport.keys, &client->options);
+    if (problem != NULL)
+        log_event(client, ZETCD_LOG_WARNING, "key file unreadable: error=%s", problem);
+    transport_open(&client->transport, member->url, &member->trial, &client->options);
     static const int64_t minors[] = {0};
-    static const zetcd_bytes features[] = {{"partial-range", 13}};
-    zetcd_client_hello hello = {minors, 1, features, 1, zetcd_text(client->options.name),
+    static const zetcd_bytes features[] = {{"partial-range", 13}, {"fence", 5}};
+    zetcd_client_hello hello = {minors, 1, features, 2, zetcd_text(client->options.name),
         zetcd_text(client->token != NULL ? client->token : "")};
     send_message(client, FRAME_HELLO, 0, &type_client_hello, &hello);
 }
 
 void session_end(zetcd *client, const zetcd_error *error, int64_t pause, bool moves)
 {
+    log_event(client, ZETCD_LOG_WARNING, "%s: endpoint=%s error=%s",
+        client->state == CONNECTING ? "connection failed" : "session ended", url_of(client), error->text);
     client->last_error = *error;
+    client->connect_failure = ZETCD_CONNECT_FAILURE_NONE;
     client->connection++;
     client->failures++;
     transport_shut(&client->transport, 0);
@@ -100,7 +106,8 @@ void session_end(zetcd *client, const zetcd_error *error, int64_t pause, bool mo
         client->position = (client->position + 1) % client->endpoints_count;
     calls_session_ended(client, error);
     streams_session_ended(client);
-    if (client->waiting.count == 0 && client->paused.count == 0 && !streams_are_wanted(client)) {
+    bool has_calls = client->waiting.count > 0 || client->paused.count > 0 || client->fence.pending_id != 0;
+    if (!has_calls && !streams_are_wanted(client)) {
         client->state = IDLE;
         client->timer_at = FAR;
         return;
@@ -121,7 +128,7 @@ void session_lost(zetcd *client, const char *reason)
     session_end(client, &error, 0, true);
 }
 
-void session_refused(zetcd *client, const zetcd_error *error, bool is_for_ever)
+static void session_refused(zetcd *client, const zetcd_error *error, bool is_for_ever)
 {
     if (client->state == CONNECTING && is_for_ever)
         client->endpoints[client->position].is_refused = true;
@@ -134,8 +141,24 @@ void session_refused(zetcd *client, const zetcd_error *error, bool is_for_ever)
         return;
     for (size_t i = 0; i < client->endpoints_count; i++)
         client->endpoints[i].is_refused = false;
+    fence_withdraw(client);
     calls_fail_all(client, error);
     streams_fail_all(client, error);
+}
+
+void session_broken(zetcd *client, loss cause)
+{
+    zetcd_error error;
+    set_not_connected(&error, url_of(client), cause.reason);
+    /* Options that have worked once may work again, for example after a change of keys. */
+    error.is_retryable = cause.failure == ZETCD_CONNECT_FAILURE_NONE || client->was_welcomed;
+    session_refused(client, &error, !error.is_retryable);
+    client->connect_failure = cause.failure;
+}
+
+enum zetcd_connect_failure zetcd_last_connect_failure(const zetcd *client)
+{
+    return client->connect_failure;
 }
 
 void session_move_on(zetcd *client, const zetcd_error *error)
@@ -228,14 +251,24 @@ static int64_t at_least(int64_t value, int64_t least)
     return value > least ? value : least;
 }
 
+static bool has_feature(const zetcd_welcome *welcome, const char *name)
+{
+    for (size_t i = 0; i < welcome->features_count; i++)
+        if (strcmp(welcome->features[i].data, name) == 0)
+            return true;
+    return false;
+}
+
 static void on_welcome(zetcd *client, const zetcd_welcome *welcome)
 {
     if (client->state != CONNECTING)
         return;
     client->request_bytes_max = at_least(welcome->request_bytes_max, 1);
-    client->knows_need_leader = false;
-    for (size_t i = 0; i < welcome->features_count; i++)
-        client->knows_need_leader |= strcmp(welcome->features[i].data, "need-leader") == 0;
+    log_event(client, ZETCD_LOG_INFO, "session opened: endpoint=%s", url_of(client));
+    client->was_welcomed = true;
+    client->connect_failure = ZETCD_CONNECT_FAILURE_NONE;
+    client->knows_need_leader = has_feature(welcome, "need-leader");
+    fence_welcomed(client, welcome->fence_secret, has_feature(welcome, "fence"));
     client->in_flight_max = (size_t)at_least(welcome->requests_inflight_max, 1);
     /* Times beyond a day would only serve to overflow. */
     int64_t ping = welcome->ping_interval_ms, dead = welcome->dead_after_ms;

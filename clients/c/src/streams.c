@@ -11,6 +11,10 @@
 
 #include "client.h"
 
+enum { PROGRESS_INTERVAL = 5000 };
+
+static void grant(zetcd_watch *watch);
+
 static void wake(zetcd_watch *watch)
 {
     if (watch->is_woken)
@@ -91,6 +95,19 @@ void streams_fail_all(zetcd *client, const zetcd_error *error)
             end_watch(each, error);
 }
 
+void streams_timer(zetcd *client)
+{
+    if (client->now < client->progress_at)
+        return;
+    client->progress_at = client->watches != NULL ? client->now + PROGRESS_INTERVAL : FAR;
+    for (zetcd_watch *each = client->watches; each != NULL; each = each->next) {
+        zetcd_watch_progress_request request = {each->named.id};
+        if (each->named.id != 0 && each->sequence > 0 && !each->has_brought_events && each->unread.count == 0)
+            send_message(client, FRAME_WATCH, each->named.id, &type_watch_progress_request, &request);
+        each->has_brought_events = false;
+    }
+}
+
 /* --- from the server -------------------------------------------------------------------------------------- */
 
 void stream_refused(zetcd *client, zetcd_watch *watch, const zetcd_error *error)
@@ -155,6 +172,20 @@ static void created(zetcd_watch *watch, const zetcd_watch_response *response, si
     wake(watch);
 }
 
+/** The server says with each complete response up to where the watcher has everything. */
+static void note_progress(zetcd_watch *watch, const zetcd_watch_response *response)
+{
+    if (response->header.revision >= watch->next_revision)
+        watch->next_revision = revision_after(response);
+}
+
+/** Whether a response is progress that only the library has asked for. */
+static bool is_hidden(const zetcd_watch *watch, const zetcd_watch_response *response)
+{
+    bool is_fragment = response->fragment || watch->fragments.count > 0;
+    return response->events_count == 0 && !is_fragment && !watch->request->progress_notify;
+}
+
 /** Keep a response until it is taken; false if there is no memory for it. */
 static bool deliver(zetcd_watch *watch, zetcd_watch_response *response, size_t size)
 {
@@ -169,9 +200,8 @@ static bool deliver(zetcd_watch *watch, zetcd_watch_response *response, size_t s
     if (!parts_join(&watch->fragments, response, &type_watch_response, "events") ||
         !part_add(&watch->unread, response, stream, messages, bytes))
         return false;
-    /* The server says with each response up to where the watcher is complete. */
-    if (response->header.revision >= watch->next_revision)
-        watch->next_revision = revision_after(response);
+    note_progress(watch, response);
+    watch->has_brought_events |= response->events_count > 0;
     wake(watch);
     return true;
 }
@@ -213,6 +243,10 @@ void stream_response(zetcd *client, zetcd_watch *watch, const uint8_t *body, siz
         canceled(client, watch, response);
     } else if (response->created) {
         created(watch, response, size);
+    } else if (is_hidden(watch, response)) {
+        note_progress(watch, response);
+        consume(watch, 1, (int64_t)size);
+        grant(watch);
     } else {
         if (!deliver(watch, response, size)) {
             zetcd_free(message);
@@ -263,6 +297,7 @@ zetcd_watch *zetcd_watch_begin(zetcd *client, const zetcd_watch_create_request *
         client->watches->previous = watch;
     client->watches = watch;
     client->watches_count++;
+    client->progress_at = earliest(client->progress_at, clock_ms() + PROGRESS_INTERVAL);
     open_stream(watch);
     client_hurry(client);
     return watch;
@@ -283,9 +318,7 @@ zetcd_watch *zetcd_watch_open(zetcd *client, const zetcd_watch_create_request *r
         client_wait(client, until);
         if (clock_ms() < until || watch->is_created || watch->error.number != 0)
             continue;
-        set_error(&watch->error, ZETCD_ERROR_DEADLINE_EXCEEDED, CODE_DEADLINE_EXCEEDED,
-            "etcdserver: context deadline exceeded", client->state == READY ? "" : client->last_error.text);
-        watch->error.is_retryable = true;
+        set_timed_out(&watch->error, client->state == READY ? "" : client->last_error.text);
     }
     if (watch == NULL || watch->is_created)
         return watch;

@@ -15,7 +15,9 @@
 
 enum {
     EVENTS = ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_CLOSED | ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL |
-             ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL | ZMQ_EVENT_HANDSHAKE_FAILED_AUTH,
+             ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL | ZMQ_EVENT_HANDSHAKE_FAILED_AUTH | ZMQ_EVENT_HANDSHAKE_SUCCEEDED,
+    /* An endpoint whose handshake takes longer is probed. */
+    HANDSHAKE_TIME = 250,
     /* Frames that may wait unread beyond those that the member owes: pings, parts of ranges, late answers. */
     SPARE_FRAMES = 4096,
     /* Frames that may be read before the limit of the queue must move. */
@@ -40,7 +42,7 @@ static bool watch_fd(const transport *link, int fd)
 
 bool transport_init(transport *link, zetcd_error *error)
 {
-    link->armed_at = FAR;
+    link->armed_at = link->probe_at = FAR;
     link->context = zmq_ctx_new();
     link->poll_fd = epoll_create1(EPOLL_CLOEXEC);
     link->timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
@@ -105,28 +107,6 @@ void transport_expect(transport *link, size_t requests, size_t watches)
     move_limit(link);
 }
 
-/** Show the next key of the members, and the client's own or a new one. */
-static bool set_keys(transport *link, const zetcd_options *options)
-{
-    char servers[SERVER_KEYS_MAX][KEY_TEXT_BYTES];
-    char own[1][KEY_TEXT_BYTES];
-    char public[KEY_TEXT_BYTES];
-    int count = keys_read(options->server_keys_file, "curve-public", servers, SERVER_KEYS_MAX);
-    if (count <= 0)
-        return fail(link, options->server_keys_file, "holds no public key of a member");
-    if (options->key_file == NULL) {
-        if (zmq_curve_keypair(public, own[0]) != 0)
-            return fail(link, "no key can be made", zmq_strerror(zmq_errno()));
-    } else if (keys_read(options->key_file, "curve-secret", own, 1) != 1 || zmq_curve_public(public, own[0]) != 0) {
-        return fail(link, options->key_file, "holds no secret key");
-    }
-    const char *server = servers[*link->key_position % (size_t)count];
-    bool is_set = zmq_setsockopt(link->socket, ZMQ_CURVE_SERVERKEY, server, KEY_TEXT_BYTES) == 0 &&
-                  zmq_setsockopt(link->socket, ZMQ_CURVE_PUBLICKEY, public, KEY_TEXT_BYTES) == 0 &&
-                  zmq_setsockopt(link->socket, ZMQ_CURVE_SECRETKEY, own[0], KEY_TEXT_BYTES) == 0;
-    return is_set || fail(link, "this libzmq cannot encrypt", zmq_strerror(zmq_errno()));
-}
-
 static bool set_options(transport *link, const char *url, const zetcd_options *options)
 {
     void *socket = link->socket;
@@ -148,19 +128,24 @@ static bool open_monitor(transport *link)
            watch_fd(link, fd_of(link->socket));
 }
 
-void transport_open(transport *link, const char *url, size_t *key_position, const zetcd_options *options)
+void transport_open(transport *link, const char *url, key_trial *trial, const zetcd_options *options)
 {
     transport_shut(link, 0);
-    link->key_position = key_position;
+    link->url = url;
+    link->trial = trial;
+    link->is_handshaken = link->is_rejected = false;
+    link->probe_at = clock_ms() + HANDSHAKE_TIME;
     link->frames_read = link->owed_peak = 0;
     link->socket = zmq_socket(link->context, ZMQ_DEALER);
     if (link->socket == NULL || !open_monitor(link)) {
         fail(link, "no socket can be made", zmq_strerror(zmq_errno()));
         return;
     }
-    if (!set_options(link, url, options) || (options->server_keys_file != NULL && !set_keys(link, options)))
+    if (!set_options(link, url, options))
         return;
-    if (zmq_connect(link->socket, url) != 0)
+    if (link->keys.servers_count > 0 && !keys_set(&link->keys, trial, link->socket))
+        fail(link, "this libzmq cannot encrypt", zmq_strerror(zmq_errno()));
+    else if (zmq_connect(link->socket, url) != 0)
         fail(link, "cannot connect", zmq_strerror(zmq_errno()));
 }
 
@@ -172,8 +157,27 @@ static void close_socket(const transport *link, void *socket, int linger_ms)
     zmq_close(socket);
 }
 
+bool transport_begin_probe(transport *link)
+{
+    void *socket = zmq_socket(link->context, ZMQ_STREAM);
+    link->probe = (probe){.socket = socket};
+    /* Not -1: that drops what was received when the connection ends. */
+    return socket != NULL && set_int(socket, ZMQ_RECONNECT_IVL, INT32_MAX / 4) &&
+           set_int(socket, ZMQ_IPV6, strchr(link->url, '[') != NULL) && watch_fd(link, fd_of(socket)) &&
+           zmq_connect(socket, link->url) == 0;
+}
+
+void transport_end_probe(transport *link)
+{
+    if (link->probe.socket != NULL)
+        close_socket(link, link->probe.socket, 0);
+    link->probe.socket = NULL;
+    link->probe_at = FAR;
+}
+
 void transport_shut(transport *link, int linger_ms)
 {
+    transport_end_probe(link);
     link->failure[0] = 0;
     if (link->socket != NULL)
         zmq_socket_monitor(link->socket, NULL, 0);
@@ -232,50 +236,6 @@ bool transport_has_input(transport *link)
     size_t size = sizeof(events);
     return link->socket != NULL && zmq_getsockopt(link->socket, ZMQ_EVENTS, &events, &size) == 0 &&
            (events & ZMQ_POLLIN) != 0;
-}
-
-/** Say what an event of the monitor means. */
-static const char *verdict(transport *link, int event, uint32_t value, bool *is_for_ever)
-{
-    *is_for_ever = false;
-    switch (event) {
-    case ZMQ_EVENT_DISCONNECTED:
-        return "the connection was lost";
-    case ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL:
-        ++*link->key_position;
-        return "the handshake failed: the member stops, or has another key";
-    case ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL:
-        *is_for_ever = value == ZMQ_PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH;
-        return *is_for_ever ? "one side encrypts and the other does not (server_keys_file)"
-                            : "it does not speak ZeroMQ";
-    case ZMQ_EVENT_HANDSHAKE_FAILED_AUTH:
-        *is_for_ever = true;
-        return "it does not know this client's key (key_file)";
-    default:
-        return "the connection was refused";
-    }
-}
-
-const char *transport_loss(transport *link, bool *is_for_ever)
-{
-    *is_for_ever = false;
-    if (link->failure[0] != 0)
-        return link->failure;
-    if (link->monitor == NULL)
-        return NULL;
-    zmq_msg_t news;
-    zmq_msg_init(&news);
-    const char *reason = NULL;
-    if (zmq_msg_recv(&news, link->monitor, ZMQ_DONTWAIT) >= 6) {
-        const uint8_t *data = zmq_msg_data(&news);
-        uint16_t event;
-        uint32_t value;
-        memcpy(&event, data, sizeof(event));
-        memcpy(&value, data + sizeof(event), sizeof(value));
-        reason = verdict(link, event, value, is_for_ever);
-    }
-    zmq_msg_close(&news);
-    return reason;
 }
 
 void transport_arm(transport *link, int64_t at, int64_t now)

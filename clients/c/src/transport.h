@@ -4,9 +4,15 @@
 
 #include <zmq.h>
 
-#include "zetcd.h"
+#include "keys.h"
+#include "probe.h"
 
-enum { KEY_TEXT_BYTES = 41, SERVER_KEYS_MAX = 64 };
+/** Why a connection has ended. */
+typedef struct loss {
+    /** NULL = it has not. */
+    const char *reason;
+    enum zetcd_connect_failure failure;
+} loss;
 
 typedef struct transport {
     void *context;
@@ -19,8 +25,16 @@ typedef struct transport {
     int64_t armed_at;
     /** Counts connections, to name their monitors. */
     unsigned number;
-    /** Which of the members' keys is shown next; it belongs to the endpoint. */
-    size_t *key_position;
+    keyring keys;
+    /** These two belong to the endpoint. */
+    const char *url;
+    key_trial *trial;
+    bool is_handshaken;
+    /** The member has ended the handshake. */
+    bool is_rejected;
+    probe probe;
+    /** When the probe begins, or when it ends if it runs. */
+    int64_t probe_at;
     int64_t frames_read;
     /** The most frames that the member has owed at once on this connection. */
     int64_t owed_peak;
@@ -34,7 +48,7 @@ bool transport_init(transport *link, zetcd_error *error);
 void transport_free(transport *link);
 
 /** Begin to connect; a failure is told by transport_loss. */
-void transport_open(transport *link, const char *url, size_t *key_position, const zetcd_options *options);
+void transport_open(transport *link, const char *url, key_trial *trial, const zetcd_options *options);
 
 /** End the connection, if there is one. */
 void transport_shut(transport *link, int linger_ms);
@@ -50,14 +64,14 @@ int transport_receive(transport *link, zmq_msg_t *frame);
 
 bool transport_has_input(transport *link);
 
-/** Return why the connection has ended, NULL if it has not; is_for_ever: this member will never take us. */
-const char *transport_loss(transport *link, bool *is_for_ever);
+/** Open a second connection to the endpoint, for probe_step; returns whether that has worked. */
+bool transport_begin_probe(transport *link);
+void transport_end_probe(transport *link);
 
 /** Make the file descriptor readable at this moment at the latest. */
 void transport_arm(transport *link, int64_t at, int64_t now);
 
-/* keys.c */
-/** Read the keys of a file's lines that begin with this word; returns how many there are, -1 if it cannot be read. */
-int keys_read(const char *path, const char *word, char keys[][KEY_TEXT_BYTES], int max);
+/* loss.c */
+loss transport_loss(transport *link, int64_t now);
 
 #endif

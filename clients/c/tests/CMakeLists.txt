@@ -14,10 +14,13 @@ foreach(name test_client test_memory)
 endforeach()
 target_link_options(test_memory PRIVATE -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup)
 
-add_executable(driver driver.c json.c)
+add_executable(driver driver.c driver_locks.c json.c turns.c)
+target_link_libraries(driver PRIVATE zetcd_objects)
+target_link_options(driver PRIVATE -Wl,--wrap=poll)
+
 add_executable(try try.c)
 add_executable(hello ../examples/hello.c)
-foreach(name driver try hello)
+foreach(name try hello)
   target_link_libraries(${name} PRIVATE zetcd)
 endforeach()
 

@@ -1,7 +1,9 @@
 /*
- * The driver of protocol/conformance/README.md, and an example of an event loop: it waits for its input and for
- * the client's file descriptor, and for nothing else.
+ * The driver of protocol/conformance/README.md. It is an event loop: it waits for its input and for the client's
+ * file descriptor. The commands that block are in driver_locks.c.
  */
+#include "driver.h"
+
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
@@ -9,23 +11,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "json.h"
-#include "zetcd.h"
+#include "turns.h"
 
-typedef struct driver {
-    zetcd *client;
-    zetcd_watch *watch;
-    zetcd_lease *lease;
-    /** Ids of the commands that wait for the watch, -1 = none does. */
-    long opening;
-    long reading;
-    size_t wanted;
-    /** Events that were taken from the watch, as JSON. */
-    char *events;
-    size_t events_count;
-} driver;
-
-static void answer_error(long id, const zetcd_error *error)
+void answer_error(long id, const zetcd_error *error)
 {
     char *text = json_quoted(error->text, strlen(error->text));
     printf("{\"id\": %ld, \"error\": {\"outcome\": \"%s\", \"text\": %s}}\n", id,
@@ -86,12 +74,15 @@ static void look_at_watch(driver *self)
         return;
     zetcd_watch_response *response = NULL;
     zetcd_error error = {0};
-    /* The dialogues send one event in each response, so that none is left over. */
-    while (self->reading >= 0 && self->events_count < self->wanted &&
-           zetcd_watch_next(self->watch, 0, &response, &error) == 0 && response != NULL) {
-        for (size_t i = 0; i < response->events_count; i++)
-            add_event(self, &response->events[i]);
-        zetcd_free(response);
+    while (self->reading >= 0 && self->events_count < self->wanted) {
+        if (self->response != NULL && self->position < self->response->events_count) {
+            add_event(self, &self->response->events[self->position++]);
+            continue;
+        }
+        zetcd_free(self->response);
+        self->position = 0;
+        if (zetcd_watch_next(self->watch, 0, &self->response, &error) != 0 || self->response == NULL)
+            break;
     }
     if (self->opening >= 0 && zetcd_watch_revision(self->watch) > 0) {
         printf("{\"id\": %ld, \"ok\": {}}\n", self->opening);
@@ -114,11 +105,8 @@ static void look_at_watch(driver *self)
 
 static void shut(driver *self)
 {
-    if (self->lease != NULL) {
-        /* A dialogue that is over answers nothing. */
-        zetcd_set_timeout(self->client, 1);
-        zetcd_lease_end(self->client, self->lease, NULL);
-    }
+    locks_shut(self);
+    zetcd_free(self->response);
     zetcd_close(self->client);
     free(self->events);
     *self = (driver){.opening = -1, .reading = -1};
@@ -149,22 +137,6 @@ static void open_client(driver *self, long id, const json *command)
         answer_error(id, &error);
 }
 
-/** Take a lock. This blocks the loop: no dialogue gives a command meanwhile. */
-static void lock(driver *self, long id, zetcd_bytes name, int64_t timeout_ms)
-{
-    zetcd_error error = {0};
-    int64_t token = 0;
-    if (self->lease == NULL)
-        self->lease = zetcd_lease_keep(self->client, 3600, &error);
-    if (self->lease != NULL)
-        zetcd_lock(self->client, self->lease, name, timeout_ms, &token, &error);
-    bool is_taken = timeout_ms == 0 && error.number == ZETCD_ERROR_DEADLINE_EXCEEDED && !error.may_have_happened;
-    if (error.number == 0 || is_taken)
-        printf("{\"id\": %ld, \"ok\": {\"token\": \"%" PRId64 "\"}}\n", id, token);
-    else
-        answer_error(id, &error);
-}
-
 static void command_of(driver *self, const json *command)
 {
     const char *does = json_text(command, "do");
@@ -189,13 +161,13 @@ static void command_of(driver *self, const json *command)
         zetcd_watch_create_request request = {
             .key = key, .start_revision = start, .need_leader = strcmp(json_text(command, "need_leader"), "true") == 0};
         self->watch = zetcd_watch_begin(self->client, &request, NULL, NULL, &error);
-    } else if (strcmp(does, "lock") == 0) {
-        lock(self, id, key, -1);
-    } else if (strcmp(does, "try_lock") == 0) {
-        lock(self, id, key, 0);
+    } else if (strcmp(does, "has_fence") == 0) {
+        printf("{\"id\": %ld, \"ok\": {\"fence\": %s}}\n", id, zetcd_has_fence(self->client) ? "true" : "false");
     } else if (strcmp(does, "events") == 0) {
         self->reading = id;
         self->wanted = (size_t)atol(json_text(command, "count"));
+    } else {
+        locks_command(self, command);
     }
     if (error.number != 0)
         answer_error(id, &error);
@@ -221,9 +193,11 @@ static size_t read_lines(driver *self, char *input, size_t size)
 
 int main(void)
 {
+    setvbuf(stdout, NULL, _IOLBF, 0);
     static char input[1 << 20];
     size_t size = 0;
     driver self = {.opening = -1, .reading = -1};
+    turns_begin();
     for (;;) {
         struct pollfd waiting[] = {{.fd = STDIN_FILENO, .events = POLLIN},
             {.fd = self.client != NULL ? zetcd_fd(self.client) : -1, .events = POLLIN}};
@@ -238,7 +212,6 @@ int main(void)
             zetcd_step(self.client);
             look_at_watch(&self);
         }
-        fflush(stdout);
     }
     shut(&self);
     return 0;

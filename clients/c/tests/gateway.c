@@ -74,7 +74,8 @@ static void serve(gateway *self, zmq_msg_t *to, const uint8_t *frame, size_t siz
             .txn_ops_max = 128,
             .requests_inflight_max = 10,
             .ping_interval_ms = 1000,
-            .dead_after_ms = 10000};
+            .dead_after_ms = 10000,
+            .fence_secret = self->fence_secret};
         answer(self, to, frame, FRAME_WELCOME, &type_welcome, &welcome);
     } else if (frame[2] == FRAME_PING) {
         answer(self, to, frame, FRAME_PONG, NULL, NULL);

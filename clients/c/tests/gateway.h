@@ -9,10 +9,11 @@
 #include "messages.h"
 
 typedef struct gateway {
-    /** Its secret key; empty = clear text. */
+    /** Its secret key; empty = unencrypted. */
     char secret[41];
     /** It serves only who has logged in since it began. */
     bool wants_user;
+    zetcd_bytes fence_secret;
     /** Responses that it sends on each watch, whatever the client grants. */
     int flood;
     /** Not 0: it spoils every second frame, and this begins the chance. */

@@ -44,6 +44,33 @@ static void test_calls(void)
     gateway_stop(&server);
 }
 
+static void never_done(void *context, const zetcd_error *error, void *response)
+{
+    (void)context, (void)error, (void)response;
+    check(false, "a cancelled call has no callback");
+}
+
+/** The gateway answers neither deletions nor fences. */
+static void test_cancel(void)
+{
+    gateway server = {.fence_secret = {"secret", 6}};
+    gateway_start(&server);
+    zetcd_error error;
+    zetcd *client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = 60000}, NULL);
+    zetcd_delete_range_request deletion = {.key = KEY};
+    uint64_t number = zetcd_submit(client, ZETCD_DELETE_RANGE_REQUEST, &deletion, 0, never_done, NULL, NULL);
+    zetcd_range_request stale = {.key = KEY, .serializable = true};
+    check(zetcd_call_range(client, &stale, NULL, &error) == 0, "the deletion is sent");
+    zetcd_cancel(client, number);
+    check(zetcd_call_range(client, &stale, NULL, &error) == 0, "a serializable read does not wait for the fence");
+    zetcd_set_timeout(client, 50);
+    check(zetcd_put(client, KEY, VALUE, &error) != 0 && !error.may_have_happened &&
+              strstr(error.text, "not fenced yet") != NULL,
+        "a put waits for the fence of a cancelled write");
+    zetcd_close(client);
+    gateway_stop(&server);
+}
+
 static void test_watch(void)
 {
     gateway server = {0};
@@ -119,6 +146,11 @@ static void write_keys(const char *path, const char *first, const char *second)
     fclose(file);
 }
 
+static void count_unreadable(void *context, enum zetcd_log_level level, const char *line)
+{
+    *(int *)context += level == ZETCD_LOG_WARNING && strstr(line, "key file unreadable") == line;
+}
+
 static void test_keys(void)
 {
     char path[] = "/tmp/libzetcd-keys-XXXXXX", public[41], other[41], unused[41];
@@ -129,16 +161,19 @@ static void test_keys(void)
     gateway_start(&server);
     write_keys(path, other, public);
     zetcd_error error;
-    zetcd *client = zetcd_open(server.url, &(zetcd_options){.server_keys_file = path}, &error);
-    check(zetcd_put(client, KEY, VALUE, &error) == 0, "the second of two keys fits");
+    int warnings = 0;
+    zetcd *client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = 60000, .server_keys_file = path}, &error);
+    zetcd_set_log(client, count_unreadable, &warnings);
+    unlink(path);
+    check(zetcd_put(client, KEY, VALUE, &error) == 0, "the second of two keys fits, also when their file is gone");
+    check(warnings > 0, "the missing file is logged");
     zetcd_close(client);
-    client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = 1000}, &error);
-    check(zetcd_put(client, KEY, VALUE, &error) == ZETCD_ERROR_NOT_CONNECTED && !error.may_have_happened,
-        "a client in clear text is told that it is not connected");
-    printf("without keys: %s\n", error.text);
+    client = zetcd_open(server.url, &(zetcd_options){.timeout_ms = 60000}, &error);
+    check(zetcd_put(client, KEY, VALUE, &error) == ZETCD_ERROR_NOT_CONNECTED && !error.may_have_happened &&
+              !error.is_retryable && zetcd_last_connect_failure(client) == ZETCD_CONNECT_FAILURE_KEYS_REFUSED,
+        "a client without keys is told that it needs some");
     zetcd_close(client);
     check(zetcd_open(server.url, &(zetcd_options){.server_keys_file = "/"}, &error) == NULL, "a file without keys");
-    unlink(path);
     gateway_stop(&server);
 }
 
@@ -212,6 +247,7 @@ static void test_madness(uint64_t seed)
 int main(int count, char **arguments)
 {
     test_calls();
+    test_cancel();
     test_watch();
     test_flood();
     test_queue();

@@ -91,6 +91,57 @@ static void try_lock(zetcd *client, zetcd *other)
     zetcd_lease_end(client, one, &error);
 }
 
+static bool is_owner(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int64_t token)
+{
+    char room[64];
+    zetcd_compare condition = zetcd_lock_is_owner(zetcd_lock_key(lease, name, room), token);
+    zetcd_txn_response *done = NULL;
+    zetcd_call_txn(client, &(zetcd_txn_request){.compare = &condition, .compare_count = 1}, &done, NULL);
+    bool has_succeeded = done != NULL && done->succeeded;
+    zetcd_free(done);
+    return has_succeeded;
+}
+
+/** Return the revision of the leader's key, if it is another one than this; otherwise 0. */
+static int64_t observe(zetcd *client, zetcd_bytes name, int64_t known, int64_t timeout_ms, zetcd_error *error)
+{
+    zetcd_range_response *leader = NULL;
+    zetcd_observe(client, name, known, timeout_ms, &leader, error);
+    int64_t revision = leader != NULL ? leader->kvs[0].mod_revision : 0;
+    zetcd_free(leader);
+    return revision;
+}
+
+static void try_release(zetcd *client, const char *endpoints)
+{
+    zetcd_error error = {0};
+    int64_t first = 0, second = 0;
+    zetcd_bytes name = zetcd_text("/libzetcd/release");
+    zetcd_lease *one = zetcd_lease_keep(client, 600, &error), *two = zetcd_lease_keep(client, 600, &error);
+    check(one != NULL && two != NULL, "leases", &error);
+    if (one == NULL || two == NULL)
+        return;
+    check(!is_owner(client, one, name, 0), "no owner before the lock", &error);
+    check(zetcd_lock(client, one, name, -1, &first, &error) == 0 && zetcd_lock_is_held(one, name, first) &&
+              is_owner(client, one, name, first),
+        "owner of a lock", &error);
+    check(zetcd_lock(client, one, name, 50, &second, &error) == ZETCD_ERROR_DEADLINE_EXCEEDED &&
+              is_owner(client, one, name, first),
+        "second lock with one lease", &error);
+    check(observe(client, name, 0, -1, &error) == first && observe(client, name, first, 50, &error) == 0,
+        "observer of an owner that stays", &error);
+
+    /* This client is too hasty to open a session. So only the thread of the lease can delete the key. */
+    zetcd *hasty = zetcd_open(endpoints, &(zetcd_options){.timeout_ms = 1, .connect_timeout_ms = 1}, &error);
+    zetcd_unlock(hasty, one, name, first, &error);
+    zetcd_close(hasty);
+    check(!zetcd_lock_is_held(one, name, first), "no owner after a release has begun", &error);
+    check(zetcd_lock(client, two, name, 60000, &second, &error) == 0, "release in the background", &error);
+    check(observe(client, name, first, -1, &error) == second, "observer of the next owner", &error);
+    zetcd_lease_end(client, one, &error);
+    zetcd_lease_end(client, two, &error);
+}
+
 int main(int count, char **arguments)
 {
     zetcd_error error;
@@ -101,6 +152,7 @@ int main(int count, char **arguments)
         try_keys(client);
         try_watch(client, other);
         try_lock(client, other);
+        try_release(client, endpoints);
     }
     zetcd_close(client);
     zetcd_close(other);

@@ -1,0 +1,313 @@
+/*
+ * Lets one attempt at a time use the key of a lock, and deletes the key afterwards: docs/protocol.md, 15.5.
+ *
+ * Any request without an answer may be executed later. So a key is only deleted on the condition of its create
+ * revision, and the next attempt begins when such a deletion has been answered.
+ *
+ * A cleaner does that in the steps of the user's client. If the user stops stepping it, the thread of the lease
+ * attaches a cleaner to its own client. Of two answers for one version of a claim, only the first one counts.
+ */
+#include <stdlib.h>
+
+#include "lease.h"
+
+enum {
+    RETRY_PAUSE = 500,
+    /* How often a key is checked that a late request may still create. */
+    CHECK_INTERVAL = 2000,
+    /* The thread of the lease takes over when the user's client has not been stepped for so long. */
+    TAKE_OVER_TIME = 2000
+};
+#define SEVERAL_CLIENTS UINT64_MAX
+
+struct claim {
+    claim *next;
+    /** CHECKED: free for attempts, and cleaned again from time to time. */
+    enum { ATTEMPT, HELD, CLEANING, CHECKED } state;
+    /** That created the key; 0 = it is not known. */
+    int64_t revision;
+    /** Changes with state and revision; unique in the lease. */
+    uint64_t version;
+    /** The version with which the last clean-up began. */
+    uint64_t clean_up;
+    int64_t due_at;
+    /** Number of the client whose request may still create the key; 0 = there is no such request. */
+    uint64_t late_client;
+    size_t size;
+    char key[];
+};
+
+struct cleaner {
+    cleaner *next;
+    zetcd *client;
+    zetcd_lease *lease;
+    /** Of the claim that its call is for; 0 = it has no call. */
+    uint64_t version;
+};
+
+/* --- claims; the static functions need the mutex ---------------------------------------------------------- */
+
+static claim *find(const zetcd_lease *lease, zetcd_bytes key)
+{
+    claim *each = lease->claims;
+    while (each != NULL && (each->size != key.size || memcmp(each->key, key.data, key.size) != 0))
+        each = each->next;
+    return each;
+}
+
+static void change(zetcd_lease *lease, claim *self, int state, int64_t revision)
+{
+    self->state = state;
+    self->revision = revision;
+    self->version = ++lease->last_version;
+    self->due_at = state == CHECKED ? clock_ms() + CHECK_INTERVAL : 0;
+}
+
+/** Make the key free for the next attempt. */
+static void vacate(zetcd_lease *lease, claim *self)
+{
+    if (self->late_client != 0) {
+        change(lease, self, CHECKED, 0);
+        pthread_cond_signal(&lease->news);
+        return;
+    }
+    claim **place = &lease->claims;
+    while (*place != self)
+        place = &(*place)->next;
+    *place = self->next;
+    free(self);
+}
+
+static void note_late_request(const zetcd *client, claim *self, key_state state)
+{
+    bool is_only_one = self->late_client == 0 || self->late_client == client->number;
+    if (state.may_come_late)
+        self->late_client = is_only_one ? client->number : SEVERAL_CLIENTS;
+}
+
+static uint64_t begin_clean_up(zetcd_lease *lease, claim *self, int64_t revision)
+{
+    change(lease, self, CLEANING, revision);
+    self->clean_up = self->version;
+    return self->clean_up;
+}
+
+claim_result claim_take(zetcd *client, zetcd_lease *lease, zetcd_bytes key)
+{
+    lease_enter(lease);
+    claim *self = find(lease, key);
+    if (self == NULL && (self = calloc(1, sizeof(*self) + key.size)) != NULL) {
+        *self = (claim){.next = lease->claims, .state = CHECKED, .size = key.size};
+        memcpy(self->key, key.data, key.size);
+        lease->claims = self;
+    }
+    claim_result result = self == NULL              ? CLAIM_NO_MEMORY
+                          : self->state == CHECKED  ? CLAIM_TAKEN
+                          : self->state == CLEANING ? CLAIM_IS_CLEANED
+                                                    : CLAIM_IS_USED;
+    if (result == CLAIM_TAKEN)
+        change(lease, self, ATTEMPT, 0);
+    lease_leave(lease);
+    if (result == CLAIM_IS_CLEANED)
+        cleaner_attach(client, lease);
+    return result;
+}
+
+void claim_hold(const zetcd *client, zetcd_lease *lease, zetcd_bytes key, key_state state)
+{
+    claim *self = find(lease_enter(lease), key);
+    note_late_request(client, self, state);
+    change(lease, self, HELD, state.revision);
+    lease_leave(lease);
+}
+
+bool claim_is_held(const zetcd_lease *lease, zetcd_bytes key, int64_t revision)
+{
+    zetcd_lease *entered = lease_enter(lease);
+    const claim *self = find(lease, key);
+    bool is_held = self != NULL && self->state == HELD && self->revision == revision && !lease_is_over(lease);
+    lease_leave(entered);
+    return is_held;
+}
+
+uint64_t claim_give_up(zetcd *client, zetcd_lease *lease, zetcd_bytes key, key_state state)
+{
+    uint64_t clean_up = 0;
+    claim *self = find(lease_enter(lease), key);
+    note_late_request(client, self, state);
+    if (state.revision != 0 || state.may_come_late)
+        clean_up = begin_clean_up(lease, self, state.revision);
+    else
+        vacate(lease, self);
+    lease_leave(lease);
+    cleaner_attach(client, lease);
+    return clean_up;
+}
+
+uint64_t claim_release(zetcd *client, zetcd_lease *lease, zetcd_bytes key, int64_t revision)
+{
+    uint64_t clean_up = 0;
+    claim *self = find(lease_enter(lease), key);
+    bool is_meant = self != NULL && (revision < 0 || self->revision == revision);
+    if (is_meant && self->state == HELD)
+        clean_up = begin_clean_up(lease, self, self->revision);
+    else if (is_meant && self->state == CLEANING)
+        clean_up = self->clean_up;
+    lease_leave(lease);
+    cleaner_attach(client, lease);
+    return clean_up;
+}
+
+bool claim_is_cleaned(const zetcd_lease *lease, zetcd_bytes key, uint64_t clean_up)
+{
+    zetcd_lease *entered = lease_enter(lease);
+    const claim *self = find(lease, key);
+    bool is_cleaned = lease->is_gone || self == NULL || self->state != CLEANING || self->clean_up != clean_up;
+    lease_leave(entered);
+    return is_cleaned;
+}
+
+/** Return the claim that needs a request first, NULL if none does. */
+static claim *first_due(const zetcd_lease *lease)
+{
+    claim *first = NULL;
+    for (claim *each = lease_is_over(lease) ? NULL : lease->claims; each != NULL; each = each->next)
+        if ((each->state == CLEANING || each->state == CHECKED) && (first == NULL || each->due_at < first->due_at))
+            first = each;
+    return first;
+}
+
+int64_t claims_take_over_at(const zetcd_lease *lease)
+{
+    const claim *first = first_due(lease);
+    int64_t idle_at = lease->tended_at + TAKE_OVER_TIME;
+    return first == NULL ? FAR : first->due_at > idle_at ? first->due_at : idle_at;
+}
+
+void claims_free(zetcd_lease *lease)
+{
+    while (lease->claims != NULL) {
+        claim *each = lease->claims;
+        lease->claims = each->next;
+        free(each);
+    }
+}
+
+/* --- cleaners --------------------------------------------------------------------------------------------- */
+
+void cleaner_attach(zetcd *client, zetcd_lease *lease)
+{
+    lease_enter(lease);
+    if (client != lease->client) {
+        lease->tended_at = clock_ms();
+        pthread_cond_signal(&lease->news);
+    }
+    lease_leave(lease);
+    cleaner *self = client->cleaners;
+    while (self != NULL && self->lease != lease)
+        self = self->next;
+    /* Without memory, the thread of the lease does the work. */
+    if (self == NULL && (self = calloc(1, sizeof(*self))) != NULL) {
+        *self = (cleaner){.next = client->cleaners, .client = client, .lease = lease_retain(lease)};
+        client->cleaners = self;
+    }
+    client_hurry(client);
+}
+
+/** Take the answer to the get or to the deletion, with the mutex held. */
+static void advance(const cleaner *self, claim *own, const void *response)
+{
+    const zetcd_range_response *found = own->revision == 0 ? response : NULL;
+    if (response == NULL) {
+        own->due_at = clock_ms() + RETRY_PAUSE;
+    } else if (found != NULL && found->kvs_count > 0) {
+        change(self->lease, own, CLEANING, found->kvs[0].create_revision);
+    } else {
+        /* The request has waited for the fence of its client, so it is known by now whether there was one. */
+        if (own->late_client == self->client->number && !self->client->fence.has_unfenced_write)
+            own->late_client = 0;
+        vacate(self->lease, own);
+    }
+}
+
+static void answered(void *context, const zetcd_error *error, void *response)
+{
+    cleaner *self = context;
+    claim *own = lease_enter(self->lease)->claims;
+    while (own != NULL && own->version != self->version)
+        own = own->next;
+    if (own != NULL)
+        advance(self, own, response);
+    lease_leave(self->lease);
+    self->version = 0;
+    zetcd_free(response);
+    if (error->number != 0)
+        log_event(self->client, ZETCD_LOG_WARNING, "lock clean-up failed: lease=%llx error=%s",
+            (unsigned long long)self->lease->id, error->text);
+}
+
+/** Ask for the revision of the key, or delete the key if that is known; with the mutex held. */
+static void ask(cleaner *self, claim *own)
+{
+    if (own->state == CHECKED)
+        begin_clean_up(self->lease, own, 0);
+    zetcd_bytes key = {own->key, own->size};
+    zetcd_range_request get = {.key = key};
+    zetcd_compare is_own = zetcd_lock_is_owner(key, own->revision);
+    zetcd_delete_range_request deletion = {.key = key};
+    zetcd_any operation = {ZETCD_DELETE_RANGE_REQUEST, &deletion};
+    zetcd_txn_request txn = {&is_own, 1, &operation, 1, NULL, 0};
+    zetcd_any request =
+        own->revision == 0 ? (zetcd_any){ZETCD_RANGE_REQUEST, &get} : (zetcd_any){ZETCD_TXN_REQUEST, &txn};
+    if (call_begin(self->client, request.tag, request.message, 0, answered, self, NULL) != 0)
+        self->version = own->version;
+    else
+        own->due_at = clock_ms() + RETRY_PAUSE;
+}
+
+/** Begin the request that is due; returns when to come again, FAR if the cleaner has no more work. */
+static int64_t tend(cleaner *self)
+{
+    zetcd_lease *lease = lease_enter(self->lease);
+    int64_t now = self->client->now;
+    bool is_users = self->client != lease->client;
+    if (is_users)
+        lease->tended_at = now;
+    claim *own = first_due(lease);
+    int64_t due_at = own == NULL ? FAR : is_users ? own->due_at : claims_take_over_at(lease);
+    if (self->version == 0 && own != NULL && due_at <= now)
+        ask(self, own);
+    lease_leave(lease);
+    /* Coming back soon also tells the thread of the lease that this client is being stepped. */
+    if (self->version != 0 || due_at <= now)
+        return now + RETRY_PAUSE;
+    return own == NULL ? FAR : earliest(due_at, now + RETRY_PAUSE);
+}
+
+static void detach(cleaner **place)
+{
+    cleaner *self = *place;
+    *place = self->next;
+    lease_release(self->lease);
+    free(self);
+}
+
+int64_t cleaners_tend(zetcd *client)
+{
+    int64_t first_at = FAR;
+    for (cleaner **place = &client->cleaners; *place != NULL;) {
+        int64_t at = tend(*place);
+        first_at = earliest(first_at, at);
+        if (at == FAR)
+            detach(place);
+        else
+            place = &(*place)->next;
+    }
+    return first_at;
+}
+
+void cleaners_free(zetcd *client)
+{
+    while (client->cleaners != NULL)
+        detach(&client->cleaners);
+}
