@@ -47,7 +47,7 @@ LOWEST_TESTS := tests/fuzz tests/unit/{keys,telemetry,commands/etcd,runtime/tls}
 # bench and tests of this repository on the compiled zetcd: -P keeps the sources in the current directory out.
 COMPILED := PYTHONSAFEPATH=1 PYTHONPATH="$(CURDIR)/$(RELEASE):$(CURDIR)"
 PREFER_COMPILED = $(MAKE) --no-print-directory $(RELEASE)/.stamp || { rm -rf $(RELEASE); echo "zetcd: measuring the sources"; }
-CODE   := hatch_build.py zetcd tests tools protocol clients $(if $(wildcard bench/*.py),bench)
+CODE   := hatch_build.py zetcd tests tools protocol clients examples $(if $(wildcard bench/*.py),bench)
 
 .PHONY: help
 help: ## list the targets
@@ -149,6 +149,7 @@ verify: $(VENV)/.dev-stamp ## gate that changes nothing: lint, format, types, im
 	@$(BIN)/ruff check $(CODE)
 	$(BIN)/ruff format --check $(CODE)
 	$(BIN)/mypy zetcd
+	$(BIN)/mypy clients/python
 	$(BIN)/lint-imports --no-cache
 	$(BIN)/python -m pytest -q tests/tidy/test_tidy.py
 

@@ -370,11 +370,15 @@ CODE = [
 @pytest.mark.parametrize(
     "command",
     [
-        pytest.param(["ruff", "check", *CODE, "clients", "hatch_build.py"], id="ruff-check"),
         pytest.param(
-            ["ruff", "format", "--check", *CODE, "clients", "hatch_build.py"], id="ruff-format"
+            ["ruff", "check", *CODE, "clients", "examples", "hatch_build.py"], id="ruff-check"
+        ),
+        pytest.param(
+            ["ruff", "format", "--check", *CODE, "clients", "examples", "hatch_build.py"],
+            id="ruff-format",
         ),
         pytest.param(["mypy", "zetcd"], id="mypy"),
+        pytest.param(["mypy", "clients/python"], id="mypy-client-package"),
         pytest.param(["lint-imports", "--no-cache"], id="lint-imports"),
     ],
 )

@@ -9,6 +9,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 from typing import Final
 
@@ -120,6 +121,13 @@ def origin(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture
 def project(language: str, tmp_path: Path, origin: Path, cluster: Cluster) -> Project:
     return Project(language, tmp_path, origin, cluster.endpoints[0])
+
+
+@pytest.mark.parametrize("language", ["python"])
+def test_python_from_the_url(project: Project) -> None:
+    project.write("hello.py", project.block("python"))
+    project.run(f"{sys.executable} -m venv venv\n. venv/bin/activate\n{project.block('sh')}")
+    assert project.run("venv/bin/python hello.py") == ["hello"]
 
 
 @pytest.mark.parametrize("language", ["go"])
