@@ -20,8 +20,9 @@ var errResponseTooLarge = &Error{Code: codeResourceExhausted, Text: "zetcd: the 
 
 // call is one request, from its first attempt to its end.
 type call struct {
-	body         []byte
-	isRepeatable bool
+	body          []byte
+	isRepeatable  bool
+	waitsForFence bool
 	// answers gets one element for each attempt that was sent.
 	answers chan answer
 
@@ -49,17 +50,18 @@ func (a *call) addPart(body []byte, bytesMax int) bool {
 
 // call sends a request until it has its response, or an error that counts.
 func (c *Client) call(ctx context.Context, request question, response Message) error {
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.config.Timeout)
-		defer cancel()
-	}
+	ctx, cancel := c.limited(ctx)
+	defer cancel()
 	a := calls.Get().(*call)
 	defer func() {
 		a.parts = nil
 		calls.Put(a)
 	}()
 	a.body, a.isRepeatable = appendMessage(a.body[:0], request), request.isRepeatable()
+	a.waitsForFence = waitsForFence(request)
+	if revoke, ok := request.(*LeaseRevokeRequest); ok {
+		c.endLease(revoke.ID)
+	}
 	_, isMove := request.(*MoveLeaderRequest)
 	var last error
 	for attempt, logins := 0, 0; ; attempt++ {
@@ -73,11 +75,16 @@ func (c *Client) call(ctx context.Context, request question, response Message) e
 		case err == nil:
 			return nil
 		case errors.Is(err, errNotSent):
+			if a.waitsForFence {
+				if err := c.awaitFences(ctx); err != nil {
+					return because(err, last)
+				}
+			}
 			continue
 		case !errors.As(err, &e) || ctx.Err() != nil:
 			return because(err, last)
 		case isAboutLogin(e):
-			if logins++; logins > loginsMax || !c.canMend(e) {
+			if logins++; logins > loginsMax || !c.canFix(e) {
 				return err
 			}
 			if err := s.logIn(ctx, a.id); err != nil && !CanRetry(err) {
@@ -126,7 +133,7 @@ func pauseBefore(ctx context.Context, pause time.Duration) bool {
 }
 
 var (
-	// errNotSent means that the session ended before the request went out.
+	// errNotSent means that the session ended before the request went out, or that a fence is pending.
 	errNotSent = errors.New("not sent")
 	// errLost means that the session ended before the answer came.
 	errLost = errors.New("the session ended before the answer")
@@ -143,7 +150,7 @@ func (s *session) roundTrip(ctx context.Context, a *call, response Message) erro
 	select {
 	case found = <-a.answers:
 	case <-ctx.Done():
-		if s.cancel(a) {
+		if s.cancel(a, errors.Is(ctx.Err(), context.DeadlineExceeded)) {
 			return a.failed(expired(ctx, RetryUnknown, "there was no answer in time"))
 		}
 		found = <-a.answers
@@ -159,6 +166,7 @@ func (s *session) roundTrip(ctx context.Context, a *call, response Message) erro
 	if err := a.decode(found.body, response); err != nil {
 		s.client.mu.Lock()
 		defer s.client.mu.Unlock()
+		s.abandon(a)
 		s.leave(s.lost("%v", err), true)
 		broken := ErrBadFrame.like(err.Error(), RetryUnknown)
 		broken.cause = errLost
@@ -237,7 +245,7 @@ func (s *session) send(ctx context.Context, a *call) error {
 	}
 	var err error
 	switch {
-	case s.err != nil:
+	case s.err != nil, a.waitsForFence && c.fences.cleared != nil:
 		err = errNotSent
 	case remaining <= 0 || ctx.Err() != nil:
 		err = expired(ctx, RetrySafe, "it was not sent in time")
@@ -261,7 +269,7 @@ func (s *session) send(ctx context.Context, a *call) error {
 }
 
 // cancel forgets a request whose context has ended. It returns false if the answer has come.
-func (s *session) cancel(a *call) bool {
+func (s *session) cancel(a *call, isOverdue bool) bool {
 	s.client.mu.Lock()
 	defer s.client.mu.Unlock()
 	if s.inflight[a.id] != a {
@@ -273,7 +281,8 @@ func (s *session) cancel(a *call) bool {
 	}
 	<-s.slots
 	s.appendFrame(frameHeader{kind: frameCancel, requestID: a.id}, nil)
-	if s.lastAnswer.Before(a.sentAt) {
+	s.abandon(a)
+	if isOverdue && s.lastAnswer.Before(a.sentAt) {
 		s.moveOn(errors.New("no answer in time"), time.Now())
 	}
 	return true
@@ -298,8 +307,8 @@ func isAboutLogin(err error) bool {
 	return errors.Is(err, ErrInvalidAuthToken) || errors.Is(err, ErrAuthOldRevision) || errors.Is(err, ErrUserEmpty)
 }
 
-// canMend says whether this client would not be refused so after it has logged in.
-func (c *Client) canMend(err error) bool {
+// canFix says whether this client would not be refused so after it has logged in.
+func (c *Client) canFix(err error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// With a token, it is the name in the request that is empty.

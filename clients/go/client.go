@@ -3,6 +3,7 @@ package zetcd
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"strconv"
@@ -38,12 +39,15 @@ type Config struct {
 	ConnectTimeout time.Duration
 	// Username and Password log in; the client does so again whenever the member asks for it.
 	Username, Password string
-	// Security encrypts the connections; nil = clear text.
+	// Security encrypts the connections; nil = unencrypted.
 	Security Security
 	// Name is what the client calls itself in the members' logs.
 	Name string
 	// ResponseBytesMax limits what one answer, or the events of one revision, may cost in memory. 0 = 1 GiB.
 	ResponseBytesMax int
+	// Logger gets what happens in the background: sessions, fences, lost leases. It must not call the client.
+	// nil = nothing is logged.
+	Logger *slog.Logger
 }
 
 // Client talks to one member at a time, and goes on with another one when that is gone.
@@ -62,7 +66,9 @@ type Client struct {
 	mu      sync.Mutex
 	session *session // nil = there is none that serves
 	dialer  dialer
+	fences  fences
 	watches map[*Watch]struct{}
+	leases  map[int64]*Lease // that are kept alive
 	token   string
 	lastID  uint64 // of requests and streams, in all sessions
 	closed  bool
@@ -79,7 +85,10 @@ func New(config Config) (*Client, error) {
 	setDefault(&config.ConnectTimeout, defaultConnectTimeout)
 	setDefault(&config.ResponseBytesMax, defaultResponseBytesMax)
 	setDefault(&config.Name, "zetcd-go")
-	c := &Client{config: config, dialer: newDialer(len(endpoints)), watches: map[*Watch]struct{}{}}
+	setDefault(&config.Logger, slog.New(slog.DiscardHandler))
+	c := &Client{
+		config: config, dialer: newDialer(len(endpoints)), watches: map[*Watch]struct{}{}, leases: map[int64]*Lease{},
+	}
 	c.life, c.end = context.WithCancel(context.Background())
 	return c, nil
 }
@@ -117,7 +126,7 @@ func parseEndpoints(endpoints []string) ([]string, error) {
 	return found, nil
 }
 
-// Close ends the session, all calls and all watches.
+// Close ends the session, all calls and all watches. Writes that are not fenced by then may still happen.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	if !c.closed {
@@ -135,6 +144,23 @@ func (c *Client) Close() error {
 	c.end()
 	c.workers.Wait()
 	return nil
+}
+
+// spawn runs work in the background, unless the client is closed. Close waits for it.
+func (c *Client) spawn(work func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		c.workers.Go(work)
+	}
+}
+
+// limited returns ctx with the client's timeout, unless it has a deadline.
+func (c *Client) limited(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, c.config.Timeout)
 }
 
 // Do sends any request of the protocol, and returns its response:

@@ -134,7 +134,7 @@ func writeJSON(c *coder, value any) {
 	case json.Number:
 		writeNumber(c, value.String())
 	case []any:
-		c.writeLength(array, len(value))
+		c.writeLength(len(value))
 		for _, each := range value {
 			writeJSON(c, each)
 		}
@@ -153,7 +153,8 @@ func writeNumber(c *coder, text string) {
 	if number.IsInt64() {
 		c.writeInt(number.Int64())
 	} else {
-		c.writeUint(number.Uint64())
+		large := number.Uint64()
+		c.uint(&large)
 	}
 }
 

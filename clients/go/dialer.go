@@ -3,10 +3,8 @@ package zetcd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
-	"net"
-	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,6 +37,8 @@ type dialer struct {
 	notUntil time.Time
 	members  []memberState
 	lastErr  error
+	// hasServed says that there was a session, so endpoints and keys have been right.
+	hasServed bool
 }
 
 // memberState is what a dialer knows about an endpoint.
@@ -78,6 +78,12 @@ func (d *dialer) failed(err error, moves bool) {
 	d.failures++
 	if moves {
 		d.position++
+	}
+}
+
+func (d *dialer) forgetRefusals() {
+	for i := range d.members {
+		d.members[i].refusal = nil
 	}
 }
 
@@ -126,6 +132,10 @@ func (c *Client) notConnected(cause error) error {
 	err.cause = errors.Join(ErrNotConnected, cause)
 	if last := c.dialer.lastErr; last != nil {
 		err.Detail = strings.TrimPrefix(last.Error(), err.Text+": ")
+		var refusal *zmtp.Refusal
+		if errors.As(last, &refusal) {
+			err.cause = errors.Join(err.cause, refusal)
+		}
 	}
 	return err
 }
@@ -140,9 +150,7 @@ func (c *Client) wakeWaiting() {
 func (c *Client) failWaiting(err error) {
 	c.dialer.verdict = err
 	c.dialer.verdicts++
-	for i := range c.dialer.members {
-		c.dialer.members[i].refusal = nil
-	}
+	c.dialer.forgetRefusals()
 	for w := range c.watches {
 		w.fail(err)
 	}
@@ -182,19 +190,31 @@ func (c *Client) connect() {
 			}
 			continue
 		}
-		c.session = s
-		c.current.Store(s)
-		for w := range c.watches {
-			w.openIfDue()
-		}
-		c.wakeWaiting()
+		c.opened(s)
 		return
 	}
+}
+
+// opened lets calls and watches use a new session.
+func (c *Client) opened(s *session) {
+	c.session = s
+	c.current.Store(s)
+	c.dialer.hasServed = true
+	c.dialer.forgetRefusals()
+	c.fences.isAvailable = len(s.limits.FenceSecret) > 0 && slices.Contains(s.limits.Features, featureFence)
+	c.config.Logger.Info("session opened", "endpoint", c.config.Endpoints[s.member], "fence", c.fences.isAvailable)
+	for w := range c.watches {
+		w.openIfDue()
+	}
+	c.wakeWaiting()
 }
 
 // notOpened notes why a member gave no session. If none ever will, all calls fail, and it returns true.
 func (c *Client) notOpened(member int, err error) bool {
 	c.dialer.failed(err, !errors.Is(err, ErrSessionExpired))
+	if !c.closed {
+		c.config.Logger.Warn("connection failed", "endpoint", c.config.Endpoints[member], "error", err)
+	}
 	if isAboutLogin(err) {
 		c.token = ""
 	}
@@ -232,100 +252,4 @@ func sleep(ctx context.Context, pause time.Duration) {
 	case <-timer.C:
 	case <-ctx.Done():
 	}
-}
-
-// open begins a session with a member, and logs in if that is needed.
-func (c *Client) open(member int, token string) (*session, error) {
-	ctx, cancel := context.WithTimeout(c.life, c.config.ConnectTimeout)
-	defer cancel()
-	address := c.config.Endpoints[member]
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
-	if err != nil {
-		return nil, failure(ErrNotConnected, codeUnavailable, RetrySafe, err.Error())
-	}
-	peer, err := zmtp.Handshake(ctx, conn, "DEALER", c.config.Security, c.config.ResponseBytesMax)
-	var limits *welcome
-	if err == nil {
-		stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-		limits, err = c.greet(peer, token)
-		stop()
-	}
-	if err != nil {
-		_ = conn.Close()
-		return nil, notWelcome(address, err)
-	}
-	s := c.newSession(member, peer, limits)
-	if c.config.Username != "" && token == "" {
-		if err := s.logIn(c.life, 0); err != nil {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			s.finish(err, false)
-			if !CanRetry(err) && !MayHaveHappened(err) {
-				return nil, &loginError{err}
-			}
-			return nil, failure(ErrNotConnected, codeUnavailable, RetrySafe, address, err.Error())
-		}
-	}
-	return s, nil
-}
-
-// notWelcome returns why there is no session at address. What a member itself says stays as it is.
-func notWelcome(address string, err error) error {
-	var refusal *Error
-	if errors.As(err, &refusal) {
-		return refusal.like(address, refusal.retry)
-	}
-	retry := RetrySafe
-	var never *zmtp.Refusal
-	if errors.As(err, &never) {
-		retry = RetryNever
-	}
-	return failure(ErrNotConnected, codeUnavailable, retry, address, err.Error())
-}
-
-// greet sends HELLO and returns the member's WELCOME.
-func (c *Client) greet(peer *zmtp.Conn, token string) (*welcome, error) {
-	hello := clientHello{Minors: []int64{0}, Client: c.config.Name + "/" + version(), Token: token}
-	head := frameHeader{kind: frameHello}.appendTo(nil)
-	if err := peer.Write(zmtp.AppendMessage(nil, head, appendMessage(nil, &hello))); err != nil {
-		return nil, err
-	}
-	for {
-		frame, err := peer.Read()
-		if err != nil {
-			return nil, err
-		}
-		header, body, err := parseFrame(frame)
-		if err != nil {
-			return nil, err
-		}
-		switch header.kind {
-		case frameWelcome:
-			var found welcome
-			return &found, decode(body, &found)
-		case frameErr:
-			refusal, err := fromWire(body)
-			if err != nil {
-				return nil, err
-			}
-			return nil, refusal
-		case frameGoaway:
-			return nil, errors.New("it stops")
-		}
-	}
-}
-
-// version returns that of this module, as the program that uses it was built.
-func version() string {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, each := range info.Deps {
-			if each.Path == "zetcd" {
-				if each.Replace != nil {
-					each = each.Replace
-				}
-				return fmt.Sprintf("%.40s", each.Version)
-			}
-		}
-	}
-	return "devel"
 }

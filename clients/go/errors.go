@@ -3,6 +3,8 @@ package zetcd
 import (
 	"errors"
 	"strings"
+
+	"zetcd/internal/zmtp"
 )
 
 // Retry says what the caller of a failed call may do.
@@ -51,6 +53,10 @@ var (
 	ErrClosed = errors.New("zetcd: closed")
 	// ErrNotConnected means that no member could be reached in time.
 	ErrNotConnected = errors.New("zetcd: not connected")
+	// ErrWrongPort comes with ErrNotConnected if an endpoint does not speak the native protocol.
+	ErrWrongPort = zmtp.ErrWrongPort
+	// ErrKeysRefused comes with ErrNotConnected if the keys do not fit, or only one side encrypts.
+	ErrKeysRefused = zmtp.ErrKeysRefused
 	// ErrInUse means that the lease holds the name already, or waits for it.
 	ErrInUse = errors.New("zetcd: this lease contends for the name already")
 	// ErrLeaseLost means that a lease has ended, or may have: what hung on it is not owned any more.

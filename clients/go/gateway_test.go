@@ -92,7 +92,7 @@ func (g *gateway) serve(t *testing.T, conn net.Conn) {
 
 func readAny(t *testing.T, body []byte) Message {
 	c := coder{buf: body, reading: true}
-	c.left = c.readLength(array)
+	c.left = c.readLength()
 	var tag int64
 	c.int(&tag)
 	m := newMessage(tag)

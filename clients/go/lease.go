@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -46,9 +47,13 @@ type Lease struct {
 	// life ends with the lease, as far as this process knows.
 	life context.Context
 	end  context.CancelFunc
+	// isGone says that the cluster has confirmed the end of the lease.
+	isGone atomic.Bool
 
-	mu    sync.Mutex
-	names map[string]*Ownership // that it holds or waits for
+	// mu guards what follows. It is locked before Client.mu, never after it.
+	mu     sync.Mutex
+	expiry time.Time         // TTL after the newest successful renewal was sent
+	claims map[string]*claim // by key
 }
 
 // Lease creates a lease and renews it until [Lease.Close]. Choose at least 10 s: after a leader has died,
@@ -59,7 +64,8 @@ func (c *Client) Lease(ctx context.Context, ttl time.Duration) (*Lease, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &Lease{ID: granted.ID, client: c, ttl: time.Duration(granted.TTL) * time.Second, names: map[string]*Ownership{}}
+	l := &Lease{ID: granted.ID, client: c, ttl: time.Duration(granted.TTL) * time.Second, claims: map[string]*claim{}}
+	l.expiry = begun.Add(l.ttl)
 	l.life, l.end = context.WithCancel(c.life)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,7 +73,8 @@ func (c *Client) Lease(ctx context.Context, ttl time.Duration) (*Lease, error) {
 		l.end()
 		return nil, failure(ErrClosed, codeUnavailable, RetrySafe)
 	}
-	c.workers.Go(func() { l.renew(begun.Add(l.ttl)) })
+	c.leases[l.ID] = l
+	c.workers.Go(l.keepAlive)
 	return l, nil
 }
 
@@ -77,41 +84,78 @@ func (l *Lease) Done() <-chan struct{} { return l.life.Done() }
 // Close ends the lease, which deletes its keys and releases its locks.
 func (l *Lease) Close(ctx context.Context) error {
 	l.end()
-	err := l.client.Revoke(ctx, l.ID)
-	if errors.Is(err, ErrLeaseNotFound) {
+	err := repeat(ctx, func() error {
+		if err := l.client.Revoke(ctx, l.ID); !errors.Is(err, ErrLeaseNotFound) {
+			return err
+		}
 		return nil
+	})
+	if err == nil {
+		l.isGone.Store(true)
 	}
 	return err
 }
 
-// renew keeps the lease alive, which otherwise ends at expiry.
-func (l *Lease) renew(expiry time.Time) {
-	defer l.end()
-	for pause := l.ttl / 3; ; {
-		sleep(l.life, min(pause, time.Until(expiry)))
-		begun := time.Now()
-		if l.life.Err() != nil || !begun.Before(expiry) {
-			return
-		}
-		patience := max(l.ttl/3, 100*time.Millisecond)
-		ctx, cancel := context.WithDeadline(l.life, earlier(begun.Add(patience), expiry))
-		renewed, err := l.client.KeepAliveOnce(ctx, l.ID)
-		cancel()
-		pause = renewPause
-		if err == nil {
-			expiry = begun.Add(time.Duration(renewed.TTL) * time.Second)
-			pause = l.ttl / 3
-		} else if errors.Is(err, ErrLeaseNotFound) {
-			return
-		}
+// endLease makes the [Lease] with this id count as ended, before the client revokes it.
+func (c *Client) endLease(id int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if l := c.leases[id]; l != nil {
+		l.end()
 	}
 }
 
-func earlier(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return a
+// isAlive reads the clock, so it is right even when this process has just been paused. The caller has locked mu.
+func (l *Lease) isAlive() bool {
+	if !time.Now().Before(l.expiry) {
+		l.lose("it was not renewed in time")
 	}
-	return b
+	return l.life.Err() == nil
+}
+
+func (l *Lease) lose(reason string) {
+	if l.life.Err() == nil {
+		l.end()
+		l.client.config.Logger.Warn("lease lost", "lease", l.ID, "error", reason)
+	}
+}
+
+// keepAlive renews the lease until it ends.
+func (l *Lease) keepAlive() {
+	for pause := l.ttl / 3; ; pause = l.renew() {
+		sleep(l.life, min(pause, l.remaining()))
+		if l.life.Err() != nil {
+			break
+		}
+	}
+	l.client.mu.Lock()
+	defer l.client.mu.Unlock()
+	delete(l.client.leases, l.ID)
+}
+
+// renew tries one renewal, and returns the pause before the next one.
+func (l *Lease) renew() time.Duration {
+	begun, patience := time.Now(), max(l.ttl/3, 100*time.Millisecond)
+	ctx, cancel := context.WithTimeout(l.life, min(patience, l.remaining()))
+	defer cancel()
+	renewed, err := l.client.KeepAliveOnce(ctx, l.ID)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if errors.Is(err, ErrLeaseNotFound) {
+		l.isGone.Store(true)
+		l.lose("it has expired, or was revoked")
+	}
+	if !l.isAlive() || err != nil {
+		return renewPause
+	}
+	l.expiry = begun.Add(time.Duration(renewed.TTL) * time.Second)
+	return l.ttl / 3
+}
+
+func (l *Lease) remaining() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Until(l.expiry)
 }
 
 // bound returns a context that ends with the lease too.

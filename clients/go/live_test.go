@@ -101,9 +101,16 @@ func liveLock(t *testing.T, c *Client, name string) {
 		}
 		next <- lock
 	}()
+	checkOwner := func(want bool) {
+		if response, err := c.Txn().If(held.IsOwner()).Commit(t.Context()); err != nil || response.Succeeded != want {
+			t.Errorf("IsOwner is not %t: %+v, %v", want, response, err)
+		}
+	}
+	checkOwner(true)
 	if err := held.Release(t.Context()); err != nil {
 		t.Error(err)
 	}
+	checkOwner(false)
 	if lock := <-next; lock == nil || lock.Token <= held.Token {
 		t.Errorf("%+v follows %+v", lock, held)
 	}

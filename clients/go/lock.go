@@ -3,14 +3,13 @@ package zetcd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 )
 
 const (
-	// Times that a transaction of unknown outcome is carried out before its caller hears of it.
-	transactAttempts = 3
-	// How long leaving a queue may take whose contender has given up.
+	// Times that a change of unknown outcome is made before its caller hears of it.
+	repeatAttempts = 3
+	// How long a contender that gives up waits for the deletion of its key, which then continues in the background.
 	abandonTime = time.Second
 )
 
@@ -20,7 +19,8 @@ var ErrLocked = errors.New("zetcd: somebody else holds the lock")
 // Ownership is a lock that is held, or a leadership.
 //
 // It ends with Release and with its lease, see [Lease.Done]. Only the token proves that it lasts: pass it to
-// whatever the lock protects, and let that refuse a smaller token than it has seen.
+// whatever the lock protects, and let that refuse a smaller token than it has seen. For writes to zetcd
+// itself there is [Ownership.IsOwner].
 //
 // The keys are etcd's: name/LEASE in hexadecimal. The oldest one owns the name.
 type Ownership struct {
@@ -30,8 +30,24 @@ type Ownership struct {
 	Token int64
 
 	lease *Lease
+	claim *claim
 	name  string
+	// release is the deletion of the key; nil = it has not begun. Lease.mu guards it.
+	release *cleanup
 }
+
+// IsHeld says whether the name is still owned: it was not released, and the lease was not closed and cannot have
+// expired. It sends nothing, so it does not notice that somebody else has deleted the key.
+func (o *Ownership) IsHeld() bool {
+	o.lease.mu.Lock()
+	defer o.lease.mu.Unlock()
+	return o.release == nil && o.lease.isAlive()
+}
+
+// IsOwner is the condition that this ownership lasts, for the transactions that it protects:
+//
+//	client.Txn().If(lock.IsOwner()).Then(zetcd.OpPut("a", "1")).Commit(ctx)
+func (o *Ownership) IsOwner() Compare { return CreateRevision(o.Key).Equal(o.Token) }
 
 // Lock waits until the lease holds the lock, ctx ends, or the lease.
 func (l *Lease) Lock(ctx context.Context, name string) (*Ownership, error) {
@@ -64,62 +80,81 @@ func (l *Lease) Campaign(ctx context.Context, name, value string) (*Ownership, e
 func (l *Lease) contend(
 	ctx context.Context, name string, acquire func(context.Context, *Ownership) error,
 ) (*Ownership, error) {
-	own := &Ownership{Key: fmt.Sprintf("%s/%x", name, l.ID), lease: l, name: name}
-	if !l.claim(own) {
-		return nil, failure(ErrInUse, codeFailedPrecondition, RetryNever, name)
-	}
-	bound, cancel := l.bound(ctx)
+	ctx, cancel := l.bound(ctx)
 	defer cancel()
-	err := acquire(bound, own)
+	k, err := l.claim(ctx, name)
 	if err == nil {
-		return own, nil
+		own := &Ownership{Key: k.key, lease: l, claim: k, name: name}
+		if err = acquire(ctx, own); err == nil && own.IsHeld() {
+			return own, nil
+		}
+		own.giveUp()
 	}
 	if l.life.Err() != nil {
 		err = failure(ErrLeaseLost, codeFailedPrecondition, RetryNever, name)
-	} else {
-		// Nobody must wait for a contender that does not want the name any more.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abandonTime)
-		defer cancel()
-		_, _ = l.client.transact(ctx, l.client.Txn().Then(OpDelete(own.Key)))
 	}
-	l.unclaim(own)
 	return nil, err
 }
 
-// claim says whether the lease does not contend for the name yet. Its key is there only once.
-func (l *Lease) claim(own *Ownership) bool {
+// giveUp leaves the queue: nobody must wait for a contender that does not want the name any more.
+func (o *Ownership) giveUp() {
+	l := o.lease
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.names[own.name] != nil {
-		return false
+	if o.Token == 0 && !o.claim.isInDoubt {
+		o.claim.rest() // No request has created the key.
+		l.mu.Unlock()
+		return
 	}
-	l.names[own.name] = own
-	return true
-}
-
-func (l *Lease) unclaim(own *Ownership) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.names[own.name] == own {
-		delete(l.names, own.name)
+	work := o.claim.leave(o.Token)
+	l.mu.Unlock()
+	select {
+	case <-work.done:
+	case <-work.refused:
+	case <-l.life.Done():
+	case <-time.After(abandonTime):
 	}
 }
 
 // Release lets the next one have the name. It does nothing if the ownership was lost already.
+//
+// If it fails, or ctx has ended, the client continues to delete the key for as long as the lease lives. Another
+// Release waits for that.
 func (o *Ownership) Release(ctx context.Context) error {
-	c := o.lease.client
-	_, err := c.transact(ctx, c.Txn().If(CreateRevision(o.Key).Equal(o.Token)).Then(OpDelete(o.Key)))
-	if err == nil {
-		o.lease.unclaim(o)
+	l := o.lease
+	ctx, cancel := l.client.limited(ctx)
+	defer cancel()
+	l.mu.Lock()
+	if o.release == nil {
+		o.release = o.claim.leave(o.Token)
 	}
-	return err
+	work := o.release
+	l.mu.Unlock()
+	var err error
+	select {
+	case <-work.done:
+	case <-l.life.Done():
+	case err = <-work.refused:
+	case <-ctx.Done():
+		err = expired(ctx, RetryUnknown, "the key is not deleted yet; the client keeps trying")
+	}
+	select {
+	case <-work.done:
+		return nil
+	default:
+	}
+	if err != nil || l.isGone.Load() {
+		return err
+	}
+	// Nothing runs in the background any more, and the cluster may have the lease a little longer.
+	token := o.Token
+	return o.claim.remove(ctx, &token)
 }
 
 // Proclaim changes the leader's value. It fails with [ErrElectionNotLeader] if the ownership was lost.
 func (o *Ownership) Proclaim(ctx context.Context, value string) error {
 	c := o.lease.client
 	write := OpPut(o.Key, value, WithLease(o.lease.ID))
-	response, err := c.transact(ctx, c.Txn().If(CreateRevision(o.Key).Equal(o.Token)).Then(write))
+	response, err := c.transact(ctx, c.Txn().If(o.IsOwner()).Then(write), nil)
 	if err == nil && !response.Succeeded {
 		return ErrElectionNotLeader
 	}
@@ -132,18 +167,16 @@ func (o *Ownership) enqueue(ctx context.Context, value string) (bool, error) {
 	response, err := c.transact(ctx, c.Txn().
 		If(CreateRevision(o.Key).Equal(0)).
 		Then(OpPut(o.Key, value, WithLease(o.lease.ID)), oldest).
-		Else(OpGet(o.Key), oldest))
+		Else(OpGet(o.Key), oldest), o.claim.doubt)
 	if err != nil {
 		return false, err
 	}
-	first, err := firstOf(response, 1)
-	if err != nil {
-		return false, err
-	}
-	o.Token = response.Header.Revision
-	if !response.Succeeded { // An earlier attempt has made it.
+	if response.Succeeded {
+		o.Token = response.Header.Revision
+	} else { // An earlier request has made it.
 		own, err := firstOf(response, 0)
 		if err != nil {
+			o.claim.doubt()
 			return false, err
 		}
 		o.Token = own.CreateRevision
@@ -153,32 +186,41 @@ func (o *Ownership) enqueue(ctx context.Context, value string) (bool, error) {
 			}
 		}
 	}
-	return first.CreateRevision == o.Token, nil
+	first, err := firstOf(response, 1)
+	return err == nil && first.CreateRevision == o.Token, err
 }
 
-// waitForTurn returns once every older key is gone. It always waits for the youngest of them, so that a
-// release wakes one contender only.
+// waitForTurn returns once every older key is gone. An outage does not end the waiting.
 func (o *Ownership) waitForTurn(ctx context.Context) error {
-	c := o.lease.client
 	for {
-		before := OpGet(o.name+"/", WithPrefix(), WithLimit(1), WithSort(SortTargetCreate, SortOrderDescend))
-		before.MaxCreateRevision = o.Token - 1
-		found, err := Do(ctx, c, before)
-		if err == nil && len(found.KVs) == 0 {
-			break
-		}
-		if err == nil {
-			err = c.waitDeleted(ctx, string(found.KVs[0].Key), found.Header.Revision)
-		}
-		if err != nil && (ctx.Err() != nil || !CanRetry(err)) {
+		isOwner, err := o.advance(ctx)
+		if isOwner || err != nil && (ctx.Err() != nil || !CanRetry(err)) {
 			return err
 		}
+		if err != nil {
+			sleep(ctx, retryPauseMax)
+		}
 	}
-	present, err := c.Get(ctx, o.Key)
-	if err == nil && (len(present.KVs) == 0 || present.KVs[0].CreateRevision != o.Token) {
-		return failure(ErrLeaseLost, codeFailedPrecondition, RetryNever, "the key "+o.Key+" was deleted")
+}
+
+// advance waits for the youngest of the older keys, so that a release wakes one contender only. It returns true
+// if there is none.
+func (o *Ownership) advance(ctx context.Context) (bool, error) {
+	c := o.lease.client
+	before := OpGet(o.name+"/", WithPrefix(), WithLimit(1), WithSort(SortTargetCreate, SortOrderDescend))
+	before.MaxCreateRevision = o.Token - 1
+	found, err := Do(ctx, c, before)
+	if err != nil {
+		return false, err
 	}
-	return err
+	if len(found.KVs) > 0 {
+		return false, c.waitDeleted(ctx, string(found.KVs[0].Key), found.Header.Revision)
+	}
+	own, err := c.Get(ctx, o.Key)
+	if err == nil && (len(own.KVs) == 0 || own.KVs[0].CreateRevision != o.Token) {
+		err = failure(ErrLeaseLost, codeFailedPrecondition, RetryNever, "the key "+o.Key+" was deleted")
+	}
+	return err == nil, err
 }
 
 func (c *Client) waitDeleted(ctx context.Context, key string, revision int64) error {
@@ -225,18 +267,27 @@ func firstOf(response *TxnResponse, operation int) (*KeyValue, error) {
 	return nil, ErrBadFrame.like("the answer to a transaction lacks a key", RetryUnknown)
 }
 
-// transact carries out a transaction, again if its outcome is unknown. That is right for those only that test
-// what they are about to change: doing them twice is doing them once.
-func (c *Client) transact(ctx context.Context, t *Txn) (response *TxnResponse, err error) {
-	for range transactAttempts {
+// transact carries out a transaction by [repeat]. Doubt, unless nil, is called after each unknown outcome.
+func (c *Client) transact(ctx context.Context, t *Txn, doubt func()) (response *TxnResponse, err error) {
+	err = repeat(ctx, func() (err error) {
+		if response, err = t.Commit(ctx); MayHaveHappened(err) && doubt != nil {
+			doubt()
+		}
+		return err
+	})
+	return response, err
+}
+
+// repeat makes a change again if its outcome is unknown. That is right only where doing it twice is doing it once.
+func repeat(ctx context.Context, change func() error) (err error) {
+	for range repeatAttempts {
 		earlier := err
-		response, err = t.Commit(ctx)
-		if err != nil && earlier != nil && !MayHaveHappened(err) {
-			return nil, earlier // This attempt has changed nothing, but that one may have.
+		if err = change(); err != nil && earlier != nil && !MayHaveHappened(err) {
+			return earlier // This attempt has changed nothing, but that one may have.
 		}
 		if !MayHaveHappened(err) || ctx.Err() != nil {
 			break
 		}
 	}
-	return response, err
+	return err
 }

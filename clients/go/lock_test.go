@@ -114,7 +114,58 @@ func TestARefusedRepetitionLeavesTheOutcomeUnknown(t *testing.T) {
 		}
 	})
 	c := startClient(t, Config{}, g)
-	if _, err := c.transact(t.Context(), c.Txn().Then(OpDelete("a"))); !MayHaveHappened(err) {
+	if _, err := c.transact(t.Context(), c.Txn().Then(OpDelete("a")), nil); !MayHaveHappened(err) {
 		t.Errorf("it says %v", err)
+	}
+}
+
+// heldLock returns a lock of a new lease.
+func heldLock(t *testing.T, c *Client) (*Lease, *Ownership) {
+	t.Helper()
+	lease, err := c.Lease(t.Context(), time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lock, err := lease.Lock(t.Context(), "job")
+	if err != nil || !lock.IsHeld() {
+		t.Fatalf("%+v, %v", lock, err)
+	}
+	return lease, lock
+}
+
+func TestAReleaseContinuesAfterItsContextHasEnded(t *testing.T) {
+	g, changes := queue(t)
+	lease, lock := heldLock(t, startClient(t, Config{}, g))
+	<-changes
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	_ = lock.Release(ctx)
+	if lock.IsHeld() {
+		t.Error("it is still held")
+	}
+	if _, err := lease.Lock(t.Context(), "job"); err != nil {
+		t.Errorf("the next lock says %v", err)
+	}
+	if _, ok := (<-changes).(*DeleteRangeRequest); !ok {
+		t.Error("the key was not deleted before the next attempt")
+	}
+}
+
+func TestALockIsNotHeldBeyondItsLease(t *testing.T) {
+	for name, end := range map[string]func(*Lease){
+		"revoked by its id": func(l *Lease) { _ = l.client.Revoke(t.Context(), l.ID) },
+		"client closed":     func(l *Lease) { _ = l.client.Close() },
+		"process paused": func(l *Lease) {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			l.expiry = time.Now()
+		},
+	} {
+		g, _ := queue(t)
+		lease, lock := heldLock(t, startClient(t, Config{}, g))
+		if end(lease); lock.IsHeld() {
+			t.Errorf("%s: it is still held", name)
+		}
+		<-lease.Done()
 	}
 }

@@ -55,19 +55,27 @@ func (p *pulse) answered(ping uint64) {
 	}
 }
 
-// watchSilence pings a member that is silent, and leaves it when it stays so.
+// watchSilence pings a member that is silent, and leaves it when it stays so. It keeps idle watches up to date too.
 func (s *session) watchSilence() {
 	ticker := time.NewTicker(max(s.pulse.interval/2, time.Millisecond))
 	defer ticker.Stop()
+	idle := time.NewTicker(idleInterval)
+	defer idle.Stop()
 	for {
 		select {
 		case <-ticker.C:
+			s.client.mu.Lock()
+			s.checkPulse(time.Now())
+			s.client.mu.Unlock()
+		case <-idle.C:
+			s.client.mu.Lock()
+			for _, w := range s.streams {
+				w.keepUp()
+			}
+			s.client.mu.Unlock()
 		case <-s.done:
 			return
 		}
-		s.client.mu.Lock()
-		s.checkPulse(time.Now())
-		s.client.mu.Unlock()
 	}
 }
 

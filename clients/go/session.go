@@ -114,6 +114,7 @@ func (s *session) leave(err error, moves bool) {
 	if c.session == s { // Otherwise the dialer still has it, and looks at s.err.
 		c.session = nil
 		c.current.Store(nil)
+		c.config.Logger.Warn("session ended", "endpoint", c.config.Endpoints[s.member], "error", err)
 		c.dialer.failed(err, moves)
 		c.connectIfWanted()
 	}
@@ -256,6 +257,9 @@ func (s *session) answer(id uint64, a answer) {
 	delete(s.inflight, id)
 	if !call.isRepeatable {
 		s.mutations--
+	}
+	if a.lost != nil || a.refusal != nil && a.refusal.retry == RetryUnknown {
+		s.abandon(call)
 	}
 	<-s.slots
 	call.answers <- a

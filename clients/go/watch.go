@@ -3,7 +3,9 @@ package zetcd
 import (
 	"context"
 	"iter"
+	"math"
 	"slices"
+	"time"
 )
 
 // featureNeedLeader is that of members that do not ignore [WithRequireLeader].
@@ -14,6 +16,12 @@ const (
 	creditMessagesStep = creditMessages / 2
 	creditBytesStep    = creditBytes / 2
 )
+
+// idleInterval is how often a watch without events asks how far the store is.
+const idleInterval = 5 * time.Second
+
+// wholeStream is the watch id of the answer to a request for progress.
+const wholeStream = -1
 
 // Watch follows the changes of a key or a range. It goes on when members die, and loses and repeats nothing.
 //
@@ -36,9 +44,12 @@ type Watch struct {
 	queue     []unread
 	err       error // ends the watch once everything before it was read
 	logins    int
+	// progressWanted counts the user's requests for progress that have no answer yet.
+	progressWanted int
 
 	// Of the stream that is open.
 	sequence  int64
+	isBusy    bool   // it has brought something since the last keepUp
 	fragments unread // the beginning of a revision, which nobody sees before its end
 	consumed  credit // read, and not granted yet
 	granted   credit // what the member may still send
@@ -67,11 +78,8 @@ func (c *Client) Watch(ctx context.Context, key string, options ...WatchOption) 
 		each.watch(&w.request)
 	}
 	w.next = max(w.request.StartRevision, 0)
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.config.Timeout)
-		defer cancel()
-	}
+	ctx, cancel := c.limited(ctx)
+	defer cancel()
 	c.begin(w)
 	select {
 	case <-w.created:
@@ -107,43 +115,50 @@ func (c *Client) begin(w *Watch) {
 // Next returns the next response. One without events says that the watch has everything up to its revision.
 //
 // After the watch has ended it returns why: [ErrCompacted] if history is gone that the watch still needs.
-func (w *Watch) Next(ctx context.Context) (*WatchResponse, error) {
+func (w *Watch) Next(ctx context.Context) (*WatchResponse, error) { return w.await(ctx, math.MaxInt) }
+
+// await returns the next response, cut to this many events.
+func (w *Watch) await(ctx context.Context, eventsMax int) (*WatchResponse, error) {
 	for {
-		response, err := w.take()
+		response, err := w.take(eventsMax)
 		if response != nil || err != nil {
 			return response, err
 		}
 		select {
 		case <-w.news:
 		case <-ctx.Done():
-			return nil, expired(ctx, RetrySafe, "the watch had nothing to say")
+			return nil, expired(ctx, RetrySafe, "the watch had no event")
 		}
 	}
 }
 
 // Events returns the single events, until ctx or the watch ends. The last pair says why.
+//
+// You may leave the loop at any event. The next loop, or [Watch.Next], continues behind it.
 func (w *Watch) Events(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for {
-			response, err := w.Next(ctx)
+			response, err := w.await(ctx, 1)
 			if err != nil {
 				yield(Event{}, err)
 				return
 			}
-			for _, each := range response.Events {
-				if !yield(each, nil) {
-					return
-				}
+			if len(response.Events) > 0 && !yield(response.Events[0], nil) {
+				return
 			}
 		}
 	}
 }
 
-// Revision returns the revision up to which everything was received. Once [Watch.Next] has returned why
-// the watch ended, all of it was read, and another watch may begin behind it.
+// Revision returns the revision up to which everything was read. A watch that begins behind it misses nothing.
 func (w *Watch) Revision() int64 {
 	w.client.mu.Lock()
 	defer w.client.mu.Unlock()
+	for _, each := range w.queue {
+		if events := each.response.Events; len(events) > 0 {
+			return events[0].KV.ModRevision - 1
+		}
+	}
 	return w.next - 1
 }
 
@@ -152,8 +167,18 @@ func (w *Watch) RequestProgress() {
 	w.client.mu.Lock()
 	defer w.client.mu.Unlock()
 	if w.session != nil {
+		w.progressWanted++
 		w.send(frameWatch, &watchProgressRequest{StreamID: w.streamID})
 	}
+}
+
+// keepUp asks an idle stream for progress. Otherwise a compaction would end the watch at its next reconnect,
+// although it has missed nothing.
+func (w *Watch) keepUp() {
+	if !w.isBusy && w.sequence > 0 && len(w.queue) == 0 {
+		w.send(frameWatch, &watchProgressRequest{StreamID: w.streamID})
+	}
+	w.isBusy = false
 }
 
 // Close ends the watch.
@@ -165,14 +190,19 @@ func (w *Watch) Close() {
 
 func (w *Watch) close() { w.fail(failure(ErrClosed, codeUnavailable, RetrySafe)) }
 
-// take returns the next response if there is one, and grants credit for it.
-func (w *Watch) take() (*WatchResponse, error) {
+// take returns the next response if there is one, and grants credit for it. Events beyond eventsMax stay unread.
+func (w *Watch) take(eventsMax int) (*WatchResponse, error) {
 	w.client.mu.Lock()
 	defer w.client.mu.Unlock()
 	if len(w.queue) == 0 {
 		return nil, w.err
 	}
 	found := w.queue[0]
+	if events := found.response.Events; len(events) > eventsMax {
+		found.response.Events = events[eventsMax:]
+		w.tell()
+		return &WatchResponse{Events: events[:eventsMax]}, nil
+	}
 	w.queue[0] = unread{}
 	w.queue = w.queue[1:]
 	if len(w.queue) > 0 || w.err != nil {
@@ -335,6 +365,14 @@ func (w *Watch) deliver(response *WatchResponse, cost credit) {
 	}
 	w.fragments = unread{}
 	w.next = max(w.next, response.Header.Revision+1)
+	if len(response.Events) == 0 && response.WatchID == wholeStream {
+		if w.progressWanted == 0 { // The answer to keepUp.
+			w.consume(cost)
+			return
+		}
+		w.progressWanted--
+	}
+	w.isBusy = true
 	w.queue = append(w.queue, found)
 	w.tell()
 }

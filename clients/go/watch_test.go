@@ -3,6 +3,7 @@ package zetcd
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"testing"
 )
@@ -130,5 +131,57 @@ func TestNextEndsWithItsContext(t *testing.T) {
 	w.Close()
 	if _, err := w.Next(t.Context()); !errors.Is(err, ErrClosed) {
 		t.Errorf("a closed watch says %v", err)
+	}
+}
+
+func TestALoopThatIsLeftLosesNoEvent(t *testing.T) {
+	g := startGateway(t, func(p *peer, h frameHeader, m Message) {
+		if _, ok := m.(*watchCreateRequest); ok {
+			p.send(frameWatch, h.requestID, &WatchResponse{Header: testHeader, Sequence: 1, Created: true})
+			p.send(frameWatch, h.requestID, &WatchResponse{
+				Header: ResponseHeader{Revision: 12}, Sequence: 2, Events: slices.Concat(put(8), put(8), put(10), put(11)),
+			})
+		}
+	})
+	w, err := startClient(t, Config{}, g).Watch(t.Context(), "a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []struct{ event, read int64 }{{8, 7}, {8, 9}, {10, 10}} {
+		for event, err := range w.Events(t.Context()) {
+			if err != nil || event.KV.ModRevision != want.event || w.Revision() != want.read {
+				t.Fatalf("event %d, read up to %d, %v; want %v", event.KV.ModRevision, w.Revision(), err, want)
+			}
+			break
+		}
+	}
+	if rest, err := w.Next(t.Context()); err != nil || len(rest.Events) != 1 || w.Revision() != 12 {
+		t.Errorf("%+v, read up to %d, %v", rest, w.Revision(), err)
+	}
+}
+
+func TestRequestedProgressIsShown(t *testing.T) {
+	g := startGateway(t, func(p *peer, h frameHeader, m Message) {
+		switch m.(type) {
+		case *watchCreateRequest:
+			p.send(frameWatch, h.requestID, &WatchResponse{Header: testHeader, Sequence: 1, Created: true})
+			p.send(frameWatch, h.requestID, &WatchResponse{Header: ResponseHeader{Revision: 20}, Sequence: 2, WatchID: wholeStream})
+		case *StatusRequest:
+			p.send(frameRes, h.requestID, &StatusResponse{})
+			p.send(frameWatch, 1, &WatchResponse{Header: ResponseHeader{Revision: 30}, Sequence: 3, WatchID: wholeStream})
+		}
+	})
+	c := startClient(t, Config{}, g)
+	w, err := c.Watch(t.Context(), "a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, func() bool { return w.Revision() == 20 })
+	w.RequestProgress()
+	if _, err := Do(t.Context(), c, &StatusRequest{}); err != nil {
+		t.Fatal(err)
+	}
+	if progress, err := w.Next(t.Context()); err != nil || progress.Header.Revision != 30 {
+		t.Errorf("%+v, %v", progress, err)
 	}
 }

@@ -174,6 +174,14 @@ func TestKeysAreReadFromFiles(t *testing.T) {
 	if *keys.public != *keys.servers[0] {
 		t.Error("the public key does not belong to the secret one")
 	}
+	write("members.pub", strings.Repeat("curve-public "+publicText+"\n", 2))
+	if err := keys.Reload(); err != nil || len(keys.servers) != 2 {
+		t.Errorf("%d keys after a change, %v", len(keys.servers), err)
+	}
+	write("members.pub", "")
+	if err := keys.Reload(); err == nil || len(keys.servers) != 2 {
+		t.Errorf("%d keys while the file is empty, %v", len(keys.servers), err)
+	}
 	for text, want := range map[string]string{
 		"": "holds no line", "curve-public short x": "40 characters",
 		"curve-public " + strings.Repeat("#", 40): "no key in Z85",

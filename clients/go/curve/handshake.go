@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"strings"
+	"syscall"
 
 	"golang.org/x/crypto/nacl/box"
 
@@ -19,6 +20,9 @@ const (
 	shortNonce  = 8
 	longNonce   = 16
 
+	// Closed handshakes in a row that show a wrong key. A member that stops closes only one.
+	failuresMin = 3
+
 	// Flags that are encrypted with a message.
 	flagMore    = 1
 	flagCommand = 2
@@ -29,29 +33,35 @@ var errBroken = errors.New("the CURVE handshake is broken")
 // Name is what ZMTP calls this mechanism.
 func (k *Keys) Name() string { return "CURVE" }
 
-// Handshake agrees on the keys of one connection, as RFC 26 of ZeroMQ says. When it fails, the next one at this
-// address tries the next public key.
+// Handshake agrees on the keys of one connection, as RFC 26 of ZeroMQ says. When the member closes it, the next
+// one at this address tries the next public key.
 func (k *Keys) Handshake(conn *zmtp.Conn, address string, metadata []byte) (zmtp.Cipher, error) {
 	k.mu.Lock()
-	position := k.positions[address]
+	keys, tried := k.keyring, k.tried[address]
 	k.mu.Unlock()
-	cipher, err := k.handshake(conn, k.servers[position%len(k.servers)], metadata)
-	if err == nil {
-		return cipher, nil
+	cipher, err := keys.handshake(conn, keys.servers[tried.position%len(keys.servers)], metadata)
+	switch {
+	case err == nil:
+		tried.failures = 0
+	case strings.Contains(err.Error(), `"400"`):
+		tried.failures = 0
+		err = &zmtp.Refusal{Kind: zmtp.ErrKeysRefused, Reason: "the member does not know the key of this client", IsStated: true}
+	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET):
+		tried.position++
+		err = errors.New("the member has closed the handshake: it has another key, or it stops")
+		if tried.failures++; tried.failures >= max(failuresMin, 2*len(keys.servers)) {
+			err = &zmtp.Refusal{Kind: zmtp.ErrKeysRefused, Reason: "the member has none of the server keys"}
+		}
+	default:
+		tried.position++
 	}
 	k.mu.Lock()
-	k.positions[address] = position + 1
-	k.mu.Unlock()
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return nil, errors.New("it has ended the handshake: it has none of the public keys, or it stops")
-	}
-	if strings.Contains(err.Error(), `"400"`) {
-		return nil, &zmtp.Refusal{Reason: "it does not know the client's key"}
-	}
-	return nil, err
+	defer k.mu.Unlock()
+	k.tried[address] = tried
+	return cipher, err
 }
 
-func (k *Keys) handshake(conn *zmtp.Conn, server *Key, metadata []byte) (zmtp.Cipher, error) {
+func (k keyring) handshake(conn *zmtp.Conn, server *Key, metadata []byte) (zmtp.Cipher, error) {
 	public, secret, err := pair(nil) // For this connection only.
 	if err != nil {
 		return nil, err
@@ -93,7 +103,7 @@ func (k *Keys) handshake(conn *zmtp.Conn, server *Key, metadata []byte) (zmtp.Ci
 }
 
 // vouch proves that the key of this connection belongs to the owner of the client's own key.
-func (k *Keys) vouch(public, server, peer *Key) ([]byte, error) {
+func (k keyring) vouch(public, server, peer *Key) ([]byte, error) {
 	long := make([]byte, longNonce)
 	if _, err := rand.Read(long); err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 )
@@ -23,12 +24,24 @@ type Key = [keyBytes]byte
 
 // Keys are the keys of one client. They implement zetcd.Security.
 type Keys struct {
-	servers        []*Key
-	public, secret *Key
+	// The files of [Load]; empty = there is none.
+	serversFile, secretFile string
 
 	mu sync.Mutex
-	// positions has for each address how many keys did not fit there.
-	positions map[string]int
+	keyring
+	tried map[string]attempts // by address
+}
+
+// keyring is what one handshake uses. Its keys are replaced, never changed.
+type keyring struct {
+	servers        []*Key
+	public, secret *Key
+}
+
+// attempts is what happened at one address.
+type attempts struct {
+	position int // keys that did not fit
+	failures int // in a row
 }
 
 // New returns keys for members with one of these public keys. A nil secret makes a new pair: the members
@@ -37,7 +50,7 @@ func New(servers []Key, secret *Key) (*Keys, error) {
 	if len(servers) == 0 {
 		return nil, errors.New("curve: a public key of a member is needed")
 	}
-	k := &Keys{positions: map[string]int{}}
+	k := &Keys{tried: map[string]attempts{}}
 	for _, each := range servers {
 		k.servers = append(k.servers, &each)
 	}
@@ -63,7 +76,36 @@ func pair(secret *Key) (*Key, *Key, error) {
 
 // Load reads the files that "zetcd keys" makes: one with the members' public keys, and one with the client's
 // secret key. An empty name of the second one makes a new pair.
+//
+// A client reads them again before each connection, so keys can change while a program runs.
 func Load(serversFile, secretFile string) (*Keys, error) {
+	k, err := load(serversFile, secretFile)
+	if err != nil {
+		return nil, err
+	}
+	// The program may change its directory.
+	if k.serversFile, err = filepath.Abs(serversFile); err == nil && secretFile != "" {
+		k.secretFile, err = filepath.Abs(secretFile)
+	}
+	return k, err
+}
+
+// Reload reads the files of [Load] again. If that fails, the keys stay as they are.
+func (k *Keys) Reload() error {
+	if k.serversFile == "" {
+		return nil
+	}
+	fresh, err := load(k.serversFile, k.secretFile)
+	if err != nil {
+		return err
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.keyring = fresh.keyring
+	return nil
+}
+
+func load(serversFile, secretFile string) (*Keys, error) {
 	servers, err := read(serversFile, "curve-public")
 	if err != nil {
 		return nil, err

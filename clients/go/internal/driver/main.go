@@ -5,7 +5,6 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -31,6 +30,9 @@ type command struct {
 	NeedLeader    bool     `json:"need_leader"`
 	ServerKeys    string   `json:"server_keys_file"`
 	KeyFile       string   `json:"key_file"`
+	Handle        string   `json:"handle"`
+	TTL           int      `json:"ttl"`
+	WaitMS        int      `json:"wait_ms"`
 }
 
 // object is an object of JSON.
@@ -40,9 +42,9 @@ type object = map[string]any
 type client struct {
 	*zetcd.Client
 	context.Context
-	end    context.CancelFunc
-	watch  *zetcd.Watch
-	unread []zetcd.Event
+	end   context.CancelFunc
+	watch *zetcd.Watch
+	locks locks
 }
 
 func main() {
@@ -122,29 +124,19 @@ func (c *client) do(do command) (object, error) {
 		return object{}, err
 	case "lock", "try_lock":
 		return c.lock(do)
+	case "unlock":
+		return object{}, c.unlock(do)
+	case "is_held":
+		lock := c.locks.named(do)
+		return object{"held": lock != nil && lock.IsHeld()}, nil
+	case "end_lease":
+		return object{}, c.endLease()
+	case "has_fence":
+		return object{"fence": c.HasFence()}, nil
 	case "events":
 		return c.events(do.Count)
 	}
 	return nil, fmt.Errorf("unknown command %q", do.Do)
-}
-
-func (c *client) lock(do command) (object, error) {
-	lease, err := c.Lease(c, time.Hour)
-	if err != nil {
-		return nil, err
-	}
-	take := lease.Lock
-	if do.Do == "try_lock" {
-		take = lease.TryLock
-	}
-	lock, err := take(c, do.Key)
-	if errors.Is(err, zetcd.ErrLocked) {
-		return object{"token": "0"}, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	return object{"token": text(lock.Token)}, nil
 }
 
 func (c *client) get(key string) (object, error) {
@@ -160,21 +152,19 @@ func (c *client) get(key string) (object, error) {
 }
 
 func (c *client) events(count int) (object, error) {
-	for len(c.unread) < count {
-		response, err := c.watch.Next(c)
+	events := []object{}
+	for event, err := range c.watch.Events(c) {
 		if err != nil {
 			return nil, err
 		}
-		c.unread = append(c.unread, response.Events...)
-	}
-	events := []object{}
-	for _, event := range c.unread[:count] {
 		kind := map[zetcd.EventType]string{zetcd.EventTypePut: "PUT", zetcd.EventTypeDelete: "DELETE"}[event.Type]
 		events = append(events, object{
 			"type": kind, "key": string(event.KV.Key), "revision": text(event.KV.ModRevision),
 		})
+		if len(events) >= count {
+			break
+		}
 	}
-	c.unread = c.unread[count:]
 	return object{"events": events}, nil
 }
 

@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"sync/atomic"
 	"time"
 )
@@ -22,14 +21,13 @@ const (
 	flagLong    = 2
 	flagCommand = 4
 
-	greetingBytes = 64
 	// Commands have a few hundred bytes, also with keys in them.
 	commandBytesMax = 64 << 10
 	// Memory for a message grows by this much as its bytes arrive, whatever length it claims.
 	chunkBytes = 1 << 20
 )
 
-// A Mechanism encrypts connections. A nil one means clear text.
+// A Mechanism encrypts connections. A nil one leaves them unencrypted.
 type Mechanism interface {
 	// Name is what the greeting says, for example CURVE.
 	Name() string
@@ -43,18 +41,6 @@ type Cipher interface {
 	Seal(dst, body []byte, isCommand bool) []byte
 	// Open decrypts the body of a frame, and says what was encrypted with it: is it a command, do more follow?
 	Open(sealed []byte) (body []byte, isCommand, more bool, err error)
-}
-
-// Refusal is why a peer will never accept this client as it is.
-type Refusal struct{ Reason string }
-
-func (e *Refusal) Error() string { return e.Reason }
-
-func otherMechanism(own, peer string) error {
-	if own == "NULL" {
-		return &Refusal{"it encrypts connections (" + peer + "), and the client has no keys"}
-	}
-	return &Refusal{"it does not encrypt connections (" + peer + "), and the client has keys"}
 }
 
 // Conn is a connection after its handshake. One goroutine may read while another one writes.
@@ -86,19 +72,7 @@ func Handshake(ctx context.Context, conn net.Conn, socket string, m Mechanism, f
 }
 
 func (c *Conn) handshake(socket string, m Mechanism) error {
-	own := "NULL"
-	if m != nil {
-		own = m.Name()
-	}
-	greeting := make([]byte, greetingBytes)
-	greeting[0], greeting[9], greeting[10] = 0xff, 0x7f, 3
-	copy(greeting[12:32], own)
-	if _, err := c.net.Write(greeting); err != nil {
-		return err
-	}
-	if err := c.readGreeting(own); errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("it has ended the handshake: only one side encrypts, or it stops: %w", err)
-	} else if err != nil {
+	if err := c.greet(m, greetingBytes); err != nil {
 		return err
 	}
 	metadata := AppendProperty(AppendProperty(nil, "Socket-Type", socket), "Identity", "")
@@ -110,30 +84,11 @@ func (c *Conn) handshake(socket string, m Mechanism) error {
 	if err := c.WriteCommand("READY", metadata); err != nil {
 		return err
 	}
-	_, err := c.ReadCommand("READY")
+	ready, err := c.ReadCommand("READY")
+	if bytes.Contains(ready, AppendProperty(nil, "Socket-Type", "PULL")) {
+		return wrongPort("this port is for the other members")
+	}
 	return err
-}
-
-func (c *Conn) readGreeting(own string) error {
-	greeting := make([]byte, greetingBytes)
-	// What speaks another protocol may never send 64 bytes.
-	if _, err := io.ReadFull(c.reader, greeting[:1]); err != nil {
-		return err
-	}
-	if greeting[0] != 0xff {
-		return errors.New("it does not speak ZeroMQ")
-	}
-	if _, err := io.ReadFull(c.reader, greeting[1:]); err != nil {
-		return err
-	}
-	if greeting[9]&1 == 0 || greeting[10] < 3 {
-		return errors.New("it does not speak ZMTP 3")
-	}
-	peer, _, _ := strings.Cut(string(greeting[12:32]), "\x00")
-	if peer != own {
-		return otherMechanism(own, peer)
-	}
-	return nil
 }
 
 // AppendProperty appends a property of a handshake.

@@ -99,8 +99,8 @@ func TestBrokenInputEndsTheConnection(t *testing.T) {
 func TestOtherProtocolsAreRecognised(t *testing.T) {
 	encrypted := "\xff\x00\x00\x00\x00\x00\x00\x00\x00\x7f\x03\x01CURVE" + strings.Repeat("\x00", 47)
 	for answer, want := range map[string]string{
-		"HTTP/1.1 400 Bad Request\r\n\r\n": "does not speak ZeroMQ",
-		encrypted:                          "encrypts connections (CURVE)",
+		"HTTP/1.1 400 Bad Request\r\n\r\n": "it may be the etcd API",
+		encrypted:                          "the member encrypts",
 	} {
 		client, server := dial(t)
 		if _, err := server.Write([]byte(answer)); err != nil {

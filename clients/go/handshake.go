@@ -1,0 +1,144 @@
+package zetcd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"runtime/debug"
+
+	"zetcd/internal/zmtp"
+)
+
+// open begins a session with a member, and logs in if that is needed.
+func (c *Client) open(member int, token string) (*session, error) {
+	ctx, cancel := context.WithTimeout(c.life, c.config.ConnectTimeout)
+	defer cancel()
+	address := c.config.Endpoints[member]
+	peer, err := c.dial(ctx, address)
+	if err != nil {
+		return nil, c.notWelcome(address, err)
+	}
+	stop := context.AfterFunc(ctx, func() { _ = peer.Close() })
+	limits, err := c.greet(peer, token)
+	if !stop() && err != nil {
+		err = fmt.Errorf("no answer within %v", c.config.ConnectTimeout)
+	}
+	if err != nil {
+		_ = peer.Close()
+		return nil, c.notWelcome(address, err)
+	}
+	s := c.newSession(member, peer, limits)
+	if c.config.Username != "" && token == "" {
+		if err := s.logIn(c.life, 0); err != nil {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			s.finish(err, false)
+			if !CanRetry(err) && !MayHaveHappened(err) {
+				return nil, &loginError{err}
+			}
+			return nil, failure(ErrNotConnected, codeUnavailable, RetrySafe, address, err.Error())
+		}
+	}
+	return s, nil
+}
+
+// dial connects to a member, and shakes hands as ZeroMQ does.
+func (c *Client) dial(ctx context.Context, address string) (*zmtp.Conn, error) {
+	if keys, ok := c.config.Security.(interface{ Reload() error }); ok {
+		if err := keys.Reload(); err != nil {
+			c.config.Logger.Warn("key file unreadable", "error", err)
+		}
+	}
+	var dialer net.Dialer
+	conn, err := dialer.DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	peer, err := zmtp.Handshake(ctx, conn, "DEALER", c.config.Security, c.config.ResponseBytesMax)
+	if err == nil {
+		return peer, nil
+	}
+	_ = conn.Close()
+	if ctx.Err() != nil {
+		return nil, fmt.Errorf("no answer within %v", c.config.ConnectTimeout)
+	}
+	if errors.Is(err, zmtp.ErrNoGreeting) {
+		if again, dialErr := dialer.DialContext(ctx, "tcp", address); dialErr == nil {
+			defer again.Close()
+			if refusal := zmtp.Probe(ctx, again, c.config.Security); refusal != nil {
+				return nil, refusal
+			}
+		}
+	}
+	return nil, err
+}
+
+// notWelcome returns why there is no session at address. What a member itself says stays as it is.
+func (c *Client) notWelcome(address string, err error) error {
+	var answer *Error
+	if errors.As(err, &answer) {
+		return answer.like(address, answer.retry)
+	}
+	found := failure(ErrNotConnected, codeUnavailable, RetrySafe, address, err.Error())
+	var refusal *zmtp.Refusal
+	if errors.As(err, &refusal) {
+		found.cause = errors.Join(ErrNotConnected, refusal)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		// A running program outlasts a change of keys, and a proxy that answers for a member that is down.
+		if refusal.IsStated || !c.dialer.hasServed {
+			found.retry = RetryNever
+		}
+	}
+	return found
+}
+
+// greet sends HELLO and returns the member's WELCOME.
+func (c *Client) greet(peer *zmtp.Conn, token string) (*welcome, error) {
+	hello := clientHello{
+		Minors: []int64{0}, Features: []string{featureFence}, Client: c.config.Name + "/" + version(), Token: token,
+	}
+	head := frameHeader{kind: frameHello}.appendTo(nil)
+	if err := peer.Write(zmtp.AppendMessage(nil, head, appendMessage(nil, &hello))); err != nil {
+		return nil, err
+	}
+	for {
+		frame, err := peer.Read()
+		if err != nil {
+			return nil, err
+		}
+		header, body, err := parseFrame(frame)
+		if err != nil {
+			return nil, err
+		}
+		switch header.kind {
+		case frameWelcome:
+			var found welcome
+			return &found, decode(body, &found)
+		case frameErr:
+			refusal, err := fromWire(body)
+			if err != nil {
+				return nil, err
+			}
+			return nil, refusal
+		case frameGoaway:
+			return nil, errors.New("it stops")
+		}
+	}
+}
+
+// version returns that of this module, as the program that uses it was built.
+func version() string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, each := range info.Deps {
+			if each.Path == "zetcd" {
+				if each.Replace != nil {
+					each = each.Replace
+				}
+				return fmt.Sprintf("%.40s", each.Version)
+			}
+		}
+	}
+	return "devel"
+}
