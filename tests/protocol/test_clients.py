@@ -58,3 +58,9 @@ _BEFORE_VERSION = {
 def test_a_client_has_the_version_of_zetcd(file: str) -> None:
     text = (matrix.CLIENTS / file).read_text()
     assert set(re.findall(_BEFORE_VERSION[file] + r"(\d+\.\d+\.\d+)", text)) == {__version__}
+
+
+@pytest.mark.parametrize("language", ["go", "python", "typescript"])
+def test_a_package_has_the_licence(language: str) -> None:
+    licence = (matrix.CLIENTS.parent / "LICENSE").read_text()
+    assert (matrix.CLIENTS / language / "LICENSE").read_text() == licence

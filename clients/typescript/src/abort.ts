@@ -1,4 +1,4 @@
-/** Responsible for listening to the signals of users. */
+/** Listens to the signals of users. */
 import { setMaxListeners } from "node:events";
 
 /** Calls `listener` when `signal` is aborted; returns what ends that. */
@@ -10,4 +10,17 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
   return () => {
     signal.removeEventListener("abort", listener);
   };
+}
+
+/** Joins `waiting`, and resolves when it is called there, or when `signal` is aborted. */
+export function until(waiting: Set<() => void>, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const wake = (): void => {
+      waiting.delete(wake);
+      forget();
+      resolve();
+    };
+    const forget = onAbort(signal, wake);
+    waiting.add(wake);
+  });
 }

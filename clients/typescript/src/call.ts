@@ -1,7 +1,16 @@
-/** Responsible for one request, from the moment it is made until it has its answer. */
-import { encodable, invalidArgument, notConnected, unknownOutcome, ZetcdError } from "./errors.js";
+/** One request, from the moment it is made until it has its answer. */
+import { encodable, invalidArgument, unknownOutcome, ZetcdError } from "./errors.js";
 import { HEADER_BYTES, packFrame } from "./frame.js";
 import { FRAMES, REQUESTS, type KeyValue, type Request } from "./messages.js";
+
+/** Requests that cannot overtake an abandoned write, or miss it. */
+const UNORDERED: ReadonlySet<Request["kind"]> = new Set([
+  "FenceRequest",
+  "LeaseKeepAliveRequest",
+  "AuthenticateRequest",
+  "StatusRequest",
+  "HealthRequest",
+]);
 
 /**
  * Invariants: `isSent` exactly if the current session may have carried it to the server. A call that is not
@@ -13,6 +22,9 @@ export class Call {
   readonly isRepeatable: boolean;
   /** Who asks a member to give up its leadership wants to hear that it does not lead. */
   readonly isRetried: boolean;
+  readonly waitsForFence: boolean;
+  /** The client's own: no limit on calls refuses it. */
+  readonly isFence: boolean;
   requestId = 0;
   isSent = false;
   sentAt = 0;
@@ -38,6 +50,8 @@ export class Call {
     this.response = REQUESTS[request.kind].response;
     this.isRepeatable = isRepeatable(request);
     this.isRetried = request.kind !== "MoveLeaderRequest";
+    this.isFence = request.kind === "FenceRequest";
+    this.waitsForFence = request.kind === "RangeRequest" ? !request.serializable : !UNORDERED.has(request.kind);
   }
 
   get bodyBytes(): number {
@@ -51,10 +65,10 @@ export class Call {
   }
 
   /** The error if its time is over; `obstacle` says why nothing can be sent, if so. */
-  expired(obstacle: string | undefined): ZetcdError {
+  expired(obstacle: ZetcdError | undefined): ZetcdError {
     if (this.isSent && !this.isRepeatable) return unknownOutcome("there was no answer in time");
     if (this.lastError !== undefined) return this.lastError;
-    if (!this.isSent && obstacle !== undefined) return notConnected(obstacle);
+    if (!this.isSent && obstacle !== undefined) return obstacle;
     return new ZetcdError("DeadlineExceeded", "there was no answer in time", { code: 4, retryable: true });
   }
 }

@@ -1,6 +1,7 @@
-/** Responsible for the calls that a user makes. */
+/** The calls that a user makes. */
 import { onAbort } from "./abort.js";
 import { Call } from "./call.js";
+import type { Context } from "./claim.js";
 import { Dialer } from "./connection.js";
 import { now } from "./connector.js";
 import { Lease } from "./lease.js";
@@ -53,10 +54,13 @@ export interface WatchOptions
 export class Client {
   readonly #settings: Settings;
   readonly #session: Session;
+  readonly #context: Context;
 
   constructor(options: ClientOptions | string = {}) {
     this.#settings = settingsOf(typeof options === "string" ? { endpoints: options } : options);
-    this.#session = new Session(this.#settings, new Dialer(this.#settings.curve));
+    this.#session = new Session(this.#settings, new Dialer(this.#settings.keys));
+    const missedFences = (): number => this.#session.fence.missed;
+    this.#context = { client: this, settings: this.#settings, leases: new Map(), missedFences };
   }
 
   /** The member in use, or the last one. */
@@ -67,6 +71,14 @@ export class Client {
   /** Id of the cluster; undefined before the first answer. */
   get clusterId(): bigint | undefined {
     return this.#session.connector.welcome?.clusterId;
+  }
+
+  /**
+   * Whether a write with an unknown outcome is fenced: it has happened before the client's next write or linearizable
+   * read, or it never will. That needs zetcd 0.3.0 on every member. False until the client has connected.
+   */
+  get hasFence(): boolean {
+    return this.#session.fence.isAvailable;
   }
 
   /** One key, or undefined if it does not exist. */
@@ -109,26 +121,26 @@ export class Client {
 
   /** Grants a lease and renews it until it is revoked. */
   lease(ttl: number, options: CallOptions = {}): Promise<Lease> {
-    return Lease.grant(this, ttl, options);
+    return Lease.grant(this.#context, ttl, options);
   }
 
   /** Waits until this process owns `name`. */
   async lock(name: Bytes, options: LockOptions = {}): Promise<Lock> {
-    const contender = await Contender.enter(this, name, options);
-    return new Lock(this, contender, (await contender.win("", true, options.signal)) ?? 0n);
+    const contender = await Contender.enter(this.#context, name, options);
+    return new Lock(contender, (await contender.win("", true, options.signal)) ?? 0n);
   }
 
   /** Owns `name` if nobody else does; otherwise undefined. */
   async tryLock(name: Bytes, options: LockOptions = {}): Promise<Lock | undefined> {
-    const contender = await Contender.enter(this, name, options);
+    const contender = await Contender.enter(this.#context, name, options);
     const token = await contender.win("", false, options.signal);
-    return token === undefined ? undefined : new Lock(this, contender, token);
+    return token === undefined ? undefined : new Lock(contender, token);
   }
 
   /** Waits until this process leads the election `name`; `value` is what it says to others. */
   async campaign(name: Bytes, value: Bytes, options: LockOptions = {}): Promise<Leadership> {
-    const contender = await Contender.enter(this, name, options);
-    return new Leadership(this, contender, (await contender.win(value, true, options.signal)) ?? 0n);
+    const contender = await Contender.enter(this.#context, name, options);
+    return new Leadership(contender, (await contender.win(value, true, options.signal)) ?? 0n);
   }
 
   /** The leader of an election, with what it says; undefined if nobody leads. */
@@ -159,6 +171,9 @@ export class Client {
           reject(reason);
         },
       );
+      if (request.kind === "LeaseRevokeRequest") {
+        this.#context.leases.get(BigInt(request.id))?.end("the lease was revoked");
+      }
       const forget = onAbort(signal, () => {
         this.#session.cancel(call);
         reject(signal?.reason);
@@ -167,7 +182,7 @@ export class Client {
     });
   }
 
-  /** Ends the session. Calls without an answer fail, watches end. */
+  /** Ends the session. Calls without an answer fail, watches end. Writes that are not fenced by then may still happen. */
   close(): void {
     this.#session.close();
   }

@@ -1,4 +1,4 @@
-/** Responsible for messages as objects and as bytes. It is driven by the schema: a new message needs no code. */
+/** Converts messages between objects and bytes. It is driven by the schema: a new message needs no code. */
 import { ENUMS, MESSAGES } from "./messages.js";
 import { CodecError, Reader, Writer } from "./msgpack.js";
 import type { FieldType } from "./schema.js";

@@ -1,14 +1,16 @@
 /**
- * Responsible for one ZeroMQ socket to one member, and for the news of its end.
+ * One ZeroMQ socket to one member, and why it ends.
  *
  * ZeroMQ never connects again by itself: a new connection is a new session, which only `Session` begins.
  * It is given addresses, never names: looking up a name would hold up its other sockets.
  */
 import { lookup } from "node:dns/promises";
 
-import { curveKeyPair, Dealer } from "zeromq";
+import { Dealer } from "zeromq";
 
+import { messageOf } from "./log.js";
 import type { Settings } from "./options.js";
+import { probe, type Diagnosis } from "./probe.js";
 
 /** A longer frame ends the connection. */
 const FRAME_BYTES_MAX = 2 ** 30;
@@ -22,15 +24,20 @@ const OWED_FRAMES_MAX = 100_000_000;
 /** Time that a farewell has to leave the process. */
 const LINGER_MS = 50;
 
-const LOSSES: Readonly<Record<string, string>> = {
-  disconnect: "the connection was lost",
-  close: "the connection was refused",
-  "handshake:error:other": "the handshake failed: it may have another key, or stop",
+/** A handshake that takes longer is probed. */
+const PROBE_AFTER_MS = 250;
+/** Closed handshakes in a row that show a wrong key. A member that stops closes only one. */
+const FAILURES_MIN = 3;
+
+const UNKNOWN_CLIENT: Diagnosis = {
+  problem: "KeysRefused",
+  reason: "the member does not know the key of this client",
+  isStated: true,
 };
-/** Ends that come again with the same keys. */
-const REFUSALS: Readonly<Record<string, string>> = {
-  "handshake:error:auth": "it does not know the key of this client",
-  "handshake:error:protocol": "one side encrypts and the other does not, or it does not speak ZeroMQ",
+const UNKNOWN_SERVER: Diagnosis = {
+  problem: "KeysRefused",
+  reason: "the member has none of the server keys",
+  isStated: false,
 };
 
 /**
@@ -48,8 +55,8 @@ function queueLimit(read: number, owed: number): number {
 export interface Listener {
   /** A frame has come. */
   frame(frame: Buffer): void;
-  /** The connection has ended; `isFinal`: it would end in the same way again. */
-  lost(reason: string, isFinal: boolean): void;
+  /** The connection has ended. With a diagnosis it would end in the same way again. */
+  lost(reason: string, diagnosis?: Diagnosis): void;
 }
 
 /** What a session needs of a connection. */
@@ -62,12 +69,19 @@ export interface Link {
 
 /** Makes connections, and remembers which addresses and keys have not worked. */
 export class Dialer {
-  readonly #curve: Settings["curve"];
+  readonly #keys: Settings["keys"];
+  #keysCount = 1;
   /** Connections to each endpoint that failed before the member had said anything. */
   readonly #failures = new Map<string, number>();
+  /** Handshakes in a row that each endpoint has closed. */
+  readonly #closedHandshakes = new Map<string, number>();
 
-  constructor(curve: Settings["curve"]) {
-    this.#curve = curve === undefined ? undefined : { ...curveKeyPair(), ...curve };
+  constructor(keys: Settings["keys"]) {
+    this.#keys = keys;
+  }
+
+  get hasKeys(): boolean {
+    return this.#keys !== undefined;
   }
 
   dial(endpoint: string, listener: Listener): Link {
@@ -79,20 +93,32 @@ export class Dialer {
     const [, host = "", port = ""] = /^tcp:\/\/(.*):(\d+)$/.exec(endpoint) ?? [];
     if (host === "") return endpoint;
     const found = await lookup(host.replace(/^\[|\]$/g, ""), { all: true });
-    const round = Math.floor(this.#failuresOf(endpoint) / (this.#curve?.serverKeys.length ?? 1));
+    const round = Math.floor(this.#failuresOf(endpoint) / this.#keysCount);
     const { address, family } = found[round % found.length] ?? { address: host, family: 4 };
     return family === 6 ? `tcp://[${address}]:${port}` : `tcp://${address}:${port}`;
   }
 
   keys(endpoint: string): object {
-    if (this.#curve === undefined) return {};
-    const { serverKeys, publicKey, secretKey } = this.#curve;
+    if (this.#keys === undefined) return {};
+    const { serverKeys, publicKey, secretKey } = this.#keys();
+    this.#keysCount = serverKeys.length;
     const curveServerKey = serverKeys[this.#failuresOf(endpoint) % serverKeys.length];
     return { curveServerKey, curvePublicKey: publicKey, curveSecretKey: secretKey };
   }
 
   failed(endpoint: string): void {
     this.#failures.set(endpoint, this.#failuresOf(endpoint) + 1);
+  }
+
+  handshakeDone(endpoint: string): void {
+    this.#closedHandshakes.delete(endpoint);
+  }
+
+  /** Notes a handshake that the member has closed without a reason; has a diagnosis once every key has failed. */
+  handshakeClosed(endpoint: string): Diagnosis | undefined {
+    const count = (this.#closedHandshakes.get(endpoint) ?? 0) + 1;
+    this.#closedHandshakes.set(endpoint, count);
+    return this.hasKeys && count >= Math.max(FAILURES_MIN, 2 * this.#keysCount) ? UNKNOWN_SERVER : undefined;
   }
 
   #failuresOf(endpoint: string): number {
@@ -106,6 +132,8 @@ class Connection implements Link {
   readonly #dialer: Dialer;
   readonly #outbox: Buffer[] = [];
   #socket: Dealer | undefined;
+  readonly #closed = new AbortController();
+  #probeTimer: NodeJS.Timeout | undefined;
   #isSending = false;
   #isClosed = false;
   #isProven = false;
@@ -118,7 +146,7 @@ class Connection implements Link {
     this.#listener = listener;
     this.#dialer = dialer;
     this.#open().catch((error: unknown) => {
-      this.#end(error instanceof Error ? error.message : String(error), false);
+      this.#end(messageOf(error));
     });
   }
 
@@ -135,6 +163,8 @@ class Connection implements Link {
     if (this.#isClosed) return;
     this.#isClosed = true;
     if (!this.#isProven) this.#dialer.failed(this.#endpoint);
+    clearTimeout(this.#probeTimer);
+    this.#closed.abort();
     this.#socket?.close();
   }
 
@@ -153,7 +183,7 @@ class Connection implements Link {
       ...this.#dialer.keys(this.#endpoint),
     });
     this.#socket = socket;
-    void this.#watch(socket);
+    void this.#watch(socket, address);
     socket.connect(address);
     void this.#flush();
     await this.#listen(socket);
@@ -178,32 +208,59 @@ class Connection implements Link {
       this.#isProven = true;
       if (++this.#read % LIMIT_STEP === 0) socket.receiveHighWaterMark = queueLimit(this.#read, this.#owedPeak);
       if (others.length > 0) {
-        this.#end("a message has several frames", false);
+        this.#end("a message has several frames");
         return;
       }
       this.#listener.frame(frame as Buffer);
       if (this.#read >= CONNECTION_FRAMES_MAX) {
-        this.#end(`the connection has reached its limit of ${CONNECTION_FRAMES_MAX} frames`, false);
+        this.#end(`the connection has reached its limit of ${CONNECTION_FRAMES_MAX} frames`);
       }
     }
   }
 
-  async #watch(socket: Dealer): Promise<void> {
+  async #watch(socket: Dealer, address: string): Promise<void> {
+    let hasShaken = false;
     try {
       for await (const { type } of socket.events) {
-        const refusal = REFUSALS[type];
-        const reason = refusal ?? LOSSES[type];
-        // What came before the end is read before it.
-        if (reason !== undefined) setImmediate(this.#end, reason, refusal !== undefined);
+        if (type === "connect") {
+          this.#probeTimer = setTimeout(() => void this.#probe(address), PROBE_AFTER_MS).unref();
+        } else if (type === "handshake") {
+          hasShaken = true;
+          clearTimeout(this.#probeTimer);
+          this.#dialer.handshakeDone(this.#endpoint);
+        } else if (type === "handshake:error:auth") {
+          this.#end(UNKNOWN_CLIENT.reason, UNKNOWN_CLIENT);
+        } else if (type === "close") {
+          this.#end("the connection was refused");
+        } else if (type === "disconnect" && hasShaken) {
+          // What came before the end is read before it.
+          setImmediate(this.#end, "the connection was lost");
+        } else if (type === "disconnect" || type.startsWith("handshake:error")) {
+          await this.#handshakeFailed(address);
+        }
       }
     } catch {
       // The socket was closed.
     }
   }
 
-  readonly #end = (reason: string, isFinal: boolean): void => {
+  async #handshakeFailed(address: string): Promise<void> {
+    clearTimeout(this.#probeTimer);
+    if (this.#isClosed || (await this.#probe(address))) return;
+    const diagnosis = this.#dialer.handshakeClosed(this.#endpoint);
+    this.#end(diagnosis?.reason ?? "the connection was closed during the handshake", diagnosis);
+  }
+
+  /** Ends the connection if a probe shows why it cannot work; says whether it has ended. */
+  async #probe(address: string): Promise<boolean> {
+    const diagnosis = await probe(address, this.#dialer.hasKeys, this.#closed.signal);
+    if (diagnosis !== undefined) this.#end(diagnosis.reason, diagnosis);
+    return this.#isClosed;
+  }
+
+  readonly #end = (reason: string, diagnosis?: Diagnosis): void => {
     if (this.#isClosed) return;
     this.close();
-    this.#listener.lost(`${this.#endpoint}: ${reason}`, isFinal);
+    this.#listener.lost(`${this.#endpoint}: ${reason}`, diagnosis);
   };
 }

@@ -1,5 +1,5 @@
 /**
- * Responsible for having a session with some member while one is wanted.
+ * Keeps a session with some member while one is wanted.
  *
  *     idle ──wanted──> connecting ──WELCOME──> open
  *      ^                 │ ^                    │
@@ -26,7 +26,9 @@ export interface Owner {
   readonly isWanted: boolean;
   /** Text for HELLO. */
   readonly token: string;
-  opened(): void;
+  /** Names for HELLO. */
+  readonly features: readonly string[];
+  opened(welcome: Welcome): void;
   /** A frame that is not about the session itself. */
   received(type: number, id: number, frame: Buffer): void;
   /** The session is over: nothing that was sent in it will be answered. */
@@ -88,13 +90,16 @@ export class Connector {
   /** Gives the session up, and begins another one if it is wanted. */
   end(error: ZetcdError, options: EndOptions = {}): void {
     const { pause = 0, moves = true, isFinal = false, isOwnFault = false } = options;
-    const { endpoints } = this.#settings;
+    const { endpoints, log } = this.#settings;
+    const event = this.state === "open" ? "session ended" : "connection failed";
+    log("warn", event, { endpoint: this.endpoint, error: error.message });
     this.#drop();
     this.state = "paused";
     this.lastError = error;
     this.failures = isOwnFault ? 0 : this.failures + 1;
     if (moves) this.#position += 1;
     if (isFinal) this.#refusals.add(this.endpoint);
+    else this.#refusals.delete(this.endpoint);
     if (this.#refusals.size >= endpoints.length) {
       this.#refusals.clear();
       this.#owner.excluded(error);
@@ -146,13 +151,16 @@ export class Connector {
       frame: (frame) => {
         if (isCurrent()) this.#receive(frame);
       },
-      lost: (reason, isFinal) => {
-        if (isCurrent()) this.end(notConnected(reason), { isFinal });
+      lost: (reason, diagnosis) => {
+        // A running program outlasts a change of keys, and a proxy that answers for a member that is down.
+        const isFinal = diagnosis !== undefined && (diagnosis.isStated || this.welcome === undefined);
+        if (isCurrent()) this.end(notConnected(reason, diagnosis?.problem, !isFinal), { isFinal });
       },
     };
     const link = this.#dialer.dial(this.endpoint, listener);
     this.#link = link;
-    link.send(packFrame(FRAMES.HELLO, 0, "ClientHello", { client: name, token: this.#owner.token }));
+    const { features, token } = this.#owner;
+    link.send(packFrame(FRAMES.HELLO, 0, "ClientHello", { client: name, features, token }));
     this.#schedule(connectTimeout, () => {
       this.end(notConnected(`${this.endpoint}: no answer within ${connectTimeout} ms`));
     });
@@ -189,7 +197,7 @@ export class Connector {
     this.openedAt = this.heardAt;
     this.#refusals.clear();
     this.#schedule(this.#pingInterval, this.#checkLiveness);
-    this.#owner.opened();
+    this.#owner.opened(welcome);
   }
 
   #dismissed({ reason, reconnectAfterMs }: GoAway): void {

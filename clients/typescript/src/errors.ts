@@ -1,4 +1,4 @@
-/** Responsible for what a user learns of a failure: why, whether to try again, and whether a change may have happened. */
+/** What a user learns of a failure: why, whether to try again, and whether a change may have happened. */
 import { ERRORS, type ErrorBody } from "./messages.js";
 import { CodecError } from "./msgpack.js";
 
@@ -10,7 +10,11 @@ export type ErrorReason = Entry[0] | "NotConnected" | "ClientClosed" | "TooManyC
 /** `unknown`: a change may have happened; look before you repeat it. `none`: nothing was changed. */
 export type Outcome = "none" | "unknown";
 
+/** Why there is no session: an endpoint does not speak the native protocol, or the keys do not fit. */
+export type Problem = "WrongPort" | "KeysRefused";
+
 export interface ErrorDetails {
+  readonly problem?: Problem | undefined;
   readonly outcome?: Outcome;
   readonly retryable?: boolean;
   readonly code?: number;
@@ -23,6 +27,8 @@ export class ZetcdError extends Error {
   override readonly name: string = "ZetcdError";
   /** Which error it is, for programs. */
   readonly reason: ErrorReason;
+  /** With the reason "NotConnected": what is wrong with the options of the client, if that is known. */
+  readonly problem: Problem | undefined;
   /** Whether a change may have happened. */
   readonly outcome: Outcome;
   /** Whether the same call may simply be made again later. Never true if the outcome is unknown. */
@@ -35,6 +41,7 @@ export class ZetcdError extends Error {
   constructor(reason: ErrorReason, message: string, details: ErrorDetails = {}) {
     super(message, "cause" in details ? { cause: details.cause } : undefined);
     this.reason = reason;
+    this.problem = details.problem;
     this.outcome = details.outcome ?? "none";
     this.retryable = details.retryable ?? false;
     this.code = details.code ?? UNKNOWN;
@@ -105,8 +112,12 @@ export function watchEnded(cancelReason: string): ZetcdError {
   return new ZetcdError(entry[0], text, { code: entry[1], number: byText.get(text) ?? 0 });
 }
 
-export function notConnected(message: string): ZetcdError {
-  return new ZetcdError("NotConnected", message, { code: UNAVAILABLE, retryable: true });
+export function notConnected(message: string, problem?: Problem, retryable = true): ZetcdError {
+  return new ZetcdError("NotConnected", message, { code: UNAVAILABLE, retryable, problem });
+}
+
+export function closed(): ZetcdError {
+  return new ZetcdError("ClientClosed", "the client is closed", { code: 1 });
 }
 
 export function invalidArgument(message: string, cause?: unknown): ZetcdError {

@@ -1,4 +1,4 @@
-/** Responsible for the header of a frame. */
+/** The header of a frame. */
 import { decode, encode } from "./codec.js";
 import { FRAMES, PROTOCOL, type Messages } from "./messages.js";
 import { CodecError } from "./msgpack.js";

@@ -1,5 +1,5 @@
-/** Responsible for a lease that lives as long as this process wants it to. */
-import type { Client } from "./client.js";
+/** A lease that lives as long as this process wants it to. */
+import type { Context } from "./claim.js";
 import { ZetcdError } from "./errors.js";
 import type { CallOptions } from "./options.js";
 
@@ -13,25 +13,27 @@ export class Lease {
   readonly id: bigint;
   /** Seconds that it lives without a renewal. */
   readonly ttl: number;
-  readonly #client: Client;
+  readonly #context: Context;
   readonly #lost = new AbortController();
   #expiry = 0;
   #expiryTimer: NodeJS.Timeout | undefined;
   #renewTimer: NodeJS.Timeout | undefined;
   #isKept = true;
+  #isGone = false;
 
-  private constructor(client: Client, id: bigint, ttl: bigint, begun: number) {
-    this.#client = client;
+  private constructor(context: Context, id: bigint, ttl: bigint, begun: number) {
+    this.#context = context;
     this.id = id;
+    context.leases.set(id, this);
     this.ttl = Number(ttl);
     this.#renewed(ttl, begun);
     this.#renewAfter(this.ttl * 1000 * RENEW_SHARE);
   }
 
-  static async grant(client: Client, ttl: number, options: CallOptions): Promise<Lease> {
+  static async grant(context: Context, ttl: number, options: CallOptions): Promise<Lease> {
     const begun = performance.now();
-    const granted = await client.call({ kind: "LeaseGrantRequest", ttl }, options);
-    return new Lease(client, granted.id, granted.ttl, begun);
+    const granted = await context.client.call({ kind: "LeaseGrantRequest", ttl }, options);
+    return new Lease(context, granted.id, granted.ttl, begun);
   }
 
   /** Aborted once the lease has ended: nothing that hangs on it is owned any more. */
@@ -44,21 +46,36 @@ export class Lease {
     return this.#lost.signal.aborted || performance.now() >= this.#expiry;
   }
 
-  /** Ends the lease, which deletes its keys. */
+  /** Whether the cluster has confirmed that it has ended. */
+  get isGone(): boolean {
+    return this.#isGone;
+  }
+
+  /** Ends the lease, which deletes its keys. It counts as lost from now on, even if the call fails. */
   async revoke(options: CallOptions = {}): Promise<void> {
-    this.abandon();
-    for (let attempt = 1; !this.isLost; attempt++) {
+    // A signal of the lease itself must not end its revocation.
+    const { signal, ...patience } = options;
+    const given = signal === this.signal ? patience : options;
+    this.end("the lease was revoked");
+    for (let attempt = 1; !this.#isGone; attempt++) {
       try {
-        await this.#client.call({ kind: "LeaseRevokeRequest", id: this.id }, options);
-        break;
+        await this.#context.client.call({ kind: "LeaseRevokeRequest", id: this.id }, given);
       } catch (error) {
         if (!(error instanceof ZetcdError)) throw error;
-        if (error.reason === "LeaseNotFound") break;
-        // Who revokes it twice has revoked it.
-        if (error.outcome === "none" || attempt === 3) throw error;
+        // Revoking it twice is revoking it once.
+        if (error.outcome === "unknown" && attempt < 3) continue;
+        if (error.reason !== "LeaseNotFound") throw error;
       }
+      this.#isGone = true;
     }
-    this.#lose("the lease was revoked");
+  }
+
+  /** @internal Makes the lease count as lost. */
+  end(message: string): void {
+    this.abandon();
+    clearTimeout(this.#expiryTimer);
+    this.#context.leases.delete(this.id);
+    this.#lost.abort(new ZetcdError("LeaseNotFound", message, { code: 5 }));
   }
 
   /** Stops renewing: the lease lives on until its time is over. */
@@ -89,24 +106,31 @@ export class Lease {
 
   async #renew(): Promise<void> {
     const begun = performance.now();
+    if (begun >= this.#expiry) return; // The expiry timer is due too.
     const patience = Math.max(this.ttl * 1000 * RENEW_SHARE, 100);
     try {
-      const { ttl } = await this.#client.call({ kind: "LeaseKeepAliveRequest", id: this.id }, { timeout: patience });
-      if (ttl > 0n) {
+      const { ttl } = await this.#context.client.call(
+        { kind: "LeaseKeepAliveRequest", id: this.id },
+        { timeout: patience },
+      );
+      if (ttl <= 0n) {
+        this.#isGone = true;
+        this.#lose("the lease has expired, or was revoked");
+      } else if (this.isLost) {
+        this.#lose("the lease was not renewed in time");
+      } else {
         this.#renewed(ttl, begun);
         this.#renewAfter(this.ttl * 1000 * RENEW_SHARE);
-      } else {
-        this.#lose("the lease has expired, or was revoked");
       }
     } catch (error) {
-      if (error instanceof ZetcdError && error.reason === "ClientClosed") this.#lose("the client is closed");
+      if (error instanceof ZetcdError && error.reason === "ClientClosed") this.end("the client is closed");
       else if (!this.#lost.signal.aborted) this.#renewAfter(RETRY_MS);
     }
   }
 
   #lose(message: string): void {
-    this.abandon();
-    clearTimeout(this.#expiryTimer);
-    this.#lost.abort(new ZetcdError("LeaseNotFound", message, { code: 5 }));
+    if (this.#lost.signal.aborted) return;
+    this.#context.settings.log("warn", "lease lost", { lease: String(this.id), error: message });
+    this.end(message);
   }
 }

@@ -1,10 +1,10 @@
-/** Responsible for who a session speaks for, and for which refusals a new log-in mends. */
+/** The user of a session, and which refusals a new log-in fixes. */
 import type { ErrorReason } from "./errors.js";
 import type { AuthenticateRequest } from "./messages.js";
 import type { Settings } from "./options.js";
 
 /** Nothing was done, and somebody who has just logged in would not have been refused. */
-const MENDED: ReadonlySet<ErrorReason> = new Set(["InvalidAuthToken", "AuthOldRevision", "UserEmpty"]);
+const FIXED: ReadonlySet<ErrorReason> = new Set(["InvalidAuthToken", "AuthOldRevision", "UserEmpty"]);
 /** Nobody needs to log in here: authentication is off, or the member is older than it. */
 const NEEDLESS: ReadonlySet<ErrorReason> = new Set(["AuthNotEnabled", "UnknownMessage", "NotImplementedYet"]);
 /** Times that one request may cause a log-in. */
@@ -39,10 +39,10 @@ export class Login {
   /** Whether it is about who asks, so that the same session would refuse it again. */
   concerns({ reason }: Refusal): boolean {
     // With a token it is the name in the request that is empty.
-    return MENDED.has(reason) && !(reason === "UserEmpty" && this.token !== "");
+    return FIXED.has(reason) && !(reason === "UserEmpty" && this.token !== "");
   }
 
-  mends(refusal: Refusal, attempts: number): boolean {
+  fixes(refusal: Refusal, attempts: number): boolean {
     return this.#user !== "" && attempts < ATTEMPTS_MAX && this.concerns(refusal);
   }
 

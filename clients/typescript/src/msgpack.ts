@@ -1,4 +1,7 @@
-/** Responsible for MessagePack as the protocol uses it: arrays, integers, bytes, texts, booleans and nil. */
+/**
+ * MessagePack as the protocol uses it: arrays, integers, bytes, texts, booleans and nil.
+ * docs/decisions/0125-messagepack-in-go-and-typescript.md says why no library does this.
+ */
 
 const INT64_MIN = -(2n ** 63n);
 const UINT64_MAX = 2n ** 64n - 1n;

@@ -1,22 +1,14 @@
-/** Responsible for what a client is told once, and for refusing what could never work. */
+/** The options of a client, and their validation. */
 import { invalidArgument } from "./errors.js";
+import { keySource, type CurveFiles, type CurveOptions, type Keys } from "./keys.js";
+import { detached, type Log } from "./log.js";
 
 /** Where a member listens for native clients if nothing else is configured. */
 export const DEFAULT_ENDPOINT = "tcp://127.0.0.1:2382";
 const DEFAULT_PORT = 2382;
 /** The longest time that a timer of Node.js can wait. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
-const Z85_KEY = /^[0-9a-zA-Z.\-:+=^!/*?&<>()[\]{}@%$#]{40}$/;
 const ADDRESS = /^(?:tcp:\/\/)?(\[[0-9a-f:.%]+\]|[^\s:/[\]]+)(?::(\d{1,5}))?\/?$/i;
-
-/** Keys for members that require encryption, each in Z85 (40 characters). */
-export interface CurveOptions {
-  /** Public keys that a member may have; several while they are being changed. */
-  readonly serverKeys: string | readonly string[];
-  /** The client's own pair; without it, a new one for each client. */
-  readonly publicKey?: string;
-  readonly secretKey?: string;
-}
 
 export interface ClientOptions {
   /** Addresses of members, such as `tcp://db1:2382`; several as a list or with commas. */
@@ -31,16 +23,18 @@ export interface ClientOptions {
   /** Of somebody who has logged in already; instead of `user`. */
   readonly token?: string;
   /** Without it nothing is encrypted. */
-  readonly curve?: CurveOptions;
+  readonly curve?: CurveOptions | CurveFiles;
   /** What the client calls itself in the logs of the servers. */
   readonly name?: string;
+  /** Gets what happens in the background: sessions, fences, lost leases. Without it nothing is logged. */
+  readonly log?: Log;
 }
 
 /** How long one call may take, and what ends it early. */
 export interface CallOptions {
   /** Milliseconds; otherwise that of the client. */
   readonly timeout?: number;
-  /** Ends the call with the reason of the signal. A change that was sent may still happen. */
+  /** Ends the call with the reason of the signal. A change that was sent may have happened. */
   readonly signal?: AbortSignal;
 }
 
@@ -51,7 +45,9 @@ export interface Settings {
   readonly user: string;
   readonly password: string;
   readonly token: string;
-  readonly curve: { serverKeys: readonly string[]; publicKey?: string; secretKey?: string } | undefined;
+  /** Returns the current keys. */
+  readonly keys: (() => Keys) | undefined;
+  readonly log: Log;
   readonly name: string;
 }
 
@@ -64,6 +60,7 @@ export function settingsOf(options: ClientOptions): Settings {
     const text: unknown = options[name] ?? "";
     if (typeof text !== "string" || !text.isWellFormed()) throw invalidArgument(`${name}: expected a text`);
   }
+  const log = detached(options.log);
   return {
     endpoints,
     timeout: milliseconds("timeout", options.timeout ?? 5000),
@@ -71,7 +68,8 @@ export function settingsOf(options: ClientOptions): Settings {
     user: options.user ?? "",
     password: options.password ?? "",
     token: options.token ?? "",
-    curve: options.curve === undefined ? undefined : keysOf(options.curve),
+    keys: options.curve === undefined ? undefined : keySource(options.curve, log),
+    log,
     name: options.name ?? "zetcd-node/0.3.0",
   };
 }
@@ -91,17 +89,4 @@ export function parseEndpoint(text: string): string {
 export function milliseconds(name: string, value: number): number {
   if (value >= 1 && value <= TIMEOUT_MS_MAX) return value;
   throw invalidArgument(`${name} ${value}: expected 1 to ${TIMEOUT_MS_MAX} milliseconds`);
-}
-
-function keysOf(options: CurveOptions): NonNullable<Settings["curve"]> {
-  const { serverKeys: given, ...own } = options;
-  const serverKeys = typeof given === "string" ? [given] : given;
-  const isPair = (own.publicKey === undefined) === (own.secretKey === undefined);
-  if (serverKeys.length === 0) throw invalidArgument("curve.serverKeys: there is none");
-  if (!isPair) throw invalidArgument("curve: publicKey and secretKey belong together");
-  for (const key of [...serverKeys, ...Object.values(own)]) {
-    // The key itself is not said: it may be the secret one.
-    if (!Z85_KEY.test(key)) throw invalidArgument("curve: a key has 40 characters of Z85");
-  }
-  return { serverKeys, ...own };
 }

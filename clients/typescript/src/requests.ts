@@ -1,4 +1,4 @@
-/** Responsible for writing requests readably: ranges, operations and conditions of transactions. */
+/** Builders for requests: ranges, operations and conditions of transactions. */
 import { invalidArgument } from "./errors.js";
 import type {
   Compare,

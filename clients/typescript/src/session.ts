@@ -1,18 +1,28 @@
 /**
- * Responsible for calls and watches across sessions: what is sent, what is sent again, and what has failed.
+ * Calls across sessions: what is sent, what is sent again, and what has failed.
  *
  * Requests are sent only after WELCOME: a connection that never came up has carried nothing.
  */
 import type { Call } from "./call.js";
 import type { Dialer } from "./connection.js";
 import { backoff, Connector, now, type Owner } from "./connector.js";
-import { notConnected, refusalOf, refused, UNAVAILABLE, unknownOutcome, ZetcdError, type Refusal } from "./errors.js";
-import { address, bodyOf, DEADLINE_MS_MAX, HEADER_BYTES, packFrame } from "./frame.js";
+import {
+  closed,
+  notConnected,
+  refusalOf,
+  refused,
+  UNAVAILABLE,
+  unknownOutcome,
+  ZetcdError,
+  type Refusal,
+} from "./errors.js";
+import { Fence, FENCE_FEATURE, type Sender } from "./fence.js";
+import { address, bodyOf, DEADLINE_MS_MAX, packFrame } from "./frame.js";
 import { Login } from "./login.js";
-import { FRAMES, PROTOCOL, type KeyValue, type Messages } from "./messages.js";
+import { FRAMES, PROTOCOL, type KeyValue, type Messages, type Welcome } from "./messages.js";
 import { CodecError } from "./msgpack.js";
 import type { Settings } from "./options.js";
-import type { WatchStream } from "./stream.js";
+import { Watches, type Carrier } from "./watches.js";
 
 /** Unfinished calls of a client, and bytes of their requests; more are refused at once. */
 const CALLS_MAX = 65_536;
@@ -21,13 +31,14 @@ const CALL_BYTES_MAX = 2 ** 28;
 const UNAVAILABLE_MAX = 3;
 /** Milliseconds that a session is kept at least before it is left because it does not serve. */
 const SETTLE_MS = 1000;
-/** The feature of members that do not ignore `needLeader`. */
-const NEED_LEADER = "need-leader";
 /** Pause before a refused request is sent again: the first and the longest. */
 const RETRY_MS = [10, 500] as const;
 
-export class Session implements Owner {
+export class Session implements Owner, Sender, Carrier {
   readonly connector: Connector;
+  readonly fence: Fence;
+  readonly watches: Watches;
+  readonly features = [FENCE_FEATURE];
   readonly #settings: Settings;
   readonly #login: Login;
   #loginTimer: NodeJS.Timeout | undefined;
@@ -39,9 +50,9 @@ export class Session implements Owner {
   readonly #calls = new Set<Call>();
   #callBytes = 0;
   #waiting = new Set<Call>();
+  /** Those that wait for the pending fence. */
+  readonly #heldBack = new Set<Call>();
   readonly #inflight = new Map<number, Call>();
-  readonly #watches = new Set<WatchStream>();
-  readonly #streams = new Map<number, WatchStream>();
   #answeredAt = 0;
   #unavailableCount = 0;
 
@@ -49,6 +60,8 @@ export class Session implements Owner {
     this.#settings = settings;
     this.#login = new Login(settings);
     this.connector = new Connector(settings, dialer, this);
+    this.fence = new Fence(settings, this);
+    this.watches = new Watches(this, this.#login);
   }
 
   // --- calls ------------------------------------------------------------------------------------
@@ -56,7 +69,7 @@ export class Session implements Owner {
   submit(call: Call): void {
     if (this.#isClosed) {
       call.reject(closed());
-    } else if (this.#calls.size >= CALLS_MAX || this.#callBytes + call.bodyBytes > CALL_BYTES_MAX) {
+    } else if (!call.isFence && (this.#calls.size >= CALLS_MAX || this.#callBytes + call.bodyBytes > CALL_BYTES_MAX)) {
       call.reject(new ZetcdError("TooManyCalls", "too many calls have no answer yet", { code: 8, retryable: true }));
     } else {
       this.#calls.add(call);
@@ -69,9 +82,15 @@ export class Session implements Owner {
     }
   }
 
-  /** Nobody waits for `call` any more. If it was sent, it may still happen. */
+  /** Nobody waits for `call` any more. If it was sent, it may have happened. */
   cancel(call: Call): void {
     this.#forget(call);
+    this.#sendWaiting();
+  }
+
+  fenceCleared(): void {
+    this.#waiting = new Set([...this.#heldBack, ...this.#waiting]);
+    this.#heldBack.clear();
     this.#sendWaiting();
   }
 
@@ -87,13 +106,14 @@ export class Session implements Owner {
     for (const call of this.#waiting) {
       if (this.#inflight.size >= limit) return;
       this.#waiting.delete(call);
-      this.#send(call);
+      if (call.waitsForFence && this.fence.isPending) this.#heldBack.add(call);
+      else this.#send(call);
     }
   }
 
   /** Answers and watch responses that the member may send without another request. */
-  #framesOwed(): number {
-    return this.#inflight.size + PROTOCOL.watch_credit.messages * this.#streams.size;
+  framesOwed(): number {
+    return this.#inflight.size + PROTOCOL.watch_credit.messages * this.watches.openCount;
   }
 
   #send(call: Call): void {
@@ -105,14 +125,14 @@ export class Session implements Owner {
     }
     // ZeroMQ may still hold the frame of an earlier attempt.
     const frame = call.requestId === 0 ? call.frame : Buffer.from(call.frame);
-    call.requestId = this.#lastId += 1;
+    call.requestId = this.nextId();
     call.isSent = true;
     call.sentAt = now();
     call.parts = [];
     this.#inflight.set(call.requestId, call);
     const remaining = Math.max(Math.ceil(call.deadline - call.sentAt), 1);
     address(frame, call.requestId, Math.min(remaining, DEADLINE_MS_MAX));
-    this.connector.send(frame, this.#framesOwed());
+    this.connector.send(frame, this.framesOwed());
   }
 
   /** Forgets a call. If the server has yet to answer it, it is told not to; says whether that was so. */
@@ -122,8 +142,10 @@ export class Session implements Owner {
     clearTimeout(call.deadlineTimer);
     clearTimeout(call.retryTimer);
     this.#waiting.delete(call);
+    this.#heldBack.delete(call);
     if (this.#inflight.get(call.requestId) !== call) return false;
     this.#inflight.delete(call.requestId);
+    this.fence.abandon(call);
     this.connector.send(packFrame(FRAMES.CANCEL, call.requestId));
     return true;
   }
@@ -134,22 +156,30 @@ export class Session implements Owner {
   }
 
   #expire(call: Call): void {
-    const { lastError, endpoint } = this.connector;
-    const error = call.expired(this.#isReady ? undefined : (lastError?.message ?? `${endpoint}: no answer yet`));
+    const error = call.expired(this.#obstacle(call));
     const isUnanswered = this.#forget(call) && this.#answeredAt < call.sentAt;
     call.reject(error);
     if (isUnanswered) this.leave(error.message);
     this.#sendWaiting();
   }
 
+  /** Why a call cannot be sent, if that is so. */
+  #obstacle(call: Call): ZetcdError | undefined {
+    const { lastError, endpoint } = this.connector;
+    if (!this.#isReady) return notConnected(lastError?.message ?? `${endpoint}: no answer yet`, lastError?.problem);
+    if (!this.#heldBack.has(call)) return undefined;
+    const message = "it was not sent: an earlier write with an unknown outcome is not fenced yet";
+    return new ZetcdError("DeadlineExceeded", message, { code: 4, retryable: true });
+  }
+
   /** Tries again what may be tried again; otherwise the call has failed. */
   #refused(call: Call, refusal: Refusal): void {
     const again = refusal.retry === "safe" || (refusal.retry === "ambiguous" && call.isRepeatable);
     const attempts = call.attempts++;
-    if (this.#login.mends(refusal, attempts)) {
+    if (this.#login.fixes(refusal, attempts)) {
       call.postpone(refused(refusal));
       this.#waiting.add(call);
-      this.#logInAfter(call.requestId);
+      this.logInAfter(call.requestId);
     } else if (again && call.isRetried && !this.#login.concerns(refusal)) {
       call.postpone(refused(refusal));
       call.retryTimer = setTimeout(
@@ -159,6 +189,7 @@ export class Session implements Owner {
         backoff(RETRY_MS, attempts),
       );
     } else if (refusal.retry === "ambiguous" && !call.isRepeatable) {
+      this.fence.abandon(call);
       this.#fail(call, unknownOutcome(refusal.message, refusal));
     } else {
       this.#fail(call, refused(refusal));
@@ -168,71 +199,11 @@ export class Session implements Owner {
     if (this.#unavailableCount >= UNAVAILABLE_MAX) this.leave(refusal.message);
   }
 
-  // --- watches ----------------------------------------------------------------------------------
-
-  /** Begins a watch, which goes on across sessions until `closeWatch` or an error. */
-  watch(stream: WatchStream): void {
-    if (this.#isClosed) throw closed();
-    this.#watches.add(stream);
-    this.connector.want();
-    this.#openStream(stream);
-  }
-
-  /** To be called after something was read: opens the stream if that had to wait, and grants credit. */
-  afterRead(stream: WatchStream): void {
-    this.#openStream(stream);
-    const credit = stream.credit();
-    if (credit === undefined) return;
-    this.connector.send(packFrame(FRAMES.CREDIT, stream.id, "WatchCredit", { streamId: stream.id, ...credit }));
-  }
-
-  requestProgress(stream: WatchStream): void {
-    if (stream.id !== 0) this.#tell(stream, "WatchProgressRequest");
-  }
-
-  closeWatch(stream: WatchStream): void {
-    this.#watches.delete(stream);
-    if (this.#streams.delete(stream.id)) this.#tell(stream, "WatchCloseRequest");
-    stream.suspend();
-  }
-
-  #tell(stream: WatchStream, name: string): void {
-    this.connector.send(packFrame(FRAMES.WATCH, stream.id, name, { streamId: stream.id }));
-  }
-
-  #openStream(stream: WatchStream): void {
-    if (!this.#isReady || !stream.canOpen) return;
-    if (stream.needsLeader && !this.connector.welcome?.features.includes(NEED_LEADER)) {
-      const message = "the version of the member does not know needLeader";
-      this.#streamEnded(stream, new ZetcdError("NotCapable", message, { code: 9 }));
-      return;
-    }
-    const request = stream.open((this.#lastId += 1));
-    this.#streams.set(stream.id, stream);
-    this.connector.send(packFrame(FRAMES.WATCH, stream.id, request.kind, request), this.#framesOwed());
-  }
-
-  #streamEnded(stream: WatchStream, error: ZetcdError): void {
-    const id = stream.id;
-    this.closeWatch(stream);
-    if (this.#login.mends(error, stream.refusals)) {
-      stream.refusals += 1;
-      stream.error = undefined;
-      this.#watches.add(stream);
-      this.#logInAfter(id);
-      this.#openStream(stream);
-    } else {
-      stream.error = error;
-      stream.wake();
-      if (error.reason === "NoLeader") this.leave(error.message);
-    }
-  }
-
   // --- answers ----------------------------------------------------------------------------------
 
   received(type: number, id: number, frame: Buffer): void {
     if (type === FRAMES.RES) this.#onResponse(id, frame);
-    else if (type === FRAMES.WATCH) this.#onWatch(id, frame);
+    else if (type === FRAMES.WATCH) this.watches.receive(id, frame);
     else if (type === FRAMES.ERR) this.#onError(id, refusalOf(bodyOf(frame, "ErrorBody")));
     else if (type === FRAMES.PARTIAL) this.#onPartial(id, frame);
     // A type of a later version says nothing to this one.
@@ -267,29 +238,15 @@ export class Session implements Owner {
 
   #onError(id: number, refusal: Refusal): void {
     const call = this.#inflight.get(id);
-    const stream = this.#streams.get(id);
     if (call !== undefined) {
       this.#inflight.delete(id);
       this.#refused(call, refusal);
       this.#sendWaiting();
-    } else if (stream !== undefined) {
-      this.#streams.delete(id);
-      this.#streamEnded(stream, refused(refusal));
     } else if (this.#loginTimer !== undefined && id === this.#login.requestId) {
       this.#loginRefused(refusal);
+    } else {
+      this.watches.refused(id, refused(refusal));
     }
-  }
-
-  #onWatch(id: number, frame: Buffer): void {
-    const stream = this.#streams.get(id);
-    if (stream === undefined) return;
-    const fault = stream.receive(bodyOf(frame, "WatchResponse"), frame.length - HEADER_BYTES);
-    if (fault !== undefined) {
-      this.connector.end(notConnected(`${this.connector.endpoint}: ${fault}`), { moves: false });
-      return;
-    }
-    this.connector.failures = 0;
-    if (stream.error !== undefined) this.#streamEnded(stream, stream.error);
   }
 
   // --- logging in -------------------------------------------------------------------------------
@@ -298,7 +255,7 @@ export class Session implements Owner {
   #logIn(): void {
     const { timeout } = this.#settings;
     this.#isReady = false;
-    this.#login.requestId = this.#lastId += 1;
+    this.#login.requestId = this.nextId();
     const frame = packFrame(FRAMES.REQ, 0, "AuthenticateRequest", this.#login.request);
     address(frame, this.#login.requestId, Math.ceil(timeout));
     this.connector.send(frame);
@@ -308,7 +265,7 @@ export class Session implements Owner {
   }
 
   /** Logs in because this request was refused, unless that has happened since it was sent. */
-  #logInAfter(requestId: number): void {
+  logInAfter(requestId: number): void {
     if (this.#isReady && requestId > this.#login.requestId) this.#logIn();
   }
 
@@ -328,21 +285,33 @@ export class Session implements Owner {
     clearTimeout(this.#loginTimer);
     this.#loginTimer = undefined;
     this.#isReady = true;
-    for (const stream of this.#watches) this.#openStream(stream);
+    this.watches.resume();
     this.#sendWaiting();
   }
 
   // --- sessions ---------------------------------------------------------------------------------
 
   get isWanted(): boolean {
-    return this.#calls.size > 0 || this.#watches.size > 0;
+    return this.#calls.size > 0 || this.watches.isWanted;
+  }
+
+  get isReady(): boolean {
+    return this.#isReady;
+  }
+
+  /** Ids of requests and streams ascend, as the fence needs. */
+  nextId(): number {
+    return ++this.#lastId;
   }
 
   get token(): string {
     return this.#login.token;
   }
 
-  opened(): void {
+  opened(welcome: Welcome): void {
+    this.fence.opened(welcome);
+    const fields = { endpoint: this.connector.endpoint, fence: String(this.fence.isAvailable) };
+    this.#settings.log("info", "session opened", fields);
     this.#answeredAt = this.connector.heardAt;
     this.#unavailableCount = 0;
     if (this.#login.isDue) this.#logIn();
@@ -353,11 +322,11 @@ export class Session implements Owner {
     this.#isReady = false;
     clearTimeout(this.#loginTimer);
     this.#loginTimer = undefined;
-    this.#streams.clear();
-    for (const stream of this.#watches) stream.suspend();
+    this.watches.suspend();
     const inflight = [...this.#inflight.values()];
     this.#inflight.clear();
     for (const call of inflight) {
+      this.fence.abandon(call);
       if (call.isRepeatable) call.postpone(error);
       else this.#fail(call, unknownOutcome(error.message));
     }
@@ -366,11 +335,7 @@ export class Session implements Owner {
 
   excluded(error: ZetcdError): void {
     for (const call of this.#calls) if (!this.#inflight.has(call.requestId)) this.#fail(call, error);
-    for (const stream of this.#watches) {
-      stream.error = error;
-      stream.wake();
-    }
-    this.#watches.clear();
+    this.watches.fail(error);
   }
 
   /** Goes on with another member because this one does not serve, unless that would leave outcomes unknown. */
@@ -389,17 +354,7 @@ export class Session implements Owner {
     for (const call of this.#calls) {
       this.#fail(call, call.isSent && !call.isRepeatable ? unknownOutcome("the client was closed") : closed());
     }
-    for (const stream of this.#watches) {
-      // Who reads it is done; who waits for its creation must know why there is none.
-      stream.isClosed = stream.isCreated;
-      stream.error = closed();
-      stream.wake();
-    }
-    this.#watches.clear();
+    this.watches.close();
     clearTimeout(this.#loginTimer);
   }
-}
-
-function closed(): ZetcdError {
-  return new ZetcdError("ClientClosed", "the client is closed", { code: 1 });
 }

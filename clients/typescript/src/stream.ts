@@ -1,5 +1,5 @@
 /**
- * Responsible for one watch across sessions: position, order, credit, and what is unread.
+ * One watch across sessions: position, order, credit, and what is unread.
  *
  * Invariants
  *   - `nextRevision` is the first revision of which the queue and what was read from it may not have everything:
@@ -13,6 +13,9 @@ import { PROTOCOL, type Event, type WatchCreateRequest, type WatchResponse } fro
 /** More is granted once half of the initial credit was read. */
 const MESSAGES_STEP = PROTOCOL.watch_credit.messages / 2;
 const BYTES_STEP = PROTOCOL.watch_credit.bytes / 2;
+
+/** The watch id of the answer to a request for progress. */
+const WHOLE_STREAM = -1n;
 
 interface Unread {
   readonly streamId: number;
@@ -38,8 +41,14 @@ export class WatchStream {
   error: ZetcdError | undefined;
   /** Times that it was refused for an old token since it was open. */
   refusals = 0;
+  /** Requests of the user for progress that have no answer yet. */
+  progressWanted = 0;
   readonly #request: Omit<WatchCreateRequest, "streamId">;
   readonly #queue: Unread[] = [];
+  /** Events of the first response in the queue that were read. */
+  #eventsRead = 0;
+  /** It has brought something since the last `checkIdle`. */
+  #isBusy = false;
   #sequence = 0n;
   #fragments: Event[] = [];
   #fragmentMessages = 0;
@@ -123,30 +132,59 @@ export class WatchStream {
       return;
     }
     const events = this.#fragments.length === 0 ? response.events : [...this.#fragments, ...response.events];
-    this.#queue.push({
-      streamId: this.id,
-      messages: this.#fragmentMessages,
-      bytes: this.#fragmentBytes,
-      response: { ...response, events },
-    });
+    const isProgress = events.length === 0 && response.watchId === WHOLE_STREAM;
+    const [messages, bytesOfAll] = [this.#fragmentMessages, this.#fragmentBytes];
+    const unread = { streamId: this.id, messages, bytes: bytesOfAll, response: { ...response, events } };
+    if (isProgress && this.progressWanted === 0) {
+      this.#consume(unread);
+    } else {
+      if (isProgress) this.progressWanted -= 1;
+      this.#isBusy = true;
+      this.#queue.push(unread);
+    }
     this.#fragments = [];
     this.#fragmentMessages = this.#fragmentBytes = 0;
     const complete = response.header.revision + 1n;
     if (complete > this.nextRevision) this.nextRevision = complete;
   }
 
-  /** The next response, undefined if there is none yet; throws the error that ended the watch. */
-  take(): WatchResponse | undefined {
-    const next = this.#queue.shift();
+  /** Whether the stream has brought nothing since the last call, and has nothing unread. */
+  checkIdle(): boolean {
+    const isIdle = !this.#isBusy && this.#sequence > 0n && this.#queue.length === 0;
+    this.#isBusy = false;
+    return isIdle;
+  }
+
+  /** The first revision that was not read completely. */
+  get unreadRevision(): bigint {
+    const next = this.#queue.find(({ response }) => response.events.length > 0);
+    return next?.response.events[this.#eventsRead]?.kv.modRevision ?? this.nextRevision;
+  }
+
+  /**
+   * The next response, cut to this many events; undefined if there is none yet. Throws the error that ended the
+   * watch.
+   */
+  take(eventsMax: number): WatchResponse | undefined {
+    const [next] = this.#queue;
     if (next === undefined) {
       if (this.error !== undefined) throw this.error;
       return undefined;
     }
-    if (next.streamId === this.id) {
-      this.#readMessages += next.messages;
-      this.#readBytes += next.bytes;
+    const events = next.response.events.slice(this.#eventsRead, this.#eventsRead + eventsMax);
+    this.#eventsRead += events.length;
+    if (this.#eventsRead === next.response.events.length) {
+      this.#eventsRead = 0;
+      this.#queue.shift();
+      this.#consume(next);
     }
-    return next.response;
+    return { ...next.response, events };
+  }
+
+  #consume({ streamId, messages, bytes }: Unread): void {
+    if (streamId !== this.id) return;
+    this.#readMessages += messages;
+    this.#readBytes += bytes;
   }
 
   /** The credit to grant now, undefined if it can wait. */

@@ -1,4 +1,4 @@
-/** Responsible for a watch as its user sees it: something to iterate over that survives its sessions. */
+/** A watch as its user sees it: something to iterate over that survives its sessions. */
 import { onAbort } from "./abort.js";
 import { encode } from "./codec.js";
 import { encodable, notConnected, ZetcdError } from "./errors.js";
@@ -23,7 +23,7 @@ export class Watch implements AsyncIterable<Event> {
     this.#session = session;
     this.#stream = stream;
     this.#signal = signal;
-    this.nextRevision = stream.nextRevision;
+    this.nextRevision = stream.unreadRevision;
     this.#forgetSignal = onAbort(signal, () => {
       this.close();
     });
@@ -45,7 +45,7 @@ export class Watch implements AsyncIterable<Event> {
     const timer = setTimeout(wake, timeout + 1);
     const forget = onAbort(signal, wake);
     try {
-      session.watch(stream);
+      session.watches.add(stream);
       while (!stream.isCreated) {
         if (stream.error !== undefined) throw stream.error;
         if (performance.now() >= deadline) throw late(session);
@@ -55,7 +55,7 @@ export class Watch implements AsyncIterable<Event> {
       return new Watch(session, stream, signal);
     } catch (error) {
       stream.isClosed = true;
-      session.closeWatch(stream);
+      session.watches.remove(stream);
       throw error;
     } finally {
       clearTimeout(timer);
@@ -74,28 +74,30 @@ export class Watch implements AsyncIterable<Event> {
 
   /** Single events. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Event, undefined> {
-    for await (const { events } of this.responses()) yield* events;
+    try {
+      for (let next = await this.#next(1); next !== undefined; next = await this.#next(1)) {
+        const [event] = next.events;
+        if (event !== undefined) yield event;
+      }
+    } finally {
+      this.close();
+    }
     return undefined;
   }
 
   /** Events by revision: all that happened in one revision are in one response. Progress has no events. */
   async *responses(): AsyncGenerator<WatchResponse, undefined> {
     try {
-      for (;;) {
-        const response = await this.#next();
-        if (response === undefined) return undefined;
-        yield response;
-        const next = response.header.revision + 1n;
-        if (next > this.nextRevision) this.nextRevision = next;
-      }
+      for (let next = await this.#next(Infinity); next !== undefined; next = await this.#next(Infinity)) yield next;
     } finally {
       this.close();
     }
+    return undefined;
   }
 
   /** Asks for a response without events that says how far everything was sent; none comes while it catches up. */
   requestProgress(): void {
-    this.#session.requestProgress(this.#stream);
+    this.#session.watches.requestProgress(this.#stream);
   }
 
   /** Ends the watch, and the loop that reads it. */
@@ -103,7 +105,7 @@ export class Watch implements AsyncIterable<Event> {
     this.#forgetSignal();
     if (this.#stream.isClosed) return;
     this.#stream.isClosed = true;
-    this.#session.closeWatch(this.#stream);
+    this.#session.watches.remove(this.#stream);
     this.#stream.wake();
   }
 
@@ -111,12 +113,14 @@ export class Watch implements AsyncIterable<Event> {
     this.close();
   }
 
-  async #next(): Promise<WatchResponse | undefined> {
+  async #next(eventsMax: number): Promise<WatchResponse | undefined> {
     for (;;) {
+      // The user is done with what came before.
+      this.nextRevision = this.#stream.unreadRevision;
       this.#signal?.throwIfAborted();
       if (this.#stream.isClosed) return undefined;
-      const response = this.#stream.take();
-      this.#session.afterRead(this.#stream);
+      const response = this.#stream.take(eventsMax);
+      this.#session.watches.afterRead(this.#stream);
       if (response !== undefined) return response;
       await this.#stream.news();
     }
@@ -124,7 +128,7 @@ export class Watch implements AsyncIterable<Event> {
 }
 
 function late(session: Session): ZetcdError {
-  const reason = session.connector.lastError?.message;
-  if (session.connector.state !== "open" && reason !== undefined) return notConnected(reason);
+  const { lastError, state } = session.connector;
+  if (state !== "open" && lastError !== undefined) return notConnected(lastError.message, lastError.problem);
   return new ZetcdError("DeadlineExceeded", "there was no answer in time", { code: 4, retryable: true });
 }

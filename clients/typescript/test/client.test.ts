@@ -1,11 +1,16 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer as createHttpServer } from "node:http";
 import { createServer, type AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 
 import { curveKeyPair } from "zeromq";
 
 import { Client, compare, op, prefixEnd, ZetcdError, type ClientOptions } from "../src/index.js";
+import { keySource } from "../src/keys.js";
 import { FRAMES } from "../src/messages.js";
 import { Gateway, header, resolvable, type Received } from "./gateway.js";
 
@@ -208,4 +213,79 @@ test("a prefix becomes the range that the protocol names", () => {
   }
   assert.equal(op.get("", { prefix: true }).key, "\0");
   assert.equal(compare.version("a", "!=", 0).result, "NOT_EQUAL");
+});
+
+test("an HTTP port fails the call, and is logged", async (context) => {
+  const server = createHttpServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const endpoints = `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const lines: unknown[][] = [];
+  using client = new Client({
+    endpoints,
+    timeout: 60_000,
+    log: (level, message, { endpoint }) => lines.push([level, message, endpoint]),
+  });
+  context.after(() => server.close());
+  await assert.rejects(client.get("a"), { reason: "NotConnected", problem: "WrongPort", retryable: false });
+  assert.deepEqual(lines[0], ["warn", "connection failed", endpoints]);
+});
+
+test("key files are read again, and their keys stay while they are unreadable", (context) => {
+  const folder = mkdtempSync(join(tmpdir(), "zetcd-"));
+  context.after(() => {
+    rmSync(folder, { recursive: true });
+  });
+  const [serverKeysFile, keyFile] = [join(folder, "members.pub"), join(folder, "own.key")];
+  const [own, first, second] = [curveKeyPair(), curveKeyPair().publicKey, curveKeyPair().publicKey];
+  writeFileSync(keyFile, `# a comment\ncurve-secret ${own.secretKey} own\n`);
+  writeFileSync(serverKeysFile, `curve-public ${first} members\n`);
+  const messages: string[] = [];
+  const keys = keySource({ serverKeysFile, keyFile }, (_, message) => messages.push(message));
+  assert.deepEqual(keys(), { ...own, serverKeys: [first] });
+  writeFileSync(serverKeysFile, `curve-public ${second} members\n`);
+  assert.deepEqual(keys().serverKeys, [second]);
+  writeFileSync(serverKeysFile, "curve-public short\n");
+  assert.deepEqual([keys().serverKeys, messages], [[second], ["key file unreadable"]]);
+  assert.throws(() => new Client({ curve: { serverKeysFile } }), /members\.pub:1: a key has 40 characters/);
+  assert.throws(() => new Client({ curve: { serverKeysFile: keyFile } }), /holds no line curve-public/);
+});
+
+test("nextRevision is the first revision that the loop has not finished", async (context) => {
+  const events = [8, 8, 10].map((modRevision) => ({ type: "PUT", kv: { key: "a", modRevision } }));
+  const [client] = await connected(context, (received, gateway) => {
+    if (received.message["kind"] !== "WatchCreateRequest") return;
+    gateway.reply(received, "WatchResponse", { header, sequence: 1, watchId: 0, created: true }, FRAMES.WATCH);
+    const later = { ...header, revision: 12 };
+    gateway.reply(received, "WatchResponse", { header: later, sequence: 2, watchId: 0, events }, FRAMES.WATCH);
+  });
+  const watch = await client.watch("a");
+  const seen: bigint[] = [];
+  for await (const { kv } of watch) {
+    seen.push(watch.nextRevision);
+    if (kv.modRevision === 10n) break;
+  }
+  assert.deepEqual(seen, [8n, 8n, 10n]);
+});
+
+test("a lock with a lease of its own is released in the background after a refusal", async (context) => {
+  let revocations = 0;
+  const revoked = resolvable<undefined>();
+  const [client] = await connected(context, (received, gateway) => {
+    const { kind } = received.message;
+    const oldest = { kind: "RangeResponse", header, kvs: [{ key: "job/1", createRevision: header.revision }] };
+    const responses = [{ kind: "PutResponse", header }, oldest];
+    if (kind === "LeaseGrantRequest") gateway.reply(received, "LeaseGrantResponse", { header, id: 1, ttl: 3600 });
+    else if (kind === "TxnRequest") gateway.reply(received, "TxnResponse", { header, succeeded: true, responses });
+    else if (++revocations === 1) gateway.refuse(received, 54);
+    else {
+      gateway.reply(received, "LeaseRevokeResponse", { header });
+      revoked.resolve(undefined);
+    }
+  });
+  const lock = await client.lock("job");
+  await assert.rejects(lock.release(), { number: 54 });
+  assert.equal(lock.isHeld, false);
+  await revoked.promise;
+  await lock.release();
+  assert.equal(revocations, 2);
 });

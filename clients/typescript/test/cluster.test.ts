@@ -1,6 +1,7 @@
 /** Against a real cluster: `ZETCD_ENDPOINTS=tcp://127.0.0.1:2382 npm test`. It writes below `zetcd-node-test/`. */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
+import { once } from "node:events";
 import { describe, it } from "node:test";
 
 import { Client, compare, op } from "../src/index.js";
@@ -56,6 +57,22 @@ describe("a real cluster", { skip: endpoints === "" && "ZETCD_ENDPOINTS is not s
     await second.release();
   });
 
+  it("lets one lease hold a name once, and protects a transaction while it does", async () => {
+    using client = new Client(endpoints);
+    const lease = await client.lease(60);
+    const first = await client.lock(`${root}shared`, { lease });
+    assert.equal(await client.tryLock(`${root}shared`, { lease }), undefined);
+    const next = client.lock(`${root}shared`, { lease });
+    assert.equal((await client.txn({ if: [first.isOwner()] })).succeeded, true);
+    await first.release();
+    const second = await next;
+    assert.equal((await client.txn({ if: [first.isOwner()] })).succeeded, false);
+    assert.equal(second.isHeld, true);
+    await client.call({ kind: "LeaseRevokeRequest", id: lease.id });
+    assert.equal(second.isHeld, false);
+    await second.release();
+  });
+
   it("elects a leader whom others see", async () => {
     using client = new Client(endpoints);
     const seen = client.observe(`${root}election`);
@@ -73,11 +90,11 @@ describe("a real cluster", { skip: endpoints === "" && "ZETCD_ENDPOINTS is not s
     using client = new Client(endpoints);
     const lease = await client.lease(5);
     await client.put(`${root}leased`, "1", { lease: lease.id });
-    await client.call({ kind: "LeaseRevokeRequest", id: lease.id });
+    const lost = once(lease.signal, "abort");
+    using other = new Client(endpoints);
+    await other.call({ kind: "LeaseRevokeRequest", id: lease.id });
     assert.equal(await client.get(`${root}leased`), undefined);
-    await new Promise((resolve) => {
-      lease.signal.addEventListener("abort", resolve);
-    });
+    await lost;
     assert.equal(lease.isLost, true);
   });
 });

@@ -1,8 +1,7 @@
 /** The driver of protocol/conformance/README.md: commands in, answers out, a line of JSON each. */
-import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 
-import { Client, ZetcdError, type CurveOptions, type Event } from "../src/index.js";
+import { Client, ZetcdError, type CurveFiles, type Lease, type Lock, type Watch } from "../src/index.js";
 
 interface Command {
   readonly id: number;
@@ -18,15 +17,23 @@ interface Command {
   readonly need_leader?: boolean;
   readonly server_keys_file?: string;
   readonly key_file?: string;
+  readonly handle?: string;
+  readonly ttl?: number;
+  readonly wait_ms?: number;
 }
 
 let client = new Client();
-let events: AsyncGenerator<Event, undefined> | undefined;
+let watch: Watch | undefined;
+/** The lease that all locks share. */
+let lease: Promise<Lease | undefined> = Promise.resolve(undefined);
+const locks = new Map<string, Lock>();
 
 async function carryOut(command: Command): Promise<object> {
   switch (command.do) {
     case "open":
       client.close();
+      lease = Promise.resolve(undefined);
+      locks.clear();
       client = new Client({
         endpoints: command.endpoints,
         timeout: command.timeout_ms,
@@ -42,22 +49,27 @@ async function carryOut(command: Command): Promise<object> {
       const found = kvs.map(({ key, value }) => ({ key: key.toString(), value: value.toString() }));
       return { revision: String(header.revision), kvs: found };
     }
-    case "watch": {
-      const watch = await client.watch(command.key, {
+    case "watch":
+      watch = await client.watch(command.key, {
         startRevision: BigInt(command.start_revision ?? 0),
         needLeader: command.need_leader ?? false,
       });
-      events = watch[Symbol.asyncIterator]();
       return {};
-    }
     case "events":
       return { events: await read(command.count) };
     case "lock":
-    case "try_lock": {
-      const options = { lease: await client.lease(3600) };
-      const lock = await client[command.do === "lock" ? "lock" : "tryLock"](command.key, options);
-      return { token: String(lock?.fencingToken ?? 0) };
-    }
+    case "try_lock":
+      return acquire(command);
+    case "unlock":
+      await locks.get(command.handle ?? command.key)?.release();
+      return {};
+    case "is_held":
+      return { held: locks.get(command.handle ?? command.key)?.isHeld ?? false };
+    case "end_lease":
+      await (await lease)?.revoke();
+      return {};
+    case "has_fence":
+      return { fence: client.hasFence };
     case "close":
       client.close();
       return {};
@@ -66,21 +78,23 @@ async function carryOut(command: Command): Promise<object> {
   }
 }
 
-function keysIn(file: string): string[] {
-  return readFileSync(file, "utf8").match(/(?<=^curve-\w+ )\S+/gm) ?? [];
+async function acquire({ do: verb, key, handle = key, ttl = 3600, wait_ms: wait }: Command): Promise<object> {
+  const live = lease.then((last) => (last?.isLost === false ? last : client.lease(ttl)));
+  lease = live.catch(() => undefined);
+  const options = { lease: await live, ...(wait && { signal: AbortSignal.timeout(wait) }) };
+  const lock = await client[verb === "lock" ? "lock" : "tryLock"](key, options);
+  if (lock === undefined) return { token: "0" };
+  locks.set(handle, lock);
+  return { token: String(lock.fencingToken), key: lock.key.toString() };
 }
 
-function curveOf({ server_keys_file: servers, key_file: own }: Command): { curve?: CurveOptions } {
-  if (servers === undefined) return {};
-  const serverKeys = keysIn(servers);
-  if (own === undefined) return { curve: { serverKeys } };
-  const [secretKey = ""] = keysIn(own);
-  const [publicKey = ""] = keysIn(own.replace(/key$/, "pub"));
-  return { curve: { serverKeys, publicKey, secretKey } };
+function curveOf({ server_keys_file: serverKeysFile, key_file: keyFile }: Command): { curve?: CurveFiles } {
+  return serverKeysFile === undefined ? {} : { curve: { serverKeysFile, ...(keyFile && { keyFile }) } };
 }
 
 async function read(count: number): Promise<object[]> {
   const found: object[] = [];
+  const events = watch?.[Symbol.asyncIterator]();
   while (found.length < count) {
     const next = await events?.next();
     if (next?.value === undefined) break;

@@ -1,0 +1,160 @@
+/** The watches of a client across sessions: opens their streams, grants credit, and keeps idle ones up to date. */
+import type { Connector } from "./connector.js";
+import { closed, notConnected, ZetcdError } from "./errors.js";
+import { bodyOf, HEADER_BYTES, packFrame } from "./frame.js";
+import type { Login } from "./login.js";
+import { FRAMES } from "./messages.js";
+import type { WatchStream } from "./stream.js";
+
+/** The feature of members that do not ignore `needLeader`. */
+const NEED_LEADER = "need-leader";
+/** Milliseconds between two requests for progress of an idle watch. */
+const IDLE_MS = 5000;
+
+/** What watches need of the session. */
+export interface Carrier {
+  readonly connector: Connector;
+  /** Whether requests may be sent. */
+  readonly isReady: boolean;
+  nextId(): number;
+  framesOwed(): number;
+  logInAfter(requestId: number): void;
+  leave(reason: string): void;
+}
+
+export class Watches {
+  readonly #session: Carrier;
+  readonly #login: Login;
+  readonly #all = new Set<WatchStream>();
+  /** Those that are open in the current session, by stream id. */
+  readonly #open = new Map<number, WatchStream>();
+  #idleTimer: NodeJS.Timeout | undefined;
+
+  constructor(session: Carrier, login: Login) {
+    this.#session = session;
+    this.#login = login;
+  }
+
+  get isWanted(): boolean {
+    return this.#all.size > 0;
+  }
+
+  get openCount(): number {
+    return this.#open.size;
+  }
+
+  /** Begins a watch, which continues across sessions until `remove` or an error. */
+  add(stream: WatchStream): void {
+    if (this.#session.connector.state === "closed") throw closed();
+    this.#all.add(stream);
+    this.#idleTimer ??= setInterval(this.#keepUp, IDLE_MS).unref();
+    this.#session.connector.want();
+    this.#openStream(stream);
+  }
+
+  remove(stream: WatchStream): void {
+    this.#all.delete(stream);
+    if (this.#open.delete(stream.id)) this.#send(stream, "WatchCloseRequest");
+    stream.suspend();
+  }
+
+  /** To be called after something was read: opens the stream if that had to wait, and grants credit. */
+  afterRead(stream: WatchStream): void {
+    this.#openStream(stream);
+    const credit = stream.credit();
+    if (credit === undefined) return;
+    const frame = packFrame(FRAMES.CREDIT, stream.id, "WatchCredit", { streamId: stream.id, ...credit });
+    this.#session.connector.send(frame);
+  }
+
+  requestProgress(stream: WatchStream): void {
+    if (stream.id === 0) return;
+    stream.progressWanted += 1;
+    this.#send(stream, "WatchProgressRequest");
+  }
+
+  receive(id: number, frame: Buffer): void {
+    const { connector } = this.#session;
+    const stream = this.#open.get(id);
+    if (stream === undefined) return;
+    const fault = stream.receive(bodyOf(frame, "WatchResponse"), frame.length - HEADER_BYTES);
+    if (fault !== undefined) {
+      connector.end(notConnected(`${connector.endpoint}: ${fault}`), { moves: false });
+      return;
+    }
+    connector.failures = 0;
+    if (stream.error === undefined) this.afterRead(stream);
+    else this.#ended(stream, stream.error);
+  }
+
+  refused(id: number, error: ZetcdError): void {
+    const stream = this.#open.get(id);
+    this.#open.delete(id);
+    if (stream !== undefined) this.#ended(stream, error);
+  }
+
+  /** A session is ready. */
+  resume(): void {
+    for (const stream of this.#all) this.#openStream(stream);
+  }
+
+  /** The session is over. */
+  suspend(): void {
+    this.#open.clear();
+    for (const stream of this.#all) stream.suspend();
+  }
+
+  /** Ends every watch with this error. */
+  fail(error: ZetcdError): void {
+    for (const stream of this.#all) {
+      stream.error = error;
+      stream.wake();
+    }
+    this.#all.clear();
+  }
+
+  close(): void {
+    clearInterval(this.#idleTimer);
+    // A reader is done; a caller that waits for the creation must learn why there is none.
+    for (const stream of this.#all) stream.isClosed = stream.isCreated;
+    this.fail(closed());
+  }
+
+  /** Without progress, a compaction would end an idle watch at its next reconnect, although it has missed nothing. */
+  readonly #keepUp = (): void => {
+    for (const stream of this.#open.values()) if (stream.checkIdle()) this.#send(stream, "WatchProgressRequest");
+  };
+
+  #send(stream: WatchStream, name: string): void {
+    this.#session.connector.send(packFrame(FRAMES.WATCH, stream.id, name, { streamId: stream.id }));
+  }
+
+  #openStream(stream: WatchStream): void {
+    const { connector, isReady } = this.#session;
+    if (!isReady || !stream.canOpen) return;
+    if (stream.needsLeader && !connector.welcome?.features.includes(NEED_LEADER)) {
+      const message = "the version of the member does not know needLeader";
+      this.#ended(stream, new ZetcdError("NotCapable", message, { code: 9 }));
+      return;
+    }
+    const request = stream.open(this.#session.nextId());
+    this.#open.set(stream.id, stream);
+    connector.send(packFrame(FRAMES.WATCH, stream.id, request.kind, request), this.#session.framesOwed());
+  }
+
+  #ended(stream: WatchStream, error: ZetcdError): void {
+    const id = stream.id;
+    this.remove(stream);
+    if (this.#login.fixes(error, stream.refusals)) {
+      stream.refusals += 1;
+      stream.error = undefined;
+      this.#all.add(stream);
+      this.#session.logInAfter(id);
+      this.#openStream(stream);
+    } else {
+      stream.error = error;
+      stream.wake();
+      if (error.reason === "NoLeader") this.#session.leave(error.message);
+    }
+  }
+}
