@@ -1,0 +1,74 @@
+"""The programs of ``examples/`` put, get and watch with a stock binding of ZeroMQ and MessagePack."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.integration.cluster import wait_until
+from zetcd.client import Client
+
+ROOT = Path(__file__).parents[3]
+#: For each example: its interpreter, the arguments that load its bindings, and their Debian packages.
+EXAMPLES = {
+    "minimal.py": (sys.executable, ["-c", "import msgpack, zmq"], "python3-zmq python3-msgpack"),
+    "minimal.rb": ("ruby", ["-rffi-rzmq", "-rmsgpack", "-e1"], "ruby-ffi-rzmq ruby-msgpack"),
+    "minimal.php": (
+        "php",
+        ["-r", "new ZMQContext(); msgpack_pack(1);"],
+        "php-cli php-zmq php-msgpack",
+    ),
+}
+#: More responses than a stream's first credit allows.
+CHANGES = 1100
+
+
+@pytest.fixture(params=EXAMPLES)
+def example(request):
+    interpreter, loading, packages = EXAMPLES[request.param]
+    if (
+        not shutil.which(interpreter)
+        or subprocess.run([interpreter, *loading], capture_output=True, check=False).returncode
+    ):
+        pytest.skip(f"the bindings are missing (Debian: apt install {packages})")
+    return [interpreter, ROOT / "examples" / request.param]
+
+
+@pytest.mark.integration
+@pytest.mark.timeout(600)
+def test_an_example_puts_gets_and_watches_beyond_its_first_credit(example, cluster, tmp_path):
+    output, endpoint = tmp_path / "output", cluster.endpoints[0]
+    with Client(endpoint, timeout=60) as client, output.open("w") as file:
+        client.delete(b"greeting")
+        process = subprocess.Popen([*example, endpoint], stdout=file, stderr=subprocess.STDOUT)
+
+        def has_printed(line):
+            assert process.poll() is None, output.read_text()
+            return line in output.read_text().splitlines()
+
+        def is_watching():
+            client.put(b"job/first", b"")
+            return has_printed("PUT job/first")
+
+        try:
+            wait_until(is_watching, "the example watches")
+            for number in range(CHANGES):
+                client.put(b"job/%d" % number, b"\xff")
+            client.delete(b"job/first")
+            wait_until(lambda: has_printed("DELETE job/first"), "the example prints every event")
+        finally:
+            process.kill()
+            process.wait()
+        assert client.get(b"greeting").kvs[0].value == b"hello"
+    lines = [line for line in output.read_text().splitlines() if "job/first" not in line]
+    assert lines == ["hello", *(f"PUT job/{number}" for number in range(CHANGES))]
+
+
+def test_the_protocol_opens_with_the_example_in_python():
+    program = (ROOT / "examples/minimal.py").read_text().partition("\n\n")[2]
+    opening = (ROOT / "docs/protocol.md").read_text().partition("## 1 Goals")[0]
+    assert f"```python\n{program}```" in opening
