@@ -196,6 +196,14 @@ protocol: $(VENV)/.dev-stamp ## play the protocol's dialogues to every client, o
 test-clients: $(VENV)/.dev-stamp ## run the tests and linters in clients/, and try keys and users (part of `make test-all`; MATCH=rust)
 	@exec $(BIN)/python -m pytest -v tests/integration/native_clients $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
 
+.PHONY: test-console
+test-console: $(VENV)/.dev-stamp ## try the console in Chromium, and lint it (part of `make test-all`; needs chromium and Node.js)
+	@exec $(BIN)/python -m pytest tests/console $(PYTEST)
+
+.PHONY: console-pictures
+console-pictures: $(VENV)/.dev-stamp ## take pictures of every page of the console into build/, and renew those of the manual
+	@exec $(BIN)/python -m tests.console.pictures
+
 .PHONY: test-install
 test-install: $(VENV)/.dev-stamp ## install each of clients/ into a new project by its README, and run its example (MATCH=rust)
 	@exec $(BIN)/python -m pytest -v -m "built or clients" tests/integration/native_clients $(if $(MATCH),-k "$(MATCH)") $(PYTEST)

@@ -15,7 +15,7 @@ Files
     ``main.js`` has the header and chooses the page: ``overview.js`` with ``charts.js``, ``keys.js`` with ``key.js``,
     ``watch.js`` or ``leases.js``. ``api.js`` makes calls, ``session.js`` logs in and knows the permissions.
     ``value.js`` shows a value, ``kubernetes.js`` decodes objects by ``kubernetes.json``, ``diff.js`` compares and
-    merges lines, ``edit.js`` changes keys, and ``format.js`` writes numbers and times.
+    merges lines, ``editor.js`` edits a value, ``change.js`` writes and undoes, and ``format.js`` writes numbers.
 
 Not implemented
     Changing members, users and roles; deleting a prefix; revoking leases; searching in values.

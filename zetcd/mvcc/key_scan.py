@@ -66,6 +66,11 @@ class KeyScan:
         """Whether nothing is left."""
         return self._is_index_done and self._group is None
 
+    @property
+    def next_index_key(self) -> bytes | None:
+        """Where an ascending scan continues in the index; None while it is within a group of long keys."""
+        return self._start if self._group is None else None
+
     def take(self, keys_max: int) -> list[Found]:
         """Return the live ones among the next ``keys_max`` keys at most."""
         if self._group is not None:

@@ -99,9 +99,9 @@ class _Listing:
 
     def _place(self, scan: KeyScan) -> bytes:
         """Return the key from which a new scan would find the rest; empty = there is none such just now."""
-        if scan._group is not None:
+        place = scan.next_index_key
+        if place is None:
             return b""
-        place = scan._start
         if len(place) > PLAIN_BYTES_MAX + 1:
             # An index key with a hash: its whole group was passed.
             place = prefix_end(place[:PLAIN_BYTES_MAX])

@@ -1,0 +1,59 @@
+"""Starts Debian's Chromium, and opens the console of a member in it."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import shutil
+from base64 import b64decode
+from pathlib import Path
+
+from playwright.sync_api import expect, sync_playwright
+
+from tests.integration.cluster import Cluster
+
+CHROMIUM = shutil.which("chromium") or shutil.which("chromium-browser")
+#: Objects as k8s.io/api 0.37 encodes them, as JSON and as stored, by key.
+OBJECTS = json.loads((Path(__file__).parents[1] / "testdata/console/objects.json").read_text())
+PATIENCE_MS = 60_000
+WIDE = {"width": 1280, "height": 800}
+PHONE = {"width": 390, "height": 800}
+_SETTINGS = "bcrypt-cost = 4\nheartbeat-interval = 250\nelection-timeout = 2500\n"
+
+
+def console_cluster(directory):
+    """Return three members; only the first one's console may change keys."""
+    return Cluster(directory, extra=_SETTINGS, extra_of={0: 'console = "edit"\n'})
+
+
+def put_objects(client):
+    for key, each in OBJECTS.items():
+        client.put(key.encode(), b64decode(each["stored"]))
+
+
+@contextlib.contextmanager
+def chromium():
+    expect.set_options(timeout=PATIENCE_MS)
+    # Chromium's own requests would leave the machine.
+    arguments = ["--disable-gpu", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=CHROMIUM, args=arguments)
+        yield browser
+        browser.close()
+
+
+def url_of(node, place=""):
+    return f"http://127.0.0.1:{node.client_port}/console/#/{place}"
+
+
+def press(page, name):
+    """Click the button with this name; in a dialog if one is open."""
+    page.locator("body:not(:has(dialog)), dialog").get_by_role(
+        "button", name=name, exact=True
+    ).click()
+
+
+def sign_in(page, user, password):
+    page.get_by_label("User").fill(user)
+    page.get_by_label("Password").fill(password)
+    page.get_by_label("Password").press("Enter")

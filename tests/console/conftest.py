@@ -1,0 +1,52 @@
+"""One browser and one cluster for all tests of the console. A test leaves the cluster healthy and without users."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.console.browser import CHROMIUM, PATIENCE_MS, WIDE, chromium, console_cluster
+from zetcd.client import Client
+
+
+@pytest.fixture(scope="package", autouse=True)
+def needs_chromium():
+    if CHROMIUM is None:
+        pytest.skip("needs Chromium: apt-get install chromium")
+
+
+@pytest.fixture(scope="package")
+def browser():
+    with chromium() as started:
+        yield started
+
+
+@pytest.fixture(scope="package")
+def cluster(tmp_path_factory):
+    with console_cluster(tmp_path_factory.mktemp("console")) as started:
+        yield started
+
+
+@pytest.fixture
+def node(cluster):
+    """The member whose console may change keys."""
+    return cluster.nodes[0]
+
+
+@pytest.fixture
+def client(node):
+    with Client(node.endpoint, timeout=60) as connected:
+        yield connected
+
+
+@pytest.fixture
+def page(browser):
+    """A tab in which no script may fail, no rule of the page's policy may be broken, and nothing may alert."""
+    complaints = []
+    with browser.new_context(viewport=WIDE) as context:
+        context.set_default_timeout(PATIENCE_MS)
+        tab = context.new_page()
+        tab.on("pageerror", lambda error: complaints.append(error.stack))
+        tab.on("dialog", lambda dialog: (complaints.append(dialog.message), dialog.dismiss()))
+        tab.on("console", lambda line: "Policy" in line.text and complaints.append(line.text))
+        yield tab
+    assert complaints == []

@@ -1,0 +1,174 @@
+"""Changing keys: every change compares the revision, and can be undone."""
+
+from __future__ import annotations
+
+import shlex
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.console.browser import press, url_of
+
+pytestmark = pytest.mark.timeout(600)
+
+
+def value_of(client, key):
+    found = client.get(key).kvs
+    return found[0].value if found else None
+
+
+def edit(page, node, key):
+    """Open the editor of a key, and return its text box."""
+    page.goto(url_of(node, f"keys?key={key}"))
+    press(page, "Edit")
+    press(page, "Allow changes")
+    return page.get_by_role("textbox", name="Value")
+
+
+def expect_notice(page, text):
+    expect(page.locator("main > [role=status]").first).to_contain_text(text)
+
+
+def test_a_new_user_finds_the_value_from_before_and_puts_it_back(page, node, client):
+    client.put(b"story/timeout", b"30s")
+    client.put(b"story/timeout", b"3s")
+    page.goto(url_of(node))
+    for name in ("Keys", "story/", "timeout"):
+        page.get_by_role("link", name=name).first.click()
+    expect(page.locator(".diff > *")).to_have_text(["- 30s", "+ 3s"])
+    for name in ("Put back the value before", "Allow changes", "Put back"):
+        press(page, name)
+    expect(page.locator(".value")).to_have_text("30s")
+    assert value_of(client, b"story/timeout") == b"30s"
+    press(page, "Undo")
+    expect_notice(page, "Undone as revision")
+    assert value_of(client, b"story/timeout") == b"3s"
+
+
+def test_a_console_that_only_reads_gives_the_command_instead(page, cluster, client):
+    client.put(b"read/it's", b"-a 'b'\n$c")
+    client.put(b"read/it's", b"new")
+    page.goto(url_of(cluster.nodes[1], "keys?key=read/it%27s"))
+    press(page, "Put back the value before")
+    words = shlex.split(page.locator("dialog code").text_content())
+    assert words == ["zetcdctl", "put", "--", "read/it's", "-a 'b'\n$c"]
+    press(page, "Close")
+    for name in ("Edit", "Delete", "New key", "Read only"):
+        expect(page.get_by_role("button", name=name)).to_have_count(0)
+
+
+def test_an_edit_keeps_the_lease_the_line_ends_and_the_byte_order_mark(page, node, client):
+    lease = client.lease_grant(600).id
+    client.put(b"edit/crlf", b"\xef\xbb\xbfa\r\nb\r\n", lease=lease)
+    box = edit(page, node, "edit/crlf")
+    box.fill(box.input_value().replace("b", "é"))
+    press(page, "Save")
+    expect_notice(page, "Saved as revision")
+    (stored,) = client.get(b"edit/crlf").kvs
+    assert (stored.value, stored.lease) == (b"\xef\xbb\xbfa\r\n\xc3\xa9\r\n", lease)
+
+
+def test_a_binary_value_is_replaced_by_a_file(page, node, client):
+    client.put(b"edit/binary", b"\xff\0")
+    box = edit(page, node, "edit/binary")
+    file = {"name": "new", "mimeType": "application/octet-stream", "buffer": b"\xfe\r"}
+    page.get_by_label("Replace it by a file").set_input_files(file)
+    expect(page.get_by_text("What Save changes")).to_be_visible()
+    expect(box).to_have_count(0)
+    press(page, "Save")
+    expect_notice(page, "Saved as revision")
+    assert value_of(client, b"edit/binary") == b"\xfe\r"
+
+
+@pytest.mark.parametrize(
+    ("theirs", "said", "button", "result"),
+    [
+        (b"a\nb\nC\nd", "is now merged into your text", "Save", b"A\nb\nC\nd"),
+        (b"x\nb\nc", "Saving it replaces that change", "Save over revision", b"A\nb\nc"),
+        (None, "the key was deleted meanwhile", "Save", b"A\nb\nc"),
+    ],
+    ids=["other lines", "same line", "deleted"],
+)
+def test_a_conflict_saves_nothing_until_the_user_has_seen_it(
+    page, node, client, theirs, said, button, result
+):
+    client.put(b"conflict", b"a\nb\nc")
+    edit(page, node, "conflict").fill("A\nb\nc")
+    if theirs is None:
+        client.delete(b"conflict")
+    else:
+        client.put(b"conflict", theirs)
+    press(page, "Save")
+    expect(page.get_by_role("alert")).to_contain_text(said)
+    assert value_of(client, b"conflict") == theirs
+    page.get_by_role("button", name=button).click()
+    expect_notice(page, "Saved as revision")
+    assert value_of(client, b"conflict") == result
+
+
+def test_a_write_of_the_same_bytes_is_no_conflict_and_undo_compares_too(page, node, client):
+    client.put(b"again", b"1")
+    edit(page, node, "again").fill("2")
+    client.put(b"again", b"1")
+    press(page, "Save")
+    expect_notice(page, "Saved as revision")
+    client.put(b"again", b"3")
+    press(page, "Undo")
+    expect_notice(page, "Nothing was saved: revision")
+    assert value_of(client, b"again") == b"3"
+
+
+@pytest.mark.parametrize("is_revoked", [False, True])
+def test_undoing_a_deletion_gives_the_lease_back_if_it_exists(page, node, client, is_revoked):
+    lease = client.lease_grant(600).id
+    client.put(b"deleted", b"1", lease=lease)
+    page.goto(url_of(node, "keys?key=deleted"))
+    for name in ("Read only", "Delete"):
+        press(page, name)
+    expect(page.get_by_role("button", name="Keep it")).to_be_focused()
+    press(page, "Delete")
+    expect_notice(page, "Deleted as revision")
+    assert value_of(client, b"deleted") is None
+    if is_revoked:
+        client.lease_revoke(lease)
+    press(page, "Undo")
+    expect_notice(page, "Its lease no longer exists" if is_revoked else "Undone")
+    assert client.get(b"deleted").kvs[0].lease == (0 if is_revoked else lease)
+
+
+def test_a_new_key_never_replaces_one(page, node, client):
+    client.put(b"new/taken", b"1")
+    page.goto(url_of(node, "keys?in=new/"))
+    for name in ("New key", "Allow changes"):
+        press(page, name)
+    page.get_by_role("textbox", name="Value").fill("2")
+    page.get_by_role("textbox", name="Key").fill("new/taken")
+    press(page, "Save")
+    expect(page.get_by_role("alert")).to_have_text("Nothing was saved: this key exists.")
+    page.get_by_role("textbox", name="Key").fill("new/free")
+    press(page, "Save")
+    expect(page.locator(".value")).to_have_text("2")
+    press(page, "Undo")
+    expect(page.locator(".names a")).to_have_text(["taken"])
+    assert [each.value for each in client.get(b"new/", prefix=True).kvs] == [b"1"]
+
+
+def test_a_save_whose_answer_is_lost_is_not_repeated(page, node, client):
+    client.put(b"lost", b"1")
+    edit(page, node, "lost").fill("2")
+    page.route("**/kv/txn", lambda route: (route.fetch(), route.abort()), times=1)
+    press(page, "Save")
+    expect(page.get_by_role("alert")).to_contain_text("Not known whether it was saved")
+    expect(page.locator(".diff").last.locator("*")).to_have_text(["- 1", "+ 2"])
+    press(page, "Save")
+    expect(page.locator(".value")).to_have_text("2")
+    assert client.get(b"lost").kvs[0].version == 2
+
+
+def test_the_page_becomes_read_only_again_without_input(page, node):
+    page.clock.install()
+    page.goto(url_of(node, "watch"))
+    press(page, "Read only")
+    expect(page.get_by_role("button", name="Changes allowed")).to_be_visible()
+    page.clock.fast_forward("15:30")
+    expect(page.get_by_role("button", name="Read only")).to_be_visible()

@@ -1,0 +1,132 @@
+"""The overview says what `zetcdctl status` says: in every golden scenario, and while members are killed."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+
+import msgspec
+import pytest
+from playwright.sync_api import expect
+
+from tests.console.browser import press, url_of
+from tests.datadriven.health_text import NOW, described, view_of
+from tests.datadriven.runner import run
+from tests.datadriven.test_health import SCENARIOS, handle
+from zetcd.health import judge
+from zetcd.health.overview import Archive, MemberDetails, Overview, Process
+from zetcd.health.text import verdict_text
+
+pytestmark = pytest.mark.timeout(600)
+
+
+def golden_verdicts():
+    found = {}
+
+    def note(command):
+        verdict = judge(view_of(described(command.body)), NOW)
+        found[verdict] = None
+        return handle(command)
+
+    for path in SCENARIOS:
+        run(path, note)
+    return list(found)
+
+
+def show(page, node, overview):
+    """Let the page load this overview instead of the member's."""
+    body = {"overview": msgspec.json.encode(overview).decode()}
+    page.goto(url_of(node, "watch"))
+    expect(page.locator("h1")).to_have_text("Watch")
+    page.unroute("**/overview")
+    page.route("**/overview", lambda route: route.fulfill(json=body))
+    page.goto(url_of(node))
+
+
+def test_page_and_command_say_the_same_in_every_golden_scenario(page, node):
+    verdicts = golden_verdicts()
+    assert len({each.status for each in verdicts}) == 5
+    for verdict in verdicts:
+        show(page, node, Overview(time=NOW, verdict=verdict))
+        summary, table, *findings = verdict_text(verdict).split("\n\n")
+        shown = page.locator(".verdict").inner_text().split()
+        assert shown == " ".join([summary, *findings]).split()
+        cells = page.locator("td:is([data-heading=Role], [data-heading=State])").all_inner_texts()
+        assert cells == [word for line in table.splitlines()[1:] for word in line.split()[2:4]]
+
+
+def test_the_slow_process_and_the_archive_are_shown_and_names_stay_text(page, node):
+    details = MemberDetails(
+        id="a1",
+        uptime_seconds=7200,
+        memory_bytes=0,
+        connections=0,
+        fsync_ms=None,
+        processes=(Process("apply-0", "ready", problem="apply-0 is slow."),),
+        archive=Archive(3, NOW, 2, "proof FAILED", True, ("prune",)),
+    )
+    verdict = judge(view_of(described("<u>a\\u202e leader")), NOW)
+    show(page, node, Overview(time=NOW, verdict=verdict, details=(details,)))
+    expect(page.locator(".problem")).to_have_text("<u>a\\u{202e}: apply-0 is slow.")
+    expect(page.locator("section:has(> h2:text-is('Archive')) dd")).to_contain_text(
+        ["<u>a", "3 s", "20", "2", "proof FAILED", "prune"]
+    )
+
+
+def zetcdctl(*arguments):
+    command = [sys.executable, "-m", "zetcd.ctl.main", "--command-timeout=60s", *arguments]
+    return subprocess.run(command, capture_output=True, text=True, check=True).stdout
+
+
+@pytest.mark.parametrize("scheme", ["tcp", "http"])
+def test_zetcdctl_has_the_same_calls(node, client, scheme):
+    url = node.endpoint if scheme == "tcp" else f"http://127.0.0.1:{node.client_port}"
+    base = f"ctl-{scheme}/"
+    revision = client.put(f"{base}a/b".encode(), b"one").header.revision
+    client.put(f"{base}c\x1b".encode())
+    client.delete(f"{base}a/b".encode())
+
+    def lines(*arguments):
+        return zetcdctl(f"--endpoints={url}", *arguments).splitlines()
+
+    assert lines("children", base, f"--rev={revision + 1}") == [
+        f"{base}a/  (1 key)",
+        f"{base}c\\x1b",
+    ]
+    assert [line.split()[:3] for line in lines("history", f"{base}a/b")[1:3]] == [
+        [str(revision + 2), "deleted", "-"],
+        [str(revision), "created", "3"],
+    ]
+    overview = json.loads(lines("overview", "-w", "json")[0])
+    assert "raft-0" in [each["name"] for each in overview["details"][0]["processes"]]
+
+
+def test_the_sentences_follow_members_that_are_killed_and_come_back(page, cluster, client):
+    own, second, third = cluster.nodes
+    client.put(b"kept", b"still here")
+    page.goto(url_of(own))
+    headline, events = page.locator("h1"), page.locator(".events")
+    press(page, "node2")
+    expect(page.get_by_role("table", name="Processes of node2")).to_contain_text("raft-0")
+    try:
+        third.kill()
+        expect(headline).to_have_text("One more failure can stop writes.")
+        expect(page.locator(".verdict")).to_contain_text("node2 does not answer.")
+        second.kill()
+        expect(headline).to_have_text("Writes through node0 are stopped.")
+        expect(events).to_contain_text("node1 does not answer.")
+        page.goto(url_of(own, "keys?key=kept"))
+        expect(page.locator(".value")).to_have_text("still here")
+        expect(page.get_by_text("this member's copy, which may be old")).to_be_visible()
+        page.goto(url_of(own))
+        expect(events).to_be_visible()
+        own.kill()
+        expect(headline).to_have_text("No answer from this member.")
+        expect(page.get_by_text("What you see below is from")).to_be_visible()
+    finally:
+        for node in cluster.nodes:
+            if not node.is_running:
+                node.start()
+        cluster.wait_serving()
+    expect(page.locator(".verdict")).to_contain_text("All 3 voting members are ok.")

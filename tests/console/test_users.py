@@ -1,0 +1,83 @@
+"""Signing in: a user sees what its roles allow, and an expired token keeps what was typed."""
+
+from __future__ import annotations
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.console.browser import press, sign_in, url_of
+from zetcd.client import Client
+from zetcd.messages.auth import PermissionType
+
+pytestmark = pytest.mark.timeout(600)
+
+NAME = "<i>ada</i>"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def root(cluster):
+    with Client(cluster.endpoints, timeout=60) as client:
+        for key in (b"team/own/a", b"team/shared/b", b"team/other/c", b"secret"):
+            client.put(key, b"1")
+        client.user_add("root", "pw")
+        client.user_grant_role("root", "root")
+        client.role_add("team")
+        client.role_grant_permission("team", PermissionType.READWRITE, b"team/own/", b"team/own0")
+        client.role_grant_permission("team", PermissionType.READ, b"team/shared/", b"team/shared0")
+        client.user_add(NAME, "pw")
+        client.user_grant_role(NAME, "team")
+        client.auth_enable()
+    with Client(cluster.endpoints, timeout=60, user="root", password="pw") as client:
+        yield client
+        client.auth_disable()
+
+
+def test_the_verdict_is_for_everybody_and_the_rest_for_users(page, node):
+    page.goto(url_of(node))
+    expect(page.get_by_text("Processes, charts and events are for users.")).to_be_visible()
+    expect(page.locator("tbody tr")).to_have_count(3)
+    page.locator("main").get_by_role("button", name="Sign in").click()
+    sign_in(page, NAME, "wrong")
+    expect(page.get_by_role("alert")).to_have_text("The user or the password is wrong.")
+    sign_in(page, NAME, "pw")
+    expect(page.get_by_role("heading", name="Events")).to_be_visible()
+    expect(page.locator(".user")).to_have_text(NAME)
+    assert page.context.storage_state() == {"cookies": [], "origins": []}
+    press(page, "Sign out")
+    expect(page.get_by_text("Processes, charts and events are for users.")).to_be_visible()
+
+
+def test_a_user_sees_what_its_roles_allow(page, node):
+    page.goto(url_of(node, "keys"))
+    sign_in(page, NAME, "pw")
+    names = page.locator(".names a")
+    expect(names).to_have_text(["team/ 2 keys"])
+    names.click()
+    expect(names).to_have_text(["own/ 1 key", "shared/ 1 key"])
+    page.goto(url_of(node, "keys?key=team/shared/b"))
+    expect(page.locator(".value")).to_have_text("1")
+    expect(page.get_by_role("button", name="Edit")).to_have_count(0)
+    refusal = "Your roles do not allow this. You may read: team/own/… team/shared/…"
+    for place in ("keys?key=secret", "keys?in=team/other/", "watch?prefix=team/"):
+        page.goto(url_of(node, "leases"))
+        expect(page.get_by_text("There is no lease of a key that you may read.")).to_be_visible()
+        page.goto(url_of(node, place))
+        expect(page.get_by_text(refusal)).to_be_visible()
+
+
+def test_an_expired_token_keeps_what_was_typed(page, node, root):
+    page.goto(url_of(node, "keys?key=team/own/a"))
+    sign_in(page, NAME, "pw")
+    for name in ("Edit", "Allow changes"):
+        press(page, name)
+    page.get_by_role("textbox", name="Value").fill("typed")
+    # This makes the token invalid.
+    root.user_change_password(NAME, "pw")
+    press(page, "Save")
+    expect(page.get_by_text("Your sign-in has expired.")).to_be_visible()
+    press(page, "Cancel")
+    expect(page.get_by_role("textbox", name="Value")).to_have_value("typed")
+    press(page, "Save")
+    sign_in(page, NAME, "pw")
+    expect(page.locator(".value")).to_have_text("typed")
+    assert root.get(b"team/own/a").kvs[0].version == 2

@@ -1,0 +1,101 @@
+// Makes calls of the JSON gateway.
+
+import { fromBase64 } from "./bytes.js";
+
+const NEEDS_USER = /invalid auth token|user name is empty|revision of auth store is old/;
+// After these gRPC codes a write may have been executed: canceled, unknown, deadline, internal, unavailable.
+const AMBIGUOUS = new Set([1, 2, 4, 13, 14]);
+const NO_LEADER = "etcdserver: no leader";
+
+// The `session` has changed, a user has `signed-in`, a key was `changed`, an editor was `opened` or `closed`,
+// or a read was `local`.
+const events = new EventTarget();
+export const announce = (type, detail) => events.dispatchEvent(new CustomEvent(type, { detail }));
+export const listen = (type, then, signal) =>
+  events.addEventListener(type, (/** @type {CustomEvent} */ event) => then(event.detail), { signal });
+
+/** Set by `session.js`: the token, and what asks the user for a new one. */
+export const credentials = { token: "", renew: async () => false };
+
+export class CallError extends Error {
+  constructor(message, code) {
+    super(message);
+    this.code = code;
+    this.needsUser = NEEDS_USER.test(message);
+    this.isDenied = message.includes("etcdserver: permission denied");
+    this.isCompacted = message.includes("has been compacted");
+    this.isAmbiguous = AMBIGUOUS.has(code) && !message.startsWith(NO_LEADER);
+  }
+}
+
+/** Returns the response once its headers are there. */
+export async function post(path, body, { signal, needsLeader }) {
+  const headers = { "Content-Type": "application/json" };
+  // Authorization may belong to a proxy in front.
+  if (credentials.token) headers["Grpc-Metadata-Token"] = credentials.token;
+  if (needsLeader) headers["Grpc-Metadata-Hasleader"] = "true";
+  const options = { method: "POST", headers, body: JSON.stringify(body), signal };
+  const response = await fetch(`../v3/${path}`, options);
+  if (response.ok) return response;
+  const text = await response.text();
+  let failure;
+  try {
+    const parsed = JSON.parse(text);
+    failure = parsed.error?.message ? parsed.error : parsed;
+  } catch {
+    failure = { message: text.trim().slice(0, 300), code: response.status < 500 ? 3 : 2 };
+  }
+  const message = [failure.message || `HTTP ${response.status}`, failure.hint].filter(Boolean);
+  throw new CallError(message.join(": "), failure.code ?? 2);
+}
+
+export const asCallError = (error) =>
+  error instanceof CallError ? error : new CallError("the member does not answer", 14);
+
+/** Makes a call once. */
+export async function attempt(path, body, { signal = null, needsLeader = false, seconds = 15 } = {}) {
+  const signals = [AbortSignal.timeout(seconds * 1000), signal].filter(Boolean);
+  try {
+    const response = await post(path, body, { signal: AbortSignal.any(signals), needsLeader });
+    return await response.json();
+  } catch (error) {
+    throw asCallError(error);
+  }
+}
+
+/** Makes a call. One that is refused for lack of a user was not begun, and is repeated after the sign-in. */
+export async function call(path, body, options) {
+  for (;;) {
+    const token = credentials.token;
+    try {
+      return await attempt(path, body, options);
+    } catch (error) {
+      if (!error.needsUser || !(token !== credentials.token || (await credentials.renew()))) throw error;
+    }
+  }
+}
+
+/** Reads linearizably, or else from the member's own store. */
+export async function read(path, body, signal) {
+  try {
+    const response = await call(path, body, { signal, needsLeader: true, seconds: 5 });
+    announce("local", false);
+    return response;
+  } catch (error) {
+    if (signal?.aborted || !(AMBIGUOUS.has(error.code) || /learner/.test(error.message))) throw error;
+  }
+  const response = await call(path, { ...body, serializable: true }, { signal });
+  announce("local", true);
+  return response;
+}
+
+/** Returns the first key of a range response as { value, revision, version, lease }, or null. */
+export function entryOf(response) {
+  const found = response.kvs?.[0];
+  if (!found) return null;
+  const { value, mod_revision: revision, version, lease } = found;
+  return { value: fromBase64(value), revision: Number(revision), version: Number(version), lease };
+}
+
+export const get = async (key, revision, signal) =>
+  entryOf(await read("kv/range", { key: btoa(key), revision }, signal));

@@ -1,0 +1,72 @@
+// Bytes are strings with one character for each byte, as atob returns them.
+
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+// Characters that cannot be seen, or that turn text around.
+const HIDDEN = /(?![\n\t ])[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}]/gu;
+const SEQUENCE = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[\x80-\xff]/g;
+
+export const hex = (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0");
+export const toArray = (bytes) => Uint8Array.from(bytes, (each) => each.charCodeAt(0));
+export const fromBase64 = (text) => atob(text ?? "");
+
+export function fromArray(array) {
+  let bytes = "";
+  for (let at = 0; at < array.length; at += 8192) {
+    bytes += String.fromCharCode(...array.subarray(at, at + 8192));
+  }
+  return bytes;
+}
+
+export const fromText = (text) => fromArray(new TextEncoder().encode(text));
+
+/** Returns the text, or null if the bytes are not UTF-8. */
+export function toText(bytes) {
+  try {
+    return decoder.decode(toArray(bytes));
+  } catch {
+    return null;
+  }
+}
+
+/** Returns the text, with \xNN for each byte that is not UTF-8. */
+export function lenient(bytes) {
+  const escaped = (part) => [...part].map((each) => `\\x${hex(each)}`).join("");
+  return toText(bytes) ?? bytes.replace(SEQUENCE, (part) => toText(part) ?? escaped(part));
+}
+
+const codePoint = (character) => `\\u{${character.codePointAt(0).toString(16)}}`;
+
+export const spelled = (text) => text.replace(HIDDEN, (each) => (each === "\r" ? "\\r" : codePoint(each)));
+
+/** Returns a key as one unambiguous line, which `parseName` reads back. */
+export const nameOf = (bytes) => spelled(lenient(bytes.replaceAll("\\", "\\\\")).replace(/[\n\t\r]/g, codePoint));
+
+export function parseName(text) {
+  const escapes = /\\(?:\\|x([0-9a-f]{2})|u\{([0-9a-f]{1,5}|10[0-9a-f]{4})\})/gi;
+  return fromText(text).replace(escapes, (_, byte, point) => {
+    if (point) return fromText(String.fromCodePoint(parseInt(point, 16)));
+    return byte ? String.fromCharCode(parseInt(byte, 16)) : "\\";
+  });
+}
+
+/** Returns the end of the range of all keys with a prefix. */
+export function prefixEnd(prefix) {
+  const rest = prefix.replace(/\xff+$/, "");
+  return rest ? rest.slice(0, -1) + String.fromCharCode(rest.charCodeAt(rest.length - 1) + 1) : "\0";
+}
+
+/** Returns the address of a page; parameters are bytes or numbers, and are left out if empty. */
+export function address(page, parameters = {}) {
+  const escaped = (value) => String(value).replace(/[^\w./:~-]/g, (each) => `%${hex(each)}`);
+  const pairs = Object.entries(parameters).filter(([, value]) => value);
+  const query = pairs.map(([name, value]) => `${name}=${escaped(value)}`).join("&");
+  return `#/${page}${query && "?"}${query}`;
+}
+
+export function parseAddress(hash) {
+  const [, page = "", query = ""] = /^#\/(\w*)\??(.*)/.exec(hash) ?? [];
+  const byte = (_, digits) => String.fromCharCode(parseInt(digits, 16));
+  const pairs = [...query.matchAll(/(\w+)=([^&]*)/g)];
+  const decoded = pairs.map(([, name, value]) => [name, value.replace(/%([0-9a-f]{2})/gi, byte)]);
+  return [page, Object.fromEntries(decoded)];
+}

@@ -1,0 +1,160 @@
+// Makes every element of the page. Strings become text nodes, with hidden characters spelled out.
+
+import { nameOf, spelled } from "./bytes.js";
+
+const SVG = new Set(["svg", "path"]);
+const LOADING_MS = 300;
+const BREAKS_MAX = 12;
+
+function nodes(children) {
+  const present = children.flat(Infinity).filter((each) => each || each === 0);
+  return present.map((each) => (each instanceof Node ? each : spelled(String(each))));
+}
+
+/** Returns an element: h("a.small", { href }, "text"). The attributes are optional. */
+export function h(selector, ...children) {
+  const [tag, ...classes] = selector.split(".");
+  const element = SVG.has(tag)
+    ? document.createElementNS("http://www.w3.org/2000/svg", tag)
+    : document.createElement(tag);
+  if (classes.length) element.classList.add(...classes);
+  const attributes = children[0]?.constructor === Object ? children.shift() : {};
+  for (const [name, value] of Object.entries(attributes)) {
+    if (name.startsWith("on") || name === "value") element[name] = value;
+    else if (value || value === 0) element.setAttribute(name, value === true ? "" : value);
+  }
+  element.append(...nodes(children));
+  return element;
+}
+
+export const fill = (element, ...children) => element.replaceChildren(...nodes(children));
+
+/** Like `fill`, but changes only what differs, so that focus and selection survive a poll. */
+export function patch(element, ...children) {
+  patchChildren(element, [...h("div", children).childNodes]);
+}
+
+function patchChildren(element, wanted) {
+  wanted.forEach((fresh, place) => {
+    const old = element.childNodes[place];
+    if (!old) element.append(fresh);
+    else if (old.nodeName !== fresh.nodeName) old.replaceWith(fresh);
+    else if (old instanceof Element) patchElement(old, fresh);
+    else if (old.data !== fresh.data) old.data = fresh.data;
+  });
+  while (element.childNodes.length > wanted.length) element.lastChild.remove();
+}
+
+function patchElement(old, fresh) {
+  for (const name of old.getAttributeNames()) {
+    if (!fresh.hasAttribute(name)) old.removeAttribute(name);
+  }
+  for (const { name, value } of fresh.attributes) {
+    if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+  }
+  old.onclick = fresh.onclick;
+  patchChildren(old, [...fresh.childNodes]);
+}
+
+export const button = (label, onclick, kind = "plain") => h(`button.${kind}`, { type: "button", onclick }, label);
+
+export const field = (label, input) => h("label.field", h("span", label), input);
+
+export const input = (attributes) =>
+  h("input", { autocomplete: "off", autocapitalize: "off", spellcheck: "false", ...attributes });
+
+export function form(selector, submit, ...children) {
+  const onsubmit = (event) => {
+    event.preventDefault();
+    submit();
+  };
+  return h(selector, { onsubmit }, children);
+}
+
+/** Returns a table; on a phone each cell shows its heading. Numbers begin at a column. */
+export function table(caption, headings, numbersFrom, rows) {
+  const attributes = (place) => ({
+    class: place >= numbersFrom && "number",
+    "data-heading": headings[place],
+  });
+  const cells = (row) => row.map((cell, place) => h("td", attributes(place), cell));
+  return h(
+    "table",
+    { "aria-label": caption },
+    h(
+      "thead",
+      h(
+        "tr",
+        headings.map((text, place) => h("th", attributes(place), text)),
+      ),
+    ),
+    h(
+      "tbody",
+      rows.map((row) => h("tr", cells(row))),
+    ),
+  );
+}
+
+/** Returns a key for people, with line breaks allowed after its first slashes. */
+export function keyName(bytes) {
+  const parts = nameOf(bytes).split(/(?<=\/)/);
+  return parts.map((part, place) => [part, place < BREAKS_MAX && h("wbr")]);
+}
+
+/** Returns a command, which a click selects. */
+export const command = (text) => h("code.command", text);
+
+/** Shows a modal dialog; `build` gets the function that closes it with a result. */
+export function dialog(title, build) {
+  return new Promise((resolve) => {
+    const element = h("dialog", { "aria-label": title }, h("h2", title));
+    const close = (result) => {
+      element.close();
+      element.remove();
+      resolve(result);
+    };
+    element.onclose = () => close(false);
+    element.append(...nodes([build(close)]));
+    document.body.append(element);
+    element.showModal();
+  });
+}
+
+/** Asks before something is done. The focus begins at the harmless answer. */
+export const confirmed = (title, content, yes, no = "Cancel", kind = "primary") =>
+  dialog(title, (close) => [
+    content,
+    h(
+      "div.row.end",
+      h("button.plain", { type: "button", autofocus: true, onclick: () => close(false) }, no),
+      button(yes, () => close(true), kind),
+    ),
+  ]);
+
+/** A part of a page that is loaded. The newest load wins, and old content stays until it is there. */
+export class Region {
+  #controller = new AbortController();
+
+  /** `explain` turns an error and a function that tries again into content. */
+  constructor(element, explain) {
+    this.element = element;
+    this.explain = explain;
+  }
+
+  stop() {
+    this.#controller.abort();
+  }
+
+  /** Shows what `read` returns; it gets the signal that a newer load has begun. */
+  async load(read) {
+    this.stop();
+    const { signal } = (this.#controller = new AbortController());
+    const waiting = () => signal.aborted || this.element.setAttribute("aria-busy", "true");
+    const timer = setTimeout(waiting, LOADING_MS);
+    const content = await read(signal).catch((error) => this.explain(error, () => this.load(read)));
+    clearTimeout(timer);
+    if (signal.aborted) return;
+    this.element.removeAttribute("aria-busy");
+    fill(this.element, content);
+  }
+}

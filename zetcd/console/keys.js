@@ -1,0 +1,239 @@
+// The page Keys: one level of names on the left, the chosen key on the right.
+
+import { listen, read } from "./api.js";
+import { address, fromBase64, nameOf, parseName } from "./bytes.js";
+import { Region, button, command, dialog, field, fill, form, h, input } from "./dom.js";
+import { editors } from "./editor.js";
+import { clock, counted, number } from "./format.js";
+import { keyView, openEditor } from "./key.js";
+import { readOverview } from "./overview.js";
+import { explainer, mayWrite, session } from "./session.js";
+
+const PAGE_NAMES = 100;
+const NAMES_MAX = 2000;
+// A page is empty where all keys are deleted. This many are read before the user is asked.
+const EMPTY_PAGES_MAX = 20;
+const TYPING_MS = 150;
+const SEPARATORS = ["/", ":", ".", "none"];
+
+/** Returns the prefixes that lead to a key or prefix. Leading separators belong to the first name. */
+function levelsOf(key, separator) {
+  const levels = [];
+  let at = 0;
+  while (key[at] === separator) at++;
+  while (separator && (at = key.indexOf(separator, at) + 1)) levels.push(key.slice(0, at));
+  return levels;
+}
+
+/** Returns the place that an address names. A key alone is shown in its level. */
+function placeOf({ key = "", in: within, sep = "/", rev }) {
+  const separator = sep === "none" ? "" : (sep[0] ?? "/");
+  const prefix = within ?? levelsOf(key, separator).at(-1) ?? "";
+  const revision = /^\d{1,15}$/.test(rev) ? Number(rev) : 0;
+  const link = (changes) => address("keys", { in: prefix, sep: sep !== "/" && sep, rev: revision, ...changes });
+  return { key, prefix, separator, revision, link };
+}
+
+function crumbs({ prefix, separator, link }) {
+  const levels = ["", ...levelsOf(prefix, separator)];
+  if (levels.at(-1) !== prefix) levels.push(prefix);
+  return levels.map((level, place) =>
+    h(
+      "a",
+      { href: link({ in: level }), class: place ? "mono" : "root", "aria-current": level === prefix && "location" },
+      place ? nameOf(level.slice(levels[place - 1].length)) : "All keys",
+    ),
+  );
+}
+
+function childItem({ key: encoded, count, is_partial: isPartial }, { prefix, link }) {
+  const key = fromBase64(encoded);
+  const name = h("span.mono", nameOf(key.slice(prefix.length)) || h("em", "the prefix itself"));
+  if (!count) return h("li", h("a.leaf", { href: link({ key }), "data-key": encoded }, name));
+  return h(
+    "li",
+    h("a", { href: link({ in: key }) }, name, " ", h("span.small.soft", counted(count, "key", isPartial))),
+  );
+}
+
+async function readChildren({ prefix, separator, revision }, beginning, start, signal) {
+  const body = {
+    prefix: btoa(prefix),
+    separator: btoa(separator),
+    beginning: btoa(beginning),
+    revision,
+    limit: PAGE_NAMES,
+  };
+  for (let pages = 1; ; pages++) {
+    const { children = [], next } = await read("zetcd/children", { ...body, start }, signal);
+    if (children.length || !next || pages >= EMPTY_PAGES_MAX) return { children, next };
+    start = next;
+  }
+}
+
+function emptyText({ prefix, revision }, beginning) {
+  const which = session.permissions ? "key that you may read" : "key";
+  if (prefix || beginning)
+    return [`No ${which} ${revision ? "began" : "begins"} with `, h("code", nameOf(prefix + beginning))];
+  if (revision || session.user) return `There ${revision ? "was" : "is"} no ${which}.`;
+  return ["The store is empty. Try ", command("zetcdctl put greeting hello")];
+}
+
+async function listView(place, beginning, signal) {
+  const list = h("ul.names");
+  const end = new Region(h("div"), explainer("The list"));
+  function add({ children, next }) {
+    const items = children.map((child) => childItem(child, place));
+    const isFurther = list.children.length > 0;
+    list.append(...items);
+    if (isFurther) items[0]?.firstChild.focus();
+    if (!next) return !list.children.length && h("p.empty", emptyText(place, beginning));
+    if (list.children.length >= NAMES_MAX) return h("p.soft", "There are more. Type the beginning of a name.");
+    const more = () => end.load(async () => add(await readChildren(place, beginning, next, signal)));
+    return button(children.length ? "Show more" : "Only deleted keys so far: continue", more, "link");
+  }
+  fill(end.element, add(await readChildren(place, beginning, undefined, signal)));
+  return [list, end.element];
+}
+
+/** Returns links to some moments of the last hour, whose revisions the overview has. */
+async function moments(link, close) {
+  const { points, time, compact_revision: compacted } = await readOverview(0);
+  const kept = points.filter(([, revision]) => revision >= compacted);
+  const ago = (minutes) => kept.findLast(([at]) => at <= time - 60 * minutes) ?? kept[0];
+  const chosen = [...new Set([1, 5, 15, 30, 60].map(ago))].filter(Boolean);
+  const item = ([at, revision]) =>
+    h("li", h("a", { href: link({ rev: revision }), onclick: close }, clock(at)), ` revision ${number(revision)}`);
+  return h("ul.moments", chosen.map(item));
+}
+
+function askRevision(place) {
+  const link = (changes) => place.link({ key: place.key, ...changes });
+  return dialog("Show the keys as they were", (close) => {
+    const box = input({ type: "number", min: 1, required: true, value: place.revision || "" });
+    const times = h("div");
+    moments(link, close).then(
+      (list) => fill(times, list),
+      () => fill(times),
+    );
+    const submit = () => close((location.hash = link({ rev: box.valueAsNumber })));
+    return form(
+      "form.stack",
+      submit,
+      field("Revision", box),
+      times,
+      h("div.row.end", button("Cancel", close), h("button.primary", "Show")),
+    );
+  });
+}
+
+function tools(place) {
+  const onchange = ({ target }) => (location.hash = place.link({ in: "", key: place.key, sep: target.value }));
+  const options = SEPARATORS.map((each) => h("option", { selected: each === (place.separator || "none") }, each));
+  const mayCreate = session.mode === "edit" && !place.revision && mayWrite();
+  return [
+    button("As of…", () => askRevision(place)),
+    mayCreate && button("New key", () => openEditor("", null, place.prefix)),
+    h("label.small.soft.last", "Separator ", h("select", { onchange }, options)),
+  ];
+}
+
+class KeysPage {
+  past = h("div");
+  crumbs = h("nav.crumbs", { "aria-label": "Prefix" });
+  tools = h("div.row");
+  search = input({ type: "search", placeholder: "Begins with…", "aria-label": "Begins with", class: "mono" });
+  list = new Region(h("div"), explainer("The list"));
+  detail = new Region(h("div.stack"), explainer("The key"));
+  back = h("a.back", "← Back to the list");
+
+  constructor(left) {
+    let timer;
+    this.search.oninput = () => {
+      clearTimeout(timer);
+      timer = setTimeout(() => left.aborted || this.#typed(), TYPING_MS);
+    };
+    const search = form("form", () => this.list.element.querySelector("a")?.focus(), this.search);
+    const names = h("div.stack.left", this.crumbs, search, this.tools, this.list.element);
+    this.columns = h("div.keys", names, h("div.right", this.back, this.detail.element));
+    this.element = h("div", h("h1.unseen", "Keys"), this.past, this.columns);
+    const on = (type, then) => listen(type, then, left);
+    on("changed", () => [this.#loadList(), this.#loadDetail()]);
+    on("opened", (editor) => this.#loadDetail().then(() => editor.focus()));
+    on("closed", (key) => {
+      if (key && key !== this.place.key) location.hash = this.place.link({ in: "", key });
+      else this.#loadDetail().then(() => key || this.#focusKey());
+    });
+    on("session", () => this.place && fill(this.tools, tools(this.place)));
+    left.onabort = () => [this.list.stop(), this.detail.stop()];
+  }
+
+  show(parameters) {
+    const [before, place, focused] = [this.place, placeOf(parameters), document.activeElement];
+    this.place = place;
+    if (!editors.get("")?.isChanged) editors.delete("");
+    if (before?.link() !== place.link()) {
+      this.search.value = nameOf(this.rest ?? "");
+      this.rest = null;
+      fill(this.crumbs, crumbs(place));
+      this.#loadList(focused);
+    }
+    const now = h("a", { href: place.link({ key: place.key, rev: 0 }) }, "Back to now");
+    fill(
+      this.past,
+      place.revision > 0 && h("div.banner.past", h("p", `The keys as of revision ${number(place.revision)}.`), now),
+    );
+    fill(this.tools, tools(place));
+    this.back.href = place.link();
+    this.#markChosen();
+    this.#loadDetail().then(() => before && place.key && this.#focusKey());
+  }
+
+  #focusKey() {
+    // On a phone the key replaces the list. Elsewhere the user may want the next name.
+    const isListed = this.list.element.offsetParent && this.list.element.contains(document.activeElement);
+    if (!isListed && !document.activeElement.closest("[role=status]")) this.detail.element.querySelector("h2")?.focus();
+  }
+
+  /** Searches, after going down as far as the typed text has separators. */
+  #typed() {
+    const { prefix, separator, link } = this.place;
+    const typed = prefix + parseName(this.search.value);
+    const level = levelsOf(typed, separator).at(-1) ?? "";
+    if (level.length <= prefix.length) return this.#loadList();
+    this.rest = typed.slice(level.length);
+    location.hash = link({ in: level });
+  }
+
+  async #loadList(focused) {
+    await this.list.load((signal) => listView(this.place, parseName(this.search.value), signal));
+    this.#markChosen();
+    // The link that led here is gone.
+    if (focused && !focused.isConnected) this.crumbs.lastChild.focus();
+  }
+
+  #markChosen() {
+    for (const link of this.list.element.querySelectorAll("a.leaf")) {
+      if (link.dataset.key === btoa(this.place.key)) link.setAttribute("aria-current", "true");
+      else link.removeAttribute("aria-current");
+    }
+  }
+
+  async #loadDetail() {
+    const { key, revision } = this.place;
+    const [creator, focused] = [editors.get(""), document.activeElement];
+    this.columns.classList.toggle("chosen", Boolean(key || creator));
+    await this.detail.load(async (signal) => {
+      if (creator) return [h("h2.key", "New key"), creator.element];
+      return key ? keyView(key, revision, signal) : h("p.empty", "Choose a key to see its value and its history.");
+    });
+    // An editor that was put back into the page has lost the focus.
+    const isLost = focused.closest(".editor") && document.activeElement === document.body;
+    if (isLost && focused instanceof HTMLElement) focused.focus();
+  }
+}
+
+export function keysPage(left) {
+  const page = new KeysPage(left);
+  return { element: page.element, show: (parameters) => page.show(parameters) };
+}

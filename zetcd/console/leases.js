@@ -1,0 +1,97 @@
+// The page Leases: a page of leases with their remaining time, or one lease with its keys.
+
+import { attempt, read } from "./api.js";
+import { address, fromBase64, nameOf } from "./bytes.js";
+import { Region, button, command, fill, h, table } from "./dom.js";
+import { UNKNOWN, counted, duration, leaseName, number, time } from "./format.js";
+import { explainer, session } from "./session.js";
+
+const PAGE_LEASES = 50;
+const KEYS_MAX = 100;
+const CALLS_AT_ONCE = 4;
+
+function keyLink(encoded) {
+  const key = fromBase64(encoded);
+  return h("a.mono", { href: address("keys", { key }) }, nameOf(key));
+}
+
+/** Returns an element for each lease, and fills them with the time that the leader says is left. */
+function remainingTimes(leases, signal) {
+  const cells = leases.map(() => h("span", "…"));
+  const waiting = leases.entries();
+  async function ask() {
+    for (const [place, { id }] of waiting) {
+      const answer = await attempt("lease/timetolive", { ID: id }, { signal, needsLeader: true }).catch(() => null);
+      const seconds = Number(answer?.TTL ?? 0);
+      fill(cells[place], !answer ? UNKNOWN : seconds < 0 ? "expired" : duration(seconds));
+    }
+  }
+  Array.from({ length: CALLS_AT_ONCE }, ask);
+  return cells;
+}
+
+async function listView(start, signal) {
+  const { leases = [], next } = await read("zetcd/leasepage", { start, limit: PAGE_LEASES, keys: 1 }, signal);
+  const left = remainingTimes(leases, signal);
+  const rows = leases.map(({ id, granted_ttl: ttl = 0, count = 0, is_partial: isPartial, keys = [] }, place) => [
+    h("a.mono", { href: address("leases", { id }) }, leaseName(id)),
+    keys.map(keyLink),
+    `${number(count)}${isPartial ? "+" : ""}`,
+    duration(ttl),
+    left[place],
+  ]);
+  const which = session.permissions ? "lease of a key that you may read" : "lease";
+  const none = h("p.empty", next || start ? `This page has no ${which}.` : `There is no ${which}.`);
+  return [
+    rows.length ? table("Leases", ["Lease", "First key", "Keys", "Granted for", "Time left"], 2, rows) : none,
+    h(
+      "div.row",
+      start && h("a", { href: address("leases") }, "First page"),
+      next && h("a", { href: address("leases", { start: next }) }, "Next page"),
+    ),
+  ];
+}
+
+async function leaseView(id, signal) {
+  const { leases: [lease] = [] } = await read("zetcd/leasepage", { start: id, limit: 1, keys: KEYS_MAX }, signal);
+  const title = h("h2.key", leaseName(id));
+  const hidden = session.permissions ? ", or you may read none of its keys" : "";
+  if (lease?.id !== id) return [title, h("p.empty", `This lease does not exist${hidden}.`)];
+  const { keys = [], count = 0, is_partial: isPartial } = lease;
+  const hasMore = isPartial || keys.length < count;
+  return [
+    title,
+    h("p.soft", `Granted for ${duration(lease.granted_ttl ?? 0)}. Time left: `, remainingTimes([lease], signal), "."),
+    h("h3", counted(count, "key", isPartial), session.permissions && " that you may read"),
+    h(
+      "ul.moments",
+      keys.map((key) => h("li", keyLink(key))),
+    ),
+    hasMore && h("p", "To list all: ", command(`zetcdctl lease timetolive --keys ${leaseName(id)}`)),
+    h("p", "To revoke it, which deletes its keys for good: ", command(`zetcdctl lease revoke ${leaseName(id)}`)),
+  ];
+}
+
+export function leasesPage(left) {
+  const body = new Region(h("div.stack"), explainer("The leases"));
+  const age = h("span.small.soft");
+  const checked = (id) => (/^[1-9]\d{0,18}$/.test(id) ? id : undefined);
+  let shown = {};
+  function show(parameters) {
+    const [id, start] = [parameters.id, parameters.start].map(checked);
+    shown = parameters;
+    fill(age, "as of ", time(Math.floor(Date.now() / 1000)));
+    body.load((signal) => (id ? leaseView(id, signal) : listView(start, signal)));
+  }
+  left.onabort = () => body.stop();
+  const top = h(
+    "div.row.between",
+    h("h1", "Leases"),
+    h(
+      "div.row",
+      age,
+      button("Refresh", () => show(shown)),
+    ),
+  );
+  return { element: h("div.stack.narrow", top, body.element), show };
+}

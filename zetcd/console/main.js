@@ -1,0 +1,96 @@
+// Draws the header, and shows the page that the address names.
+
+import { credentials, listen } from "./api.js";
+import { parseAddress } from "./bytes.js";
+import { notice } from "./change.js";
+import { button, fill, h, patch } from "./dom.js";
+
+import { keysPage } from "./keys.js";
+import { leasesPage } from "./leases.js";
+import { overviewPage } from "./overview.js";
+import { loadPermissions, session, setEditing, signIn, signOut } from "./session.js";
+import { watchPage } from "./watch.js";
+
+// A page takes the signal that it is left, and returns its element and `show(parameters)`.
+const PAGES = new Map([
+  ["", { title: "Overview", make: overviewPage }],
+  ["keys", { title: "Keys", make: keysPage }],
+  ["watch", { title: "Watch", make: watchPage }],
+  ["leases", { title: "Leases", make: leasesPage }],
+]);
+const root = document.documentElement;
+const header = document.querySelector("header");
+const localCopy = h("div", { role: "status" });
+let current = null;
+
+function switchTheme() {
+  const isDark =
+    (root.dataset.theme ?? "") === "dark" ||
+    (!root.dataset.theme && matchMedia("(prefers-color-scheme: dark)").matches);
+  root.dataset.theme = isDark ? "light" : "dark";
+  localStorage.setItem("theme", root.dataset.theme);
+}
+
+function mode() {
+  if (session.mode !== "edit") {
+    return h("span.soft", { title: 'The setting console is "read".' }, "Read only");
+  }
+  const label = session.isEditing ? "Changes allowed" : "Read only";
+  return button(label, () => setEditing(!session.isEditing));
+}
+
+function user() {
+  if (credentials.token) return [h("span.user", session.user), button("Sign out", signOut, "quiet")];
+  return session.needsUser && button("Sign in", signIn);
+}
+
+function drawHeader() {
+  const links = [...PAGES].map(([name, { title }]) =>
+    h("a", { href: `#/${name}`, "aria-current": name === current?.name && "page" }, title),
+  );
+  const half = h("svg", { viewBox: "0 0 16 16" }, h("path", { d: "M8 1a7 7 0 0 0 0 14z" }));
+  const theme = h("button.quiet.theme", { "aria-label": "Light or dark", onclick: switchTheme }, half);
+  header.classList.toggle("editing", session.isEditing);
+  patch(
+    header,
+    h("span.brand", "zetcd"),
+    h("nav", { "aria-label": "Pages" }, links),
+    h("div.row", mode(), user(), theme),
+  );
+}
+
+function route() {
+  const [wanted, parameters] = parseAddress(location.hash);
+  const name = PAGES.has(wanted) ? wanted : "";
+  if (name !== current?.name) {
+    current?.controller.abort();
+    const { title, make } = PAGES.get(name);
+    const controller = new AbortController();
+    document.title = `${title} · zetcd`;
+    current = { name, controller, ...make(controller.signal) };
+    fill(localCopy);
+    fill(document.querySelector("main"), notice, localCopy, current.element);
+    drawHeader();
+  }
+  current.show(parameters);
+}
+
+listen("session", drawHeader);
+listen("local", (isLocal) => {
+  const text = "No leader has confirmed this read. It shows this member's copy, which may be old.";
+  patch(localCopy, isLocal && h("p.banner.warn", text));
+});
+addEventListener("keydown", (event) => {
+  const search = document.querySelector("input[type=search]");
+  const isTyping = document.activeElement.closest("input, textarea, select, dialog");
+  if (event.key !== "/" || isTyping || !(search instanceof HTMLElement)) return;
+  event.preventDefault();
+  search.focus();
+});
+
+if (localStorage.getItem("theme")) root.dataset.theme = localStorage.getItem("theme");
+const settings = fetch("settings.json").then((response) => response.json());
+session.mode = (await settings.catch(() => ({}))).console ?? "read";
+if (credentials.token) await loadPermissions();
+addEventListener("hashchange", route);
+route();

@@ -1,0 +1,249 @@
+// The first page: the verdict in the member's own words, the members, the last hour, and events.
+
+import { attempt, credentials, listen } from "./api.js";
+import { chart } from "./charts.js";
+import { button, command, h, patch, table } from "./dom.js";
+import { UNKNOWN, clock, duration, known, listed, milliseconds, number, rate, size, time } from "./format.js";
+import { expire, session, signIn } from "./session.js";
+
+const POLL_MS = 5000;
+const SOON_MS = 1000;
+// Polling renews a token, so it stops in a tab that nobody uses.
+const IDLE_MS = 30 * 60_000;
+const EVENTS_SHOWN = 8;
+const TONES = { healthy: "good", warning: "warn", "at-risk": "bad", unavailable: "bad", unknown: "warn" };
+const SEVERITIES = { critical: ["bad", "Critical"], warning: ["warn", "Warning"], note: ["soft", "Note"] };
+const ABSENT = ["missing", "foreign", "unstarted"];
+
+export async function readOverview(since, signal) {
+  const response = await attempt("zetcd/overview", { since }, { signal, seconds: 4 });
+  return JSON.parse(response.overview);
+}
+
+const label = (member) => member?.name || member?.id || UNKNOWN;
+const byId = (overview, id) => overview.verdict.members.find((each) => each.id === id);
+const detailsOf = (overview, member) => overview.details.find((each) => each.id === member.id);
+const facts = (rows) =>
+  h(
+    "dl",
+    rows.filter(Boolean).map(([term, value]) => [h("dt", term), h("dd", value)]),
+  );
+const section = (title, ...content) => h("section", h("h2", title), content);
+
+function headline(tone, first, rest, ...more) {
+  return h(`section.verdict.${tone}`, h("div", { role: "status" }, h("h1", first), " ", h("p", rest)), more);
+}
+
+function verdictView({ status, summary, findings }) {
+  const [, first, rest] = /^(.*?\.)(?: (.*))?$/s.exec(summary) ?? [null, summary];
+  return headline(TONES[status] ?? "warn", first, rest, findings.map(findingView));
+}
+
+function findingView({ severity, text, steps }) {
+  const [tone, word] = SEVERITIES[severity] ?? SEVERITIES.note;
+  const items = steps.map((step) => h("li", step.text, step.command && [" ", command(step.command)]));
+  return h("div.finding", h("p", h(`strong.${tone}`, `${word}:`), " ", text), items.length > 0 && h("ul", items));
+}
+
+function memberRow(overview, member, view) {
+  const details = detailsOf(overview, member);
+  const isOpen = view.open === member.id;
+  const onclick = () => view.set({ open: isOpen ? null : member.id });
+  const name = details
+    ? h("button.link", { "aria-expanded": String(isOpen), onclick }, label(member))
+    : h("strong", label(member));
+  const tone = member.state === "ok" ? "good" : ABSENT.includes(member.state) ? "bad" : "warn";
+  const row = [
+    [name, member.id === overview.verdict.seen_by && [" ", h("span.small.soft", "this member")]],
+    member.is_leader ? "leader" : member.is_learner ? "learner" : "voter",
+    h(`span.state.${tone}`, member.state),
+    known(member.lag, number),
+    known(member.store_bytes || null, size),
+  ];
+  if (overview.needs_user) return row;
+  return [
+    ...row,
+    known(details?.fsync_ms, milliseconds),
+    known(details?.connections, number),
+    known(details?.memory_bytes, size),
+    known(details?.uptime_seconds, duration),
+  ];
+}
+
+function membersView(overview, view) {
+  const { members } = overview.verdict;
+  const headings = ["Member", "Role", "State", "Lag", "Store", "Disk sync", "Connections", "Memory", "Up"];
+  const rows = members.map((member) => memberRow(overview, member, view));
+  const problems = members.flatMap((member) =>
+    (detailsOf(overview, member)?.processes ?? [])
+      .filter((each) => each.problem)
+      .map((each) => h("p.problem", h("strong.warn", `${label(member)}:`), " ", each.problem)),
+  );
+  const open = byId(overview, view.open);
+  return section(
+    "Members",
+    table("Members", headings.slice(0, rows[0].length), 3, rows),
+    h("div", problems),
+    open && detailsOf(overview, open) && processesView(open, detailsOf(overview, open)),
+  );
+}
+
+function processesView(member, { processes }) {
+  const rows = processes.map((each) => [
+    each.problem ? h("strong.warn", each.name) : each.name,
+    each.state,
+    each.measure ?? "",
+    number(each.restarts ?? 0),
+    `${(each.cpu_percent ?? 0).toFixed(1)} %`,
+    size(each.memory_bytes ?? 0),
+  ]);
+  const title = `Processes of ${label(member)}`;
+  const quick = processes.some((each) => each.problem) ? "" : "No process is slow. ";
+  return h(
+    "div.panel",
+    h("h3", title),
+    h("p.small.soft", `${quick}Durations are means of the last minute. zetcd ${member.version}, id ${member.id}.`),
+    table(title, ["Process", "State", "Measure", "Restarts", "CPU", "Memory"], 3, rows),
+  );
+}
+
+function chartsView(overview, points) {
+  const name = label(byId(overview, overview.verdict.seen_by));
+  if (!points.length)
+    return section(`Last hour at ${name}`, h("p.soft", "There is no point yet. One is added every 10 s."));
+  const to = points.at(-1)[0];
+  const span = { from: Math.min(points[0][0], to - 60), to };
+  const of = (title, place, write) =>
+    chart(
+      title,
+      points.map((each) => [each[0], each[place]]),
+      span,
+      write,
+    );
+  return section(
+    [`Last hour at ${name} `, h("span.small", time(points[0][0]), " to ", time(to))],
+    h(
+      "div.charts",
+      of("Writes", 2, rate),
+      of("Reads", 3, rate),
+      of("Disk sync", 4, milliseconds),
+      of("Store", 5, size),
+    ),
+  );
+}
+
+function storeView(overview) {
+  const { seen_by: id, leader, term } = overview.verdict;
+  const { store_bytes: used, quota_bytes: quota } = byId(overview, id) ?? {};
+  const meter = quota && h("progress", { value: used / quota, "aria-label": "Share of the quota" });
+  const compacted = overview.compact_revision;
+  return section(
+    "Store",
+    facts([
+      ["Space", used ? [size(used), quota ? [` of ${size(quota)}`, meter] : ""] : UNKNOWN],
+      ["Keys", known(overview.keys, number)],
+      ["Revision", known(overview.revision || null, number)],
+      ["History since", compacted ? `revision ${number(compacted)}` : overview.revision ? "the beginning" : UNKNOWN],
+      ["Leader", leader ? `${label(byId(overview, leader))}, term ${number(term)}` : "none known"],
+    ]),
+  );
+}
+
+function archiveView(overview) {
+  const nameOf = (details) => label(byId(overview, details.id) ?? details);
+  const archiving = overview.details.filter((each) => each.archive);
+  const one = ({ archive, ...details }) =>
+    facts([
+      ["Beside", nameOf(details)],
+      ["Lag", known(archive.lag_seconds, duration)],
+      ["Restorable from", archive.window_start ? time(archive.window_start) : "unknown"],
+      ["Gaps", archive.gaps ? h("strong.warn", archive.gaps) : "0"],
+      ["Proof", archive.has_proof_failed ? h("strong.bad", archive.proof) : archive.proof],
+      archive.failing.length > 0 && ["Fails", h("strong.bad", archive.failing.join(", "))],
+    ]);
+  const none = `No archive is kept beside ${listed(overview.details.map(nameOf).sort())}.`;
+  return section("Archive", archiving.length ? archiving.map(one) : h("p.soft", none, " See docs/backups.md."));
+}
+
+function eventsView({ events: all }, view) {
+  const shown = view.hasAllEvents ? all : all.slice(0, EVENTS_SHOWN);
+  const toggle = () => view.set({ hasAllEvents: !view.hasAllEvents });
+  return section(
+    "Events",
+    h(
+      "ol.events",
+      shown.map((each) => h("li", time(each.time), " ", h("span", each.text))),
+    ),
+    all.length > EVENTS_SHOWN && button(view.hasAllEvents ? "Show fewer" : `Show all ${all.length}`, toggle, "link"),
+  );
+}
+
+function bodyView(overview, view) {
+  const members = overview.verdict.members.length > 0 && membersView(overview, view);
+  if (overview.needs_user) {
+    const hint = h("p.empty", "Processes, charts and events are for users. ", button("Sign in", signIn));
+    return h("div.columns", h("div", members, hint));
+  }
+  return h(
+    "div.columns",
+    h("div", members, chartsView(overview, view.points)),
+    h("div", storeView(overview), archiveView(overview), eventsView(overview, view)),
+  );
+}
+
+function pageView(view) {
+  const { overview, failure, isIdle } = view;
+  if (!failure && !isIdle) return overview && [verdictView(overview.verdict), h("div", bodyView(overview, view))];
+  const old = overview ? `What you see below is from ${clock(overview.time)}.` : "";
+  let top = headline("warn", "Paused.", `This tab has had no input for 30 minutes. ${old}`);
+  if (failure) {
+    const advice = h("p", "Open the console of another member, or run ", command("zetcdctl status"));
+    top =
+      failure.code === 14
+        ? headline("warn", "No answer from this member.", `Not known whether writes work. ${old}`, advice)
+        : headline("warn", "The overview could not be read.", `${failure.message}. ${old}`, advice);
+  }
+  return [top, overview && h("div.stale", bodyView(overview, view))];
+}
+
+/** Asks for the overview, and returns the milliseconds until the next poll. */
+async function refresh(view, signal) {
+  const before = view.overview?.verdict.seen_by;
+  const overview = await readOverview(view.points.at(-1)?.[0] ?? 0, signal);
+  // Behind a load balancer another member may answer, which has points of its own.
+  const isOther = before && overview.verdict.seen_by && before !== overview.verdict.seen_by;
+  const points = isOther ? [] : [...view.points, ...overview.points];
+  view.set({ overview, failure: null, failures: 0, points: points.filter(([at]) => at > overview.time - 3600) });
+  if (overview.needs_user && (credentials.token || !session.needsUser)) expire();
+  const lacksDetails = overview.details.length < overview.verdict.members.length && !overview.needs_user;
+  return lacksDetails && ++view.quickPolls < 4 ? SOON_MS : POLL_MS;
+}
+
+export function overviewPage(left) {
+  const element = h("div.overview");
+  const view = { points: [], failures: 0, quickPolls: 0 };
+  view.set = (changes) => patch(element, pageView(Object.assign(view, changes)));
+  let timer;
+  let isPolling = false;
+
+  async function poll() {
+    if (isPolling || left.aborted || document.hidden) return;
+    clearTimeout(timer);
+    view.isIdle = !!credentials.token && Date.now() > session.lastInput + IDLE_MS;
+    if (view.isIdle) return view.set({});
+    isPolling = true;
+    const wait = await refresh(view, left).catch((failure) => {
+      if (failure.needsUser) expire();
+      else if (++view.failures > 1) view.set({ failure });
+      return view.failures > 1 ? POLL_MS : SOON_MS;
+    });
+    isPolling = false;
+    timer = setTimeout(poll, wait);
+  }
+
+  const options = { signal: left };
+  listen("signed-in", poll, left);
+  document.addEventListener("visibilitychange", poll, options);
+  for (const type of ["pointerdown", "keydown"]) addEventListener(type, () => view.isIdle && poll(), options);
+  return { element, show: poll };
+}

@@ -1,0 +1,164 @@
+// Knows who is signed in, what the user's roles allow, and whether this tab may change keys.
+
+import { announce, attempt, credentials, listen } from "./api.js";
+import { fromBase64, nameOf, prefixEnd } from "./bytes.js";
+import { button, confirmed, dialog, field, fill, form, h, input } from "./dom.js";
+
+const EDITING_IDLE_MS = 15 * 60_000;
+
+export const session = {
+  /** The member's setting: "read" or "edit". */
+  mode: "read",
+  isEditing: false,
+  /** Authentication is known to be on. */
+  needsUser: false,
+  user: sessionStorage.getItem("user") ?? "",
+  /** Those of the user's roles; null = all keys, or not known. */
+  permissions: null,
+  lastInput: Date.now(),
+};
+credentials.token = sessionStorage.getItem("token") ?? "";
+credentials.renew = () => signIn();
+
+for (const type of ["pointerdown", "keydown"]) {
+  addEventListener(type, () => (session.lastInput = Date.now()), true);
+}
+setInterval(() => {
+  if (session.isEditing && Date.now() > session.lastInput + EDITING_IDLE_MS) setEditing(false);
+}, 10_000);
+
+export function setEditing(isEditing) {
+  session.isEditing = isEditing;
+  announce("session");
+}
+
+/** Returns whether this tab may change keys, after asking if it is still read only. */
+export async function allowChanges() {
+  if (session.isEditing) return true;
+  const text = "This tab is read only. Changes stay allowed until it has had no input for 15 minutes.";
+  if (await confirmed("Allow changes?", h("p", text), "Allow changes")) setEditing(true);
+  return session.isEditing;
+}
+
+function setToken(token) {
+  credentials.token = token;
+  sessionStorage.setItem("token", token);
+  sessionStorage.setItem("user", session.user);
+}
+
+/** Forgets a token that the member refuses. */
+export function expire() {
+  session.needsUser = true;
+  setToken("");
+  announce("session");
+}
+
+/** Forgets the token, and everything that the page has read. */
+export function signOut() {
+  session.user = "";
+  setToken("");
+  location.reload();
+}
+
+let signingIn = null;
+
+/** Asks for name and password over the page; returns whether the user has signed in. */
+export function signIn() {
+  signingIn ??= dialog("Sign in", signInForm).finally(() => (signingIn = null));
+  return signingIn;
+}
+
+function signInForm(close) {
+  const before = session.user;
+  const name = input({ value: before, required: true, autocomplete: "username", autofocus: !before });
+  const password = input({ type: "password", autocomplete: "current-password", autofocus: !!before });
+  const problem = h("p.bad", { role: "alert" });
+  expire();
+  async function submit() {
+    try {
+      const body = { name: name.value, password: password.value };
+      const { token } = await attempt("auth/authenticate", body, { needsLeader: true });
+      session.user = body.name;
+      setToken(token);
+    } catch (error) {
+      return fill(problem, signInProblem(error));
+    }
+    // Another user must not see what the first one has read.
+    if (before && before !== session.user) return location.reload();
+    await loadPermissions();
+    close(true);
+    announce("signed-in");
+  }
+  return form(
+    "form.stack",
+    submit,
+    before && h("p", "Your sign-in has expired. What you typed is still there."),
+    field("User", name),
+    field("Password", password),
+    problem,
+    h(
+      "div.row.end",
+      button("Cancel", () => close(false)),
+      h("button.primary", "Sign in"),
+    ),
+  );
+}
+
+function signInProblem({ message }) {
+  if (message.includes("invalid user ID or password")) return "The user or the password is wrong.";
+  if (message.includes("no leader")) return "Signing in needs a leader, and this member knows none.";
+  return `Not signed in: ${message}`;
+}
+
+/** Reads the user's roles. The page only uses them to hide buttons: the member checks every call. */
+export async function loadPermissions() {
+  const ask = (path, body) => attempt(path, body, { needsLeader: true, seconds: 3 });
+  try {
+    const { roles = [] } = await ask("auth/user/get", { name: session.user });
+    const own = roles.includes("root") ? null : roles.map((role) => ask("auth/role/get", { role }));
+    session.permissions = own && (await Promise.all(own)).flatMap(({ perm = [] }) => perm).map(permission);
+  } catch {
+    session.permissions = null;
+  }
+  announce("session");
+}
+
+const permission = ({ permType = "READ", key, range_end: end }) => ({
+  reads: permType.startsWith("READ"),
+  writes: permType.endsWith("WRITE"),
+  key: fromBase64(key),
+  end: fromBase64(end),
+});
+
+const covers = ({ key, end }, wanted) => (end ? key <= wanted && (end === "\0" || wanted < end) : key === wanted);
+
+/** Whether the user may write this key, or any key if none is given. */
+export const mayWrite = (key) =>
+  session.permissions?.some((each) => each.writes && (!key || covers(each, key))) ?? true;
+
+function rangeText({ key, end }) {
+  if (!end) return nameOf(key);
+  if (end === prefixEnd(key)) return `${nameOf(key)}…`;
+  return `from ${nameOf(key)}${end === "\0" ? "" : ` to before ${nameOf(end)}`}`;
+}
+
+function denial() {
+  const readable = session.permissions?.filter((each) => each.reads) ?? [];
+  const ranges = readable.slice(0, 10).map((each) => [" ", h("code", rangeText(each))]);
+  return ["Your roles do not allow this.", readable.length > 0 && [" You may read:", ranges]];
+}
+
+function signInHint(again) {
+  const hint = h("p.empty", "This cluster has users. ", button("Sign in", signIn));
+  listen("signed-in", () => hint.isConnected && again());
+  return hint;
+}
+
+/** Returns the function that says why `what` could not be read. */
+export const explainer = (what) => (error, again) => {
+  if (error.isDenied) return h("p.empty", denial());
+  if (error.isCompacted) return h("p.empty", "This revision has been compacted.");
+  if (error.needsUser) return signInHint(again);
+  if (/future revision/.test(error.message)) return h("p.empty", "This revision does not exist yet.");
+  return h("p.empty", `${what} could not be read: ${error.message}. `, button("Try again", again));
+};
