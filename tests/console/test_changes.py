@@ -150,7 +150,7 @@ def test_a_new_key_never_replaces_one(page, node, client):
     expect(page.locator(".value")).to_have_text("2")
     press(page, "Undo")
     expect(page.locator(".names a")).to_have_text(["taken"])
-    assert [each.value for each in client.get(b"new/", prefix=True).kvs] == [b"1"]
+    assert [each.value for each in client.get_prefix(b"new/").kvs] == [b"1"]
 
 
 def test_a_save_whose_answer_is_lost_is_not_repeated(page, node, client):

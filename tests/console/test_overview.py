@@ -34,26 +34,31 @@ def golden_verdicts():
     return list(found)
 
 
-def show(page, node, overview):
-    """Let the page load this overview instead of the member's."""
-    body = {"overview": msgspec.json.encode(overview).decode()}
-    page.goto(url_of(node, "watch"))
-    expect(page.locator("h1")).to_have_text("Watch")
-    page.unroute("**/overview")
-    page.route("**/overview", lambda route: route.fulfill(json=body))
+def open_with(page, node, overviews):
+    """Open a page that gets the last of these overviews instead of the member's."""
+
+    def answer(route):
+        route.fulfill(json={"overview": msgspec.json.encode(overviews[-1]).decode()})
+
+    page.route("**/overview", answer)
     page.goto(url_of(node))
 
 
 def test_page_and_command_say_the_same_in_every_golden_scenario(page, node):
     verdicts = golden_verdicts()
     assert len({each.status for each in verdicts}) == 5
+    overviews = [Overview(time=NOW, verdict=verdicts[0])]
+    open_with(page, node, overviews)
+    cells = page.locator("td:is([data-heading=Role], [data-heading=State])")
     for verdict in verdicts:
-        show(page, node, Overview(time=NOW, verdict=verdict))
+        overviews.append(Overview(time=NOW, verdict=verdict))
+        # This makes the page poll at once.
+        page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
         summary, table, *findings = verdict_text(verdict).split("\n\n")
-        shown = page.locator(".verdict").inner_text().split()
-        assert shown == " ".join([summary, *findings]).split()
-        cells = page.locator("td:is([data-heading=Role], [data-heading=State])").all_inner_texts()
-        assert cells == [word for line in table.splitlines()[1:] for word in line.split()[2:4]]
+        said = " ".join([summary, *findings])
+        expect(page.locator(".verdict")).to_have_text(said, use_inner_text=True)
+        states = [word for line in table.splitlines()[1:] for word in line.split()[2:4]]
+        expect(cells).to_have_text(states)
 
 
 def test_the_slow_process_and_the_archive_are_shown_and_names_stay_text(page, node):
@@ -67,7 +72,7 @@ def test_the_slow_process_and_the_archive_are_shown_and_names_stay_text(page, no
         archive=Archive(3, NOW, 2, "proof FAILED", True, ("prune",)),
     )
     verdict = judge(view_of(described("<u>a\\u202e leader")), NOW)
-    show(page, node, Overview(time=NOW, verdict=verdict, details=(details,)))
+    open_with(page, node, [Overview(time=NOW, verdict=verdict, details=(details,))])
     expect(page.locator(".problem")).to_have_text("<u>a\\u{202e}: apply-0 is slow.")
     expect(page.locator("section:has(> h2:text-is('Archive')) dd")).to_contain_text(
         ["<u>a", "3 s", "20", "2", "proof FAILED", "prune"]

@@ -40,7 +40,7 @@ function timestamp(bytes) {
 
 const SPECIAL = {
   s: lenient,
-  b: btoa,
+  b: (bytes) => btoa(bytes),
   i: (value) => value,
   t: (value) => value !== 0n,
   "meta.v1.Time": timestamp,
