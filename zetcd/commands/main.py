@@ -26,6 +26,7 @@ _LAZY_COMMANDS: Final = {
     "backup": ("zetcd.commands.backup.commands", "backup_group"),
     "check": ("zetcd.commands.check", "check_command"),
     "etcd": ("zetcd.commands.etcd.command", "etcd_command"),
+    "operator": ("zetcd.commands.operator", "operator_command"),
     "status": ("zetcd.commands.status", "status_command"),
     "wal": ("zetcd.commands.wal_dump", "wal_group"),
 }

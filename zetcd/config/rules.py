@@ -174,7 +174,7 @@ def unknown_key(
 
 def shown(value: object) -> str:
     """Return a value as TOML would write it, cut to what fits a line."""
-    text = _toml(value) if isinstance(value, (bool, int, float, str, list, tuple)) else repr(value)
+    text = toml_of(value) if isinstance(value, (bool, int, float, str, list, tuple)) else repr(value)
     return text if len(text) <= _SHOWN_MAX else text[: _SHOWN_MAX - 1] + "…"
 
 
@@ -238,7 +238,7 @@ def _example(declared: Field[Any]) -> str:
     value: object = declared.default
     if isinstance(value, float) and _rule(declared).is_duration:
         value = format_duration(value)
-    return f"for example {key_of(declared.name)} = {_toml(value)}"
+    return f"for example {key_of(declared.name)} = {toml_of(value)}"
 
 
 # --- checking and writing -----------------------------------------------------------------------
@@ -277,18 +277,19 @@ def write_section(section: Section, *, is_whole: bool) -> list[str]:
         value = getattr(section, declared.name)
         if not isinstance(rule, Rule) or (value == declared.default and not is_whole):
             continue
-        text = _toml(format_duration(value) if rule.is_duration else value)
+        text = toml_of(format_duration(value) if rule.is_duration else value)
         lines.append(f"{key_of(declared.name)} = {text}")
     return lines
 
 
-def _toml(value: object) -> str:
+def toml_of(value: object) -> str:
+    """Return a value as TOML."""
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, str):
         return '"' + "".join(_escape(character) for character in value) + '"'
     if isinstance(value, (list, tuple)):
-        return "[" + ", ".join(_toml(part) for part in value) + "]"
+        return "[" + ", ".join(toml_of(part) for part in value) + "]"
     return repr(value)
 
 

@@ -1,0 +1,7 @@
+apiVersion: v2
+name: zetcd-crds
+description: The resource EtcdCluster. It has a chart of its own, so that uninstalling the operator deletes no cluster.
+type: application
+version: 0.3.0
+appVersion: 0.3.0
+kubeVersion: ">=1.30.0-0"

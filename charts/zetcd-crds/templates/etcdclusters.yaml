@@ -1,0 +1,298 @@
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: etcdclusters.zetcd.dev
+  annotations:
+    # Deleting this definition would delete every cluster.
+    helm.sh/resource-policy: keep
+spec:
+  group: zetcd.dev
+  scope: Namespaced
+  names: {kind: EtcdCluster, plural: etcdclusters, singular: etcdcluster, shortNames: [zetcd]}
+  versions:
+    - name: v1alpha1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+        scale: {specReplicasPath: .spec.replicas, statusReplicasPath: .status.replicas, labelSelectorPath: .status.selector}
+      additionalPrinterColumns:
+        - {name: State, type: string, jsonPath: .status.state}
+        - {name: Ready, type: string, jsonPath: .status.ready}
+        - {name: Version, type: string, jsonPath: .status.version}
+        - {name: Leader, type: string, jsonPath: .status.leader, priority: 1}
+        - {name: Endpoint, type: string, jsonPath: .status.endpoint, priority: 1}
+        - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+        - {name: Next, type: string, jsonPath: .status.next}
+      schema:
+        openAPIV3Schema:
+          description: A zetcd cluster that the operator keeps running.
+          type: object
+          required: [spec]
+          x-kubernetes-validations:
+            - rule: size(self.metadata.name) <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+              message: write a name of at most 40 lower-case letters, digits and hyphens that begins with a letter
+          properties:
+            apiVersion: {type: string}
+            kind: {type: string}
+            metadata: {type: object}
+            spec:
+              type: object
+              required: [version, storage]
+              x-kubernetes-validations:
+                - rule: "!has(self.quota) || quantity(self.storage.size).asApproximateFloat() >= 5.0 * quantity(self.quota).asApproximateFloat()"
+                  message: "storage.size must be at least five times the quota: raise storage.size, or lower quota"
+                - rule: "!has(self.restore) || has(self.backup) || (has(self.restore.from) && (has(self.restore.from.archive) || has(self.restore.from.snapshot) || has(self.restore.from.volumes) || has(self.restore.from.survivor)))"
+                  message: "without spec.backup there is no archive of its own: write restore.from with archive, snapshot, volumes or survivor"
+                - rule: "!has(oldSelf.restore) || !has(self.restore) || self.restore.id != oldSelf.restore.id || self.restore == oldSelf.restore"
+                  message: "a restore cannot be changed: write a new restore.id"
+              properties:
+                version:
+                  description: Of zetcd, 0.3.0 or later. A change restarts the members one at a time, and may span one minor version.
+                  type: string
+                  maxLength: 64
+                  x-kubernetes-validations:
+                    - rule: self.matches('^[0-9]{1,4}[.][0-9]{1,4}[.][0-9]{1,4}([-.][-.0-9A-Za-z]+)?$')
+                      message: write a version such as 0.3.0
+                image:
+                  description: The image of that version. By default the operator's repository, with the version as tag.
+                  type: string
+                  maxLength: 512
+                  pattern: '^\S+$'
+                replicas:
+                  description: Voting members. 3 survive the loss of one, 5 of two.
+                  type: integer
+                  default: 3
+                  x-kubernetes-validations:
+                    - rule: self in [1, 3, 5, 7]
+                      message: write 1, 3, 5 or 7; to stop all members, set hibernated to true
+                storage:
+                  description: The volume of each member.
+                  type: object
+                  required: [size]
+                  properties:
+                    size:
+                      description: A member needs 1Gi and four times the file of its store.
+                      type: string
+                      maxLength: 16
+                      pattern: &quantity '^[0-9]+([.][0-9]+)?[MGT]i?$'
+                      x-kubernetes-validations:
+                        - rule: quantity(self).compareTo(quantity('2Gi')) >= 0
+                          message: write at least 2Gi
+                        - rule: quantity(self).compareTo(quantity(oldSelf)) >= 0
+                          message: "volumes cannot shrink: write at least the former size"
+                    className:
+                      description: By default the default class. A change replaces the members one at a time.
+                      type: string
+                      maxLength: 253
+                      pattern: &name '^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$'
+                    whenDeleted:
+                      description: What happens to the volumes when the resource is deleted.
+                      type: string
+                      enum: [Retain, Delete]
+                      default: Retain
+                    keepOldVolumes:
+                      description: How long the volumes of former members, and those from before a restore, are kept.
+                      type: string
+                      default: 24h
+                      maxLength: 24
+                      pattern: &duration '^([0-9]{1,5}[hms]){1,3}$'
+                quota:
+                  description: The store refuses writes at this size. By default a sixth of storage.size, at most 8Gi.
+                  type: string
+                  maxLength: 16
+                  pattern: *quantity
+                  x-kubernetes-validations:
+                    - rule: quantity(self).compareTo(quantity('1Mi')) >= 0
+                      message: write at least 1Mi
+                config:
+                  description: Further settings of each member, as TOML. Names, URLs, directories and TLS are the operator's.
+                  type: string
+                  maxLength: 16384
+                tls:
+                  description: The certificates.
+                  type: object
+                  default: {mode: Managed}
+                  properties:
+                    mode:
+                      description: With Managed, members and clients need certificates, which the operator issues and renews.
+                      type: string
+                      enum: [Managed, Disabled]
+                      default: Managed
+                      x-kubernetes-validations:
+                        - rule: self == oldSelf
+                          message: "tls.mode cannot be changed: restore a backup into a new resource"
+                    authority:
+                      description: Raise it to replace the certificate authorities.
+                      type: integer
+                      minimum: 1
+                      maximum: 1000000
+                      default: 1
+                    extraNames:
+                      description: Further DNS names and IPv4 addresses at which clients reach the members.
+                      type: array
+                      maxItems: 32
+                      items: {type: string, maxLength: 253, pattern: '^([*][.])?[a-z0-9]([-.a-z0-9]*[a-z0-9])?$'}
+                encryption:
+                  description: Encrypts the members' disks.
+                  type: object
+                  required: [keys]
+                  properties:
+                    keys:
+                      description: A Secret whose key "keys" has the disk keys, the newest first. A change restarts the members.
+                      type: object
+                      required: [name]
+                      properties: &secret
+                        name: {type: string, maxLength: 253, pattern: *name}
+                pod:
+                  description: Copied into each pod. A change restarts the members one at a time.
+                  type: object
+                  properties:
+                    labels: &texts {type: object, maxProperties: 64, additionalProperties: {type: string, maxLength: 1024}}
+                    annotations: *texts
+                    nodeSelector: *texts
+                    resources:
+                      description: Of the member's container. By default it requests 250m and 512Mi, and has no limits.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    tolerations:
+                      type: array
+                      maxItems: 32
+                      items: {type: object, x-kubernetes-preserve-unknown-fields: true}
+                    priorityClassName: {type: string, maxLength: 253}
+                    serviceAccountName: {type: string, maxLength: 253}
+                    imagePullSecrets:
+                      type: array
+                      maxItems: 16
+                      items: {type: object, required: [name], properties: *secret}
+                spread:
+                  description: Whether each member needs a node, and a zone, of its own.
+                  type: object
+                  properties:
+                    hosts: {type: string, enum: &spread [Required, Preferred, Disabled], default: Required}
+                    zones: {type: string, enum: *spread, default: Preferred}
+                replaceAfter:
+                  description: A member whose node is unreachable is replaced after this time. 0s = only when its pod is annotated.
+                  type: string
+                  default: 15m
+                  maxLength: 24
+                  pattern: *duration
+                paused:
+                  description: The operator only reports, and renews certificates.
+                  type: boolean
+                  default: false
+                hibernated:
+                  description: All members are stopped, and their volumes stay.
+                  type: boolean
+                  default: false
+                backup:
+                  description: Archives every change. A change of these fields restarts the members one at a time.
+                  type: object
+                  required: [to]
+                  x-kubernetes-validations:
+                    - rule: "has(self.claim) ? self.to.matches('^[A-Za-z0-9_][-A-Za-z0-9_/]*$') : self.to.matches('^(s3|gs|az)://[^/]+')"
+                      message: write to as s3://, gs:// or az://BUCKET/FOLDER; or write claim, and to as a directory on it
+                    - rule: duration(self.window) >= duration(self.baseEvery)
+                      message: "window must be at least baseEvery: raise window, or lower baseEvery"
+                    - rule: duration(self.every) >= duration('1s') && duration(self.every) <= duration('1h')
+                      message: write every between 1s and 1h
+                    - rule: duration(self.baseEvery) >= duration('1m') && duration(self.proveEvery) >= duration('1m')
+                      message: write baseEvery and proveEvery of at least 1m
+                  properties:
+                    to: {description: "A URL such as s3://bucket/prod, or a directory on claim.", type: string, maxLength: 1024}
+                    claim: {description: A ReadWriteMany claim that holds the archive., type: string, maxLength: 253, pattern: *name}
+                    credentials: &credentials
+                      description: A Secret whose keys become the archiver's environment, such as AWS_ACCESS_KEY_ID.
+                      type: object
+                      required: [name]
+                      properties: *secret
+                    metadataCredentials:
+                      description: Ask the cloud's metadata service for the pod's credentials.
+                      type: boolean
+                      default: false
+                    recipients:
+                      description: Encrypt the archive for these public keys.
+                      type: array
+                      maxItems: 16
+                      items: {type: string, pattern: '^age1[a-z0-9]{58}$'}
+                    identity: &identity
+                      description: A Secret whose key "identity" has a secret key of the archive, for proofs and restores.
+                      type: object
+                      required: [name]
+                      properties: *secret
+                    every: {description: A change is in the archive after this time., type: string, default: 10s, maxLength: 24, pattern: *duration}
+                    window: {description: Every point of this time can be restored., type: string, default: 168h, maxLength: 24, pattern: *duration}
+                    baseEvery: {description: Time between base backups., type: string, default: 24h, maxLength: 24, pattern: *duration}
+                    proveEvery: {description: Time between test restores., type: string, default: 24h, maxLength: 24, pattern: *duration}
+                restore:
+                  description: Replaces the cluster's data, once for each id.
+                  type: object
+                  required: [id]
+                  x-kubernetes-validations:
+                    - rule: "!has(self.at) || !has(self.from) || !(has(self.from.snapshot) || has(self.from.volumes) || has(self.from.survivor))"
+                      message: "only an archive has points: remove restore.at"
+                  properties:
+                    id: {description: Any name that this resource has not used for a restore., type: string, maxLength: 63, pattern: *name}
+                    from:
+                      description: By default the cluster's own archive.
+                      type: object
+                      x-kubernetes-validations:
+                        - rule: "[has(self.archive), has(self.snapshot), has(self.volumes), has(self.survivor)].filter(x, x).size() <= 1"
+                          message: write only one of archive, snapshot, volumes and survivor
+                        - rule: "!has(self.snapshot) || has(self.claim)"
+                          message: "a snapshot is a file on a claim: write from.claim"
+                        - rule: "!has(self.archive) || has(self.claim) != self.archive.matches('^(s3|gs|az)://')"
+                          message: write archive as s3://, gs:// or az://BUCKET/FOLDER; or write claim, and archive as a directory on it
+                      properties:
+                        archive: {description: "The URL of an archive, or its directory on claim.", type: string, minLength: 1, maxLength: 1024}
+                        cluster: {description: "Which cluster of the archive, as zetcd backup list names it.", type: string, pattern: '^[-0-9a-f]{1,33}$'}
+                        credentials: *credentials
+                        identity: *identity
+                        snapshot: {description: The path of a snapshot file of etcd or zetcd on claim., type: string, minLength: 1, maxLength: 1024}
+                        claim: {description: Holds the snapshot or the archive., type: string, maxLength: 253, pattern: *name}
+                        volumes: {description: "Kept volumes, as status.keptVolumes or the label zetcd.dev/volumes names them.", type: string, maxLength: 63, pattern: *name}
+                        survivor: {description: "After a loss of quorum, the member to continue from.", type: string, maxLength: 63, pattern: *name}
+                    at:
+                      description: A point in the archive. By default its end.
+                      type: object
+                      x-kubernetes-validations:
+                        - rule: "[has(self.time), has(self.revision), has(self.mark)].filter(x, x).size() <= 1"
+                          message: write only one of time, revision and mark
+                      properties:
+                        time: {description: "Such as 2026-12-18T14:03:21Z.", type: string, format: date-time}
+                        revision: {type: integer, format: int64, minimum: 1}
+                        mark: {description: A name from zetcd backup mark., type: string, minLength: 1, maxLength: 128}
+            status:
+              type: object
+              properties:
+                observedGeneration: {type: integer, format: int64}
+                state: {type: string}
+                next: {description: "What the operator does or waits for, or what to type.", type: string}
+                rule: {description: The operator's rule that says so., type: string}
+                ready: {type: string}
+                replicas: {type: integer}
+                selector: {type: string}
+                version: {type: string}
+                leader: {type: string}
+                clusterId: {description: Names the cluster in its archive., type: string}
+                volumes: {description: Names the volumes in use., type: string}
+                endpoint: {type: string}
+                clientSecret: {description: "Has ca.crt, and tls.crt and tls.key of the user root.", type: string}
+                members: &rows {type: array, items: {type: object, additionalProperties: {type: string}}}
+                backup: {type: object, additionalProperties: {type: string}}
+                keptVolumes: *rows
+                recoveryChoices: *rows
+                conditions:
+                  type: array
+                  x-kubernetes-list-type: map
+                  x-kubernetes-list-map-keys: [type]
+                  items:
+                    type: object
+                    required: [type, status]
+                    properties:
+                      type: {type: string}
+                      status: {type: string}
+                      reason: {type: string}
+                      message: {type: string}
+                      lastTransitionTime: {type: string, format: date-time}
+                      observedGeneration: {type: integer, format: int64}

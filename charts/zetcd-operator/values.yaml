@@ -1,0 +1,29 @@
+image:
+  # Also the repository of the members' image, for each spec that names only a version.
+  repository: localhost/zetcd
+  # Empty = the chart's appVersion.
+  tag: ""
+imagePullSecrets: []
+
+# One works, and the others wait for its Lease. Members need no operator to keep running.
+replicas: 1
+
+# Manage only the namespace of this release, and get permissions only there.
+ownNamespaceOnly: false
+
+waits:
+  # The other members must have been ready for this time before one is restarted or removed.
+  settle: 30s
+  # A member that does not come up within this time is replaced.
+  patience: 10m
+  # The clients' time for each step of a change of the certificate authority.
+  overlap: 24h
+  # Between two checks of a cluster while nothing happens.
+  resync: 30s
+
+resources:
+  requests: {cpu: 50m, memory: 128Mi}
+  limits: {memory: 512Mi}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""

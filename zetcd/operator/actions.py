@@ -1,0 +1,204 @@
+"""What the operator can do. An action on an object applies only to the one with the observed uid."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from msgspec import Struct
+
+from zetcd.messages.cluster import AlarmMember
+from zetcd.operator.spec import Json, Restore, Template
+from zetcd.operator.world import Claim, Pod, Record
+
+
+class Action(Struct, frozen=True):
+    """One call to the apiserver or to a member."""
+
+
+class Save(Action, frozen=True):
+    """Write the record, unless the resource has changed since it was read."""
+
+    record: Record
+
+
+class WriteObject(Action, frozen=True):
+    """Create a service or the budget, or correct these fields of its spec."""
+
+    kind: str
+    name: str
+    spec: Json
+
+
+class NewAuthority(Action, frozen=True):
+    """Make a pair of authorities. Nothing trusts them yet."""
+
+    generation: int
+
+
+class WriteBundle(Action, frozen=True):
+    """Write the Secret of the members or of the client."""
+
+    secret: str
+    trusted: tuple[float, ...]
+    #: Also issue certificates, by the newest authority.
+    issues: bool
+    names: tuple[str, ...] = ()
+
+
+class CreateClaim(Action, frozen=True):
+    """Create an empty volume."""
+
+    claim: Claim
+
+
+class MarkClaim(Action, frozen=True):
+    """Set annotations of a claim, by the names of the fields of `Claim`."""
+
+    claim: Claim
+    fields: dict[str, str | float]
+
+
+class OwnClaim(Action, frozen=True):
+    """Say whether Kubernetes deletes a claim with the resource."""
+
+    claim: Claim
+    is_dependent: bool
+
+
+class ResizeClaim(Action, frozen=True):
+    """Ask for a larger volume."""
+
+    claim: Claim
+    size: int
+
+
+class DeleteClaim(Action, frozen=True):
+    """Delete a volume."""
+
+    claim: Claim
+
+
+class CreatePod(Action, frozen=True):
+    """Start a member on a volume."""
+
+    claim: Claim
+    template: Template
+    #: The members to ask if the volume is empty. None at all = found a cluster.
+    join: tuple[str, ...]
+    is_voter: bool = False
+
+
+class CreateJob(Action, frozen=True):
+    """Restore into a volume, or make its member the only one."""
+
+    claim: Claim
+    template: Template
+    restore: Restore
+
+
+class ForbidFounding(Action, frozen=True):
+    """Rewrite the configuration of the seed, so that it joins if it ever finds its volume empty."""
+
+    pod: Pod
+    template: Template
+
+
+class LabelPod(Action, frozen=True):
+    """Put a pod into the service and the budget, or take it out."""
+
+    pod: Pod
+    is_voter: bool
+
+
+class RefreshPod(Action, frozen=True):
+    """Annotate a pod, which makes the kubelet update its Secrets at once."""
+
+    pod: Pod
+    certificates: float
+
+
+class DeletePod(Action, frozen=True):
+    """Stop a pod gracefully, whatever the budget says."""
+
+    pod: Pod
+
+
+class EvictPod(Action, frozen=True):
+    """Stop a pod if the budget allows it."""
+
+    pod: Pod
+
+
+class AddLearner(Action, frozen=True):
+    """Add a member without a vote. Like the following calls, it is sent to the member ``via``."""
+
+    via: str
+    member: str
+
+
+class Promote(Action, frozen=True):
+    """Give a learner a vote."""
+
+    via: str
+    member_id: int
+
+
+class RemoveMember(Action, frozen=True):
+    """Remove a member for good."""
+
+    via: str
+    member_id: int
+
+
+class Disarm(Action, frozen=True):
+    """Turn an alarm off."""
+
+    via: str
+    alarm: AlarmMember
+
+
+class Defragment(Action, frozen=True):
+    """Give the free pages of a member's store back to its volume."""
+
+    via: str
+
+
+class State(StrEnum):
+    """The column STATE of ``kubectl get zetcd``."""
+
+    READY = "Ready"
+    CREATING = "Creating"
+    SCALING = "Scaling"
+    UPDATING = "Updating"
+    REPLACING = "Replacing"
+    RESTORING = "Restoring"
+    DEGRADED = "Degraded"
+    NO_LEADER = "NoLeader"
+    QUORUM_LOST = "QuorumLost"
+    STUCK = "Stuck"
+    HIBERNATED = "Hibernated"
+    PAUSED = "Paused"
+    DELETING = "Deleting"
+
+
+class Step(Struct, frozen=True):
+    """What a rule does or waits for. Its actions run in order, up to the first that fails."""
+
+    state: State
+    #: For people: the column NEXT, the log and events.
+    text: str
+    actions: tuple[Action, ...] = ()
+    #: Without actions: later rules may act meanwhile.
+    is_remark: bool = False
+    #: The name of the rule; `decide` fills it in.
+    rule: str = ""
+
+
+def step(state: State, text: str, *actions: Action) -> Step:
+    """Return a step that ends the search for a rule; without actions it waits."""
+    return Step(state, text, actions)
+
+
+def remark(state: State, text: str) -> Step:
+    """Return a step that only reports."""
+    return Step(state, text, is_remark=True)

@@ -1,0 +1,222 @@
+"""A world as the rules read it: claim, pod, node and health joined by member, and the arithmetic of the quorum."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from zetcd.health.judgement import most_informed
+from zetcd.health.verdict import MemberHealth, Verdict, Writes, quorum_of
+from zetcd.messages.cluster import Member
+from zetcd.operator.actions import CreateClaim, MarkClaim, Save, State
+from zetcd.operator.names import Names, number_of
+from zetcd.operator.spec import Restore, Template, bytes_of, template_of
+from zetcd.operator.world import Answer, Claim, Node, Pod, Record, World
+
+
+class Replica(NamedTuple):
+    """One of the operator's members. Each part may be missing."""
+
+    name: str
+    claim: Claim | None
+    pod: Pod | None
+    #: Its row in the member list.
+    listed: Member | None
+    health: MemberHealth | None
+    answer: Answer
+    node: Node
+
+    @property
+    def is_voter(self) -> bool:
+        """Whether the member list has it as a voter."""
+        return self.listed is not None and not self.listed.is_learner
+
+    @property
+    def answers(self) -> bool:
+        """Whether the other members hear it."""
+        return self.health is not None and self.health.answers
+
+    @property
+    def counts(self) -> bool:
+        """Whether leader and kubelet agree that it can carry the quorum. Each of them notices some failures first."""
+        is_up = self.pod is not None and self.pod.is_ready and not self.pod.is_terminating
+        return is_up and self.health is not None and self.health.counts
+
+    @property
+    def is_node_down(self) -> bool:
+        """Whether its node is deleted or unreachable."""
+        return not self.node.exists or bool(self.node.unreachable_since)
+
+
+def verdict_of(answers: Iterable[Answer]) -> Verdict | None:
+    """Return the verdict of the member that knows most; None = no member answered."""
+    verdicts = [each.verdict for each in answers if each.verdict is not None]
+    return most_informed(verdicts) if verdicts else None
+
+
+def leader_of(verdict: Verdict | None) -> str:
+    """Return the name of a leader that has a quorum; empty = there is none."""
+    if verdict is None or verdict.writes not in (Writes.WORK, Writes.REFUSED):
+        return ""
+    return next((each.name for each in verdict.members if each.is_leader), "")
+
+
+class Cluster:
+    """Answers the questions that several rules ask."""
+
+    def __init__(self, world: World, record: Record) -> None:
+        """Join the parts of ``world`` that belong to the incarnation in ``record``."""
+        self.world, self.record, self.spec = world, record, record.accepted
+        self.now, self.waits = world.now, world.waits
+        self.names = Names(world.name, world.namespace, self.spec.tls.mode != "Disabled")
+        keys = self.spec.encryption.keys.name if self.spec.encryption else ""
+        self.template = template_of(
+            self.spec, world.key_digests.get(keys, record.applied.keys_digest)
+        )
+        self.job = next((each for each in world.pods if each.restore), None)
+        self.verdict = verdict_of(world.answers.values())
+        self.health = {each.id: each for each in self.verdict.members} if self.verdict else {}
+        # List and verdict are read one after the other, and the members may have changed in between.
+        is_consistent = {f"{each.id:x}" for each in world.members or ()} == set(self.health)
+        #: Empty = no member may be changed or restarted now.
+        self.leader = leader_of(self.verdict) if is_consistent else ""
+        self.members = (world.members or ()) if self.leader else ()
+        self.replicas = self._replicas()
+        self.voters = [each for each in self.replicas if each.is_voter]
+        own = {each.listed.id for each in self.replicas if each.listed}
+        #: Members that were added by hand. They count for the quorum, and are never removed.
+        self.unknown = [each for each in self.members if each.id not in own]
+        self.voter_count = sum(not each.is_learner for each in self.members)
+
+    def _replicas(self) -> list[Replica]:
+        world, incarnation = self.world, self.record.incarnation
+        claims = {
+            each.member: each
+            for each in world.claims
+            if each.incarnation == incarnation and not each.retired
+        }
+        pods = {
+            each.name: each
+            for each in world.pods
+            if each.incarnation == incarnation and not each.restore
+        }
+        listed = {name: each for each in self.members if (name := self._name_of(each))}
+        by_name = {each.name: each for each in self.health.values()}
+        found = []
+        for name in sorted({*claims, *listed}, key=number_of):
+            claim, pod, row = claims.get(name), pods.get(name), listed.get(name)
+            health = self.health.get(f"{row.id:x}") if row else by_name.get(name)
+            node = world.nodes.get((pod and pod.node) or (claim and claim.node) or "", Node())
+            answer = world.answers.get(name, Answer())
+            found.append(Replica(name, claim, pod, row, health, answer, node))
+        return found
+
+    def _name_of(self, member: Member) -> str:
+        """Return the name that the operator has given to a member; empty = it has not added it."""
+        url = member.peer_urls[0] if member.peer_urls else ""
+        name = url.partition("://")[2].partition(".")[0]
+        is_own = name == f"{self.world.name}-{number_of(name)}" and url == self.names.peer_url(name)
+        return name if is_own and number_of(name) < self.next_number else ""
+
+    @property
+    def next_number(self) -> int:
+        """The lowest number that no member has ever had."""
+        used = (number_of(each.member) + 1 for each in self.world.claims)
+        return max([self.record.next_number, *used])
+
+    @property
+    def restore(self) -> Restore | None:
+        """The restore that is asked for and not carried out yet."""
+        order = self.spec.restore
+        return order if order and order.id not in self.record.restores else None
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether there is a leader, and every voter counts."""
+        return bool(self.leader) and self._counting("", 0) == self.voter_count
+
+    @property
+    def unknown_learners(self) -> list[Member]:
+        """Learners that were added by hand. A cluster takes one learner at a time."""
+        return [each for each in self.unknown if each.is_learner]
+
+    @property
+    def activity(self) -> State | None:
+        """The larger change that the next step belongs to, as far as the objects show it."""
+        if any(map(self.is_leaving, self.voters)):
+            return State.REPLACING
+        if self.leader and len(self.voters) != self.spec.replicas:
+            return State.SCALING
+        return State.UPDATING if self.template != self.record.applied else None
+
+    def is_leaving(self, replica: Replica) -> bool:
+        """Return whether a member that works is to be replaced."""
+        claim, wanted = replica.claim, self.spec.storage.class_name
+        # The only member cannot be refilled, but it can hand its data to a successor.
+        is_doomed = claim is not None and claim.is_lost and self.voter_count <= 2
+        is_misplaced = claim is not None and wanted not in ("", claim.class_name)
+        return is_doomed or is_misplaced or (replica.pod is not None and replica.pod.is_to_replace)
+
+    def is_steady(self, replica: Replica) -> bool:
+        """Return whether a member counts, and has been ready for the settling time."""
+        return replica.counts and self.has_lasted(replica.pod, self.waits.settle)
+
+    def has_lasted(self, pod: Pod | None, seconds: float) -> bool:
+        """Return whether a pod has been ready, or not ready, for this time."""
+        return pod is not None and self.now - pod.since >= seconds
+
+    def can_stop(self, replica: Replica) -> bool:
+        """Return whether a member may be stopped: the others are a quorum, and at most this one is out of it."""
+        return self._can_spare(replica, quorum_of(self.voter_count))
+
+    def can_remove(self, replica: Replica) -> bool:
+        """Return whether the voters that stay are a quorum of the smaller cluster."""
+        return self._can_spare(replica, quorum_of(self.voter_count - 1))
+
+    def _can_spare(self, replica: Replica, needed: int) -> bool:
+        if replica.health is not None and replica.health.votes:
+            needed = max(needed, self.voter_count - 1)
+        return self._counting(replica.name, self.waits.settle) >= needed
+
+    def _counting(self, without: str, seconds: float) -> int:
+        own = (each for each in self.voters if each.name != without and each.counts)
+        unknown = sum(self.health[f"{each.id:x}"].counts for each in self.unknown)
+        return unknown + sum(self.has_lasted(each.pod, seconds) for each in own)
+
+    def via(self, without: str = "") -> str:
+        """Return a voter to send a call to: the leader, if it is the operator's and not ``without``."""
+        names = [each.name for each in self.voters if each.counts and each.name != without]
+        return self.leader if self.leader in names or not names else names[0]
+
+    def template_for(self, claim: Claim) -> Template:
+        """Return what a member's next pod is made from. An update reaches a member only when it is its turn."""
+        applied = self.record.applied
+        return applied if claim.template == applied.digest else self.template
+
+    def save(self, **changes: object) -> Save:
+        """Return the action that changes fields of the record."""
+        return Save(replace(self.record, **changes))
+
+    def new_claim(
+        self, member: str = "", member_id: str = "", incarnation: str = ""
+    ) -> CreateClaim:
+        """Return the action that makes an empty volume, by default for a member with a new number."""
+        member = member or f"{self.world.name}-{self.next_number}"
+        former = [number_of(each.name) for each in self.world.claims if each.member == member]
+        claim = Claim(
+            name=f"{member}-volume-{max(former, default=0) + 1}",
+            member=member,
+            incarnation=incarnation or self.record.incarnation,
+            size=bytes_of(self.spec.storage.size),
+            class_name=self.spec.storage.class_name,
+            owner=self.world.uid,
+            member_id=member_id,
+            template=self.record.applied.digest,
+        )
+        return CreateClaim(claim)
+
+    def retire(self, claim: Claim) -> MarkClaim:
+        """Return the action after which a volume is never mounted again."""
+        return MarkClaim(claim, {"retired": self.now})

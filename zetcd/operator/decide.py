@@ -1,0 +1,113 @@
+"""Decides what to do about one cluster: a pure function of its world."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from zetcd.operator.actions import Save, State, Step, step
+from zetcd.operator.cluster import Cluster
+from zetcd.operator.report import bare_status, status_of
+from zetcd.operator.rules import certificates, members, pods, record, restore, troubles, upkeep
+from zetcd.operator.spec import Json
+from zetcd.operator.world import World
+
+Rule = Callable[[Cluster], Step | None]
+
+#: The first rule that acts or waits wins. All after `no_leader` can rely on a leader and its member list.
+RULES: Final[tuple[Rule, ...]] = (
+    record.remember,
+    pods.stop_strays,
+    pods.hibernate,
+    restore.restore,
+    restore.force_survivor,
+    pods.await_former_pods,
+    pods.seed,
+    pods.start_pods,
+    members.update_broken,
+    troubles.quorum_lost,
+    troubles.member_down,
+    troubles.no_leader,
+    members.retire_removed,
+    members.refill,
+    members.replace_dead,
+    members.finish_joining,
+    members.grow,
+    members.shrink,
+    members.update,
+    troubles.unknown_members,
+    upkeep.disarm,
+    upkeep.expire_volumes,
+    upkeep.defragment,
+)
+#: These change no member, and all of them run in each pass, before the rule that wins.
+CHORES: Final[tuple[Rule, ...]] = (
+    certificates.renew,
+    certificates.refresh,
+    upkeep.write_objects,
+    upkeep.label_pods,
+    upkeep.mark_claims,
+    upkeep.grow_volumes,
+)
+_WHILE_PAUSED: Final = (certificates.renew, certificates.refresh)
+#: Seconds until the next pass while a change is under way, and while only time or a person can help.
+_BUSY_SECONDS: Final = 1.0
+_STUCK_SECONDS: Final = 5.0
+
+
+class Decision(NamedTuple):
+    """The outcome of `decide`."""
+
+    #: Independent of each other: one that fails does not hold up the next.
+    steps: tuple[Step, ...]
+    status: Json
+    #: Seconds until the next pass, unless an object changes earlier.
+    wait: float
+
+
+def decide(world: World) -> Decision:
+    """Return what to do, what to report, and when to look at the cluster next."""
+    refusal, idle = record.refusal_of(world), world.waits.resync
+    if world.is_deleted:
+        return Decision((), bare_status(State.DELETING, "", None), idle)
+    accepted = record.accepted(world, refusal)
+    if accepted is None:
+        return Decision((), bare_status(State.STUCK, "", refusal), _STUCK_SECONDS)
+    if world.spec.paused:
+        cluster = Cluster(world, world.record or accepted)
+        shown = step(
+            State.PAUSED, "only certificates are renewed: set spec.paused to false to resume"
+        )
+        return Decision(_chores(cluster, _WHILE_PAUSED), status_of(cluster, shown, refusal), idle)
+    cluster = Cluster(world, accepted)
+    if accepted != world.record:
+        saving = Step(State.UPDATING, "accept the spec", (Save(accepted),), rule="accept")
+        return Decision((saving,), {}, _BUSY_SECONDS)
+    shown, chores = _first(cluster), _chores(cluster, CHORES)
+    steps = (*chores, shown) if shown.actions else chores
+    if shown.state in (State.READY, State.HIBERNATED):
+        is_waiting = refusal is not None or certificates.is_changing(cluster)
+        wait = min(idle, _STUCK_SECONDS) if is_waiting else idle
+    else:
+        wait = _STUCK_SECONDS if shown.state in (State.STUCK, State.QUORUM_LOST) else _BUSY_SECONDS
+    return Decision(steps, status_of(cluster, shown, refusal), wait)
+
+
+def _first(cluster: Cluster) -> Step:
+    """Return the first step with actions; if there is none, the first one that has something to say."""
+    said: list[Step] = []
+    for rule in RULES:
+        if (found := rule(cluster)) is None:
+            continue
+        said.append(replace(found, rule=rule.__name__))
+        if found.actions:
+            return said[-1]
+        if not found.is_remark:
+            break
+    return said[0] if said else Step(State.READY, "")
+
+
+def _chores(cluster: Cluster, rules: tuple[Rule, ...]) -> tuple[Step, ...]:
+    return tuple(replace(found, rule=rule.__name__) for rule in rules if (found := rule(cluster)))

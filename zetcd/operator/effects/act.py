@@ -1,0 +1,186 @@
+"""Carries out the actions of one pass, and writes the status and events."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+import msgspec
+
+from zetcd.health.words import timestamp
+from zetcd.operator import actions as a
+from zetcd.operator import manifests
+from zetcd.operator.effects import pki
+from zetcd.operator.effects.kube import Kube
+from zetcd.operator.effects.members import Members
+from zetcd.operator.manifests import Owner, annotations_of
+from zetcd.operator.member_config import config_of
+from zetcd.operator.names import ROLE_LABEL
+from zetcd.operator.spec import Json
+from zetcd.operator.world import Claim, Pod, World
+
+_CLAIM: Final = "PersistentVolumeClaim"
+_DEFRAGMENT_SECONDS: Final = 120
+
+
+class Hands:
+    """Acts on the world that one pass has observed."""
+
+    def __init__(
+        self,
+        kube: Kube,
+        members: Members,
+        owner: Owner,
+        world: World,
+        *,
+        version: str,
+        secrets: dict[str, Json],
+    ) -> None:
+        """``version`` is the resourceVersion of the resource, and ``secrets`` are the cluster's, both as observed."""
+        self._kube, self._members, self._owner, self._world = kube, members, owner, world
+        self._version, self._secrets, self._namespace = version, secrets, world.namespace
+
+    async def perform(self, action: a.Action) -> None:
+        """Carry out one action.
+
+        Raises:
+            KubeError, ZetcdError: it was refused, or its outcome is unknown.
+        """
+        kube, namespace, owner = self._kube, self._namespace, self._owner
+        match action:
+            case a.Save(record):
+                marks = annotations_of({"record": msgspec.json.encode(record).decode()})
+                patch = {"metadata": {"resourceVersion": self._version, "annotations": marks}}
+                await kube.patch("EtcdCluster", namespace, self._world.name, patch)
+            case a.WriteObject():
+                await self._write_object(action)
+            case a.NewAuthority() | a.WriteBundle():
+                await self._write_certificates(action)
+            case a.CreateClaim(claim):
+                await kube.create(_CLAIM, namespace, manifests.claim(owner, claim))
+            case a.MarkClaim(claim, fields):
+                await self._patch(claim, {"annotations": annotations_of(fields)})
+            case a.OwnClaim(claim, is_dependent):
+                references = owner.metadata("")["ownerReferences"] if is_dependent else None
+                await self._patch(claim, {"ownerReferences": references})
+            case a.ResizeClaim(claim, size):
+                await self._patch(
+                    claim, {}, {"spec": {"resources": {"requests": {"storage": str(size)}}}}
+                )
+            case a.DeleteClaim(claim):
+                await kube.delete(_CLAIM, namespace, claim.name, claim.uid)
+            case a.CreatePod():
+                await kube.create("Pod", namespace, manifests.member_pod(owner, action))
+            case a.CreateJob():
+                await kube.create("Pod", namespace, manifests.job_pod(owner, action))
+            case a.ForbidFounding(pod, template):
+                config = config_of(owner.names, pod.name, pod.incarnation, template, (pod.name,))
+                await self._patch(
+                    pod, {"annotations": annotations_of({"config": config, "founds": ""})}
+                )
+            case a.LabelPod(pod, is_voter):
+                await self._patch(pod, {"labels": {ROLE_LABEL: "voter" if is_voter else "member"}})
+            case a.RefreshPod(pod, certificates):
+                await self._patch(
+                    pod, {"annotations": annotations_of({"certificates": certificates})}
+                )
+            case a.DeletePod(pod):
+                await kube.delete("Pod", namespace, pod.name, pod.uid)
+            case a.EvictPod(pod):
+                await kube.evict(namespace, pod.name, pod.uid)
+            case _:
+                await self._call_member(action)
+
+    async def _call_member(self, action: a.Action) -> None:
+        client = self._members.client
+        match action:
+            case a.AddLearner(via, member):
+                await client(via).member_add([self._owner.names.peer_url(member)], is_learner=True)
+            case a.Promote(via, member_id):
+                await client(via).member_promote(member_id)
+            case a.RemoveMember(via, member_id):
+                await client(via).member_remove(member_id)
+            case a.Disarm(via, alarm):
+                await client(via).alarm_disarm(alarm)
+            case a.Defragment(via):
+                await client(via).defragment(timeout=_DEFRAGMENT_SECONDS)
+            case _:
+                raise AssertionError(action)
+
+    async def _patch(self, target: Claim | Pod, metadata: Json, rest: Json | None = None) -> None:
+        patch = {"metadata": metadata | {"uid": target.uid}} | (rest or {})
+        kind = "Pod" if isinstance(target, Pod) else _CLAIM
+        await self._kube.patch(kind, self._namespace, target.name, patch)
+
+    async def _write_object(self, action: a.WriteObject) -> None:
+        """Create it, or correct it. An object with this name that is not the cluster's is never taken over."""
+        if (action.kind, action.name) in self._world.objects:
+            patch = [
+                {"op": "add", "path": f"/spec/{k}", "value": v} for k, v in action.spec.items()
+            ]
+            await self._kube.patch(action.kind, self._namespace, action.name, patch)
+        else:
+            body = {"metadata": self._owner.metadata(action.name), "spec": action.spec}
+            await self._kube.create(action.kind, self._namespace, body)
+
+    async def _write_certificates(self, action: a.NewAuthority | a.WriteBundle) -> None:
+        names, world = self._owner.names, self._world
+        marks: Json
+        if isinstance(action, a.NewAuthority):
+            known = world.member_bundle.trusted if world.member_bundle else ()
+            name, marks = names.authority_secret, {"generation": action.generation}
+            files = pki.new_authority(names, world.now, max(known, default=0))
+        else:
+            assert world.authority is not None
+            name, marks = action.secret, {"changed": world.now}
+            marks |= {"issuer": world.authority.expires} if action.issues else {}
+            sources = (self._secrets.get(e) for e in (names.authority_secret, names.member_secret))
+            authority, members = map(pki.files_of, sources)
+            files = pki.new_bundle(action, names, authority, members, world.now)
+        metadata = self._owner.metadata(name) | {"annotations": annotations_of(marks)}
+        body = {"metadata": metadata, "type": "kubernetes.io/tls", "data": pki.encoded(files)}
+        if name in self._secrets:
+            metadata["resourceVersion"] = self._secrets[name]["metadata"]["resourceVersion"]
+            await self._kube.patch("Secret", self._namespace, name, body)
+        else:
+            await self._kube.create("Secret", self._namespace, body)
+
+
+async def write_status(kube: Kube, resource: Json, status: Json) -> None:
+    """Write the status if it has changed. A condition keeps its time while it stays true or false."""
+    metadata, before = resource["metadata"], resource.get("status", {})
+    since = {
+        (e["type"], e["status"]): e["lastTransitionTime"] for e in before.get("conditions", ())
+    }
+    now, generation = timestamp(int(time.time())), {"observedGeneration": metadata["generation"]}
+    conditions = [
+        each | generation | {"lastTransitionTime": since.get((each["type"], each["status"]), now)}
+        for each in status["conditions"]
+    ]
+    status = status | generation | {"conditions": conditions}
+    if status != before:
+        patch = [
+            {"op": "test", "path": "/metadata/uid", "value": metadata["uid"]},
+            {"op": "add", "path": "/status", "value": status},
+        ]
+        await kube.patch("EtcdCluster", metadata["namespace"], f"{metadata['name']}/status", patch)
+
+
+async def write_event(
+    kube: Kube, resource: Json, rule: str, text: str, *, is_warning: bool
+) -> None:
+    """Add a line to what ``kubectl describe`` shows."""
+    metadata, now = resource["metadata"], timestamp(int(time.time()))
+    subject = {key: metadata[key] for key in ("name", "namespace", "uid")}
+    event = {
+        "metadata": {"name": f"{metadata['name']}.{time.time_ns():x}"},
+        "involvedObject": subject | {key: resource[key] for key in ("apiVersion", "kind")},
+        "type": "Warning" if is_warning else "Normal",
+        "reason": rule.title().replace("_", ""),
+        "message": text,
+        "source": {"component": "zetcd-operator"},
+        "firstTimestamp": now,
+        "lastTimestamp": now,
+        "count": 1,
+    }
+    await kube.create("Event", metadata["namespace"], event)

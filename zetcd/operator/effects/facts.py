@@ -1,0 +1,160 @@
+"""Reads Kubernetes' objects as the parts of a world. Annotations can be edited by hand, so none is trusted to parse."""
+
+from __future__ import annotations
+
+import json
+import math
+from contextlib import suppress
+from datetime import datetime
+from typing import Final
+
+import msgspec
+
+from zetcd.health.words import printable
+from zetcd.operator.manifests import CLAIM_MARKS, MAIN_CONTAINER
+from zetcd.operator.names import ROLE_LABEL, key_of
+from zetcd.operator.spec import Json, bytes_of
+from zetcd.operator.world import Claim, Node, Pod, Record
+
+_TEXT_MAX: Final = 600
+#: A container waits for these reasons in the ordinary course of things.
+_ORDINARY_WAITS: Final = ("ContainerCreating", "PodInitializing", "CrashLoopBackOff")
+
+
+def seconds_of(timestamp: str | None) -> float:
+    """Return a time of Kubernetes in seconds since 1970; 0 = there is none."""
+    return datetime.fromisoformat(timestamp).timestamp() if timestamp else 0
+
+
+def annotation(source: Json, field: str) -> str:
+    """Return one of the operator's annotations; empty = it is not there."""
+    return str(source["metadata"].get("annotations", {}).get(key_of(field), ""))
+
+
+def number(source: Json, field: str) -> float:
+    """Return an annotation as a number; 0 = it is not there, or is none."""
+    with suppress(ValueError):
+        if math.isfinite(value := float(annotation(source, field))):
+            return value
+    return 0
+
+
+def record_of(resource: Json) -> Record | None:
+    """Return the record; None = it is missing, damaged, or copied from another resource."""
+    with suppress(msgspec.DecodeError):
+        record = msgspec.json.decode(annotation(resource, "record"), type=Record)
+        if record.uid == resource["metadata"]["uid"]:
+            return record
+    return None
+
+
+def claim_of(source: Json) -> Claim:
+    """Return what the rules need of a claim."""
+    metadata, spec = source["metadata"], source["spec"]
+    claim = Claim(
+        name=metadata["name"],
+        uid=metadata["uid"],
+        member=metadata["labels"].get(key_of("member"), ""),
+        incarnation=metadata["labels"].get(key_of("volumes"), ""),
+        created=seconds_of(metadata["creationTimestamp"]),
+        size=bytes_of(spec["resources"]["requests"]["storage"]),
+        class_name=spec.get("storageClassName", ""),
+        is_lost="deletionTimestamp" in metadata or source["status"].get("phase") == "Lost",
+        is_dependent=any(e["kind"] == "EtcdCluster" for e in metadata.get("ownerReferences", ())),
+    )
+    marks = {
+        field: (annotation if isinstance(getattr(claim, field), str) else number)(source, field)
+        for field in CLAIM_MARKS
+    }
+    return msgspec.structs.replace(claim, **marks)
+
+
+def pod_of(source: Json) -> Pod:
+    """Return what the rules need of a pod."""
+    metadata, spec, status = source["metadata"], source["spec"], source["status"]
+    conditions = {each["type"]: each for each in status.get("conditions", ())}
+    containers = [*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())]
+    main: Json = next((each for each in containers if each["name"] == MAIN_CONTAINER), {})
+    ready, ended = conditions.get("Ready", {}), _last_end(main)
+    claims = (each.get("persistentVolumeClaim") for each in spec.get("volumes", ()))
+    return Pod(
+        name=metadata["name"],
+        uid=metadata["uid"],
+        claim=next((each["claimName"] for each in claims if each), ""),
+        incarnation=metadata["labels"].get(key_of("volumes"), ""),
+        template=annotation(source, "template"),
+        version=annotation(source, "version"),
+        restore=annotation(source, "restore"),
+        founds=bool(annotation(source, "founds")),
+        is_voter=metadata["labels"].get(ROLE_LABEL) == "voter",
+        is_to_replace=annotation(source, "replace") == "true",
+        certificates=number(source, "certificates"),
+        node=spec.get("nodeName", ""),
+        address=status.get("podIP", ""),
+        is_running="running" in main.get("state", {}),
+        is_ready=ready.get("status") == "True",
+        since=seconds_of(ready.get("lastTransitionTime") or metadata["creationTimestamp"]),
+        is_terminating="deletionTimestamp" in metadata,
+        is_finished=status.get("phase") in ("Succeeded", "Failed"),
+        obstacle=_shown(_obstacle(conditions.get("PodScheduled", {}), containers)),
+        restarts=main.get("restartCount", 0),
+        exit_code=ended.get("exitCode"),
+        error=_error_of(ended) or _shown(status.get("message", "")),
+    )
+
+
+def _last_end(container: Json) -> Json:
+    states = (container.get(each, {}).get("terminated") for each in ("state", "lastState"))
+    return next(filter(None, states), {})
+
+
+def _obstacle(scheduled: Json, containers: list[Json]) -> str:
+    if scheduled.get("status") == "False":
+        return str(scheduled.get("message", "")).partition(" preemption:")[0]
+    for each in containers:
+        waiting = each.get("state", {}).get("waiting", {})
+        if waiting and waiting.get("reason") not in _ORDINARY_WAITS:
+            return f"{waiting.get('reason')}: {waiting.get('message', '')}"
+        ended = _last_end(each)
+        if each["name"] != MAIN_CONTAINER and ended and not each.get("ready"):
+            return f"its container {each['name']} exits with code {ended['exitCode']}: {_error_of(ended)}"
+    return ""
+
+
+def _error_of(ended: Json) -> str:
+    """Return the last error in the end of a container's log, which has JSON lines and plain ones."""
+    if not ended.get("exitCode"):
+        return ""
+    errors: list[str] = []
+    plain: list[str] = []
+    for line in ended.get("message", "").splitlines():
+        try:
+            entry = json.loads(line)
+            if entry["level"] in ("error", "critical"):
+                errors.append(
+                    ": ".join(str(entry[key]) for key in ("event", "error") if key in entry)
+                )
+        except (ValueError, TypeError, KeyError):
+            # The kubelet cuts the log anywhere, also within a JSON line.
+            plain += [] if line.endswith("}") else [line]
+    found = " ".join(plain) or " ".join(dict.fromkeys(errors[-2:]))
+    return _shown("it exceeded its memory limit" if ended.get("reason") == "OOMKilled" else found)
+
+
+def _shown(text: str) -> str:
+    line = printable(" ".join(text.split()))
+    return (
+        line if len(line) <= _TEXT_MAX else f"{line[: _TEXT_MAX // 2]} … {line[-_TEXT_MAX // 2 :]}"
+    )
+
+
+def node_of(source: Json | None) -> Node:
+    """Return what the rules need of a node."""
+    if source is None:
+        return Node(exists=False)
+    ready: Json = next(
+        (e for e in source["status"].get("conditions", ()) if e["type"] == "Ready"), {}
+    )
+    since = 0 if ready.get("status") == "True" else seconds_of(ready.get("lastTransitionTime"))
+    zone = source["metadata"].get("labels", {}).get("topology.kubernetes.io/zone", "")
+    return Node(unreachable_since=since, zone=zone)

@@ -1,0 +1,163 @@
+"""The calls to the apiserver, on plain JSON."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator
+from contextlib import contextmanager
+from typing import Final
+
+import httpx2
+import lightkube
+import msgspec
+from lightkube.config.client_adapter import AsyncClient, ConnectionParams
+
+from zetcd.operator.names import API_VERSION
+from zetcd.operator.spec import Json
+
+#: API version and plural of each kind that the operator uses.
+KINDS: Final = {
+    "EtcdCluster": (API_VERSION, "etcdclusters"),
+    "Event": ("v1", "events"),
+    "Lease": ("coordination.k8s.io/v1", "leases"),
+    "Node": ("v1", "nodes"),
+    "PersistentVolumeClaim": ("v1", "persistentvolumeclaims"),
+    "Pod": ("v1", "pods"),
+    "PodDisruptionBudget": ("policy/v1", "poddisruptionbudgets"),
+    "Secret": ("v1", "secrets"),
+    "Service": ("v1", "services"),
+}
+#: The apiserver is told this limit, too, so that it does not carry out a call long after it was given up.
+CALL_SECONDS: Final = 5
+_WATCH_SECONDS: Final = 600
+_CALLS_AT_ONCE: Final = 8
+
+
+class KubeError(Exception):
+    """A call was refused, or its outcome is unknown."""
+
+    def __init__(self, text: str, code: int = 0) -> None:
+        """``code`` is the HTTP status; 0 = there was no answer."""
+        super().__init__(text)
+        self.code = code
+
+
+@contextmanager
+def _translated() -> Iterator[None]:
+    try:
+        yield
+    except httpx2.HTTPStatusError as error:
+        status = lightkube.ApiError(error.request, error.response).status
+        raise KubeError(status.message or str(error), error.response.status_code) from None
+    except (httpx2.HTTPError, OSError, msgspec.DecodeError) as error:
+        raise KubeError(
+            f"no answer from the apiserver: {str(error) or type(error).__name__}"
+        ) from None
+
+
+class Kube:
+    """A client of the apiserver. Every call raises `KubeError`.
+
+    lightkube finds the configuration, authenticates and renews tokens. The requests are written here, because its
+    own methods take no preconditions for deletions, and its watch hides that it has missed events.
+    """
+
+    def __init__(self) -> None:
+        """Use the pod's service account, or else the user's kubeconfig."""
+        try:
+            config = lightkube.KubeConfig.from_env().get()
+        except lightkube.ConfigError as error:
+            raise KubeError(f"{error}: run it in a pod, or set KUBECONFIG") from None
+        if config is None:
+            raise KubeError(
+                "the kubeconfig has no current context: kubectl config use-context NAME"
+            )
+        #: The operator's own.
+        self.namespace: str = config.namespace
+        self._http = AsyncClient(config, ConnectionParams(timeout=httpx2.Timeout(CALL_SECONDS + 1)))
+        #: Held by whoever makes calls for a resource; the lease does not wait for it.
+        self.turns = asyncio.Semaphore(_CALLS_AT_ONCE)
+
+    async def close(self) -> None:
+        """Close the connections."""
+        await self._http.aclose()
+
+    async def _call(self, method: str, path: str, body: object = None, **params: str) -> Json:
+        patch_type = "json-patch" if isinstance(body, list) else "merge-patch"
+        content_type = f"application/{patch_type}+json" if method == "PATCH" else "application/json"
+        with _translated():
+            response = await self._http.request(
+                method,
+                path,
+                params={"timeout": f"{CALL_SECONDS}s", **params},
+                content=None if body is None else msgspec.json.encode(body),
+                headers={"Content-Type": content_type},
+            )
+            response.raise_for_status()
+            return msgspec.json.decode(response.content, type=Json)
+
+    async def get(self, kind: str, namespace: str, name: str) -> Json | None:
+        """Return an object; None = there is none."""
+        try:
+            return await self._call("GET", _path(kind, namespace, name))
+        except KubeError as error:
+            if error.code == 404:
+                return None
+            raise
+
+    async def select(self, kind: str, namespace: str, labels: str) -> list[Json]:
+        """Return the objects with these labels, as they are now."""
+        return list(
+            (await self._call("GET", _path(kind, namespace), labelSelector=labels))["items"]
+        )
+
+    async def create(self, kind: str, namespace: str, body: Json, *, is_dry: bool = False) -> Json:
+        """Create an object, or only ask whether that would work."""
+        whole = {"apiVersion": KINDS[kind][0], "kind": kind} | body
+        dry = {"dryRun": "All"} if is_dry else {}
+        return await self._call(
+            "POST", _path(kind, namespace), whole, fieldValidation="Strict", **dry
+        )
+
+    async def patch(self, kind: str, namespace: str, name: str, patch: Json | list[Json]) -> Json:
+        """Apply a merge patch, or a list as JSON patch. A uid or resourceVersion in it is a precondition."""
+        return await self._call("PATCH", _path(kind, namespace, name), patch)
+
+    async def delete(self, kind: str, namespace: str, name: str, uid: str) -> None:
+        """Delete the object with this uid, gracefully."""
+        await self._call("DELETE", _path(kind, namespace, name), {"preconditions": {"uid": uid}})
+
+    async def evict(self, namespace: str, name: str, uid: str) -> None:
+        """Delete the pod with this uid if its budget allows that."""
+        eviction = {
+            "apiVersion": "policy/v1",
+            "kind": "Eviction",
+            "metadata": {"name": name},
+            "deleteOptions": {"preconditions": {"uid": uid}},
+        }
+        await self._call("POST", _path("Pod", namespace, f"{name}/eviction"), eviction)
+
+    async def watch(self, kind: str, namespace: str, labels: str) -> AsyncIterator[Json]:
+        """Yield the metadata of every object, then of each one that changes, for some minutes."""
+        params = {"watch": "true", "labelSelector": labels, "timeoutSeconds": str(_WATCH_SECONDS)}
+        only_metadata = {"Accept": "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1"}
+        timeout = httpx2.Timeout(CALL_SECONDS, read=_WATCH_SECONDS + CALL_SECONDS)
+        with _translated():
+            async with self._http.stream(
+                "GET", _path(kind, namespace), params=params, headers=only_metadata, timeout=timeout
+            ) as response:
+                if response.is_error:
+                    await response.aread()
+                    response.raise_for_status()
+                async for line in response.aiter_lines():
+                    event = msgspec.json.decode(line, type=Json)
+                    if event["type"] == "ERROR":
+                        return
+                    yield event["object"]["metadata"]
+
+
+def _path(kind: str, namespace: str, name: str = "") -> str:
+    version, plural = KINDS[kind]
+    parts = ["apis" if "/" in version else "api", version]
+    parts += ["namespaces", namespace] if namespace else []
+    return "/".join(filter(None, [*parts, plural, name]))

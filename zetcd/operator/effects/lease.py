@@ -1,0 +1,95 @@
+"""Lets one of several operators work, by a Lease. It trusts its own clock, never the times in the Lease."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+import socket
+import time
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import Final
+
+import structlog
+
+from zetcd.operator.effects.kube import CALL_SECONDS, Kube, KubeError
+from zetcd.operator.spec import Json
+
+_NAME: Final = "zetcd-operator"
+#: Another operator takes a Lease that has not changed for this time.
+_DURATION_SECONDS: Final = 20
+#: No call begins later after a renewal, so each has ended before another operator takes over.
+_WORK_SECONDS: Final = _DURATION_SECONDS - 2 * CALL_SECONDS
+_RENEW_SECONDS: Final = 2
+
+
+class Lease:
+    """This operator's attempts to hold the Lease."""
+
+    def __init__(self, kube: Kube, namespace: str) -> None:
+        """Hold nothing yet."""
+        self._kube, self._namespace = kube, namespace
+        self._identity = f"{socket.gethostname()}_{secrets.token_hex(4)}"
+        self._held_until = 0.0
+        #: The resourceVersion that was last read or written, and since when it is known.
+        self._seen = ("", 0.0)
+        #: Counts how often it was acquired. A world that was observed in an earlier term is not acted on.
+        self._terms = 0
+
+    @property
+    def term(self) -> int:
+        """A number that stays the same while the Lease is held without a break; 0 = it is not held."""
+        return self._terms if time.monotonic() < self._held_until else 0
+
+    async def keep(self) -> None:
+        """Acquire and renew the Lease, for ever."""
+        log = structlog.get_logger()
+        while True:
+            was_held = bool(self.term)
+            try:
+                await self._attempt()
+            except KubeError as error:
+                if error.code != 409:
+                    log.warning("cannot renew the lease", error=str(error))
+            if self.term and not was_held:
+                log.info("this operator holds the lease, and works", identity=self._identity)
+            await asyncio.sleep(_RENEW_SECONDS)
+
+    async def _attempt(self) -> None:
+        found = await self._kube.get("Lease", self._namespace, _NAME)
+        began, now = time.monotonic(), datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+        spec = {
+            "holderIdentity": self._identity,
+            "leaseDurationSeconds": _DURATION_SECONDS,
+            "renewTime": now,
+        }
+        if found is None:
+            written = await self._kube.create(
+                "Lease", self._namespace, {"metadata": {"name": _NAME}, "spec": spec}
+            )
+        else:
+            version, holder = (
+                found["metadata"]["resourceVersion"],
+                found["spec"].get("holderIdentity"),
+            )
+            if version != self._seen[0]:
+                self._seen = (version, began)
+            if holder and holder != self._identity:
+                self._held_until = 0
+                if began - self._seen[1] < _DURATION_SECONDS:
+                    return
+            written = await self._write(spec)
+        self._seen = (written["metadata"]["resourceVersion"], began)
+        self._terms += not self.term
+        self._held_until = began + _WORK_SECONDS
+
+    async def _write(self, spec: Json) -> Json:
+        patch = {"metadata": {"resourceVersion": self._seen[0]}, "spec": spec}
+        return await self._kube.patch("Lease", self._namespace, _NAME, patch)
+
+    async def release(self) -> None:
+        """Let another operator take over at once."""
+        if self.term:
+            self._held_until = 0
+            with suppress(KubeError):
+                await self._write({"holderIdentity": None})

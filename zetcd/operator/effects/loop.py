@@ -1,0 +1,212 @@
+"""Runs one task for each resource. A change of one of its objects, or the time that `decide` names, wakes it."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+from contextlib import suppress
+from typing import Final
+
+import httpx2
+import msgspec
+import structlog
+
+from zetcd import __version__
+from zetcd.errors import ExitCode, ZetcdError
+from zetcd.operator.actions import State, Step
+from zetcd.operator.decide import decide
+from zetcd.operator.effects import pki
+from zetcd.operator.effects.act import Hands, write_event, write_status
+from zetcd.operator.effects.kube import Kube, KubeError
+from zetcd.operator.effects.lease import Lease
+from zetcd.operator.effects.members import connected
+from zetcd.operator.effects.observe import CACHED_KINDS, Observer, names_of, spec_of, with_answers
+from zetcd.operator.manifests import Owner
+from zetcd.operator.names import CLUSTER_LABEL
+from zetcd.operator.report import bare_status, with_failure
+from zetcd.operator.spec import Json
+from zetcd.operator.world import Refusal, Waits
+from zetcd.telemetry.log import configure_process
+
+_WATCHED: Final = ("EtcdCluster", "Pod", "PersistentVolumeClaim", *CACHED_KINDS)
+#: The least time between two passes of one resource, so that a burst of changes costs one pass.
+_PAUSE_SECONDS: Final = 0.2
+_RETRY_SECONDS: Final = 2.0
+#: Each holds a thread and a connection for every member.
+_PASSES_AT_ONCE: Final = 32
+
+
+def run(namespace: str, repository: str, waits: Waits) -> int:
+    """Run the operator until SIGTERM or SIGINT; return the exit code."""
+    configure_process(actor="operator")
+    try:
+        asyncio.run(Operator(namespace, repository, waits).run())
+    except KubeError as error:
+        structlog.get_logger().error("cannot start", error=str(error))
+        return ExitCode.CONFIG
+    return ExitCode.OK
+
+
+class Operator:
+    """What the tasks of all resources share."""
+
+    def __init__(self, namespace: str, repository: str, waits: Waits) -> None:
+        """``namespace`` is the one to manage; empty = all."""
+        self.kube, self.repository, self.waits = Kube(), repository, waits
+        self.lease = Lease(self.kube, namespace or self.kube.namespace)
+        self.http = httpx2.AsyncClient(trust_env=False, verify=False)
+        self.passes = asyncio.Semaphore(_PASSES_AT_ONCE)
+        self._namespace = namespace
+        self._keepers: dict[tuple[str, str], Keeper] = {}
+        self._tasks = asyncio.TaskGroup()
+
+    async def run(self) -> None:
+        """Watch and work until a signal comes."""
+        structlog.get_logger().info(
+            "starting", version=__version__, namespace=self._namespace or "all"
+        )
+        main = asyncio.current_task()
+        assert main is not None
+        for number in (signal.SIGTERM, signal.SIGINT):
+            asyncio.get_running_loop().add_signal_handler(number, main.cancel)
+        with suppress(asyncio.CancelledError):
+            async with self._tasks:
+                self._tasks.create_task(self.lease.keep())
+                for kind in _WATCHED:
+                    self._tasks.create_task(self._watch(kind))
+        await self.lease.release()
+        await self.http.aclose()
+        await self.kube.close()
+
+    async def _watch(self, kind: str) -> None:
+        labels = "" if kind == "EtcdCluster" else CLUSTER_LABEL
+        while True:
+            try:
+                async for metadata in self.kube.watch(kind, self._namespace, labels):
+                    self._notice(kind, metadata)
+            except KubeError as error:
+                hint = {"hint": "install the chart zetcd-crds"} if error.code == 404 else {}
+                structlog.get_logger().warning("cannot watch", kind=kind, error=str(error), **hint)
+            await asyncio.sleep(_RETRY_SECONDS)
+            # The next watch does not tell of what is deleted in between.
+            for keeper in self._keepers.values() if kind in CACHED_KINDS else ():
+                keeper.observer.forget()
+
+    def _notice(self, kind: str, metadata: Json) -> None:
+        is_resource = kind == "EtcdCluster"
+        name = (
+            metadata["name"] if is_resource else metadata.get("labels", {}).get(CLUSTER_LABEL, "")
+        )
+        key = (metadata["namespace"], name)
+        if is_resource and key not in self._keepers:
+            self._keepers[key] = Keeper(self, *key)
+            self._tasks.create_task(self._keep(key))
+        if keeper := self._keepers.get(key):
+            keeper.changed.set()
+            if kind in CACHED_KINDS:
+                keeper.observer.forget()
+
+    async def _keep(self, key: tuple[str, str]) -> None:
+        await self._keepers[key].run()
+        del self._keepers[key]
+
+
+class Keeper:
+    """Repeats observe, decide and act for one resource."""
+
+    def __init__(self, operator: Operator, namespace: str, name: str) -> None:
+        """Nothing is read yet."""
+        self._operator, self._kube, self._namespace, self._name = (
+            operator,
+            operator.kube,
+            namespace,
+            name,
+        )
+        self._log = structlog.get_logger().bind(namespace=namespace, cluster=name)
+        self.observer = Observer(operator.kube, namespace, name)
+        self.changed = asyncio.Event()
+        #: The last line of each rule, so that one that repeats is logged once.
+        self._said: dict[str, str] = {}
+
+    async def run(self) -> None:
+        """Return when the resource is gone."""
+        while True:
+            self.changed.clear()
+            wait: float | None = _RETRY_SECONDS
+            try:
+                async with self._operator.passes:
+                    wait = await self._pass() if self._operator.lease.term else _PAUSE_SECONDS
+            except KubeError as error:
+                self._log.warning("cannot check the cluster", error=str(error))
+            except Exception:  # noqa: BLE001 - one cluster's defect must not stop the others
+                self._log.exception("a defect has ended this pass; other clusters are not affected")
+                wait = self._operator.waits.resync
+            if wait is None and not self.changed.is_set():
+                return
+            await asyncio.sleep(_PAUSE_SECONDS)
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self.changed.wait(), wait)
+
+    async def _pass(self) -> float | None:
+        """Return the seconds until the next pass; None = the resource is gone."""
+        operator, term = self._operator, self._operator.lease.term
+        async with self._kube.turns:
+            resource = await self._kube.get("EtcdCluster", self._namespace, self._name)
+            if resource is None:
+                return None
+            try:
+                spec = spec_of(resource)
+            except msgspec.ValidationError as error:
+                refusal = Refusal(
+                    "SpecUnknown", f"{error}: install the operator's version of zetcd-crds"
+                )
+                await write_status(self._kube, resource, bare_status(State.STUCK, "", refusal))
+                return operator.waits.resync
+            owner = Owner(
+                names_of(resource, spec), resource["metadata"]["uid"], operator.repository
+            )
+            secrets = await self.observer.cached("Secret")
+            world = await self.observer.objects(resource, spec, owner, secrets, operator.waits)
+        with connected(
+            owner.names, pki.files_of(secrets.get(owner.names.client_secret))
+        ) as members:
+            world = await with_answers(world, members, operator.http)
+            steps, status, wait = decide(world)
+            version = resource["metadata"]["resourceVersion"]
+            hands = Hands(self._kube, members, owner, world, version=version, secrets=secrets)
+            failures = [
+                failure
+                for each in steps
+                if (failure := await self._take(each, hands, resource, term))
+            ]
+        if operator.lease.term != term:
+            return _PAUSE_SECONDS
+        if failures:
+            status = with_failure(status or resource.get("status", {}), *failures[-1])
+        if status:
+            await write_status(self._kube, resource, status)
+        if steps:
+            self.observer.forget()
+        return _RETRY_SECONDS if failures else 0 if steps else wait
+
+    async def _take(
+        self, step: Step, hands: Hands, resource: Json, term: int
+    ) -> tuple[str, bool] | None:
+        """Carry out a step. If it fails, return why, and whether trying again is of no use."""
+        text, failure = step.text, None
+        try:
+            for action in step.actions:
+                if self._operator.lease.term != term:
+                    return None
+                await hands.perform(action)
+        except (KubeError, ZetcdError) as error:
+            code = error.code if isinstance(error, KubeError) else 0
+            is_taken = "already exists" in str(error) and "being deleted" not in str(error)
+            text = f"cannot {step.text or step.rule.replace('_', ' ')}: {error}"
+            failure = (text, code in (400, 403, 422) or is_taken)
+        if text and self._said.get(step.rule) != text:
+            (self._log.warning if failure else self._log.info)(text, rule=step.rule)
+            with suppress(KubeError):
+                await write_event(self._kube, resource, step.rule, text, is_warning=bool(failure))
+        self._said[step.rule] = text if failure else ""
+        return failure

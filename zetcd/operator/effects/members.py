@@ -1,0 +1,110 @@
+"""Talks to the members of one cluster, as the user root."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final
+
+import httpx2
+from msgspec.structs import replace
+
+from zetcd.client import AsyncClient, ClientOptions
+from zetcd.client.web import TlsOptions
+from zetcd.errors import ZetcdError
+from zetcd.operator.effects.pki import Files
+from zetcd.operator.names import METRICS_PORT, Names
+from zetcd.operator.world import Answer, Archive
+
+ASK_SECONDS: Final = 2.0
+_SAMPLE: Final = re.compile(
+    r"^(zetcd_(?:archive|backup|certificate)_\w+)(\{.*\})? (\S+)$", re.MULTILINE
+)
+_CLIENT_FILES: Final = ("ca.crt", "tls.crt", "tls.key")
+
+
+class Members:
+    """Connections for one pass."""
+
+    def __init__(self, names: Names, tls: TlsOptions, stack: ExitStack) -> None:
+        """``stack`` closes the connections."""
+        self._names, self._tls, self._stack = names, tls, stack
+        self._clients: dict[str, AsyncClient] = {}
+
+    def client(self, member: str) -> AsyncClient:
+        """Return the client of one member."""
+        if member not in self._clients:
+            endpoints = (self._names.client_url(member),)
+            options = ClientOptions(endpoints=endpoints, tls=self._tls, client="zetcd-operator")
+            self._clients[member] = self._stack.enter_context(closing(AsyncClient(options=options)))
+        return self._clients[member]
+
+    async def ask(self, member: str) -> Answer:
+        """Return a member's verdict and status, which need no quorum."""
+        try:
+            client = self.client(member)
+            verdict = await client.health(timeout=ASK_SECONDS)
+        except ZetcdError as error:
+            return Answer(error=str(error))
+        try:
+            status = await client.status(timeout=ASK_SECONDS)
+        except ZetcdError as error:
+            return Answer(verdict=verdict, error=str(error))
+        return Answer(
+            verdict=verdict,
+            revision=status.header.revision,
+            raft_index=status.raft_index,
+            file_bytes=status.db_size,
+            used_bytes=status.db_size_in_use,
+        )
+
+
+@contextmanager
+def connected(names: Names, files: Files) -> Iterator[Members]:
+    """Give access to the members, with the files of the client's Secret."""
+    with ExitStack() as stack:
+        tls = TlsOptions()
+        if names.has_tls:
+            directory = Path(stack.enter_context(TemporaryDirectory(prefix="zetcd-operator-")))
+            for name in _CLIENT_FILES:
+                (directory / name).write_bytes(files.get(name, b""))
+            ca, cert, key = (str(directory / name) for name in _CLIENT_FILES)
+            tls = TlsOptions(ca_file=ca, cert_file=cert, key_file=key)
+        yield Members(names, tls, stack)
+
+
+async def with_metrics(answer: Answer, http: httpx2.AsyncClient, address: str) -> Answer:
+    """Add what a member's metrics say. They need no certificate, so they are there when the Secrets were lost."""
+    with suppress(httpx2.HTTPError, ValueError):
+        url = httpx2.URL(scheme="http", host=address, port=METRICS_PORT, path="/metrics")
+        return read_metrics(answer, (await http.get(url, timeout=ASK_SECONDS)).text)
+    return answer
+
+
+def read_metrics(answer: Answer, text: str) -> Answer:
+    """Return the answer with the state of the archive and the expiry of the certificates in use."""
+    samples = [(name, labels, float(value)) for name, labels, value in _SAMPLE.findall(text)]
+    values = {name: value for name, _, value in samples}
+
+    def expiry(file: str) -> float:
+        found = (
+            v for name, labels, v in samples if "expiry" in name and f'file="{file}"' in labels
+        )
+        return min(found, default=0)
+
+    archive = Archive(
+        lag=values.get("zetcd_archive_lag_seconds", 0),
+        gaps=int(values.get("zetcd_backup_gaps", 0)),
+        failing_tasks=int(values.get("zetcd_backup_failing_tasks", 0)),
+        proved=values.get("zetcd_backup_proved_time_seconds", 0),
+        window_start=values.get("zetcd_backup_window_start_time_seconds", 0),
+    )
+    return replace(
+        answer,
+        archive=archive if "zetcd_archive_lag_seconds" in values else None,
+        leaf_expires=expiry("cert-file"),
+        authority_expires=expiry("trusted-ca-file"),
+    )

@@ -1,0 +1,199 @@
+"""Reads the world of one resource: first from Kubernetes, then from its members."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Iterator
+from typing import Final
+
+import httpx2
+import msgspec
+from msgspec.structs import replace
+
+from zetcd.errors import ZetcdError
+from zetcd.operator import manifests
+from zetcd.operator.actions import CreatePod
+from zetcd.operator.cluster import leader_of, verdict_of
+from zetcd.operator.effects import facts, pki
+from zetcd.operator.effects.kube import Kube, KubeError
+from zetcd.operator.effects.members import ASK_SECONDS, Members, with_metrics
+from zetcd.operator.manifests import Owner
+from zetcd.operator.member_config import problems_of
+from zetcd.operator.names import CLUSTER_LABEL, Names
+from zetcd.operator.spec import Json, SecretName, Spec, digest_of, template_of
+from zetcd.operator.world import Answer, Claim, Node, Pod, Refusal, Waits, World
+
+#: Read again only after a change. No member is stopped or removed on account of these.
+CACHED_KINDS: Final = ("Service", "PodDisruptionBudget", "Secret")
+
+
+class Observer:
+    """Reads the objects of one resource. The resource, its pods and its claims never come from a cache."""
+
+    def __init__(self, kube: Kube, namespace: str, name: str) -> None:
+        """Nothing is read yet."""
+        self._kube, self._namespace, self._name = kube, namespace, name
+        self._cache: dict[str, dict[str, Json]] = {}
+        self._changes = 0
+
+    def forget(self) -> None:
+        """Empty the cache."""
+        self._cache.clear()
+        self._changes += 1
+
+    async def _all(self, kind: str) -> list[Json]:
+        return await self._kube.select(kind, self._namespace, f"{CLUSTER_LABEL}={self._name}")
+
+    async def cached(self, kind: str) -> dict[str, Json]:
+        """Return the cluster's objects of one of the `CACHED_KINDS`, by name."""
+        if kind in self._cache:
+            return self._cache[kind]
+        changes = self._changes
+        found = {each["metadata"]["name"]: each for each in await self._all(kind)}
+        for each in found.values():
+            each["metadata"].pop("managedFields", None)
+        if changes == self._changes:
+            self._cache[kind] = found
+        return found
+
+    async def objects(
+        self, resource: Json, spec: Spec, owner: Owner, secrets: dict[str, Json], waits: Waits
+    ) -> World:
+        """Return what Kubernetes knows; ``secrets`` are the cluster's own."""
+        names, record = owner.names, facts.record_of(resource)
+        pods = tuple(map(facts.pod_of, await self._all("Pod")))
+        claims = tuple(map(facts.claim_of, await self._all("PersistentVolumeClaim")))
+        objects = {
+            (kind, name): each["spec"]
+            for kind in ("Service", "PodDisruptionBudget")
+            for name, each in (await self.cached(kind)).items()
+        }
+        is_new = record is None or record.accepted != spec
+        return World(
+            now=int(time.time()),
+            name=self._name,
+            namespace=self._namespace,
+            uid=owner.uid,
+            spec=spec,
+            waits=waits,
+            is_deleted="deletionTimestamp" in resource["metadata"],
+            refusal=await self._refusal(spec, owner) if is_new else None,
+            record=record,
+            key_digests=await self._key_digests([spec, *([record.accepted] if record else [])]),
+            pods=tuple(each for each in pods if each.incarnation),
+            claims=tuple(each for each in claims if each.member and each.incarnation),
+            nodes=await self._nodes(spec, pods, claims),
+            objects=objects,
+            authority=pki.authority_of(secrets.get(names.authority_secret)),
+            member_bundle=pki.bundle_of(secrets.get(names.member_secret), is_of_members=True),
+            client_bundle=pki.bundle_of(secrets.get(names.client_secret), is_of_members=False),
+        )
+
+    async def _nodes(
+        self, spec: Spec, pods: tuple[Pod, ...], claims: tuple[Claim, ...]
+    ) -> dict[str, Node]:
+        if len(pods) == spec.replicas and all(e.is_ready and not e.is_terminating for e in pods):
+            return {}
+        names = {each.node for each in pods} | {each.node for each in claims if not each.retired}
+        return {e: facts.node_of(await self._kube.get("Node", "", e)) for e in sorted(names) if e}
+
+    async def _key_digests(self, specs: list[Spec]) -> dict[str, str]:
+        digests = {}
+        for name in sorted({each.encryption.keys.name for each in specs if each.encryption}):
+            if keys := pki.files_of(await self._kube.get("Secret", self._namespace, name)).get(
+                "keys"
+            ):
+                digests[name] = digest_of(keys)
+        return digests
+
+    async def _refusal(self, spec: Spec, owner: Owner) -> Refusal | None:
+        """Find out now what would otherwise show only after a member has been stopped."""
+        template = template_of(spec)
+        if problems := problems_of(owner.names, template):
+            return Refusal("ConfigInvalid", problems)
+        for field, secret, key in _secrets_of(spec):
+            found = await self._kube.get("Secret", self._namespace, secret.name)
+            if found is None or (key and key not in found.get("data", {})):
+                what = f"the Secret {secret.name}" + (f" with the key {key}" if key else "")
+                return Refusal("SecretMissing", f"spec.{field} needs {what}: create it")
+        claim = spec.backup.claim if spec.backup else ""
+        if claim and await self._kube.get("PersistentVolumeClaim", self._namespace, claim) is None:
+            return Refusal("ClaimMissing", f"spec.backup.claim needs the claim {claim}: create it")
+        trial = Claim(name="trial", member=f"{self._name}-trial", incarnation="trial")
+        pod = manifests.member_pod(owner, CreatePod(trial, template, join=()))
+        try:
+            await self._kube.create("Pod", self._namespace, pod, is_dry=True)
+        except KubeError as error:
+            # A quota has no room for one more pod than the members, but it has for their successors.
+            if error.code in (400, 403, 422) and "exceeded quota" not in str(error):
+                return Refusal("PodInvalid", f"Kubernetes refuses the pods: {error}")
+            if error.code != 403:
+                raise
+        return None
+
+
+def _secrets_of(spec: Spec) -> Iterator[tuple[str, SecretName, str]]:
+    """Yield field, Secret and key of what members need to start."""
+    if spec.encryption:
+        yield "encryption.keys", spec.encryption.keys, "keys"
+    if spec.backup and spec.backup.credentials:
+        yield "backup.credentials", spec.backup.credentials, ""
+    if spec.backup and spec.backup.identity:
+        yield "backup.identity", spec.backup.identity, "identity"
+
+
+def spec_of(resource: Json) -> Spec:
+    """Return the spec of a resource.
+
+    Raises:
+        msgspec.ValidationError: the installed CRD is not this operator's.
+    """
+    return msgspec.convert(resource.get("spec"), Spec)
+
+
+def names_of(resource: Json, spec: Spec) -> Names:
+    """Return the names of a resource's objects."""
+    metadata = resource["metadata"]
+    return Names(metadata["name"], metadata["namespace"], spec.tls.mode != "Disabled")
+
+
+async def with_answers(world: World, members: Members, http: httpx2.AsyncClient) -> World:
+    """Add what the members say."""
+    if world.record is None:
+        return world
+    bundle = world.member_bundle
+    needs_metrics = world.record.accepted.backup or (bundle and len(bundle.trusted) > 1)
+
+    async def ask(pod: Pod) -> tuple[str, Answer]:
+        answer = await members.ask(pod.name)
+        return pod.name, await with_metrics(answer, http, pod.address) if needs_metrics else answer
+
+    running = [
+        each
+        for each in world.pods
+        if each.incarnation == world.record.incarnation and each.is_running and each.address
+        if not (
+            each.restore
+            or each.is_terminating
+            or world.nodes.get(each.node, Node()).unreachable_since
+        )
+    ]
+    answers = dict(await asyncio.gather(*map(ask, running)))
+    world, leader = replace(world, answers=answers), leader_of(verdict_of(answers.values()))
+    reached = [name for name, each in answers.items() if leader_of(each.verdict)]
+    if not leader or not reached:
+        return world
+    via = leader if leader in reached else reached[0]
+    try:
+        listed = await members.client(via).member_list(timeout=ASK_SECONDS)
+        verdict = answers[via].verdict
+        has_alarm = verdict is not None and any(
+            e.code.startswith("alarm") for e in verdict.findings
+        )
+        alarms = (
+            (await members.client(via).alarm_list(timeout=ASK_SECONDS)).alarms if has_alarm else ()
+        )
+    except ZetcdError as error:
+        return replace(world, answers=answers | {via: replace(answers[via], error=str(error))})
+    return replace(world, members=listed.members, alarms=alarms)

@@ -1,0 +1,333 @@
+"""The Kubernetes objects of a cluster, as JSON. All pods pass Pod Security "restricted"."""
+
+from __future__ import annotations
+
+from pathlib import PurePosixPath
+from typing import Final, NamedTuple
+
+import msgspec
+
+from zetcd.config.rules import parse_duration
+from zetcd.operator import names as paths
+from zetcd.operator.actions import CreateJob, CreatePod
+from zetcd.operator.member_config import config_of
+from zetcd.operator.names import API_VERSION, CLUSTER_LABEL, ROLE_LABEL, Names, key_of
+from zetcd.operator.spec import Backup, Json, SecretName, Template
+from zetcd.operator.world import Claim
+
+#: The fields of `Claim` that are stored as annotations.
+CLAIM_MARKS: Final = Claim.__struct_fields__[Claim.__struct_fields__.index("owner") :]
+MAIN_CONTAINER: Final = "zetcd"
+
+_USER: Final = 65532
+_IDENTITY_PATH: Final = "/etc/zetcd/identity/identity"
+_BACKUP_PATH: Final = "/backup"
+#: Clients must not see a revision twice.
+_BUMP: Final = ("--bump-revision=1000000000", "--mark-compacted")
+#: A member keeps its log for an archiver while this file exists.
+_FORGET_ARCHIVE: Final = f'rm -f {paths.DATA_PATH}/wal/archived; exec "$@"'
+#: A job may run twice: it starts over after an interruption, and never touches what it has finished.
+_RESTORE_ONCE: Final = (
+    f"cd {paths.VOLUME_PATH} && test -e restored || "
+    f'{{ rm -rf {paths.DATA_PATH} && "$@" && sync && touch restored; }}'
+)
+
+
+class Owner(NamedTuple):
+    """The resource that objects are made for."""
+
+    names: Names
+    uid: str
+    #: Of the image, for specs that name only a version.
+    repository: str
+
+    def metadata(self, name: str, labels: Json | None = None) -> Json:
+        """Return the metadata of an object that is deleted with the resource."""
+        cluster = self.names.cluster
+        owner = {"apiVersion": API_VERSION, "kind": "EtcdCluster", "name": cluster, "uid": self.uid}
+        common = {
+            "app.kubernetes.io/name": "zetcd",
+            "app.kubernetes.io/managed-by": "zetcd-operator",
+            CLUSTER_LABEL: cluster,
+        }
+        return {
+            "name": name,
+            "labels": (labels or {}) | common,
+            "ownerReferences": [owner | {"controller": True}],
+        }
+
+
+def services(names: Names) -> dict[tuple[str, str], Json]:
+    """Return the specs of the service for clients, and of the one that names the members."""
+
+    def ports(**numbers: int) -> list[Json]:
+        return [
+            {"name": k, "port": v, "targetPort": v, "protocol": "TCP"} for k, v in numbers.items()
+        ]
+
+    clients = {
+        "type": "ClusterIP",
+        "selector": _voters(names),
+        "ports": ports(client=paths.CLIENT_PORT),
+    }
+    members = {
+        "clusterIP": "None",
+        "publishNotReadyAddresses": True,
+        "selector": {CLUSTER_LABEL: names.cluster},
+        "ports": ports(client=paths.CLIENT_PORT, peer=paths.PEER_PORT, metrics=paths.METRICS_PORT),
+    }
+    return {("Service", names.headless): members, ("Service", names.cluster): clients}
+
+
+def budget(names: Names, needed: int) -> dict[tuple[str, str], Json]:
+    """Return the spec of the budget that keeps this many voters from being evicted."""
+    spec = {
+        "minAvailable": needed,
+        "selector": {"matchLabels": _voters(names)},
+        "unhealthyPodEvictionPolicy": "AlwaysAllow",
+    }
+    return {("PodDisruptionBudget", names.cluster): spec}
+
+
+def _voters(names: Names) -> Json:
+    return {CLUSTER_LABEL: names.cluster, ROLE_LABEL: "voter"}
+
+
+def annotations_of(fields: Json) -> Json:
+    """Return fields as annotations; an empty one becomes null, which removes it in a patch."""
+    return {key_of(key): str(value) if value else None for key, value in fields.items()}
+
+
+def claim(owner: Owner, wanted: Claim) -> Json:
+    """Return a claim. It has no owner reference, so that deleting the resource leaves it."""
+    labels = {key_of("member"): wanted.member, key_of("volumes"): wanted.incarnation}
+    marks = {each: getattr(wanted, each) for each in CLAIM_MARKS if getattr(wanted, each)}
+    metadata = owner.metadata(wanted.name, labels) | {"annotations": annotations_of(marks)}
+    del metadata["ownerReferences"]
+    spec: Json = {
+        "accessModes": ["ReadWriteOnce"],
+        "resources": {"requests": {"storage": str(wanted.size)}},
+    }
+    if wanted.class_name:
+        spec["storageClassName"] = wanted.class_name
+    return {"metadata": metadata, "spec": spec}
+
+
+def member_pod(owner: Owner, order: CreatePod) -> Json:
+    """Return a member's pod. Its configuration is one of its annotations, so it changes only with the pod."""
+    names, template, name = owner.names, order.template, order.claim.member
+    pod = _Pod(owner, template, order.claim)
+    config = PurePosixPath(paths.CONFIG_PATH)
+    source = {"fieldPath": f"metadata.annotations['{key_of('config')}']"}
+    pod.mount(
+        str(config.parent), {"downwardAPI": {"items": [{"path": config.name, "fieldRef": source}]}}
+    )
+    command = ["zetcd", "supervise", paths.CONFIG_PATH]
+    if template.backup is None:
+        command = ["sh", "-c", _FORGET_ARCHIVE, "sh", *command]
+    member = pod.container(MAIN_CONTAINER, command) | _ports_and_probes()
+    if names.has_tls:
+        member["volumeMounts"].append(pod.volume(paths.TLS_PATH, _secret(names.member_secret)))
+    spec = {
+        "hostname": name,
+        "subdomain": names.headless,
+        "containers": [member],
+        "initContainers": [_sidecar(pod, template.backup)] if template.backup else [],
+        "affinity": {"podAntiAffinity": _anti_affinity(names, template)},
+    }
+    marks = {
+        "config": config_of(names, name, order.claim.incarnation, template, order.join),
+        "founds": "" if order.join else "true",
+    }
+    return pod.manifest(name, "voter" if order.is_voter else "member", marks, spec)
+
+
+def job_pod(owner: Owner, order: CreateJob) -> Json:
+    """Return the pod that restores into a volume, or makes its member the only one."""
+    source, member, backup = order.restore.source, order.claim.member, order.template.backup
+    pod, url = _Pod(owner, order.template, order.claim), owner.names.peer_url(member)
+    founder = [
+        f"--data-dir={paths.DATA_PATH}",
+        f"--name={member}",
+        f"--initial-cluster={member}={url}",
+        f"--initial-advertise-peer-urls={url}",
+        f"--initial-cluster-token={order.claim.incarnation}",
+        *_BUMP,
+    ]
+    once = ["sh", "-c", _RESTORE_ONCE, "sh"]
+    if source.survivor:
+        command = ["zetcdutl", "force-new-cluster", f"--data-dir={paths.DATA_PATH}"]
+    elif source.snapshot:
+        file = pod.located(source.snapshot, source.claim)
+        command = [*once, "zetcdutl", "snapshot", "restore", file, *founder]
+    else:
+        at = order.restore.at
+        options = {"from": pod.located(source.archive, source.claim), "cluster": source.cluster}
+        options |= {"to-time": at.time, "to-revision": str(at.revision or ""), "to-mark": at.mark}
+        given = [f"--{key}={value}" for key, value in options.items() if value]
+        given += pod.archive_options(source.identity, backup)
+        command = [*once, "zetcd", "backup", "restore", *given, *founder]
+    job = pod.container(MAIN_CONTAINER, command, source.credentials)
+    spec = {"containers": [job], "restartPolicy": "Never"}
+    return pod.manifest(owner.names.job, "job", {"restore": order.restore.id}, spec)
+
+
+class _Pod:
+    """Collects the volumes of a pod while its containers are made."""
+
+    def __init__(self, owner: Owner, template: Template, volume: Claim) -> None:
+        self._owner, self._template, self._claim = owner, template, volume
+        self._volumes: list[Json] = []
+        self._mounts: list[Json] = []
+        self.mount(paths.VOLUME_PATH, {"persistentVolumeClaim": {"claimName": volume.name}})
+        self.mount("/tmp", {"emptyDir": {}})  # noqa: S108 - the pod's own
+        if template.encryption is not None:
+            directory = str(PurePosixPath(paths.DISK_KEYS_PATH).parent)
+            # If it is missing, the member says so with exit code 3 instead of never starting.
+            self.mount(directory, _secret(template.encryption.keys.name, is_optional=True))
+
+    def volume(self, path: str, source: Json) -> Json:
+        """Add a volume, and return its mount."""
+        name = PurePosixPath(path).name
+        self._volumes.append({"name": name} | source)
+        return {"name": name, "mountPath": path}
+
+    def mount(self, path: str, source: Json) -> None:
+        """Add a volume for all containers that are made from now on."""
+        self._mounts.append(self.volume(path, source))
+
+    def located(self, place: str, claim_name: str) -> str:
+        """Return a URL as it is, or a path within a claim as the next container sees it."""
+        if not claim_name:
+            return place
+        self.mount(_BACKUP_PATH, {"persistentVolumeClaim": {"claimName": claim_name}})
+        return f"{_BACKUP_PATH}/{place}"
+
+    def archive_options(self, identity: SecretName | None, backup: Backup | None) -> list[str]:
+        """Return the options with which an archive is opened, and mount what they need."""
+        options = ["--metadata-credentials"] if backup and backup.metadata_credentials else []
+        if identity is not None:
+            self.mount(
+                str(PurePosixPath(_IDENTITY_PATH).parent), _secret(identity.name, is_optional=True)
+            )
+            options.append(f"--identity={_IDENTITY_PATH}")
+        return options
+
+    def container(
+        self, name: str, command: list[str], credentials: SecretName | None = None
+    ) -> Json:
+        """Return a container with the mounts so far."""
+        template = self._template
+        keys = [{"name": "ZETCD_ENCRYPTION_KEY_FILE", "value": paths.DISK_KEYS_PATH}]
+        default = {"requests": {"cpu": "250m", "memory": "512Mi"}}
+        return {
+            "name": name,
+            "image": template.image or f"{self._owner.repository}:{template.version}",
+            # The kubelet expands $(NAME) in a command.
+            "command": [each.replace("$", "$$") for each in command],
+            "env": keys if template.encryption else [],
+            "envFrom": [{"secretRef": {"name": credentials.name, "optional": True}}]
+            if credentials
+            else [],
+            "resources": template.pod.resources or default,
+            "volumeMounts": list(self._mounts),
+            "terminationMessagePolicy": "FallbackToLogsOnError",
+            "securityContext": {
+                "allowPrivilegeEscalation": False,
+                "readOnlyRootFilesystem": True,
+                "capabilities": {"drop": ["ALL"]},
+            },
+        }
+
+    def manifest(self, name: str, role: str, marks: Json, spec: Json) -> Json:
+        """Return the whole pod."""
+        template, settings = self._template, self._template.pod
+        labels = {ROLE_LABEL: role, key_of("volumes"): self._claim.incarnation}
+        marks = marks | {"template": template.digest, "version": template.version}
+        annotations = {key_of(key): value for key, value in marks.items() if value}
+        annotations["kubectl.kubernetes.io/default-container"] = MAIN_CONTAINER
+        metadata = self._owner.metadata(name, settings.labels | labels)
+        placement = msgspec.to_builtins(
+            msgspec.structs.replace(settings, labels={}, annotations={}, resources={})
+        )
+        common = {
+            "volumes": self._volumes,
+            "automountServiceAccountToken": False,
+            "enableServiceLinks": False,
+            "securityContext": {
+                "runAsNonRoot": True,
+                "runAsUser": _USER,
+                "runAsGroup": _USER,
+                "fsGroup": _USER,
+                "fsGroupChangePolicy": "OnRootMismatch",
+                "seccompProfile": {"type": "RuntimeDefault"},
+            },
+        }
+        metadata["annotations"] = settings.annotations | annotations
+        return {"metadata": metadata, "spec": placement | common | spec}
+
+
+def _secret(name: str, *, is_optional: bool = False) -> Json:
+    return {"secret": {"secretName": name, "defaultMode": 0o440, "optional": is_optional}}
+
+
+def _sidecar(pod: _Pod, backup: Backup) -> Json:
+    """Return the archiver. As a sidecar it stops after the member, and so archives its last write."""
+    durations = {"keep": backup.window, "base-every": backup.base_every}
+    if backup.can_prove:
+        durations["prove-every"] = backup.prove_every
+    command = [
+        *(
+            "zetcd",
+            "backup",
+            "run",
+            paths.CONFIG_PATH,
+        ),
+        f"--to={pod.located(backup.to, backup.claim)}",
+        f"--every={parse_duration(backup.every):g}",
+        *(f"--{key}={parse_duration(value):.0f}s" for key, value in durations.items()),
+        *(f"--recipient={each}" for each in backup.recipients),
+        *pod.archive_options(backup.identity, backup),
+    ]
+    resources = {"requests": {"cpu": "50m", "memory": "128Mi"}}
+    container = pod.container("backup", command, backup.credentials)
+    return container | {"restartPolicy": "Always", "resources": resources}
+
+
+def _ports_and_probes() -> Json:
+    def probe(path: str, period: int, failures: int) -> Json:
+        request = {"path": path, "port": paths.METRICS_PORT}
+        return {
+            "httpGet": request,
+            "periodSeconds": period,
+            "failureThreshold": failures,
+            "timeoutSeconds": 5,
+        }
+
+    ports = {"client": paths.CLIENT_PORT, "peer": paths.PEER_PORT, "metrics": paths.METRICS_PORT}
+    return {
+        "ports": [{"name": name, "containerPort": port} for name, port in ports.items()],
+        "startupProbe": probe("/livez", 2, 300),
+        "livenessProbe": probe("/livez", 10, 12),
+        "readinessProbe": probe("/readyz", 3, 5),
+    }
+
+
+def _anti_affinity(names: Names, template: Template) -> Json:
+    members = {
+        "matchLabels": {CLUSTER_LABEL: names.cluster},
+        "matchExpressions": [{"key": ROLE_LABEL, "operator": "NotIn", "values": ["job"]}],
+    }
+    spread = {
+        "kubernetes.io/hostname": template.spread.hosts,
+        "topology.kubernetes.io/zone": template.spread.zones,
+    }
+    terms = [(mode, {"labelSelector": members, "topologyKey": key}) for key, mode in spread.items()]
+    return {
+        "requiredDuringSchedulingIgnoredDuringExecution": [
+            t for mode, t in terms if mode == "Required"
+        ],
+        "preferredDuringSchedulingIgnoredDuringExecution": [
+            {"weight": 100, "podAffinityTerm": term} for mode, term in terms if mode == "Preferred"
+        ],
+    }

@@ -1,0 +1,97 @@
+"""The names, labels, paths and URLs of one cluster."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+GROUP: Final = "zetcd.dev"
+API_VERSION: Final = f"{GROUP}/v1alpha1"
+CLUSTER_LABEL: Final = f"{GROUP}/cluster"
+#: ``voter``, ``member`` (not known to vote) or ``job``.
+ROLE_LABEL: Final = f"{GROUP}/role"
+
+CLIENT_PORT: Final = 2379
+PEER_PORT: Final = 2380
+METRICS_PORT: Final = 2381
+
+VOLUME_PATH: Final = "/var/lib/zetcd"
+DATA_PATH: Final = f"{VOLUME_PATH}/data"
+CONFIG_PATH: Final = "/etc/zetcd/config/member.toml"
+TLS_PATH: Final = "/etc/zetcd/tls"
+DISK_KEYS_PATH: Final = "/etc/zetcd/encryption/keys"
+
+
+def key_of(field: str) -> str:
+    """Return the label or annotation that holds a field."""
+    return f"{GROUP}/{field.replace('_', '-')}"
+
+
+def number_of(member: str) -> int:
+    """Return the number at the end of a member's name; -1 = there is none."""
+    digits = member.rpartition("-")[2]
+    return int(digits) if digits.isascii() and digits.isdigit() else -1
+
+
+class Names(NamedTuple):
+    """Derives every name from that of the resource."""
+
+    cluster: str
+    namespace: str
+    has_tls: bool = True
+
+    @property
+    def headless(self) -> str:
+        """The service that gives each member its DNS name."""
+        return f"{self.cluster}-members"
+
+    @property
+    def authority_secret(self) -> str:
+        """The Secret with the keys of the authorities."""
+        return f"{self.cluster}-ca"
+
+    @property
+    def member_secret(self) -> str:
+        """The Secret that members mount."""
+        return f"{self.cluster}-members"
+
+    @property
+    def client_secret(self) -> str:
+        """The Secret with the certificate of the user root."""
+        return f"{self.cluster}-client"
+
+    @property
+    def job(self) -> str:
+        """The pod that restores."""
+        return f"{self.cluster}-restore"
+
+    @property
+    def scheme(self) -> str:
+        """Of client and peer URLs."""
+        return "https" if self.has_tls else "http"
+
+    @property
+    def endpoint(self) -> str:
+        """The URL of the service for clients."""
+        return f"{self.scheme}://{self.cluster}.{self.namespace}.svc:{CLIENT_PORT}"
+
+    def host(self, member: str) -> str:
+        """Return a member's DNS name, without the cluster's domain."""
+        return f"{member}.{self.headless}.{self.namespace}.svc"
+
+    def peer_url(self, member: str) -> str:
+        """Return where the other members reach a member."""
+        return f"{self.scheme}://{self.host(member)}:{PEER_PORT}"
+
+    def client_url(self, member: str) -> str:
+        """Return where clients reach a member."""
+        return f"{self.scheme}://{self.host(member)}:{CLIENT_PORT}"
+
+    def server_names(self, extra: tuple[str, ...]) -> tuple[str, ...]:
+        """Return what the members' certificate is valid for."""
+        service = f"{self.cluster}.{self.namespace}"
+        own = (self.cluster, service, f"{service}.svc", self.host("*"), "localhost", "127.0.0.1")
+        return tuple(sorted({*own, *extra}))
+
+    def kubectl(self, arguments: str) -> str:
+        """Return a command for this namespace."""
+        return f"kubectl -n {self.namespace} {arguments}"

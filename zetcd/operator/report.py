@@ -1,0 +1,210 @@
+"""The status of the resource. It is a report for people and tools: no rule reads it.
+
+It has nothing that changes with each write to the store, so that a cluster at rest causes no write to Kubernetes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from zetcd.config.rules import parse_duration
+from zetcd.health.verdict import Severity, Writes
+from zetcd.health.words import timestamp
+from zetcd.operator.actions import State, Step
+from zetcd.operator.cluster import Cluster, Replica, leader_of
+from zetcd.operator.names import CLUSTER_LABEL, ROLE_LABEL
+from zetcd.operator.rules.advice import restore_command
+from zetcd.operator.rules.certificates import URGENT_SECONDS, is_changing
+from zetcd.operator.rules.troubles import recovery_choices
+from zetcd.operator.rules.upkeep import is_nearly_full
+from zetcd.operator.spec import Json
+from zetcd.operator.world import Archive, Refusal
+
+#: Why a condition is false: a reason in one word, and a sentence. None = it is true.
+Problem = tuple[str, str] | None
+
+#: An archive may lag by this time beyond ``backup.every``, as in the alert ZetcdArchiveBehind.
+_LAG_SECONDS: Final = 50
+_SPACE_REASONS: Final = {"alarm-nospace": "AlarmNoSpace", "space-low": "QuotaNear"}
+
+
+def bare_status(state: State, text: str, refusal: Refusal | None) -> Json:
+    """Return the status of a resource that has no cluster."""
+    problem = (refusal.reason, refusal.text) if refusal else None
+    conditions = [_condition("SpecAccepted", problem)]
+    conditions += [_condition(kind, (state.value, text)) for kind in ("Available", "Settled")]
+    text = f"the spec is refused: {refusal.text}" if refusal else text
+    return {"state": state.value, "next": text, "conditions": conditions}
+
+
+def status_of(cluster: Cluster, shown: Step, refusal: Refusal | None) -> Json:
+    """Return the status; empty = this step is a formality, and the status stays as it is."""
+    if shown.actions and not shown.text:
+        return {}
+    problems = dict(_problems(cluster, shown, refusal))
+    names, replicas = cluster.names, cluster.replicas
+    text = shown.text or next((each[1] for each in problems.values() if each), "")
+    if is_changing(cluster):
+        text = text or "the certificate authority is being changed"
+    if refusal:
+        text = f"the spec is refused, and the last one stays in force: {refusal.text}. {shown.text}"
+    status = {
+        "state": shown.state.value,
+        "next": text.strip(),
+        "rule": shown.rule,
+        "ready": f"{sum(each.counts for each in replicas)}/{cluster.spec.replicas}",
+        "replicas": len(replicas),
+        "selector": f"{CLUSTER_LABEL}={names.cluster},{ROLE_LABEL}=voter",
+        "version": ",".join(sorted({each.pod.version for each in replicas if each.pod})),
+        "leader": leader_of(cluster.verdict),
+        "clusterId": cluster.record.cluster_id,
+        "volumes": cluster.record.incarnation if replicas else "",
+        "endpoint": names.endpoint,
+        "clientSecret": names.client_secret if names.has_tls else "",
+        "members": [_member(cluster, each) for each in replicas],
+        "backup": _backup(cluster),
+        "keptVolumes": _kept_volumes(cluster),
+        "recoveryChoices": recovery_choices(cluster) if shown.state is State.QUORUM_LOST else [],
+        "conditions": [_condition(kind, problem) for kind, problem in problems.items()],
+    }
+    return {key: value for key, value in status.items() if value or key == "replicas"}
+
+
+def with_failure(status: Json, text: str, is_lasting: bool) -> Json:
+    """Return the status after a step has failed."""
+    state = State.STUCK.value if is_lasting else status.get("state", State.CREATING.value)
+    others = [each for each in status.get("conditions", ()) if each["type"] != "Settled"]
+    return status | {
+        "state": state,
+        "next": text,
+        "conditions": [*others, _condition("Settled", (state, text))],
+    }
+
+
+def _condition(kind: str, problem: Problem) -> Json:
+    reason, message = problem or (kind, "")
+    return {"type": kind, "status": str(problem is None), "reason": reason, "message": message}
+
+
+def _problems(
+    cluster: Cluster, shown: Step, refusal: Refusal | None
+) -> Iterator[tuple[str, Problem]]:
+    said = (shown.state.value, shown.text)
+    is_served = any(
+        each.pod and each.pod.is_voter and each.pod.is_ready for each in cluster.replicas
+    )
+    yield "SpecAccepted", (refusal.reason, refusal.text) if refusal else None
+    yield "Available", None if leader_of(cluster.verdict) and is_served else said
+    yield "Settled", None if shown.state is State.READY else said
+    yield "Healthy", _health(cluster) if cluster.verdict else said
+    yield "SpaceLeft", _space(cluster)
+    if cluster.names.has_tls:
+        yield "CertificatesValid", _certificates(cluster)
+    if cluster.spec.backup is not None:
+        yield "BackedUp", _archive_problem(cluster)
+
+
+def _health(cluster: Cluster) -> Problem:
+    """Return the verdict's most severe finding; its code is the reason."""
+    assert cluster.verdict is not None
+    for each in cluster.verdict.findings:
+        if each.severity is not Severity.NOTE:
+            return each.code.title().replace("-", ""), each.text
+    return None if cluster.verdict.writes is Writes.WORK else ("NoWrites", cluster.verdict.summary)
+
+
+def _space(cluster: Cluster) -> Problem:
+    for finding in cluster.verdict.findings if cluster.verdict else ():
+        if finding.code in _SPACE_REASONS:
+            return _SPACE_REASONS[finding.code], f"{finding.text} Raise spec.quota."
+    for each in cluster.replicas:
+        if each.claim is not None and each.claim.grown_to > each.claim.size:
+            command = cluster.names.kubectl(f"annotate pod {each.name} zetcd.dev/replace=true")
+            text = (
+                f"{each.claim.name} has not grown. For a new volume of spec.storage.size: {command}"
+            )
+            return "VolumeCannotGrow", text
+        if is_nearly_full(each):
+            return (
+                "VolumeNearlyFull",
+                f"the volume of {each.name} is nearly full: raise spec.storage.size",
+            )
+    return None
+
+
+def _certificates(cluster: Cluster) -> Problem:
+    bundle = cluster.world.member_bundle
+    if bundle is None:
+        return "NotIssued", "the certificates are not issued yet"
+    if bundle.expires - cluster.now < URGENT_SECONDS:
+        return (
+            "ExpiresSoon",
+            f"the members' certificates expire at {timestamp(int(bundle.expires))}",
+        )
+    return None
+
+
+def _archives(cluster: Cluster) -> list[Archive]:
+    return [each.answer.archive for each in cluster.replicas if each.answer.archive]
+
+
+def _archive_problem(cluster: Cluster) -> Problem:
+    backup, archives = cluster.spec.backup, _archives(cluster)
+    assert backup is not None
+    member = cluster.leader or next((each.name for each in cluster.replicas), "POD")
+    logs = cluster.names.kubectl(f"logs {member} -c backup")
+    if not archives:
+        return "NotArchived", f"nothing is archived yet: {logs}"
+    if min(each.lag for each in archives) > parse_duration(backup.every) + _LAG_SECONDS:
+        return "Lagging", f"the archive is behind: {logs}"
+    if any(each.gaps for each in archives):
+        return "Gap", f"the archive has a gap: {logs}"
+    if all(each.failing_tasks for each in archives):
+        return "TaskFails", f"a base backup, proof or pruning fails: {logs}"
+    if backup.can_prove and not any(each.proved for each in archives):
+        return "NotProved", f"no proof of the archive has passed yet: {logs}"
+    return None
+
+
+def _backup(cluster: Cluster) -> Json:
+    archives = _archives(cluster)
+    times = {
+        "restorableFrom": max((each.window_start for each in archives), default=0),
+        "provedAt": max((each.proved for each in archives), default=0),
+    }
+    return {key: timestamp(int(value)) for key, value in times.items() if value}
+
+
+def _member(cluster: Cluster, replica: Replica) -> Json:
+    health, pod, claim = replica.health, replica.pod, replica.claim
+    member = {
+        "name": replica.name,
+        "id": claim and claim.member_id,
+        "role": health and ("learner" if health.is_learner else "voter"),
+        "state": health.state.value if health else "unknown",
+        "endpoint": cluster.names.client_url(replica.name),
+        "node": pod and pod.node,
+        "claim": claim and claim.name,
+        "lastExit": pod and pod.exit_code and f"code {pod.exit_code}: {pod.error}",
+    }
+    return {key: value for key, value in member.items() if value}
+
+
+def _kept_volumes(cluster: Cluster) -> list[Json]:
+    """Return the incarnations that a restore can go back to."""
+    keep = parse_duration(cluster.spec.storage.keep_old_volumes)
+    kept = {
+        each.incarnation: each.superseded
+        for each in cluster.world.claims
+        if each.superseded and each.member_id and not (each.retired or each.is_lost)
+        if each.incarnation != cluster.record.incarnation
+    }
+    return [
+        {
+            "volumes": name,
+            "until": timestamp(int(since + keep)),
+            "command": restore_command(cluster, {"volumes": name}),
+        }
+        for name, since in sorted(kept.items())
+    ]

@@ -1,0 +1,67 @@
+"""The sentences that say why a member is down, and what to type."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from typing import Final
+
+from zetcd.config.rules import parse_duration
+from zetcd.errors import ExitCode
+from zetcd.health.words import timestamp
+from zetcd.operator.actions import State, Step, step
+from zetcd.operator.cluster import Cluster, Replica
+from zetcd.operator.world import Pod
+
+#: Killed, as when it exceeds its memory limit.
+_KILLED: Final = 137
+#: A new volume or a new member would end the same way.
+NEEDS_A_PERSON: Final = (
+    ExitCode.USAGE,
+    ExitCode.CONFIG,
+    ExitCode.DATA_DIR,
+    ExitCode.PORT_IN_USE,
+    _KILLED,
+)
+
+
+def is_disk_full(pod: Pod) -> bool:
+    """Return whether a member has stopped because its volume is full."""
+    return pod.exit_code == ExitCode.DISK and "space" in pod.error.lower() and not pod.is_ready
+
+
+def trouble_of(cluster: Cluster, replica: Replica) -> Step | None:
+    """Return what keeps a member from running, as far as Kubernetes knows it."""
+    name, pod = replica.name, replica.pod
+    if pod is None or replica.counts:
+        return None
+    if since := replica.node.unreachable_since:
+        after = parse_duration(cluster.spec.replace_after)
+        when = f"It is replaced at {timestamp(int(since + after))}. " if after else ""
+        command = cluster.names.kubectl(f"annotate pod {name} zetcd.dev/replace=true")
+        text = f"the node of {name} is unreachable. {when}To replace it now: {command}"
+        return step(
+            State.DEGRADED, text if cluster.leader else f"the node of {name} is unreachable"
+        )
+    if pod.obstacle:
+        # A volume that is being provisioned is an obstacle for a moment.
+        is_lasting = cluster.has_lasted(pod, cluster.waits.settle)
+        return step(State.STUCK, f"{name} cannot start: {pod.obstacle}") if is_lasting else None
+    if pod.exit_code and not (pod.is_ready or replica.answers):
+        is_stuck = pod.exit_code in NEEDS_A_PERSON or is_disk_full(pod)
+        text = f"{name} exits with code {pod.exit_code}: {pod.error}"
+        return step(State.STUCK if is_stuck else State.DEGRADED, text)
+    return None
+
+
+def restore_command(cluster: Cluster, source: dict[str, str]) -> str:
+    """Return the command that orders a restore, under an id that has not been used."""
+    used = {*cluster.record.restores, cluster.spec.restore.id if cluster.spec.restore else ""}
+    ids = (f"restore-{number}" for number in range(1, len(used) + 2))
+    order = {"id": next(each for each in ids if each not in used), "from": source}
+    patch = json.dumps(
+        [{"op": "add", "path": "/spec/restore", "value": order}], separators=(",", ":")
+    )
+    return cluster.names.kubectl(
+        f"patch zetcd {cluster.world.name} --type json -p {shlex.quote(patch)}"
+    )

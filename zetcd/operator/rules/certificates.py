@@ -1,0 +1,104 @@
+"""Decides when certificates are issued. Members load changed files without a restart.
+
+An authority changes in three steps: trust both, issue by the new one, trust only the new one. Each step waits until
+all members have loaded the one before, and for `Waits.overlap`, which is the clients' time to do the same.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from zetcd.operator.actions import NewAuthority, RefreshPod, State, Step, WriteBundle, step
+from zetcd.operator.cluster import Cluster
+from zetcd.operator.world import Authority, Bundle
+
+DAY: Final = 86_400
+LEAF_SECONDS: Final = 90 * DAY
+AUTHORITY_SECONDS: Final = 3650 * DAY
+#: Time left at which a certificate is renewed, and at which that waits for nothing any more.
+_RENEW_SECONDS: Final = 30 * DAY
+URGENT_SECONDS: Final = 7 * DAY
+_RENEW_AUTHORITY_SECONDS: Final = 365 * DAY
+
+
+def is_changing(cluster: Cluster) -> bool:
+    """Return whether a change of authority is under way."""
+    bundle, authority = cluster.world.member_bundle, cluster.world.authority
+    return bundle is not None and authority is not None and bundle.trusted != (authority.expires,)
+
+
+def renew(cluster: Cluster) -> Step | None:
+    """Write the first Secret that is missing or due: the authority, the members', the client's."""
+    if not cluster.names.has_tls:
+        return None
+    authority, generation = cluster.world.authority, cluster.spec.tls.authority
+    is_due = authority is not None and (
+        authority.generation != generation
+        or authority.expires - cluster.now < _RENEW_AUTHORITY_SECONDS
+    )
+    if authority is None or (is_due and not is_changing(cluster)):
+        return step(State.UPDATING, "make a certificate authority", NewAuthority(generation))
+    return _of_members(cluster, authority) or _of_client(cluster, authority)
+
+
+def _of_members(cluster: Cluster, authority: Authority) -> Step | None:
+    bundle, newest = cluster.world.member_bundle, authority.expires
+    names = cluster.names.server_names(cluster.spec.tls.extra_names)
+
+    def write(text: str, trusted: tuple[float, ...], *, issues: bool) -> Step:
+        return step(
+            State.UPDATING, text, WriteBundle(cluster.names.member_secret, trusted, issues, names)
+        )
+
+    if bundle is None:
+        return write("issue the members' certificates", (newest,), issues=True)
+    if newest not in bundle.trusted:
+        return write("trust the new authority, too", (*bundle.trusted, newest), issues=False)
+    left, is_loaded = bundle.expires - cluster.now, _is_loaded(cluster, bundle)
+    if bundle.issuer != newest:
+        if is_loaded or left < URGENT_SECONDS:
+            return write("issue certificates by the new authority", bundle.trusted, issues=True)
+    elif left < _RENEW_SECONDS or bundle.names != names:
+        return write("renew the members' certificates", bundle.trusted, issues=True)
+    elif len(bundle.trusted) > 1 and is_loaded:
+        return write("stop trusting the former authority", (newest,), issues=False)
+    return None
+
+
+def _is_loaded(cluster: Cluster, bundle: Bundle) -> bool:
+    """Return whether all members use a bundle, and the clients have had their time."""
+    client, loaded = cluster.world.client_bundle, (bundle.expires, max(bundle.trusted))
+    return (
+        client is not None
+        and client.trusted == bundle.trusted
+        and client.issuer >= bundle.issuer
+        and cluster.now - max(bundle.changed, client.changed) >= cluster.waits.overlap
+        and all(
+            (each.answer.leaf_expires, each.answer.authority_expires) == loaded
+            for each in cluster.replicas
+            if each.pod is not None
+        )
+    )
+
+
+def _of_client(cluster: Cluster, authority: Authority) -> Step | None:
+    members, client = cluster.world.member_bundle, cluster.world.client_bundle
+    assert members is not None
+    issues = client is None or (
+        members.issuer == authority.expires
+        and (client.issuer != members.issuer or client.expires - cluster.now < _RENEW_SECONDS)
+    )
+    if client is not None and not issues and client.trusted == members.trusted:
+        return None
+    write = WriteBundle(cluster.names.client_secret, members.trusted, issues)
+    return step(State.UPDATING, f"write the Secret {write.secret}", write)
+
+
+def refresh(cluster: Cluster) -> Step | None:
+    """Make the kubelets pass changed certificates on at once, instead of within a minute or two."""
+    bundle = cluster.world.member_bundle
+    if bundle is None:
+        return None
+    pods = (each.pod for each in cluster.replicas if each.pod and each.pod.is_running)
+    actions = [RefreshPod(e, bundle.changed) for e in pods if e.certificates != bundle.changed]
+    return step(State.UPDATING, "", *actions) if actions else None

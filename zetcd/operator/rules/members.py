@@ -1,0 +1,266 @@
+"""Changes the members, one at a time: refill, replace, grow, shrink and update.
+
+To *refill* is to give a member an empty volume under its old name and id; zetcd copies the data. That is safe only
+when its old pod has ended. To *replace* is to remove it and add one with a new name, which is safe in any case.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from zetcd.config.rules import parse_duration
+from zetcd.errors import ExitCode
+from zetcd.health.replacement import refusal_to_replace
+from zetcd.health.verdict import MemberState
+from zetcd.messages.cluster import AlarmMember, AlarmType
+from zetcd.operator.actions import (
+    Action,
+    AddLearner,
+    DeletePod,
+    Disarm,
+    EvictPod,
+    LabelPod,
+    MarkClaim,
+    Promote,
+    RemoveMember,
+    State,
+    Step,
+    remark,
+    step,
+)
+from zetcd.operator.cluster import Cluster, Replica
+from zetcd.operator.names import number_of
+from zetcd.operator.rules.advice import NEEDS_A_PERSON, is_disk_full
+
+# --- lost members ---------------------------------------------------------------------------------
+
+
+def retire_removed(cluster: Cluster) -> Step | None:
+    """Retire the volume of a member that the cluster no longer lists, whoever has removed it."""
+    for each in cluster.replicas:
+        if each.claim is None:
+            continue
+        listed_id = f"{each.listed.id:x}" if each.listed else ""
+        is_removed = each.claim.member_id not in ("", listed_id)
+        if is_removed or (each.claim.is_lost and each.listed is None):
+            text = f"{each.name} is no member any more: keep its volume as evidence"
+            return step(cluster.activity or State.SCALING, text, cluster.retire(each.claim))
+    return None
+
+
+def refill(cluster: Cluster) -> Step | None:
+    """Give a voter whose data is lost or damaged an empty volume."""
+    waiting = None
+    for each in cluster.voters:
+        assert each.listed is not None
+        if each.claim is None and (each.pod is not None or each.answers):
+            waiting = remark(State.REPLACING, f"refill {each.name} when its old pod has ended")
+        elif each.claim is None:
+            disarm = [Disarm(cluster.via(), alarm) for alarm in _corruption(cluster, each)]
+            create = cluster.new_claim(each.name, f"{each.listed.id:x}")
+            return step(State.REPLACING, f"refill {each.name} on an empty volume", *disarm, create)
+        elif damage := _damage(cluster, each):
+            if cluster.can_stop(each):
+                return step(
+                    State.REPLACING, f"refill {each.name}: {damage}", cluster.retire(each.claim)
+                )
+            text = f"refill {each.name} when the others can spare it: {damage}"
+            waiting = remark(State.DEGRADED, text)
+    return waiting
+
+
+def _corruption(cluster: Cluster, replica: Replica) -> list[AlarmMember]:
+    named = AlarmMember(replica.listed.id, AlarmType.CORRUPT) if replica.listed else None
+    return [each for each in cluster.world.alarms if each == named]
+
+
+def _damage(cluster: Cluster, replica: Replica) -> str:
+    """Return why a member's volume is of no use; empty = it is."""
+    claim, pod = replica.claim, replica.pod
+    if claim is None or claim.is_lost:
+        return "its volume is deleted"
+    former = (each.retired for each in cluster.world.claims if each.member == replica.name)
+    if cluster.now - max(former) < cluster.waits.patience:
+        return ""  # It has just been refilled. To repeat that at once would only use up volumes.
+    if _corruption(cluster, replica):
+        return "the alarm CORRUPT names it"
+    if pod is None or pod.is_running or pod.template != cluster.record.applied.digest:
+        return ""
+    if pod.exit_code == ExitCode.CORRUPTION:
+        return "its log is damaged"
+    is_failing = pod.exit_code == ExitCode.DISK and pod.restarts and not is_disk_full(pod)
+    return "writes to its volume fail" if is_failing else ""
+
+
+def replace_dead(cluster: Cluster) -> Step | None:
+    """Remove a voter that will not come back. `grow` then adds its successor."""
+    voters = [each for each in cluster.health.values() if not each.is_learner]
+    for each in cluster.voters:
+        assert each.health is not None
+        death = _death(cluster, each)
+        if death and not refusal_to_replace(each.health, voters) and cluster.can_remove(each):
+            return _remove(cluster, each, State.REPLACING, death)
+    return None
+
+
+def _death(cluster: Cluster, replica: Replica) -> str:
+    """Return why a member is given up; empty = it is not."""
+    pod, node = replica.pod, replica.node
+    if pod is None or replica.answers:
+        return ""
+    if pod.is_to_replace:
+        return "it is annotated, and does not answer"
+    if not node.exists:
+        # A volume that can follow its pod to another node has done so by now.
+        return "its node is deleted" if cluster.has_lasted(pod, cluster.waits.settle) else ""
+    if node.unreachable_since:
+        after = parse_duration(cluster.spec.replace_after)
+        return (
+            "its node is unreachable" if 0 < after <= cluster.now - node.unreachable_since else ""
+        )
+    is_explained = pod.obstacle or pod.exit_code in NEEDS_A_PERSON or is_disk_full(pod)
+    if is_explained or pod.is_ready or pod.template != cluster.record.applied.digest:
+        return ""
+    return "it does not come up" if cluster.has_lasted(pod, cluster.waits.patience) else ""
+
+
+def _remove(cluster: Cluster, replica: Replica, state: State, why: str) -> Step:
+    assert replica.listed is not None
+    pod = replica.pod
+    unlabel = [LabelPod(pod, is_voter=False)] if pod is not None and pod.is_voter else []
+    remove = RemoveMember(cluster.via(without=replica.name), replica.listed.id)
+    return step(state, f"remove {replica.name}: {why}", *unlabel, remove)
+
+
+# --- growing and shrinking ------------------------------------------------------------------------
+
+
+def _lacks_a_voter(cluster: Cluster) -> bool:
+    """Return whether to add a member. The successor of a living member comes before that one leaves."""
+    voters, wanted = len(cluster.voters), cluster.spec.replicas
+    return voters < wanted or (voters == wanted and any(map(cluster.is_leaving, cluster.voters)))
+
+
+def finish_joining(cluster: Cluster) -> Step | None:
+    """Take a new member from its empty volume to its vote, or give it up."""
+    state = cluster.activity or State.SCALING
+    for each in cluster.replicas:
+        if each.claim and each.listed and not each.claim.member_id:
+            return step(state, "", MarkClaim(each.claim, {"member_id": f"{each.listed.id:x}"}))
+        if each.is_voter:
+            continue
+        why = _damage(cluster, each) or _death(cluster, each)
+        why = why or ("" if _lacks_a_voter(cluster) else "it is not needed any more")
+        if each.listed is None:
+            assert each.claim is not None
+            if why:
+                return step(state, f"give up {each.name}: {why}", cluster.retire(each.claim))
+            if not cluster.is_whole:
+                return step(state, f"add {each.name} when all members are ready")
+            return step(
+                state, f"add {each.name} as a learner", AddLearner(cluster.via(), each.name)
+            )
+        if why:
+            return _remove(cluster, each, state, why)
+        if each.health and each.health.state is MemberState.OK and each.answer.verdict:
+            return step(state, f"promote {each.name}", Promote(cluster.via(), each.listed.id))
+        lag = f": {each.health.lag} entries to go" if each.health and each.health.lag else ""
+        return step(state, f"promote {each.name} when it has caught up{lag}")
+    return None
+
+
+def grow(cluster: Cluster) -> Step | None:
+    """Create the volume of one more member."""
+    if not _lacks_a_voter(cluster):
+        return None
+    state = cluster.activity or State.SCALING
+    if not cluster.is_whole or cluster.unknown_learners:
+        return remark(state, "add a member when all others are ready and vote")
+    create = cluster.new_claim()
+    return step(state, f"create the volume of {create.claim.member}", create)
+
+
+def shrink(cluster: Cluster) -> Step | None:
+    """Remove one voter: one that is to leave, else one that is down, else one of the fullest zone."""
+    if len(cluster.voters) <= cluster.spec.replicas:
+        return None
+    zones = Counter(each.node.zone for each in cluster.voters)
+    chosen = max(
+        cluster.voters,
+        key=lambda each: (
+            not each.answers,
+            cluster.is_leaving(each),
+            not each.counts,
+            zones[each.node.zone],
+            number_of(each.name),
+        ),
+    )
+    state = cluster.activity or State.SCALING
+    if not cluster.can_remove(chosen):
+        return step(state, f"remove {chosen.name} when the others have settled")
+    why = "it has a successor" if cluster.is_leaving(chosen) else "there are too many members"
+    return _remove(cluster, chosen, state, why)
+
+
+# --- updates --------------------------------------------------------------------------------------
+
+
+def _outdated(cluster: Cluster) -> list[Replica]:
+    digest = cluster.template.digest
+    return [each for each in cluster.replicas if each.pod and each.pod.template != digest]
+
+
+def _its_turn(cluster: Cluster, replica: Replica) -> list[Action]:
+    """Return the action after which a member's next pod is made from the new template."""
+    assert replica.claim is not None
+    return [MarkClaim(replica.claim, {"template": cluster.template.digest})]
+
+
+def update_broken(cluster: Cluster) -> Step | None:
+    """Give the new template to a member that does not work with its old one. This needs no quorum."""
+    outdated = _outdated(cluster)
+    updated = [each for each in cluster.replicas if each not in outdated and each.claim]
+    is_tried = cluster.template != cluster.record.applied
+    if is_tried and not all(
+        each.pod and each.pod.is_running for each in updated if not each.is_node_down
+    ):
+        return None
+    for each in outdated:
+        pod = each.pod
+        assert pod is not None
+        is_broken = not pod.is_running or (bool(cluster.leader) and not each.answers)
+        if each.claim is None or each.is_node_down or pod.is_terminating or pod.is_ready:
+            continue
+        if is_broken and cluster.has_lasted(pod, cluster.waits.settle):
+            text = f"update {each.name}, which is down"
+            return step(State.UPDATING, text, *_its_turn(cluster, each), DeletePod(pod))
+    return None
+
+
+def update(cluster: Cluster) -> Step | None:
+    """Restart one member with the new template, the leader last."""
+    record, outdated = cluster.record, _outdated(cluster)
+    if not outdated and record.applied == cluster.template:
+        return None
+    chosen = min(outdated, key=lambda e: (e.counts, e.name == cluster.leader), default=None)
+    for each in cluster.replicas:
+        is_next = each is chosen and each.pod is not None and not each.pod.is_terminating
+        if not is_next and not cluster.is_steady(each):
+            if not each.counts and cluster.has_lasted(each.pod, cluster.waits.patience):
+                return remark(State.STUCK, f"the update has stopped: {each.name} is not ready")
+            return remark(State.UPDATING, f"continue the update when {each.name} has settled")
+    if chosen is None:
+        return step(
+            State.UPDATING, "the update is complete", cluster.save(applied=cluster.template)
+        )
+    assert chosen.pod is not None
+    is_alone = cluster.voter_count == 1
+    is_corrupt = any(each.alarm is AlarmType.CORRUPT for each in cluster.world.alarms)
+    if is_corrupt or chosen.claim is None or not (is_alone or cluster.can_stop(chosen)):
+        return remark(State.UPDATING, f"restart {chosen.name} when the others can spare it")
+    begins = cluster.template.version != record.applied.version and outdated == cluster.replicas
+    revision = max(each.answer.revision for each in cluster.replicas)
+    note = [cluster.save(upgrade_revision=revision)] if begins else []
+    pause = "; clients must wait, because it is the only member" if is_alone else ""
+    text = f"restart {chosen.name} with the new spec{pause}"
+    return step(State.UPDATING, text, *note, *_its_turn(cluster, chosen), EvictPod(chosen.pod))

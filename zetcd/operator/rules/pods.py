@@ -1,0 +1,132 @@
+"""Decides which pods exist: the seed, one for each volume in use, and no others."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from zetcd.config.membership_id import member_id_of
+from zetcd.operator.actions import CreatePod, DeletePod, State, Step, step
+from zetcd.operator.cluster import Cluster
+from zetcd.operator.rules.advice import restore_command, trouble_of
+from zetcd.operator.world import Node, Pod
+
+
+def stop_strays(cluster: Cluster) -> Step | None:
+    """Delete pods that have ended for good, or that have a volume that is not in use."""
+    in_use = {each.claim.name for each in cluster.replicas if each.claim}
+    members = [each for each in cluster.world.pods if not (each.restore or each.is_terminating)]
+    strays = [each for each in members if each.is_finished or each.claim not in in_use]
+    if not strays or _is_held_by_earlier_resource(cluster):
+        return None
+    is_restore = any(each.incarnation != cluster.record.incarnation for each in strays)
+    return stop_all(cluster, State.RESTORING if is_restore else State.REPLACING, strays)
+
+
+def hibernate(cluster: Cluster) -> Step | None:
+    """Stop all members. Each sidecar stops after its member, and archives the last writes first."""
+    if not cluster.spec.hibernated:
+        return None
+    text = "the volumes stay: set spec.hibernated to false to start"
+    return stop_all(cluster, State.HIBERNATED, cluster.world.pods) or step(State.HIBERNATED, text)
+
+
+def await_former_pods(cluster: Cluster) -> Step | None:
+    """Start nothing while a member of another incarnation may run: clients would write to two histories."""
+    if _is_held_by_earlier_resource(cluster):
+        return None
+    incarnation = cluster.record.incarnation
+    former = [e for e in cluster.world.pods if e.incarnation != incarnation and not e.restore]
+    return stop_all(cluster, State.RESTORING, former)
+
+
+def stop_all(cluster: Cluster, state: State, pods: Iterable[Pod]) -> Step | None:
+    """Return the step that deletes these pods or waits for their end; None = there are none."""
+    pods = list(pods)
+    if living := [each for each in pods if not each.is_terminating]:
+        return step(state, f"stop {_listed(living)}", *map(DeletePod, living))
+    for pod in pods:
+        if cluster.world.nodes.get(pod.node, Node()).unreachable_since:
+            command = cluster.names.kubectl(f"delete pod {pod.name} --force")
+            text = f"{pod.name} may still run on the unreachable node {pod.node}"
+            return step(State.STUCK, f"{text}. If that machine is off: {command}")
+    return step(state, f"wait for the end of {_listed(pods)}") if pods else None
+
+
+def seed(cluster: Cluster) -> Step | None:
+    """Found the cluster with one member. The service leads to it only once that is recorded."""
+    if cluster.record.founded:
+        return None
+    if cluster.restore is not None:
+        return step(State.RESTORING, "wait for the restore")
+    if not cluster.replicas:
+        return _earlier_volumes(cluster) or _seed_volume(cluster)
+    first = cluster.replicas[0]
+    if cluster.leader:
+        return step(
+            State.CREATING, f"{first.name} has founded the cluster", cluster.save(founded=True)
+        )
+    assert first.claim is not None, "without a member list, each replica has a claim"
+    if first.claim.is_lost or first.is_node_down:
+        return step(State.CREATING, f"give up {first.name}", cluster.retire(first.claim))
+    if cluster.record.applied != cluster.template:
+        return step(State.CREATING, "", cluster.save(applied=cluster.template))
+    if first.pod is None:
+        start = CreatePod(first.claim, cluster.template, join=())
+        return step(State.CREATING, f"start {first.name}, which founds the cluster", start)
+    if first.pod.template != cluster.template.digest:
+        return stop_all(cluster, State.CREATING, [first.pod])
+    return trouble_of(cluster, first) or step(State.CREATING, f"wait for {first.name} to lead")
+
+
+def founder_id(cluster: Cluster, member: str, incarnation: str) -> str:
+    """Return the id of the first member of an incarnation."""
+    return f"{member_id_of([cluster.names.peer_url(member)], incarnation):x}"
+
+
+def _seed_volume(cluster: Cluster) -> Step:
+    name = f"{cluster.world.name}-{cluster.next_number}"
+    create = cluster.new_claim(name, founder_id(cluster, name, cluster.record.incarnation))
+    return step(State.CREATING, f"create the volume of {name}", create)
+
+
+def _is_held_by_earlier_resource(cluster: Cluster) -> bool:
+    return not cluster.record.founded and _earlier_volumes(cluster) is not None
+
+
+def _earlier_volumes(cluster: Cluster) -> Step | None:
+    """Refuse to found an empty cluster beside the volumes of a deleted resource with this name."""
+    world = cluster.world
+    earlier = [e for e in world.claims if e.owner != world.uid and not (e.retired or e.is_lost)]
+    if not earlier:
+        return None
+    newest = max(
+        earlier, key=lambda each: (not each.superseded, bool(each.member_id), each.created)
+    )
+    take = restore_command(cluster, {"volumes": newest.incarnation})
+    drop = cluster.names.kubectl(f"delete pvc -l zetcd.dev/cluster={world.name}")
+    text = f"volumes of an earlier {world.name} exist. To use them: {take} To start empty: {drop}"
+    return step(State.STUCK, text)
+
+
+def start_pods(cluster: Cluster) -> Step | None:
+    """Start every member that has a volume and no pod, all at once: the quorum may need them."""
+    everyone = tuple(each.name for each in cluster.replicas)
+    starts = [
+        CreatePod(
+            each.claim,
+            cluster.template_for(each.claim),
+            join=tuple(name for name in everyone if name != each.name) or everyone,
+            is_voter=each.is_voter,
+        )
+        for each in cluster.replicas
+        if each.pod is None and each.claim and each.claim.member_id and not each.claim.is_lost
+        if each.listed or not cluster.leader
+    ]
+    if not starts:
+        return None
+    names = ", ".join(each.claim.member for each in starts)
+    return step(cluster.activity or State.DEGRADED, f"start {names}", *starts)
+
+
+def _listed(pods: Iterable[Pod]) -> str:
+    return ", ".join(each.name for each in pods)

@@ -1,0 +1,171 @@
+"""Carries out ``spec.restore``: from an archive, a snapshot, kept volumes or a surviving member.
+
+An archive or snapshot is first restored into a new volume while the old members still serve, so an order that cannot
+be carried out stops nothing. One write of the record then switches to the new incarnation, and the rules for pods
+do the rest.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from zetcd.operator.actions import (
+    CreateJob,
+    DeletePod,
+    MarkClaim,
+    Save,
+    State,
+    Step,
+    remark,
+    step,
+)
+from zetcd.operator.cluster import Cluster, leader_of
+from zetcd.operator.rules.pods import founder_id, stop_all
+from zetcd.operator.rules.troubles import survivors
+from zetcd.operator.spec import Restore, Source, digest_of
+from zetcd.operator.world import Pod
+
+
+def incarnation_of(cluster: Cluster, order: Restore) -> str:
+    """Return the incarnation that an order leads to."""
+    return order.source.volumes or digest_of(f"{cluster.world.uid}/{order.id}".encode())
+
+
+def restore(cluster: Cluster) -> Step | None:
+    """Prepare the restore that is asked for, and switch to it."""
+    order, job, record = cluster.restore, cluster.job, cluster.record
+    wanted = order.id if order else record.restores[-1] if record.survivor else ""
+    if job is not None and job.restore != wanted and not job.is_terminating:
+        return step(State.RESTORING, "", DeletePod(job))
+    if order is None:
+        return None
+    if order.source.survivor:
+        return _choose_survivor(cluster, order)
+    if order.source.volumes:
+        return _take_volumes(cluster, order)
+    return _restore_into_new_volume(cluster, order)
+
+
+def _done(cluster: Cluster, order: Restore, **changes: object) -> Save:
+    return cluster.save(restores=(*cluster.record.restores, order.id), **changes)
+
+
+def _switch(cluster: Cluster, order: Restore, text: str) -> Step:
+    switch = _done(
+        cluster,
+        order,
+        incarnation=incarnation_of(cluster, order),
+        founded=True,
+        applied=cluster.template,
+        cluster_id="",
+        survivor="",
+    )
+    if cluster.record.founded and cluster.replicas:
+        revision = max(each.answer.revision for each in cluster.replicas)
+        reached = f" at revision {revision}" if revision else ""
+        text += f". The present data stays{reached} on the volumes {cluster.record.incarnation}"
+    return step(State.RESTORING, text, switch)
+
+
+def _take_volumes(cluster: Cluster, order: Restore) -> Step:
+    usable = (e for e in cluster.world.claims if e.member_id and not (e.retired or e.is_lost))
+    kept = sorted({each.incarnation for each in usable})
+    if order.source.volumes not in kept:
+        text = (
+            f"there are no volumes {order.source.volumes}; there are: {', '.join(kept) or 'none'}"
+        )
+        return remark(State.STUCK, f"restore {order.id}: {text}")
+    return _switch(cluster, order, f"continue with the volumes {order.source.volumes}")
+
+
+def _restore_into_new_volume(cluster: Cluster, order: Restore) -> Step:
+    incarnation, job = incarnation_of(cluster, order), cluster.job
+    claims = (e for e in cluster.world.claims if e.incarnation == incarnation and not e.is_lost)
+    claim = next(claims, None)
+    if job is not None and (claim is None or job.claim != claim.name) and not job.is_terminating:
+        return step(State.RESTORING, "", DeletePod(job))
+    if claim is None:
+        create = cluster.new_claim(incarnation=incarnation)
+        return step(State.RESTORING, f"create a volume for restore {order.id}", create)
+    if claim.member_id:
+        return _switch(cluster, order, f"continue from restore {order.id}")
+    if job is None:
+        start = CreateJob(claim, cluster.template, _with_own_archive(cluster, order))
+        return step(State.RESTORING, f"restore {order.id} into {claim.name}", start)
+    if job.is_terminating or not job.is_finished or job.exit_code != 0:
+        return _of_job(cluster, job)
+    mark = MarkClaim(claim, {"member_id": founder_id(cluster, claim.member, incarnation)})
+    return step(State.RESTORING, job.error or f"restore {order.id} is prepared", mark)
+
+
+def _with_own_archive(cluster: Cluster, order: Restore) -> Restore:
+    """Return the order with what it leaves to ``spec.backup``."""
+    source, backup = order.source, cluster.spec.backup
+    if source.snapshot or backup is None:
+        return order
+    own = "" if source.archive else cluster.record.cluster_id
+    filled = Source(
+        archive=source.archive or backup.to,
+        claim=source.claim if source.archive else backup.claim,
+        cluster=source.cluster or own,
+        credentials=source.credentials or backup.credentials,
+        identity=source.identity or backup.identity,
+    )
+    return replace(order, source=filled)
+
+
+def _of_job(cluster: Cluster, job: Pod) -> Step:
+    """Return what to say of a job that has not succeeded."""
+    if job.is_finished and not job.is_terminating:
+        again = cluster.names.kubectl(f"delete pod {job.name}")
+        text = f"Write another spec.restore with a new id, remove it, or try again: {again}"
+        return remark(State.STUCK, f"restore {job.restore} has failed: {job.error} {text}")
+    if job.obstacle and cluster.has_lasted(job, cluster.waits.settle):
+        return remark(State.STUCK, f"restore {job.restore} cannot start: {job.obstacle}")
+    logs = cluster.names.kubectl(f"logs {job.name}")
+    return remark(State.RESTORING, f"restore {job.restore} runs: {logs}")
+
+
+def _choose_survivor(cluster: Cluster, order: Restore) -> Step:
+    name = order.source.survivor
+    if leader_of(cluster.verdict):
+        # The id is used up, or the order would be carried out at some later election.
+        text = f"restore {order.id} is skipped: the cluster has a quorum"
+        return step(State.RESTORING, text, _done(cluster, order))
+    names = [each.name for each in survivors(cluster) if each.claim and not each.claim.is_lost]
+    if name not in names:
+        text = f"{name} has no usable data; the survivors are: {', '.join(names) or 'none'}"
+        return remark(State.STUCK, f"restore {order.id}: {text}")
+    return step(
+        State.RESTORING, f"continue from {name} alone", _done(cluster, order, survivor=name)
+    )
+
+
+def force_survivor(cluster: Cluster) -> Step | None:
+    """Stop all members, make the survivor the only one, and retire the volumes of the others."""
+    record, job = cluster.record, cluster.job
+    if not record.survivor:
+        return None
+    claim = next((e.claim for e in cluster.replicas if e.name == record.survivor), None)
+    if claim is None or claim.is_lost:
+        # The job may have run. The others then continue without that member, as after any loss of a volume.
+        text = f"the volume of {record.survivor} is deleted"
+        return stop_all(cluster, State.RESTORING, [job] if job else []) or step(
+            State.RESTORING, text, cluster.save(survivor="")
+        )
+    members = [each for each in cluster.world.pods if not each.restore]
+    if stopping := stop_all(cluster, State.RESTORING, members):
+        return stopping
+    if job is None:
+        order = Restore(record.restores[-1], Source(survivor=record.survivor))
+        start = CreateJob(claim, cluster.template_for(claim), order)
+        return step(State.RESTORING, f"make {record.survivor} the only member", start)
+    if job.is_terminating or not job.is_finished:
+        return replace(_of_job(cluster, job), is_remark=False)
+    if job.exit_code != 0:
+        if cluster.spec.restore is None:
+            return step(State.RESTORING, "the restore is taken back", cluster.save(survivor=""))
+        return replace(_of_job(cluster, job), is_remark=False)
+    others = [cluster.retire(e.claim) for e in cluster.replicas if e.claim and e.claim != claim]
+    text = f"{record.survivor} is the only member"
+    return step(State.RESTORING, text, *others, cluster.save(survivor=""))

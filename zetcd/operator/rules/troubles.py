@@ -1,0 +1,112 @@
+"""Reports what the operator cannot or must not repair by itself."""
+
+from __future__ import annotations
+
+from zetcd.errors import ExitCode
+from zetcd.health.verdict import MemberState, quorum_of
+from zetcd.health.words import printable
+from zetcd.operator.actions import State, Step, remark, step
+from zetcd.operator.cluster import Cluster, Replica, leader_of
+from zetcd.operator.rules.advice import restore_command, trouble_of
+from zetcd.operator.spec import Json
+
+
+def survivors(cluster: Cluster) -> list[Replica]:
+    """Return the voters whose data is within reach, the one with the longest log first."""
+    found = [
+        each
+        for each in cluster.replicas
+        if each.claim and each.claim.member_id and not each.is_node_down
+        if each.answers or not each.claim.is_lost
+        if not (each.pod and each.pod.exit_code == ExitCode.CORRUPTION and not each.answers)
+        if not (
+            each.health and (each.health.is_learner or each.health.state is MemberState.RECOVERING)
+        )
+    ]
+    return sorted(found, key=lambda each: -each.answer.raft_index)
+
+
+def quorum_lost(cluster: Cluster) -> Step | None:
+    """Touch nothing when most volumes are out of reach. Waiting loses nothing, so a person decides."""
+    if leader_of(cluster.verdict):
+        return None
+    voters = (cluster.verdict and cluster.verdict.voters) or len(cluster.replicas)
+    left = len(survivors(cluster))
+    if left >= quorum_of(voters):
+        return None
+    count = f"{left} of {voters} members have their data" if voters else "no volume is left"
+    command = cluster.names.kubectl(f"describe zetcd {cluster.world.name}")
+    return step(State.QUORUM_LOST, f"{count}. Choose from the Recovery Choices in: {command}")
+
+
+def recovery_choices(cluster: Cluster) -> list[Json]:
+    """Return each way out of a lost quorum, with what it loses and what to type."""
+    choices: list[Json] = []
+    if down := [each.name for each in cluster.replicas if each.node.unreachable_since]:
+        choices.append({"way": f"bring back the nodes of {', '.join(down)}", "loses": "nothing"})
+    for each in survivors(cluster):
+        if each.claim is None or each.claim.is_lost:
+            continue
+        known = f"revision {each.answer.revision}" if each.answer.verdict else "an unknown revision"
+        loses = (
+            f"writes that only the lost members had; {each.name} is at {known}. There is no undo"
+        )
+        command = restore_command(cluster, {"survivor": each.name})
+        choices.append({"way": f"continue from {each.name}", "loses": loses, "command": command})
+    if backup := cluster.spec.backup:
+        loses = (
+            f"writes that were not archived: the last {backup.every} if the archive was current, "
+            "and all open watches. The remaining volumes are kept"
+        )
+        command = restore_command(cluster, {})
+        choices.append({"way": f"restore {backup.to}", "loses": loses, "command": command})
+    if not choices:
+        command = cluster.names.kubectl(f"delete zetcd {cluster.world.name}")
+        way = "delete the resource and create it again, with a restore if there is a snapshot"
+        choices.append({"way": way, "loses": "all writes since that snapshot", "command": command})
+    return choices
+
+
+def member_down(cluster: Cluster) -> Step | None:
+    """Name the member whose trouble needs a person most."""
+    found = [(trouble, e) for e in cluster.replicas if (trouble := trouble_of(cluster, e))]
+    if not found:
+        return None
+    trouble, replica = max(found, key=lambda each: each[0].state is State.STUCK)
+    pod, record, text = replica.pod, cluster.record, trouble.text
+    assert pod is not None
+    if pod.template != record.applied.digest and not replica.is_node_down:
+        text = f"the update has stopped; correct the spec or take it back. {text}"
+    elif pod.exit_code == ExitCode.DATA_DIR and record.upgrade_revision and cluster.spec.backup:
+        text += f" Before the last change of version, the revision was {record.upgrade_revision}."
+    return remark(trouble.state, text)
+
+
+def no_leader(cluster: Cluster) -> Step | None:
+    """Wait for an election."""
+    if cluster.leader:
+        return None
+    errors = [f"{each.name}: {each.answer.error}" for each in cluster.replicas if each.answer.error]
+    if cluster.verdict is not None and not leader_of(cluster.verdict):
+        return step(State.NO_LEADER, cluster.verdict.summary)
+    if errors:
+        is_serving = any(each.pod and each.pod.is_ready for each in cluster.replicas)
+        state = State.DEGRADED if is_serving else State.NO_LEADER
+        return step(state, f"the operator gets no answer from {errors[0]}")
+    if cluster.verdict is not None:
+        return step(cluster.activity or State.DEGRADED, "wait for the member list")
+    return step(State.NO_LEADER, "wait for the members to start")
+
+
+def unknown_members(cluster: Cluster) -> Step | None:
+    """Report members that were added by hand, and own ones that do not count."""
+    for each in cluster.unknown:
+        urls = printable(",".join(each.peer_urls))
+        text = f"the member at {urls} is not the operator's. To remove it: zetcdctl member remove {each.id:x}"
+        return remark(State.DEGRADED, text)
+    for replica in cluster.voters:
+        if not replica.counts:
+            return remark(
+                cluster.activity or State.DEGRADED, f"wait for {replica.name} to be ready"
+            )
+    return None

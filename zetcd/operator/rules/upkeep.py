@@ -1,0 +1,181 @@
+"""Keeps what is around the members in order: services, budget, labels, volumes and alarms."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from zetcd.config.rules import parse_duration
+from zetcd.health.verdict import quorum_of
+from zetcd.messages.cluster import AlarmType
+from zetcd.operator import manifests
+from zetcd.operator.actions import (
+    Action,
+    Defragment,
+    DeleteClaim,
+    Disarm,
+    ForbidFounding,
+    LabelPod,
+    MarkClaim,
+    OwnClaim,
+    ResizeClaim,
+    State,
+    Step,
+    WriteObject,
+    remark,
+    step,
+)
+from zetcd.operator.cluster import Cluster, Replica
+from zetcd.operator.rules.advice import is_disk_full
+from zetcd.operator.rules.restore import incarnation_of
+from zetcd.operator.spec import bytes_of
+from zetcd.operator.world import Claim
+
+_HOUR: Final = 3600
+_MIB: Final = 1 << 20
+#: A member needs room for its log, and for this many copies of its store: docs/operations.md.
+_LOG_BYTES: Final = 1 << 30
+_COPIES: Final = 4
+#: Smaller files are not worth a defragmentation.
+_DEFRAGMENT_BYTES_MIN: Final = 100 * _MIB
+#: Retired volumes beyond this number are deleted early, so that a repeating failure cannot use up the storage.
+_RETIRED_MAX: Final = 7
+
+
+def write_objects(cluster: Cluster) -> Step | None:
+    """Write the services and the budget if they are missing or were edited."""
+    wanted = manifests.services(cluster.names)
+    if cluster.leader:
+        voters = cluster.voter_count
+        needed = quorum_of(voters) if voters > 1 else 0
+        wanted |= manifests.budget(cluster.names, needed)
+    writes = [
+        WriteObject(kind, name, spec)
+        for (kind, name), spec in wanted.items()
+        if not spec.items() <= cluster.world.objects.get((kind, name), {}).items()
+    ]
+    return step(State.UPDATING, "", *writes) if writes else None
+
+
+def label_pods(cluster: Cluster) -> Step | None:
+    """Let the service lead to voters only, and to the seed only once it can no longer found a cluster."""
+    actions: list[Action] = []
+    for each in cluster.replicas:
+        if not (cluster.record.founded and each.pod and each.claim) or each.pod.is_terminating:
+            continue
+        if each.pod.founds:
+            actions.append(ForbidFounding(each.pod, cluster.template_for(each.claim)))
+        if cluster.leader and each.pod.is_voter != each.is_voter:
+            actions.append(LabelPod(each.pod, each.is_voter))
+    return step(State.UPDATING, "", *actions) if actions else None
+
+
+def mark_claims(cluster: Cluster) -> Step | None:
+    """Note on each claim what must be known when its pod or the resource is gone."""
+    actions = [each for claim in cluster.world.claims for each in _marks(cluster, claim)]
+    return step(State.UPDATING, "", *actions) if actions else None
+
+
+def _marks(cluster: Cluster, claim: Claim) -> Iterator[Action]:
+    is_current = claim.incarnation == cluster.record.incarnation
+    if claim.is_lost or not (is_current or claim.owner == cluster.world.uid):
+        return
+    wanted: dict[str, str | float] = {"owner": cluster.world.uid}
+    for pod in cluster.world.pods:
+        if pod.claim == claim.name and pod.node:
+            wanted["node"] = pod.node
+    if is_current:
+        wanted["superseded"] = 0
+    elif not claim.superseded and not _is_being_restored(cluster, claim):
+        wanted["superseded"] = cluster.now
+    if changes := {key: value for key, value in wanted.items() if getattr(claim, key) != value}:
+        yield MarkClaim(claim, changes)
+    if claim.is_dependent != (cluster.spec.storage.when_deleted == "Delete"):
+        yield OwnClaim(claim, not claim.is_dependent)
+
+
+def _is_being_restored(cluster: Cluster, claim: Claim) -> bool:
+    order = cluster.restore
+    return order is not None and claim.incarnation == incarnation_of(cluster, order)
+
+
+def is_nearly_full(replica: Replica) -> bool:
+    """Return whether a member's volume is full, or too small for the copies that its store needs."""
+    if replica.claim is None:
+        return False
+    is_small = _LOG_BYTES + _COPIES * replica.answer.file_bytes > replica.claim.size
+    return is_small or (replica.pod is not None and is_disk_full(replica.pod))
+
+
+def grow_volumes(cluster: Cluster) -> Step | None:
+    """Grow a volume to the size in the spec, or by a quarter if it is nearly full, at most once an hour."""
+    asked = bytes_of(cluster.spec.storage.size)
+    for each in cluster.replicas:
+        claim = each.claim
+        if claim is None or claim.is_lost or not claim.node:
+            continue
+        size = max(asked, claim.size * 5 // 4 // _MIB * _MIB if is_nearly_full(each) else 0)
+        is_due = cluster.now - claim.grown >= _HOUR or asked > claim.grown_to
+        if size > claim.size and is_due:
+            # Noted first: a storage class that refuses is not asked again in every pass.
+            note = MarkClaim(claim, {"grown": cluster.now, "grown_to": size})
+            text = f"grow {claim.name} to {size // _MIB} MiB"
+            return step(State.UPDATING, text, note, ResizeClaim(claim, size))
+    return None
+
+
+def disarm(cluster: Cluster) -> Step | None:
+    """Turn off NOSPACE once there is room, and CORRUPT once the member that it names is gone."""
+    ids, sizes = {each.id for each in cluster.members}, cluster.health.values()
+    has_room = all(0 < (e.store_bytes or 0) < 0.8 * (e.quota_bytes or 0) for e in sizes)
+    for alarm in cluster.world.alarms:
+        if alarm.alarm is AlarmType.CORRUPT and not alarm.member_id:
+            text = 'the members differ, and no majority agrees: see "Damaged data" in docs/troubleshooting.md'
+            return remark(State.STUCK, text)
+        if has_room if alarm.alarm is AlarmType.NOSPACE else alarm.member_id not in ids:
+            text = f"disarm the alarm {alarm.alarm.name}"
+            return step(State.DEGRADED, text, Disarm(cluster.via(), alarm))
+    for alarm in cluster.world.alarms:
+        if alarm.alarm is AlarmType.NOSPACE:
+            text = (
+                "the store is full and refuses writes: raise spec.quota, or delete keys and compact"
+            )
+            return remark(State.STUCK, text)
+        return remark(State.STUCK, "the alarm CORRUPT is back for a member that was just refilled")
+    return None
+
+
+def expire_volumes(cluster: Cluster) -> Step | None:
+    """Delete former volumes after their time, but only while the cluster is complete."""
+    if not cluster.is_whole or len(cluster.voters) < cluster.spec.replicas or cluster.restore:
+        return None
+    keep, uid = parse_duration(cluster.spec.storage.keep_old_volumes), cluster.world.uid
+    own = [each for each in cluster.world.claims if each.owner == uid and not each.is_lost]
+    retired = sorted((each for each in own if each.retired), key=lambda each: each.retired)
+    former = [
+        e
+        for e in own
+        if e.retired or (e.superseded and e.incarnation != cluster.record.incarnation)
+    ]
+    expired = [
+        each
+        for each in former
+        if cluster.now - (each.retired or each.superseded) >= keep
+        or not each.member_id
+        or each in retired[:-_RETIRED_MAX]
+    ]
+    if not expired:
+        return None
+    text = f"delete the former volumes {', '.join(each.name for each in expired)}"
+    return step(State.READY, text, *map(DeleteClaim, expired))
+
+
+def defragment(cluster: Cluster) -> Step | None:
+    """Defragment one member if half of its file is free."""
+    for each in cluster.voters if cluster.is_whole else ():
+        answer, claim = each.answer, each.claim
+        is_worth = answer.file_bytes >= max(2 * answer.used_bytes, _DEFRAGMENT_BYTES_MIN)
+        if claim is not None and is_worth and cluster.now - claim.defragmented >= _HOUR:
+            note = MarkClaim(claim, {"defragmented": cluster.now})
+            return step(State.READY, f"defragment {each.name}", note, Defragment(each.name))
+    return None

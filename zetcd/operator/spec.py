@@ -1,0 +1,195 @@
+"""The spec of an ``EtcdCluster``. charts/zetcd-crds describes and validates each field; a test compares the two."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from typing import Any, Final, Literal
+
+import msgspec
+from msgspec import field
+
+#: A Kubernetes object, or a part of one, as JSON.
+Json = dict[str, Any]
+
+_UNITS: Final = {"": 1, "k": 10**3, "M": 10**6, "G": 10**9, "T": 10**12}
+_BINARY_UNITS: Final = {"Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40}
+_QUOTA_MAX: Final = 8 << 30
+
+
+class Part(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
+    """A part of the resource."""
+
+
+class SecretName(Part, frozen=True):
+    """Names a Secret in the namespace of the resource."""
+
+    name: str
+
+
+class Storage(Part, frozen=True):
+    """The volume of each member."""
+
+    size: str
+    class_name: str = ""
+    when_deleted: Literal["Retain", "Delete"] = "Retain"
+    keep_old_volumes: str = "24h"
+
+
+class Tls(Part, frozen=True):
+    """The certificates."""
+
+    mode: Literal["Managed", "Disabled"] = "Managed"
+    authority: int = 1
+    extra_names: tuple[str, ...] = ()
+
+
+class Encryption(Part, frozen=True):
+    """The keys of encrypted disks."""
+
+    keys: SecretName
+
+
+class PodSettings(Part, frozen=True):
+    """What is copied into each pod."""
+
+    labels: dict[str, str] = field(default_factory=dict)
+    annotations: dict[str, str] = field(default_factory=dict)
+    resources: Json = field(default_factory=dict)
+    node_selector: dict[str, str] = field(default_factory=dict)
+    tolerations: tuple[Json, ...] = ()
+    priority_class_name: str = ""
+    service_account_name: str = ""
+    image_pull_secrets: tuple[SecretName, ...] = ()
+
+
+class Spread(Part, frozen=True):
+    """Whether members avoid each other."""
+
+    hosts: Literal["Required", "Preferred", "Disabled"] = "Required"
+    zones: Literal["Required", "Preferred", "Disabled"] = "Preferred"
+
+
+class Backup(Part, frozen=True):
+    """The options of ``zetcd backup run``."""
+
+    to: str
+    claim: str = ""
+    credentials: SecretName | None = None
+    metadata_credentials: bool = False
+    recipients: tuple[str, ...] = ()
+    identity: SecretName | None = None
+    every: str = "10s"
+    window: str = "168h"
+    base_every: str = "24h"
+    prove_every: str = "24h"
+
+    @property
+    def can_prove(self) -> bool:
+        """Whether the members can read their archive."""
+        return not self.recipients or self.identity is not None
+
+
+class Source(Part, frozen=True):
+    """What a restore starts from; by default the cluster's own archive."""
+
+    archive: str = ""
+    cluster: str = ""
+    credentials: SecretName | None = None
+    identity: SecretName | None = None
+    snapshot: str = ""
+    #: Holds the snapshot file or the archive's directory.
+    claim: str = ""
+    volumes: str = ""
+    survivor: str = ""
+
+
+class Point(Part, frozen=True):
+    """A point in an archive; by default its end."""
+
+    time: str = ""
+    revision: int = 0
+    mark: str = ""
+
+
+class Restore(Part, frozen=True):
+    """An order to restore, which is carried out once for each id."""
+
+    id: str
+    source: Source = field(default=Source(), name="from")
+    at: Point = Point()
+
+
+class Spec(Part, frozen=True):
+    """What the user asks for."""
+
+    version: str
+    storage: Storage
+    image: str = ""
+    replicas: int = 3
+    quota: str = ""
+    config: str = ""
+    tls: Tls = Tls()
+    encryption: Encryption | None = None
+    pod: PodSettings = field(default_factory=PodSettings)
+    spread: Spread = Spread()
+    replace_after: str = "15m"
+    paused: bool = False
+    hibernated: bool = False
+    backup: Backup | None = None
+    restore: Restore | None = None
+
+
+class Template(Part, frozen=True):
+    """All that a member's pod is made from. Nothing of the operator is in it, so upgrading that restarts nothing."""
+
+    version: str
+    quota_bytes: int
+    image: str = ""
+    config: str = ""
+    encryption: Encryption | None = None
+    #: Changes with the content of the Secret in ``encryption``.
+    keys_digest: str = ""
+    pod: PodSettings = field(default_factory=PodSettings)
+    spread: Spread = Spread()
+    backup: Backup | None = None
+
+    @property
+    def digest(self) -> str:
+        """What tells it from other templates."""
+        return digest_of(msgspec.json.encode(self, order="sorted"))
+
+
+def template_of(spec: Spec, keys_digest: str = "") -> Template:
+    """Return the part of a spec that needs a restart when it changes."""
+    quota = (
+        bytes_of(spec.quota) if spec.quota else min(bytes_of(spec.storage.size) // 6, _QUOTA_MAX)
+    )
+    return Template(
+        version=spec.version,
+        quota_bytes=quota,
+        image=spec.image,
+        config=spec.config,
+        encryption=spec.encryption,
+        keys_digest=keys_digest if spec.encryption else "",
+        pod=spec.pod,
+        spread=spec.spread,
+        backup=spec.backup,
+    )
+
+
+def digest_of(content: bytes) -> str:
+    """Return a short hash. It begins with a letter, so YAML never takes it for a number."""
+    return "z" + hashlib.sha256(content).hexdigest()[:9]
+
+
+def bytes_of(quantity: str) -> int:
+    """Return the bytes of a Kubernetes quantity such as ``48Gi``; 0 if it has another form."""
+    found = re.fullmatch(r"(\d+(?:\.\d+)?)([a-zA-Z]*)", quantity)
+    return int(float(found[1]) * (_UNITS | _BINARY_UNITS).get(found[2], 0)) if found else 0
+
+
+def release_of(version: str) -> tuple[int, int]:
+    """Return the first two numbers of a version."""
+    major, minor = version.split(".")[:2]
+    return int(major), int(minor)

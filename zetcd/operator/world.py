@@ -1,0 +1,207 @@
+"""What one pass observes of a cluster. Times are seconds since 1970, and 0 means never."""
+
+from __future__ import annotations
+
+from msgspec import Struct, field
+
+from zetcd.health import Verdict
+from zetcd.messages.cluster import AlarmMember, Member
+from zetcd.operator.spec import Json, Part, Spec, Template
+
+
+class Waits(Struct, frozen=True):
+    """How long the rules wait, in seconds."""
+
+    #: The other members must have been ready for this time before one is restarted or removed.
+    settle: float = 30
+    #: A member that does not come up within this time is replaced, or stops the update.
+    patience: float = 600
+    #: Between the steps of a change of authority, so that clients can load the new files.
+    overlap: float = 86_400
+    #: Between two passes while nothing happens.
+    resync: float = 30
+
+
+class Record(Part, frozen=True):
+    """What must survive the operator. It is an annotation of the resource."""
+
+    #: Of the resource. A record that was copied from another one is ignored.
+    uid: str
+    #: Names the set of volumes in use. Each restore from an archive or snapshot makes a new one.
+    incarnation: str
+    #: The last spec that was not refused.
+    accepted: Spec
+    #: The last template that all members have run with.
+    applied: Template
+    #: From now on no member is told to found a cluster.
+    founded: bool = False
+    #: Lower numbers have been used for members.
+    next_number: int = 0
+    #: Names the cluster in its archive.
+    cluster_id: str = ""
+    #: Ids of the restores that were carried out.
+    restores: tuple[str, ...] = ()
+    #: The member that is being made the only one.
+    survivor: str = ""
+    #: The revision at which the last change of version began.
+    upgrade_revision: int = 0
+
+
+class Claim(Struct, frozen=True, kw_only=True):
+    """A member's PersistentVolumeClaim. From ``owner`` on, the fields are its annotations."""
+
+    name: str
+    uid: str = ""
+    member: str
+    incarnation: str
+    created: float = 0
+    size: int = 0
+    class_name: str = ""
+    #: It is being deleted, or its volume is gone.
+    is_lost: bool = False
+    #: Kubernetes deletes it with the resource.
+    is_dependent: bool = False
+    #: The uid of the resource.
+    owner: str = ""
+    #: Hexadecimal. Empty = not added to the cluster yet, or not restored yet.
+    member_id: str = ""
+    #: Digest of the template that its member is to run with.
+    template: str = ""
+    #: Where its member last ran.
+    node: str = ""
+    #: From this time on it is never mounted again.
+    retired: float = 0
+    #: Since when another incarnation is in use.
+    superseded: float = 0
+    #: The last attempt to grow it, and the size that was asked for.
+    grown: float = 0
+    grown_to: int = 0
+    defragmented: float = 0
+
+
+class Pod(Struct, frozen=True, kw_only=True):
+    """The pod of a member, or the job of a restore."""
+
+    name: str
+    uid: str = ""
+    claim: str
+    incarnation: str
+    #: Digest of its template.
+    template: str = ""
+    version: str = ""
+    #: Of a job: the id of its restore.
+    restore: str = ""
+    #: Its configuration lets it found a cluster.
+    founds: bool = False
+    is_voter: bool = False
+    #: The user has annotated it.
+    is_to_replace: bool = False
+    #: The `Bundle.changed` that the kubelet was last told of.
+    certificates: float = 0
+    node: str = ""
+    address: str = ""
+    #: Its main container runs.
+    is_running: bool = False
+    is_ready: bool = False
+    #: When ``is_ready`` last changed.
+    since: float = 0
+    is_terminating: bool = False
+    #: The kubelet will not start it again.
+    is_finished: bool = False
+    #: Why the scheduler or the kubelet cannot start it.
+    obstacle: str = ""
+    restarts: int = 0
+    #: Of the last run of its main container, with the last error of its log.
+    exit_code: int | None = None
+    error: str = ""
+
+
+class Node(Struct, frozen=True):
+    """A node that a member runs on, or last ran on."""
+
+    exists: bool = True
+    unreachable_since: float = 0
+    zone: str = ""
+
+
+class Archive(Struct, frozen=True):
+    """What a member's metrics say of its archive."""
+
+    lag: float = 0
+    gaps: int = 0
+    failing_tasks: int = 0
+    proved: float = 0
+    window_start: float = 0
+
+
+class Answer(Struct, frozen=True, kw_only=True):
+    """What a running member says of itself."""
+
+    #: None = it did not answer on its client port, and ``error`` says why.
+    verdict: Verdict | None = None
+    error: str = ""
+    revision: int = 0
+    raft_index: int = 0
+    file_bytes: int = 0
+    used_bytes: int = 0
+    archive: Archive | None = None
+    #: The earliest expiry of the certificates that it has loaded, and of its newest authorities.
+    leaf_expires: float = 0
+    authority_expires: float = 0
+
+
+class Authority(Struct, frozen=True):
+    """The newest pair of authorities, one for clients and one for members."""
+
+    #: Also identifies the pair: each expires later than the one before.
+    expires: float
+    #: The ``tls.authority`` that it was made for.
+    generation: int
+
+
+class Bundle(Struct, frozen=True, kw_only=True):
+    """A Secret with certificates and the authorities to trust. Authorities are named by their expiry."""
+
+    trusted: tuple[float, ...]
+    issuer: float
+    expires: float
+    names: tuple[str, ...] = ()
+    changed: float = 0
+
+
+class Refusal(Struct, frozen=True):
+    """Why a spec is not applied."""
+
+    reason: str
+    text: str
+
+
+class World(Struct, frozen=True, kw_only=True):
+    """One resource and all that belongs to it."""
+
+    now: float
+    name: str
+    namespace: str
+    uid: str
+    spec: Spec
+    waits: Waits = Waits()
+    is_deleted: bool = False
+    #: What zetcd's configuration check or the apiserver has against a new spec.
+    refusal: Refusal | None = None
+    record: Record | None = None
+    #: Of the Secrets with disk keys that exist, by name.
+    key_digests: dict[str, str] = field(default_factory=dict)
+    pods: tuple[Pod, ...] = ()
+    claims: tuple[Claim, ...] = ()
+    #: By name. Nodes are read only while a member is down or there are too many.
+    nodes: dict[str, Node] = field(default_factory=dict)
+    #: The specs of services and budget, by kind and name.
+    objects: dict[tuple[str, str], Json] = field(default_factory=dict)
+    authority: Authority | None = None
+    member_bundle: Bundle | None = None
+    client_bundle: Bundle | None = None
+    #: By the member's name.
+    answers: dict[str, Answer] = field(default_factory=dict)
+    #: A linearizable member list. None = there is no leader, or it did not answer.
+    members: tuple[Member, ...] | None = None
+    alarms: tuple[AlarmMember, ...] = ()
