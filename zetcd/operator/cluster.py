@@ -138,9 +138,9 @@ class Cluster:
         return bool(self.leader) and self._counting("", 0) == self.voter_count
 
     @property
-    def unknown_learners(self) -> list[Member]:
-        """Learners that were added by hand. A cluster takes one learner at a time."""
-        return [each for each in self.unknown if each.is_learner]
+    def can_add(self) -> bool:
+        """Whether a learner may be added. A cluster takes one at a time."""
+        return self.is_whole and self.voter_count == len(self.members)
 
     @property
     def activity(self) -> State | None:

@@ -4,6 +4,7 @@
     members        refill, replace, grow, shrink, update         restore   archive, snapshot, kept volumes, survivor
     troubles       what is reported when nothing can be done     upkeep    services, labels, volumes, alarms
     certificates   renewal, and the change of an authority
+    diagnosis      whether a volume or a member is lost          advice    sentences and commands for people
 
 `zetcd.operator.decide` has their order.
 """

@@ -4,30 +4,12 @@ from __future__ import annotations
 
 import json
 import shlex
-from typing import Final
 
 from zetcd.config.rules import parse_duration
-from zetcd.errors import ExitCode
 from zetcd.health.words import timestamp
 from zetcd.operator.actions import State, Step, step
 from zetcd.operator.cluster import Cluster, Replica
-from zetcd.operator.world import Pod
-
-#: Killed, as when it exceeds its memory limit.
-_KILLED: Final = 137
-#: A new volume or a new member would end the same way.
-NEEDS_A_PERSON: Final = (
-    ExitCode.USAGE,
-    ExitCode.CONFIG,
-    ExitCode.DATA_DIR,
-    ExitCode.PORT_IN_USE,
-    _KILLED,
-)
-
-
-def is_disk_full(pod: Pod) -> bool:
-    """Return whether a member has stopped because its volume is full."""
-    return pod.exit_code == ExitCode.DISK and "space" in pod.error.lower() and not pod.is_ready
+from zetcd.operator.rules.diagnosis import needs_a_person
 
 
 def trouble_of(cluster: Cluster, replica: Replica) -> Step | None:
@@ -48,9 +30,8 @@ def trouble_of(cluster: Cluster, replica: Replica) -> Step | None:
         is_lasting = cluster.has_lasted(pod, cluster.waits.settle)
         return step(State.STUCK, f"{name} cannot start: {pod.obstacle}") if is_lasting else None
     if pod.exit_code and not (pod.is_ready or replica.answers):
-        is_stuck = pod.exit_code in NEEDS_A_PERSON or is_disk_full(pod)
         text = f"{name} exits with code {pod.exit_code}: {pod.error}"
-        return step(State.STUCK if is_stuck else State.DEGRADED, text)
+        return step(State.STUCK if needs_a_person(pod) else State.DEGRADED, text)
     return None
 
 

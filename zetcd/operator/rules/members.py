@@ -8,11 +8,9 @@ from __future__ import annotations
 
 from collections import Counter
 
-from zetcd.config.rules import parse_duration
-from zetcd.errors import ExitCode
 from zetcd.health.replacement import refusal_to_replace
 from zetcd.health.verdict import MemberState
-from zetcd.messages.cluster import AlarmMember, AlarmType
+from zetcd.messages.cluster import AlarmType
 from zetcd.operator.actions import (
     Action,
     AddLearner,
@@ -30,7 +28,7 @@ from zetcd.operator.actions import (
 )
 from zetcd.operator.cluster import Cluster, Replica
 from zetcd.operator.names import number_of
-from zetcd.operator.rules.advice import NEEDS_A_PERSON, is_disk_full
+from zetcd.operator.rules.diagnosis import corruption_of, damage_of, death_of
 
 # --- lost members ---------------------------------------------------------------------------------
 
@@ -56,40 +54,28 @@ def refill(cluster: Cluster) -> Step | None:
         if each.claim is None and (each.pod is not None or each.answers):
             waiting = remark(State.REPLACING, f"refill {each.name} when its old pod has ended")
         elif each.claim is None:
-            disarm = [Disarm(cluster.via(), alarm) for alarm in _corruption(cluster, each)]
+            disarm = [Disarm(cluster.via(), alarm) for alarm in corruption_of(cluster, each)]
             create = cluster.new_claim(each.name, f"{each.listed.id:x}")
             return step(State.REPLACING, f"refill {each.name} on an empty volume", *disarm, create)
-        elif damage := _damage(cluster, each):
-            if cluster.can_stop(each):
-                return step(
-                    State.REPLACING, f"refill {each.name}: {damage}", cluster.retire(each.claim)
-                )
-            text = f"refill {each.name} when the others can spare it: {damage}"
-            waiting = remark(State.DEGRADED, text)
+        elif damage := damage_of(cluster, each):
+            found = _give_up_volume(cluster, each, damage)
+            if found.actions:
+                return found
+            waiting = found
     return waiting
 
 
-def _corruption(cluster: Cluster, replica: Replica) -> list[AlarmMember]:
-    named = AlarmMember(replica.listed.id, AlarmType.CORRUPT) if replica.listed else None
-    return [each for each in cluster.world.alarms if each == named]
-
-
-def _damage(cluster: Cluster, replica: Replica) -> str:
-    """Return why a member's volume is of no use; empty = it is."""
-    claim, pod = replica.claim, replica.pod
-    if claim is None or claim.is_lost:
-        return "its volume is deleted"
-    former = (each.retired for each in cluster.world.claims if each.member == replica.name)
-    if cluster.now - max(former) < cluster.waits.patience:
-        return ""  # It has just been refilled. To repeat that at once would only use up volumes.
-    if _corruption(cluster, replica):
-        return "the alarm CORRUPT names it"
-    if pod is None or pod.is_running or pod.template != cluster.record.applied.digest:
-        return ""
-    if pod.exit_code == ExitCode.CORRUPTION:
-        return "its log is damaged"
-    is_failing = pod.exit_code == ExitCode.DISK and pod.restarts and not is_disk_full(pod)
-    return "writes to its volume fail" if is_failing else ""
+def _give_up_volume(cluster: Cluster, replica: Replica, damage: str) -> Step:
+    """Stop the member first: until its volume is retired, it can be started again if the quorum needs it."""
+    name, pod, claim = replica.name, replica.pod, replica.claim
+    assert claim is not None
+    if not cluster.can_stop(replica):
+        return remark(State.DEGRADED, f"refill {name} when the others can spare it: {damage}")
+    if pod is None or not pod.is_running:
+        return step(State.REPLACING, f"retire {claim.name}: {damage}", cluster.retire(claim))
+    if pod.is_terminating:
+        return remark(State.REPLACING, f"refill {name} when its old pod has ended")
+    return step(State.REPLACING, f"stop {name} to refill it: {damage}", EvictPod(pod))
 
 
 def replace_dead(cluster: Cluster) -> Step | None:
@@ -97,31 +83,10 @@ def replace_dead(cluster: Cluster) -> Step | None:
     voters = [each for each in cluster.health.values() if not each.is_learner]
     for each in cluster.voters:
         assert each.health is not None
-        death = _death(cluster, each)
+        death = death_of(cluster, each)
         if death and not refusal_to_replace(each.health, voters) and cluster.can_remove(each):
             return _remove(cluster, each, State.REPLACING, death)
     return None
-
-
-def _death(cluster: Cluster, replica: Replica) -> str:
-    """Return why a member is given up; empty = it is not."""
-    pod, node = replica.pod, replica.node
-    if pod is None or replica.answers:
-        return ""
-    if pod.is_to_replace:
-        return "it is annotated, and does not answer"
-    if not node.exists:
-        # A volume that can follow its pod to another node has done so by now.
-        return "its node is deleted" if cluster.has_lasted(pod, cluster.waits.settle) else ""
-    if node.unreachable_since:
-        after = parse_duration(cluster.spec.replace_after)
-        return (
-            "its node is unreachable" if 0 < after <= cluster.now - node.unreachable_since else ""
-        )
-    is_explained = pod.obstacle or pod.exit_code in NEEDS_A_PERSON or is_disk_full(pod)
-    if is_explained or pod.is_ready or pod.template != cluster.record.applied.digest:
-        return ""
-    return "it does not come up" if cluster.has_lasted(pod, cluster.waits.patience) else ""
 
 
 def _remove(cluster: Cluster, replica: Replica, state: State, why: str) -> Step:
@@ -149,14 +114,14 @@ def finish_joining(cluster: Cluster) -> Step | None:
             return step(state, "", MarkClaim(each.claim, {"member_id": f"{each.listed.id:x}"}))
         if each.is_voter:
             continue
-        why = _damage(cluster, each) or _death(cluster, each)
+        why = damage_of(cluster, each) or death_of(cluster, each)
         why = why or ("" if _lacks_a_voter(cluster) else "it is not needed any more")
         if each.listed is None:
             assert each.claim is not None
             if why:
                 return step(state, f"give up {each.name}: {why}", cluster.retire(each.claim))
-            if not cluster.is_whole:
-                return step(state, f"add {each.name} when all members are ready")
+            if not cluster.can_add:
+                return remark(state, f"add {each.name} when all members are ready and vote")
             return step(
                 state, f"add {each.name} as a learner", AddLearner(cluster.via(), each.name)
             )
@@ -171,10 +136,10 @@ def finish_joining(cluster: Cluster) -> Step | None:
 
 def grow(cluster: Cluster) -> Step | None:
     """Create the volume of one more member."""
-    if not _lacks_a_voter(cluster):
+    if not _lacks_a_voter(cluster) or cluster.replicas != cluster.voters:
         return None
     state = cluster.activity or State.SCALING
-    if not cluster.is_whole or cluster.unknown_learners:
+    if not cluster.can_add:
         return remark(state, "add a member when all others are ready and vote")
     create = cluster.new_claim()
     return step(state, f"create the volume of {create.claim.member}", create)
@@ -189,6 +154,7 @@ def shrink(cluster: Cluster) -> Step | None:
         cluster.voters,
         key=lambda each: (
             not each.answers,
+            each.claim is None or each.claim.is_lost,
             cluster.is_leaving(each),
             not each.counts,
             zones[each.node.zone],

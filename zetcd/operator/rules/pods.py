@@ -8,6 +8,7 @@ from zetcd.config.membership_id import member_id_of
 from zetcd.operator.actions import CreatePod, DeletePod, State, Step, step
 from zetcd.operator.cluster import Cluster
 from zetcd.operator.rules.advice import restore_command, trouble_of
+from zetcd.operator.rules.diagnosis import damage_of, never_comes_up
 from zetcd.operator.world import Node, Pod
 
 
@@ -66,7 +67,7 @@ def seed(cluster: Cluster) -> Step | None:
             State.CREATING, f"{first.name} has founded the cluster", cluster.save(founded=True)
         )
     assert first.claim is not None, "without a member list, each replica has a claim"
-    if first.claim.is_lost or first.is_node_down:
+    if first.claim.is_lost or first.is_node_down or never_comes_up(cluster, first):
         return step(State.CREATING, f"give up {first.name}", cluster.retire(first.claim))
     if cluster.record.applied != cluster.template:
         return step(State.CREATING, "", cluster.save(applied=cluster.template))
@@ -119,7 +120,7 @@ def start_pods(cluster: Cluster) -> Step | None:
             is_voter=each.is_voter,
         )
         for each in cluster.replicas
-        if each.pod is None and each.claim and each.claim.member_id and not each.claim.is_lost
+        if each.pod is None and each.claim and each.claim.member_id and not damage_of(cluster, each)
         if each.listed or not cluster.leader
     ]
     if not starts:

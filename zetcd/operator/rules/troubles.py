@@ -8,6 +8,7 @@ from zetcd.health.words import printable
 from zetcd.operator.actions import State, Step, remark, step
 from zetcd.operator.cluster import Cluster, Replica, leader_of
 from zetcd.operator.rules.advice import restore_command, trouble_of
+from zetcd.operator.rules.diagnosis import never_comes_up
 from zetcd.operator.spec import Json
 
 
@@ -31,10 +32,10 @@ def quorum_lost(cluster: Cluster) -> Step | None:
     if leader_of(cluster.verdict):
         return None
     voters = (cluster.verdict and cluster.verdict.voters) or len(cluster.replicas)
-    left = len(survivors(cluster))
+    left = sum(not never_comes_up(cluster, each) for each in survivors(cluster))
     if left >= quorum_of(voters):
         return None
-    count = f"{left} of {voters} members have their data" if voters else "no volume is left"
+    count = f"{left} of {voters} members can run with their data" if voters else "no volume is left"
     command = cluster.names.kubectl(f"describe zetcd {cluster.world.name}")
     return step(State.QUORUM_LOST, f"{count}. Choose from the Recovery Choices in: {command}")
 

@@ -26,7 +26,7 @@ from zetcd.operator.actions import (
     step,
 )
 from zetcd.operator.cluster import Cluster, Replica
-from zetcd.operator.rules.advice import is_disk_full
+from zetcd.operator.rules.diagnosis import is_disk_full
 from zetcd.operator.rules.restore import incarnation_of
 from zetcd.operator.spec import bytes_of
 from zetcd.operator.world import Claim

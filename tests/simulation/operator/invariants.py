@@ -1,0 +1,139 @@
+"""The six invariants of the operator, judged by what is true in the model and not by what the operator believes."""
+
+from __future__ import annotations
+
+from tests.simulation.operator.model import BAD_CONFIG, Model
+from tests.simulation.operator.store import has_quorum, voting
+from zetcd.operator import actions as a
+from zetcd.operator.world import World
+
+ONE_AT_A_TIME = "1 one change at a time, and no loss of quorum"
+FOUNDS_ONCE = "2 a cluster is founded once"
+VOLUMES = "3 no needed volume is deleted, and no former one serves again"
+CONVERGES = "4 the spec is reached"
+WRITES = "5 acknowledged writes survive"
+PAUSED = "6 paused and refused specs change nothing"
+#: Beyond the six: a change of authority never separates members.
+TRUST = "7 members trust each other"
+
+_CERTIFICATES = (a.NewAuthority, a.WriteBundle, a.RefreshPod)
+
+
+class Violation(AssertionError):
+    pass
+
+
+def check(condition, invariant: str, detail: object = "") -> None:
+    if not condition:
+        raise Violation(f"{invariant}: {detail}")
+
+
+class Before:
+    """What is true just before an action."""
+
+    def __init__(self, model: Model) -> None:
+        history, connected = model.served, model.connected()
+        self.history = history
+        self.voters = history.voters if history else []
+        self.voting = voting(history, connected) if history else []
+        self.had_quorum = history is not None and has_quorum(history, connected)
+        self.copies = _copies(model)
+        self.claims = dict(model.claims)
+
+
+def _copies(model: Model) -> int:
+    """Return how many members' volumes have every acknowledged write."""
+    history = model.served
+    disks = (model.disks[e.uid] for e in model.claims.values() if not (e.retired or e.is_lost))
+    return sum(
+        each.history is history
+        and each.writes == history.writes
+        and each.member_id in history.members
+        for each in (disks if history else ())
+    )
+
+
+def _is_ordered_to_stop(model: Model, seen: World) -> bool:
+    """Return whether the served history is to end: by hibernation, or by a restore that the user has asked for."""
+    claims = (e for e in model.claims.values() if model.disks[e.uid].history is model.served)
+    record = model.record or seen.record
+    is_replaced = all(each.incarnation != record.incarnation for each in claims)
+    return seen.record.accepted.hibernated or bool(
+        record.restores and (record.survivor or is_replaced)
+    )
+
+
+def check_action(model: Model, action: a.Action, seen: World, before: Before) -> None:
+    """Judge an action that has just been carried out."""
+    check(not seen.spec.paused or isinstance(action, _CERTIFICATES), PAUSED, action)
+    if isinstance(action, a.CreatePod):
+        check(action.template.config != BAD_CONFIG, PAUSED, action)
+        check(action.join or not (seen.record.founded or model.served), FOUNDS_ONCE, action)
+    if isinstance(action, a.DeleteClaim):
+        claim = before.claims[action.claim.name]
+        check(
+            claim.retired or claim.incarnation != (model.record or seen.record).incarnation,
+            VOLUMES,
+            action,
+        )
+    if isinstance(action, a.CreateClaim) and action.claim.member_id:
+        ids = {f"{each.disk.member_id:x}" for each in model.processes.values()}
+        check(action.claim.member_id not in ids, VOLUMES, f"refill beside a living pod: {action}")
+    if before.history is None or seen.record is None or _is_ordered_to_stop(model, seen):
+        return
+    history, connected = before.history, model.connected()
+    check(_copies(model) or not before.copies, WRITES, action)
+    if len(before.voters) > 1 and before.had_quorum:
+        check(has_quorum(history, connected), ONE_AT_A_TIME, action)
+    if set(before.voting) - set(voting(history, connected)):
+        check(before.voting == before.voters, ONE_AT_A_TIME, f"another voter is down: {action}")
+    if isinstance(action, a.AddLearner):
+        learners = [each for each in history.members.values() if each.is_learner]
+        check(len(learners) == 1, ONE_AT_A_TIME, action)
+
+
+class Watcher:
+    """Judges the model after each step of time."""
+
+    def __init__(self, model: Model) -> None:
+        self._model = model
+        self._started: set[str] = set()
+        self._served = (None, ())
+
+    def check(self) -> None:
+        model = self._model
+        for pod in model.pods.values():
+            if pod.uid in model.processes and pod.uid not in self._started:
+                self._started.add(pod.uid)
+                order = model.orders[pod.uid]
+                check(not order.claim.retired, VOLUMES, f"{pod.name} starts on {pod.claim}")
+            check(
+                not (pod.founds and pod.is_voter), FOUNDS_ONCE, f"{pod.name} serves and may found"
+            )
+        ids = [
+            (e.disk.history, e.disk.member_id) for e in model.processes.values() if e.disk.history
+        ]
+        check(len(ids) == len(set(ids)), VOLUMES, "two processes are the same member")
+        labelled = (model.processes.get(e.uid) for e in model.pods.values() if e.is_voter)
+        check(
+            len({e.disk.history for e in labelled if e and e.disk.history}) <= 1,
+            WRITES,
+            "two histories serve",
+        )
+        bundles = [each.bundle for each in model.connected() if each.bundle]
+        check(all(x.issuer in y.trusted for x in bundles for y in bundles), TRUST, bundles)
+        self._check_history()
+
+    def _check_history(self) -> None:
+        """Clients meet another history only after a restore that was ordered since."""
+        model, (history, orders) = self._model, self._served
+        if model.write() is None:
+            return
+        done = (model.uid, *model.record.restores) if model.record else orders
+        if history is None or model.served is not history:
+            check(
+                history is None or (done != orders and len(done) > 1),
+                WRITES,
+                "the history has changed",
+            )
+            self._served = (model.served, done)

@@ -1,0 +1,155 @@
+"""Runs the operator's `decide` on the model: pass by pass for a test, or a whole life from a seed."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from contextlib import suppress
+from random import Random
+
+import msgspec
+from msgspec.structs import replace
+
+from tests.simulation.operator import faults
+from tests.simulation.operator.calls import perform
+from tests.simulation.operator.invariants import CONVERGES, Before, Watcher, check, check_action
+from tests.simulation.operator.model import BAD_MARK, Model
+from tests.simulation.operator.store import Refused
+from zetcd.operator.decide import Decision, decide
+from zetcd.operator.spec import Backup, Restore, Spec, Storage, template_of
+
+SPEC = Spec("0.3.0", Storage("8Gi"), backup=Backup("s3://bucket/prod"))
+#: Passes with an action in which the spec must be reached, and more for each member that the spec asks for.
+PASSES_MAX, PASSES_PER_MEMBER = 40, 10
+
+
+class Run:
+    def __init__(self, spec: Spec = SPEC, nodes: int = 9, seed: int = 0) -> None:
+        self.model, self.random = Model(spec, nodes), Random(seed)
+        self.status = {}
+        #: A line for each thing that the operator has said, and each fault.
+        self.lines: list[str] = []
+        #: The chance that a call is lost or late, and that a kubelet does nothing for a tick.
+        self.unrest = 0.0
+        self._watcher, self._late = Watcher(self.model), []
+
+    def edit(self, **fields) -> None:
+        self.model.spec = replace(self.model.spec, **fields)
+
+    def say(self, line: str) -> None:
+        if self.lines[-1:] != [line]:
+            self.lines.append(line)
+
+    def one_pass(self, seconds: float = 2) -> Decision:
+        seen = self.model.observe()
+        decision = decide(seen)
+        self.status = decision.status or self.status
+        for each in decision.steps:
+            if each.text and each.text != self.status.get("next"):
+                self.say(f"{'':12}{each.rule}: {each.text}")
+        if decision.status:
+            rule = decision.status.get("rule")
+            said = f"{rule}: " * bool(rule) + decision.status.get("next", "")
+            self.say(f"{decision.status['state']:12}{said}".rstrip())
+        late, self._late = self._late, []
+        for action, world in late:
+            with suppress(Refused):
+                self._perform(action, world)
+        self._act(decision, seen)
+        self.model.tick(seconds, lambda: self.random.random() < self.unrest)
+        self._watcher.check()
+        return decision
+
+    def _act(self, decision: Decision, seen) -> None:
+        for step in decision.steps:
+            with suppress(Refused):
+                for action in step.actions:
+                    if self.random.random() < self.unrest / 2:
+                        # The operator dies, or gives up on a call that arrives after its next observation.
+                        self._late += [(action, seen)] * self.random.randrange(2)
+                        return
+                    self._perform(action, seen)
+
+    def _perform(self, action, seen) -> None:
+        before = Before(self.model)
+        perform(self.model, action, seen)
+        check_action(self.model, action, seen, before)
+
+    def passes(self, seconds: float, step: float = 5) -> None:
+        end = self.model.now + seconds
+        while self.model.now < end:
+            self.one_pass(step)
+
+    def settle(self, state: str = "Ready", *, follows_advice: bool = False) -> int:
+        """Run until the operator rests in this state; return the number of passes in which it acted."""
+        acted = waited = 0
+        while True:
+            decision = self.one_pass(min(2 << waited, 300))
+            if not decision.steps and self.status["state"] == state:
+                return acted
+            acted, waited = (acted + 1, 0) if decision.steps else (acted, waited + 1)
+            limit = PASSES_MAX + PASSES_PER_MEMBER * self.model.spec.replicas
+            check(acted <= limit and waited < 20, CONVERGES, self.status.get("next"))
+            if follows_advice and waited > 3:
+                self.follow_advice()
+
+    def type_command(self, text: str) -> None:
+        """Do what a ``kubectl patch`` in a text of the operator says."""
+        patch = json.loads(shlex.split(text.partition(" -p ")[2])[0])
+        self.say(f"> restore {json.dumps(patch[0]['value'])}")
+        self.edit(restore=msgspec.convert(patch[0]["value"], Restore))
+
+    def follow_advice(self) -> None:
+        """Do what the status tells a person to do, if anything."""
+        text, choices = self.status.get("next", ""), self.status.get("recoveryChoices", ())
+        if commands := [each["command"] for each in choices if "command" in each]:
+            self.type_command(self.random.choice(commands))
+        elif "volumes of an earlier" in text:
+            self.type_command(text)
+        elif "--force" in text:
+            self.say(f"> {text.partition(': ')[2]}")
+            self.model.remove_pod(text.split()[0])
+        elif text.startswith("restore") and self.status["state"] == "Stuck":
+            self.say("> restore the archive instead")
+            self.edit(restore=Restore(f"archive-{next(self.model.serial)}"))
+        elif "take it back" in text:
+            old = self.model.record.applied
+            self.edit(version=old.version, image=old.image, config=old.config)
+        elif "version" in text and "is refused" in text:
+            self.edit(version=self.model.record.accepted.version)
+
+
+def check_reached(run: Run) -> None:
+    """The model itself, not the status, has what the spec asks for."""
+    model, spec = run.model, run.model.spec
+    pods = [each for each in model.pods.values() if model.is_up(each.node)]
+    check(model.write() is not None, CONVERGES, "no write works")
+    check(
+        len(model.served.members) == len(model.served.voters) == spec.replicas, CONVERGES, "members"
+    )
+    check(
+        len(pods) == spec.replicas and all(e.is_ready and e.is_voter for e in pods), CONVERGES, pods
+    )
+    check({each.template for each in pods} == {template_of(spec).digest}, CONVERGES, "templates")
+
+
+def live(run: Run, rounds: int = 8) -> int:
+    """Hurt a cluster at random, then stop; return the passes with actions that it took to reach the spec."""
+    run.unrest = run.random.choice([0, 0.1, 0.3])
+    run.edit(replicas=run.random.choice([1, 3, 3, 3, 5]))
+    for _ in range(rounds):
+        for _ in range(run.random.choice([1, 2, 5, 15, 40])):
+            run.one_pass(run.random.choice([1, 2, 10, 30, 120]))
+        faults.one(run)
+        if run.random.random() < 0.3:
+            run.follow_advice()
+    run.say("> the faults end")
+    run.unrest, order = 0, run.model.spec.restore
+    run.edit(paused=False, hibernated=False, image="", config="")
+    if order is not None and order.at.mark == BAD_MARK:
+        run.edit(restore=None)
+    faults.remove_unknown(run)
+    run.passes(10)
+    acted = run.settle(follows_advice=True)
+    check_reached(run)
+    return acted

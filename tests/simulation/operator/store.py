@@ -1,0 +1,121 @@
+"""A model of zetcd for the operator's simulator: members, quorums and which disk has which write.
+
+The verdicts are those of the real `zetcd.health`.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from zetcd.health import judge
+from zetcd.health.verdict import quorum_of
+from zetcd.messages.cluster import AlarmMember, Member
+from zetcd.messages.health import ClusterView, Follower, MemberReport, NodeCondition
+
+
+class Refused(Exception):
+    """The apiserver or a member refuses a call."""
+
+
+@dataclass(eq=False)
+class History:
+    """One founding, restore or forced new cluster."""
+
+    id: int
+    cluster_id: int
+    members: dict[int, Member]
+    #: Acknowledged so far.
+    writes: int = 0
+    leader: int = 0
+    alarms: list[AlarmMember] = field(default_factory=list)
+    store_bytes: int = 1 << 20
+
+    @property
+    def voters(self) -> list[int]:
+        return [each.id for each in self.members.values() if not each.is_learner]
+
+
+@dataclass(eq=False)
+class Disk:
+    """A volume; empty while it has no history."""
+
+    node: str = ""
+    history: History | None = None
+    member_id: int = 0
+    writes: int = 0
+    is_recovering: bool = False
+    #: The code and error with which every member on it ends.
+    failure: tuple[int, str] | None = None
+
+
+@dataclass(eq=False)
+class Process:
+    """A member that runs. On an unreachable node it is cut off, and may outlive its pod."""
+
+    name: str
+    disk: Disk
+    quota: int
+    #: When it loaded which certificates.
+    bundle: object = None
+
+
+def voting(history: History, processes: list[Process]) -> list[int]:
+    """Return the voters among these processes that can vote."""
+    disks = (each.disk for each in processes)
+    ids = {e.member_id for e in disks if e.history is history and not e.is_recovering}
+    return [each for each in history.voters if each in ids]
+
+
+def has_quorum(history: History, processes: list[Process]) -> bool:
+    return len(voting(history, processes)) >= quorum_of(len(history.voters))
+
+
+def advance(history: History, connected: list[Process]) -> None:
+    """Elect a leader if there is a quorum, and let it fill the others."""
+    if not has_quorum(history, connected):
+        history.leader = 0
+        return
+    if history.leader not in voting(history, connected):
+        history.leader = voting(history, connected)[0]
+    for each in connected:
+        disk = each.disk
+        if disk.history is history and disk.member_id in history.members:
+            disk.is_recovering = disk.is_recovering and disk.writes < history.writes
+            disk.writes = history.writes
+            old = history.members[disk.member_id]
+            history.members[old.id] = Member(old.id, each.name, old.peer_urls, (), old.is_learner)
+
+
+def verdict_of(process: Process, connected: list[Process], now: float):
+    """Return what a member says of its cluster."""
+    history = process.disk.history
+    peers = {e.disk.member_id: e for e in connected if e.disk.history is history}
+    peers = {number: each for number, each in peers.items() if number in history.members}
+    followers = tuple(
+        Follower(
+            each.id,
+            is_learner=each.is_learner,
+            is_heard=each.id in peers,
+            is_recovering=each.id in peers and peers[each.id].disk.is_recovering,
+        )
+        for each in history.members.values()
+        if each.id != history.leader
+    )
+
+    def report(each: Process) -> MemberReport:
+        return MemberReport(
+            each.disk.member_id,
+            each.name,
+            "0.3.0",
+            leader=history.leader,
+            is_recovering=each.disk.is_recovering,
+            condition=NodeCondition(tuple(history.alarms), history.store_bytes, each.quota),
+            followers=followers if each.disk.member_id == history.leader else (),
+            history=history.id,
+        )
+
+    others = tuple(report(each) for each in peers.values() if each is not process)
+    members = tuple(history.members.values())
+    return judge(
+        ClusterView(history.cluster_id, report(process), members, others, tuple(peers)), now
+    )
