@@ -26,6 +26,13 @@ _BACKUP_PATH: Final = "/backup"
 _BUMP: Final = ("--bump-revision=1000000000", "--mark-compacted")
 #: A member keeps its log for an archiver while this file exists.
 _FORGET_ARCHIVE: Final = f'rm -f {paths.DATA_PATH}/wal/archived; exec "$@"'
+#: A container that exits makes its pod unready, and trouble with the archive must not take a member out of service.
+#: So the archiver is restarted within its container. The first argument is a directory to make.
+_KEEP_ARCHIVING: Final = """\
+trap 'stop=1; kill $! 2>/dev/null' TERM
+mkdir -p "$1"; shift
+until [ "$stop" ]; do "$@" & wait $!; [ "$stop" ] || { sleep 10 & wait $!; }; done
+wait"""
 #: A job may run twice: it starts over after an interruption, and never touches what it has finished.
 _RESTORE_ONCE: Final = (
     f"cd {paths.VOLUME_PATH} && test -e restored || "
@@ -246,7 +253,7 @@ class _Pod:
         marks = marks | {"template": template.digest, "version": template.version}
         annotations = {key_of(key): value for key, value in marks.items() if value}
         annotations["kubectl.kubernetes.io/default-container"] = MAIN_CONTAINER
-        metadata = self._owner.metadata(name, settings.labels | labels)
+        metadata = self._owner.metadata(name, _foreign(settings.labels) | labels)
         placement = msgspec.to_builtins(
             msgspec.structs.replace(settings, labels={}, annotations={}, resources={})
         )
@@ -263,8 +270,13 @@ class _Pod:
                 "seccompProfile": {"type": "RuntimeDefault"},
             },
         }
-        metadata["annotations"] = settings.annotations | annotations
+        metadata["annotations"] = _foreign(settings.annotations) | annotations
         return {"metadata": metadata, "spec": placement | common | spec}
+
+
+def _foreign(marks: dict[str, str]) -> dict[str, str]:
+    """Return labels or annotations without those that would mean something to the operator."""
+    return {key: value for key, value in marks.items() if not key.startswith(key_of(""))}
 
 
 def _secret(name: str, *, is_optional: bool = False) -> Json:
@@ -276,14 +288,10 @@ def _sidecar(pod: _Pod, backup: Backup) -> Json:
     durations = {"keep": backup.window, "base-every": backup.base_every}
     if backup.can_prove:
         durations["prove-every"] = backup.prove_every
+    place = pod.located(backup.to, backup.claim)
     command = [
-        *(
-            "zetcd",
-            "backup",
-            "run",
-            paths.CONFIG_PATH,
-        ),
-        f"--to={pod.located(backup.to, backup.claim)}",
+        *("sh", "-c", _KEEP_ARCHIVING, "sh", place if backup.claim else paths.VOLUME_PATH),
+        *("zetcd", "backup", "run", paths.CONFIG_PATH, f"--to={place}"),
         f"--every={parse_duration(backup.every):g}",
         *(f"--{key}={parse_duration(value):.0f}s" for key, value in durations.items()),
         *(f"--recipient={each}" for each in backup.recipients),

@@ -51,13 +51,11 @@ def problems_of(names: Names, template: Template) -> str:
                 return f"spec.config has {key}: write {_FIELDS[key]} instead"
             if key in _RESERVED or key.endswith("-urls"):
                 return f"spec.config has {key}, which the operator sets: remove it"
-        config = config_from_table(_table(names, f"{names.cluster}-0", "check", template, ()))
+        config_from_table(_table(names, f"{names.cluster}-0", "check", template, ()))
     except tomllib.TOMLDecodeError as error:
         return f"spec.config is not TOML: {error}; strings need quotes"
     except ConfigError as error:
         return "spec.config: " + " / ".join(map(str, error.problems))
-    if not config.gateway.etcd_processes:
-        return "spec.config turns the etcd API off: remove gateway.etcd-processes"
     return ""
 
 

@@ -37,7 +37,7 @@ class Model:
         self.histories: list[History] = []
         #: The last history that a client has written to.
         self.served: History | None = None
-        self.can_grow = True
+        self.can_grow, self.free_bytes, self.key_digests = True, 0, {}
         self.archive = Archive(proved=START)
         self.serial = count(1)
 
@@ -68,6 +68,7 @@ class Model:
             if self.spec.config == BAD_CONFIG
             else None,
             record=self.record,
+            key_digests=self.key_digests,
             pods=tuple(self.pods.values()),
             claims=tuple(self.claims.values()),
             nodes={each: self.nodes.get(each, Node(exists=False)) for each in places},
@@ -86,7 +87,7 @@ class Model:
             verdict=store.verdict_of(process, connected, self.now),
             revision=disk.writes + 1,
             raft_index=disk.writes,
-            file_bytes=disk.history.store_bytes,
+            file_bytes=disk.history.store_bytes + self.free_bytes,
             used_bytes=disk.history.store_bytes,
             archive=self.archive,
             leaf_expires=bundle.expires if bundle else 0,

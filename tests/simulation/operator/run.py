@@ -29,6 +29,7 @@ class Run:
         self.status = {}
         #: A line for each thing that the operator has said, and each fault.
         self.lines: list[str] = []
+        self.performed = []
         #: The chance that a call is lost or late, and that a kubelet does nothing for a tick.
         self.unrest = 0.0
         self._watcher, self._late = Watcher(self.model), []
@@ -73,6 +74,7 @@ class Run:
     def _perform(self, action, seen) -> None:
         before = Before(self.model)
         perform(self.model, action, seen)
+        self.performed.append(action)
         check_action(self.model, action, seen, before)
 
     def passes(self, seconds: float, step: float = 5) -> None:

@@ -13,7 +13,7 @@ import structlog
 
 from zetcd import __version__
 from zetcd.errors import ExitCode, ZetcdError
-from zetcd.operator.actions import State, Step
+from zetcd.operator.actions import NewAuthority, State, Step, WriteBundle, WriteObject
 from zetcd.operator.decide import decide
 from zetcd.operator.effects import pki
 from zetcd.operator.effects.act import Hands, write_event, write_status
@@ -185,8 +185,6 @@ class Keeper:
             status = with_failure(status or resource.get("status", {}), *failures[-1])
         if status:
             await write_status(self._kube, resource, status)
-        if steps:
-            self.observer.forget()
         return _RETRY_SECONDS if failures else 0 if steps else wait
 
     async def _take(
@@ -198,6 +196,8 @@ class Keeper:
             for action in step.actions:
                 if self._operator.lease.term != term:
                     return None
+                if isinstance(action, (WriteObject, NewAuthority, WriteBundle)):
+                    self.observer.forget()
                 await hands.perform(action)
         except (KubeError, ZetcdError) as error:
             code = error.code if isinstance(error, KubeError) else 0

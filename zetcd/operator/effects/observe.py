@@ -62,13 +62,19 @@ class Observer:
     ) -> World:
         """Return what Kubernetes knows; ``secrets`` are the cluster's own."""
         names, record = owner.names, facts.record_of(resource)
-        pods = tuple(map(facts.pod_of, await self._all("Pod")))
-        claims = tuple(map(facts.claim_of, await self._all("PersistentVolumeClaim")))
-        objects = {
-            (kind, name): each["spec"]
-            for kind in ("Service", "PodDisruptionBudget")
-            for name, each in (await self.cached(kind)).items()
-        }
+        # All at once: a busy apiserver may take a second for each.
+        listed_pods, listed_claims, services, budgets = await asyncio.gather(
+            self._all("Pod"),
+            self._all("PersistentVolumeClaim"),
+            self.cached("Service"),
+            self.cached("PodDisruptionBudget"),
+        )
+        pods, claims = (
+            tuple(map(facts.pod_of, listed_pods)),
+            tuple(map(facts.claim_of, listed_claims)),
+        )
+        objects = {("Service", name): each["spec"] for name, each in services.items()}
+        objects |= {("PodDisruptionBudget", name): each["spec"] for name, each in budgets.items()}
         is_new = record is None or record.accepted != spec
         return World(
             now=int(time.time()),
@@ -95,8 +101,9 @@ class Observer:
     ) -> dict[str, Node]:
         if len(pods) == spec.replicas and all(e.is_ready and not e.is_terminating for e in pods):
             return {}
-        names = {each.node for each in pods} | {each.node for each in claims if not each.retired}
-        return {e: facts.node_of(await self._kube.get("Node", "", e)) for e in sorted(names) if e}
+        names = sorted(({e.node for e in pods} | {e.node for e in claims if not e.retired}) - {""})
+        found = await asyncio.gather(*(self._kube.get("Node", "", each) for each in names))
+        return dict(zip(names, map(facts.node_of, found), strict=True))
 
     async def _key_digests(self, specs: list[Spec]) -> dict[str, str]:
         digests = {}

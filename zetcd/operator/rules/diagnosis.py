@@ -74,7 +74,8 @@ def death_of(cluster: Cluster, replica: Replica) -> str:
         return "it is annotated, and does not answer"
     if not node.exists:
         # A volume that can follow its pod to another node has done so by now.
-        return "its node is deleted" if cluster.has_lasted(pod, cluster.waits.settle) else ""
+        is_bound = pod.obstacle and cluster.has_lasted(pod, cluster.waits.settle)
+        return "its node is deleted" if is_bound else ""
     if node.unreachable_since:
         after = parse_duration(cluster.spec.replace_after)
         return (

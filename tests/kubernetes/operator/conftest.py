@@ -1,0 +1,61 @@
+"""The fixtures of the operator's stories. Each story ends with the check of the invariants."""
+
+import pytest
+
+from tests.kubernetes.operator.managed import Managed, Operator
+
+
+@pytest.fixture(scope="session")
+def definitions(session_rig):
+    rendered = session_rig.run("helm", "template", "charts/zetcd-crds").stdout
+    session_rig.kubectl(
+        "apply", "--server-side", "--force-conflicts", "--filename=-", stdin=rendered
+    )
+    session_rig.kubectl("wait", "--for=condition=Established", "crd/etcdclusters.zetcd.dev")
+
+
+@pytest.fixture
+def new_operator(definitions, tmp_path):  # noqa: ARG001
+    """Return a function that makes an operator for a namespace; it is not started yet."""
+    made = []
+
+    def make(namespace):
+        made.append(Operator(namespace, tmp_path))
+        return made[-1]
+
+    yield make
+    for each in made:
+        each.stop()
+        log = each.log.read_text()
+        print(log)
+        assert "a defect has ended" not in log
+        assert "is forbidden: User" not in log
+
+
+@pytest.fixture
+def operator(namespace, new_operator):
+    started = new_operator(namespace)
+    started.start()
+    return started
+
+
+@pytest.fixture
+def new_main(definitions, image, tmp_path):  # noqa: ARG001
+    made = []
+
+    def make(namespace):
+        made.append(Managed(namespace, image, tmp_path))
+        return made[-1]
+
+    yield make
+    try:
+        for each in made:
+            each.witness.check()
+    finally:
+        for each in made:
+            each.witness.stop()
+
+
+@pytest.fixture
+def main(namespace, new_main):
+    return new_main(namespace)

@@ -1,0 +1,175 @@
+"""An operator and an EtcdCluster in the namespace of a story."""
+
+import json
+import shlex
+import sys
+import time
+
+from tests.kubernetes.operator.witness import Witness
+from tests.kubernetes.rig.namespace import is_ready
+from tests.kubernetes.rig.waiting import until
+
+#: The waits of the rules, so that stories are short.
+WAITS = {"settle": "3s", "overlap": "2s", "resync": "5s"}
+#: Three nodes of a small machine take many such members.
+SMALL = {"resources": {"requests": {"cpu": "10m", "memory": "64Mi"}}}
+
+
+def install_chart(namespace, **values):
+    values = {"ownNamespaceOnly": True, "waits": WAITS} | values
+    chart = ("operator", "charts/zetcd-operator", "--values=-")
+    namespace.helm("upgrade", "--install", *chart, stdin=json.dumps(values))
+
+
+class Operator:
+    """`zetcd operator` of this tree as a process beside the nodes, with only the permissions that the chart gives."""
+
+    def __init__(self, namespace, scratch):
+        install_chart(namespace, replicas=0)
+        self._namespace, self._process = namespace, None
+        self.log = scratch / f"{namespace.name}.log"
+        self.config = json.loads(
+            namespace.kubectl("config", "view", "--minify", "--flatten", "--output=json")
+        )
+        self.config["users"][0]["user"] = {
+            "token": namespace.kubectl("create", "token", "operator").strip()
+        }
+        self._file = scratch / f"{namespace.name}.kubeconfig"
+
+    def start(self, **waits):
+        self._file.write_text(json.dumps(self.config))
+        options = [f"--{name}={value}" for name, value in (WAITS | waits).items()]
+        command = (sys.executable, "-m", "zetcd", "operator", f"--namespace={self._namespace.name}")
+        with self.log.open("a") as log:
+            self._process = self._namespace.rig.popen(
+                "env", f"KUBECONFIG={self._file}", *command, *options, stderr=log
+            )
+
+    @property
+    def pid(self):
+        return self._process.pid
+
+    def stop(self):
+        if self._process is not None:
+            self._process.terminate()
+            self._process.wait()
+            self._process = None
+
+
+class Managed:
+    """The resource `main`."""
+
+    def __init__(self, namespace, image, scratch):
+        self.namespace, self._image = namespace, image
+        self.kubectl = namespace.kubectl
+        self.witness = Witness(namespace, scratch)
+
+    def resource(self, name="main", **spec):
+        base = {"version": "0.3.0", "image": self._image, "storage": {"size": "4Gi"}, "pod": SMALL}
+        head = {"apiVersion": "zetcd.dev/v1alpha1", "kind": "EtcdCluster"}
+        return head | {"metadata": {"name": name}, "spec": base | spec}
+
+    def create(self, **spec):
+        self.namespace.apply(self.resource(**spec))
+
+    def edit(self, **spec):
+        self.kubectl(
+            "patch", "zetcd", "main", "--type=merge", "--patch", json.dumps({"spec": spec})
+        )
+
+    def type(self, text):
+        """Run the first kubectl command in a text of the operator."""
+        command = text[text.index("kubectl ") :].partition(" To ")[0]
+        self.namespace.rig.run(*shlex.split(command))
+
+    @property
+    def status(self):
+        """The status, if it is about the present spec."""
+        found = self.namespace.get("zetcd", "main")
+        status = found.get("status", {})
+        return status if status.get("observedGeneration") == found["metadata"]["generation"] else {}
+
+    def await_status(self, condition, what):
+        def reached():
+            status = self.status
+            return status and condition(status) and status
+
+        return until(reached, what, seconds=900, interval=2)
+
+    def await_state(self, state, saying=""):
+        return self.await_status(
+            lambda status: status["state"] == state and saying in status.get("next", ""),
+            f"{state} {saying}",
+        )
+
+    def await_condition(self, kind, reason):
+        def has_it(status):
+            return any(
+                (each["type"], each["reason"]) == (kind, reason) for each in status["conditions"]
+            )
+
+        return self.await_status(has_it, f"the condition {kind} to be {reason}")
+
+    def await_ready(self, condition=lambda _: True):
+        """Wait until status and pods agree that all is well, and the pods by name meet ``condition``."""
+
+        def is_well(status):
+            if status["state"] != "Ready":
+                return False
+            pods = {name: pod for name, pod in self.pods().items() if is_ready(pod)}
+            return set(pods) == {each["name"] for each in status["members"]} and condition(pods)
+
+        return self.await_status(is_well, "the cluster to be ready")
+
+    def pods(self):
+        found = self.namespace.list("pods", "zetcd.dev/cluster=main,zetcd.dev/role!=job")
+        return {each["metadata"]["name"]: each for each in found}
+
+    def uids(self, pods=None):
+        return {each["metadata"]["uid"] for each in (pods or self.pods()).values()}
+
+    def members(self):
+        return {each["name"]: each for each in self.await_status(bool, "a status")["members"]}
+
+    @property
+    def endpoints(self):
+        return [each["endpoint"] for each in self.members().values()]
+
+    @property
+    def service(self):
+        return f"https://main.{self.namespace.name}.svc:2379"
+
+    def tls(self):
+        return self.namespace.tls_files("main-client")
+
+    def zetcdctl(self, *arguments):
+        tls = self.tls()
+        files = (f"--cacert={tls}/ca.crt", f"--cert={tls}/tls.crt", f"--key={tls}/tls.key")
+        options = (
+            f"--endpoints={self.service}",
+            "--command-timeout=60s",
+            "--dial-timeout=60s",
+            *files,
+        )
+        return self.namespace.rig.run(".venv/bin/zetcdctl", *options, *arguments).stdout
+
+    def delete_volumes(self, *names):
+        claims = [self.members()[each]["claim"] for each in names]
+        self.witness.deleted_claims.update(claims)
+        with self.witness.pods_may_stop():
+            self.kubectl(
+                "delete",
+                "--wait=false",
+                *(f"pvc/{e}" for e in claims),
+                *(f"pod/{e}" for e in names),
+            )
+
+    def survive(self, client, event, action, condition=lambda _: True):
+        """Do something, and wait until all is well again. Times are printed, not asserted."""
+        began = time.time()
+        action()
+        status = self.await_ready(condition)
+        client.await_writes()
+        seconds, pause = time.time() - began, client.longest_pause(began)
+        print(f"{event}: ready after {seconds:.0f} s, longest pause {pause:.1f} s", flush=True)
+        return status

@@ -1,0 +1,211 @@
+"""Wrong specs, edits by hand, and many resources at once."""
+
+import base64
+import json
+import signal
+import time
+
+import psutil
+import pytest
+
+from tests.kubernetes.operator.test_members import started
+from tests.kubernetes.operator.test_restores import BACKUP
+from tests.kubernetes.rig.waiting import until
+
+pytestmark = pytest.mark.kubernetes
+
+S3 = {"to": "s3://bucket/prod"}
+#: A change of an accepted spec, and what the apiserver says.
+REFUSED = [
+    ({"replicas": 2}, "write 1, 3, 5 or 7"),
+    ({"version": "latest"}, "write a version such as 0.3.0"),
+    ({"storage": {"size": "3Gi"}}, "volumes cannot shrink"),
+    ({"storage": {"size": "1Gi"}}, "write at least 2Gi"),
+    ({"quota": "1Gi"}, "at least five times the quota"),
+    ({"quota": "0Mi"}, "write at least 1Mi"),
+    ({"tls": {"mode": "Disabled"}}, "tls.mode cannot be changed"),
+    ({"backup": {"to": "/var/backups"}}, "write to as s3://"),
+    ({"backup": {"to": "../up", "claim": "archive"}}, "to as a directory on it"),
+    ({"backup": S3 | {"window": "1h"}}, "window must be at least baseEvery"),
+    ({"backup": S3 | {"every": "0s"}}, "write every between 1s and 1h"),
+    ({"backup": S3 | {"proveEvery": "1s"}}, "of at least 1m"),
+    ({"restore": {"id": "b", "from": None}}, "there is no archive of its own"),
+    ({"restore": {"from": {"volumes": "other"}}}, "write a new restore.id"),
+    ({"restore": {"id": "b", "at": {"revision": 7}}}, "remove restore.at"),
+    ({"restore": {"id": "b", "from": {"survivor": "main-0"}}}, "write only one of archive"),
+    ({"restore": {"id": "b", "from": {"volumes": None, "snapshot": "a.db"}}}, "write from.claim"),
+    (
+        {"restore": {"id": "b", "from": {"volumes": None, "archive": "prod"}}},
+        "write archive as s3://",
+    ),
+    (
+        {"backup": S3, "restore": {"id": "b", "from": None, "at": {"revision": 7, "mark": "m"}}},
+        "only one of time",
+    ),
+]
+
+
+def test_the_apiserver_refuses_each_wrong_spec_and_says_what_to_write(main, namespace, rig):
+    main.create(restore={"id": "a", "from": {"volumes": "some"}})
+    for change, advice in REFUSED:
+        patch = ("patch", "zetcd", "main", "--type=merge", "--patch", json.dumps({"spec": change}))
+        assert advice in rig.run("kubectl", "-n", namespace.name, *patch, check=False).stderr, (
+            change
+        )
+    for name in ("a" * 41, "with.dot", "1st"):
+        created = rig.run(
+            "kubectl",
+            "-n",
+            namespace.name,
+            "create",
+            "-f-",
+            stdin=json.dumps(main.resource(name)),
+            check=False,
+        )
+        assert "write a name of at most 40" in created.stderr
+
+
+@pytest.mark.usefixtures("operator")
+def test_refused_specs_a_broken_version_edits_by_hand_and_a_pause(main, namespace, image, writer):
+    client = started(main, writer)
+    old = main.uids()
+    for wrong, undo, advice in [
+        ({"config": "snapshot-cuont = 5"}, {"config": None}, "snapshot-count"),
+        ({"version": "0.5.0"}, {"version": "0.3.0"}, "one minor version at a time"),
+        ({"encryption": {"keys": {"name": "none"}}}, {"encryption": None}, "the Secret none"),
+        (
+            {"pod": {"labels": {"a b": "c"}}},
+            {"pod": {"labels": None}},
+            "Kubernetes refuses the pods",
+        ),
+    ]:
+        main.edit(**wrong)
+        assert advice in main.await_state("Ready", "the spec is refused")["next"]
+        main.edit(**undo)
+    main.edit(config="not TOML")
+    main.survive(
+        client, "healed under a refused spec", lambda: main.kubectl("delete", "pod", "main-2")
+    )
+    assert len(old - main.uids()) == 1
+
+    old = main.uids()
+    main.edit(config=None, image="localhost/zetcd:missing")
+    main.await_state("Stuck", "the update has stopped")
+    print(main.kubectl("get", "zetcd"))
+    client.await_writes()
+    main.survive(client, "update taken back", lambda: main.edit(image=image))
+    assert len(old - main.uids()) == 1
+
+    main.kubectl("delete", "service/main-members", "pdb/main", "secret/main-client")
+    main.kubectl("patch", "service", "main", "--patch", '{"spec":{"selector":{"app":"other"}}}')
+    main.kubectl("annotate", "zetcd", "main", "zetcd.dev/record-")
+    until(lambda: "app" not in namespace.get("service", "main")["spec"]["selector"], "the selector")
+    until(
+        lambda: namespace.get("pdb", "main") and namespace.get("secret", "main-client"),
+        "the objects",
+    )
+    main.await_ready()
+    main.zetcdctl("member", "add", "other", "--learner", "--peer-urls=https://other.invalid:2380")
+    advice = main.await_state("Degraded", "is not the operator's")["next"]
+    main.zetcdctl(*advice.partition("zetcdctl ")[2].split())
+    removed = main.members()["main-1"]["id"]
+    main.survive(
+        client,
+        "member removed by hand",
+        lambda: main.zetcdctl("member", "remove", removed),
+        lambda pods: "main-3" in pods,
+    )
+
+    main.edit(paused=True, replicas=5)
+    main.await_state("Paused")
+    main.kubectl("delete", "pod", "main-3")
+    main.await_status(lambda status: status["ready"] == "2/5", "the report of the missing pod")
+    assert sorted(main.pods()) == ["main-0", "main-2"]
+    main.edit(paused=False)
+    main.await_state("Stuck", "didn't match pod anti-affinity rules")
+    print(main.kubectl("get", "zetcd"))
+    main.survive(client, "no room, and back to three", lambda: main.edit(replicas=3))
+    client.check(main.endpoints)
+
+
+def test_all_pods_at_once_a_missing_disk_key_an_unreachable_archive_and_a_dead_sidecar(
+    main, namespace, operator, writer
+):
+    def set_key(byte):
+        keys = base64.b64encode(bytes([byte]) * 32).decode()
+        namespace.apply(
+            {
+                "apiVersion": "v1",
+                "kind": "Secret",
+                "metadata": {"name": "disk"},
+                "stringData": {"keys": keys},
+            }
+        )
+
+    set_key(1)
+    credentials = {"AWS_ENDPOINT_URL": "http://127.0.0.1:9", "AWS_REGION": "none"}
+    credentials |= {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test"}
+    namespace.apply(
+        {
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "metadata": {"name": "s3"},
+            "stringData": credentials,
+        }
+    )
+    backup = {"to": "s3://bucket/prod", "every": BACKUP["every"], "credentials": {"name": "s3"}}
+    client = started(main, writer, encryption={"keys": {"name": "disk"}}, backup=backup)
+    (backed_up,) = (each for each in main.status["conditions"] if each["type"] == "BackedUp")
+    assert backed_up["status"] == "False"
+    print(main.kubectl("get", "zetcd"))
+
+    def sidecar():
+        return main.pods()["main-0"]["status"]["initContainerStatuses"][0]
+
+    main.kubectl("exec", "main-0", "--container=backup", "--", "sh", "-c", "kill 1")
+    until(lambda: sidecar()["restartCount"] and sidecar()["ready"], "the sidecar to run again")
+
+    claims = {each["claim"] for each in main.members().values()}
+    set_key(2)
+    assert "an encryption key is missing" in main.await_state("Stuck", "exits with code 3")["next"]
+    print(main.kubectl("get", "zetcd"))
+    main.survive(client, "key put back", lambda: set_key(1))
+
+    # The operator is frozen meanwhile, so that it finds no pod at all.
+    frozen = psutil.Process(operator.pid)
+    frozen.send_signal(signal.SIGSTOP)
+    try:
+        with main.witness.pods_may_stop():
+            main.kubectl("delete", "pod", *main.pods())
+    finally:
+        frozen.send_signal(signal.SIGCONT)
+    main.survive(client, "all pods deleted", lambda: None)
+    assert {each["claim"] for each in main.members().values()} == claims
+    client.check(main.endpoints)
+
+
+def test_200_resources_fit_into_200_mb_and_an_idle_pass_writes_nothing(
+    main, namespace, new_operator
+):
+    """They are hibernated: a small machine cannot run their 600 members."""
+    namespace.apply(*(main.resource(f"many-{number}", hibernated=True) for number in range(200)))
+    operator = new_operator(namespace)
+    operator.start(resync="30s")
+
+    def are_settled():
+        conditions = [e.get("status", {}).get("conditions", ()) for e in namespace.list("zetcd")]
+        is_issued = all("CertificatesValid" in [e["reason"] for e in each] for each in conditions)
+        return is_issued and len(namespace.list("secrets", "zetcd.dev/cluster")) == 600
+
+    def versions():
+        found = namespace.list("zetcd,secrets,services,events,pdb")
+        return {each["metadata"]["uid"]: each["metadata"]["resourceVersion"] for each in found}
+
+    until(are_settled, "all resources", seconds=1800, interval=15)
+    process, before = psutil.Process(operator.pid), versions()
+    began, used = time.monotonic(), sum(process.cpu_times()[:2])
+    until(lambda: time.monotonic() - began > 70, "two passes of each resource")
+    cores = (sum(process.cpu_times()[:2]) - used) / (time.monotonic() - began)
+    print(f"{process.memory_info().rss / 1e6:.0f} MB, {cores:.2f} cores")
+    assert versions() == before
+    assert process.memory_info().rss < 200e6

@@ -1,0 +1,149 @@
+"""The operator gets data back: from the archive, from kept volumes, from a survivor and from a snapshot."""
+
+import json
+import time
+from datetime import UTC, datetime
+
+import pytest
+
+from tests.kubernetes.operator.test_members import started
+from tests.kubernetes.rig.waiting import until
+
+pytestmark = pytest.mark.kubernetes
+
+BACKUP = {"claim": "archive", "to": "prod", "every": "4s"}
+
+
+def archive_claim(**fields):
+    spec = {"accessModes": ["ReadWriteMany"], "storageClassName": "shared"}
+    spec |= {"resources": {"requests": {"storage": "1Gi"}}} | fields
+    return {
+        "apiVersion": "v1",
+        "kind": "PersistentVolumeClaim",
+        "metadata": {"name": "archive"},
+        "spec": spec,
+    }
+
+
+def restored(main, order):
+    with main.witness.pods_may_stop():
+        order()
+        return main.await_ready()
+
+
+def value(main, key):
+    return main.zetcdctl("get", key, "--print-value-only").strip()
+
+
+@pytest.mark.usefixtures("operator")
+def test_a_restore_to_a_second_and_its_undo(main, namespace, writer):
+    namespace.apply(archive_claim())
+    client = started(main, writer, backup=BACKUP)
+    main.await_condition("BackedUp", "BackedUp")
+    old = main.uids()
+    main.edit(restore={"id": "typo", "at": {"mark": "$(HOME); touch /tmp/x"}})
+    assert "$(HOME); touch /tmp/x" in main.await_state("Stuck", "restore typo has failed")["next"]
+    assert main.uids() == old
+    client.await_writes()
+
+    main.zetcdctl("put", "greeting", "before")
+    client.await_writes(50)
+    moment = int(time.time())
+    client.await_writes(15)
+    main.zetcdctl("put", "greeting", "after")
+    client.await_writes(80)
+    at = {"mark": None, "time": f"{datetime.fromtimestamp(moment, UTC):%Y-%m-%dT%H:%M:%SZ}"}
+    client.stop()
+    status = restored(main, lambda: main.edit(restore={"id": "oops", "at": at}))
+    assert value(main, "greeting") == "before"
+    lost = client.missing(main.endpoints)
+    assert {each for each in client.acknowledged if each.time > moment + 1} <= set(lost)
+    assert min(each.time for each in lost) > moment - 5
+    revision = json.loads(main.zetcdctl("get", "greeting", "-w", "json"))["header"]["revision"]
+    assert revision > client.acknowledged[-1].revision
+
+    restored(main, lambda: main.type(status["keptVolumes"][0]["command"]))
+    assert value(main, "greeting") == "after"
+    client.check(main.endpoints)
+
+
+def test_a_lost_quorum_a_deleted_resource_and_a_lost_namespace(
+    main, namespace, operator, writer, new_namespace, new_operator, new_main
+):
+    namespace.apply(archive_claim())
+    client = started(main, writer, backup=BACKUP)
+    survivor = main.status["leader"]
+    main.delete_volumes(*(set(main.members()) - {survivor}))
+    status = main.await_status(
+        lambda e: "is at revision" in str(e.get("recoveryChoices")), "the choices"
+    )
+    print(main.kubectl("get", "zetcd"), json.dumps(status["recoveryChoices"], indent=1))
+    assert [each["way"] for each in status["recoveryChoices"]] == [
+        f"continue from {survivor}",
+        "restore prod",
+    ]
+    restored(main, lambda: main.type(status["recoveryChoices"][0]["command"]))
+    client.await_writes()
+
+    with main.witness.pods_may_stop():
+        main.kubectl("delete", "zetcd", "main")
+        until(lambda: not main.pods(), "the pods to end")
+    main.create(backup=BACKUP)
+    advice = main.await_state("Stuck", "volumes of an earlier main exist")["next"]
+    restored(main, lambda: main.type(advice))
+    client.tls = main.tls()
+    client.check(main.endpoints)
+
+    client = writer([main.service], main.tls())
+    client.await_writes()
+    client.stop()
+    volume = namespace.get("pvc", "archive")["spec"]["volumeName"]
+    main.witness.deleted_claims.update(each["claim"] for each in main.members().values())
+    elsewhere = new_namespace()
+    # The archive outlives the namespace, as a bucket would.
+    handed_over = {"claimRef": {"namespace": elsewhere.name, "name": "archive", "uid": None}}
+    with main.witness.pods_may_stop():
+        operator.stop()
+        main.kubectl(
+            "patch", "pv", volume, "--type=merge", "--patch", json.dumps({"spec": handed_over})
+        )
+        namespace.delete()
+    elsewhere.apply(archive_claim(volumeName=volume))
+    new_operator(elsewhere).start()
+    again = new_main(elsewhere)
+    again.create(backup=BACKUP, restore={"id": "disaster"})
+    again.await_ready()
+    client.tls = again.tls()
+    assert client.missing(again.endpoints) == []
+
+
+@pytest.mark.usefixtures("operator")
+def test_a_cluster_without_tls_from_a_snapshot_whose_volumes_go_with_it(main, namespace, rig):
+    namespace.apply(archive_claim())
+    main.create(
+        replicas=1,
+        backup=BACKUP,
+        tls={"mode": "Disabled"},
+        storage={"size": "4Gi", "whenDeleted": "Delete"},
+    )
+    endpoint = main.await_ready()["endpoint"]
+    inside = (
+        "exec",
+        "main-0",
+        "--container=backup",
+        "--",
+        "zetcdctl",
+        "--endpoints=http://localhost:2379",
+    )
+    main.kubectl(*inside, "put", "greeting", "hello")
+    main.kubectl(*inside, "snapshot", "save", "/backup/etcd.db")
+    main.kubectl(*inside, "del", "greeting")
+    source = {"claim": "archive", "snapshot": "etcd.db"}
+    restored(main, lambda: main.edit(restore={"id": "import", "from": source}))
+    found = rig.run(
+        ".venv/bin/zetcdctl", f"--endpoints={endpoint}", "--command-timeout=60s", "get", "greeting"
+    )
+    assert found.stdout.split() == ["greeting", "hello"]
+    main.witness.deleted_claims.add("main-1-volume-1")
+    main.kubectl("delete", "zetcd", "main")
+    until(lambda: not namespace.list("pvc", "zetcd.dev/cluster"), "the volumes to be deleted")

@@ -1,0 +1,20 @@
+"""A short run of the operator's simulator. `make sim-operator` runs more seeds."""
+
+import pytest
+
+from tests.simulation.operator.run import Run, live
+
+pytestmark = pytest.mark.simulation
+
+
+@pytest.mark.parametrize("first", range(1, 101, 20))
+def test_the_invariants_hold_under_random_faults(first):
+    for seed in range(first, first + 20):
+        print(f"make sim-operator SEED={seed}")
+        live(Run(seed=seed))
+
+
+def test_a_seed_always_gives_the_same_run():
+    runs = [Run(seed=3), Run(seed=3)]
+    assert live(runs[0]) == live(runs[1])
+    assert runs[0].lines == runs[1].lines

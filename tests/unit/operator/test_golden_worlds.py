@@ -1,0 +1,91 @@
+"""What the operator says and does, pass by pass, in some common stories.
+
+``ZETCD_REWRITE=1`` records the files in tests/testdata/operator again; review their diff.
+"""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from tests.simulation.operator import faults
+from tests.simulation.operator.model import BAD_IMAGE
+from tests.simulation.operator.run import Run, check_reached
+from zetcd.operator.spec import Point, Restore
+
+GOLDEN = Path(__file__).parents[2] / "testdata/operator"
+
+
+def lost_volume(run):
+    faults.lose_volume(run, "main-1")
+
+
+def unreachable_node(run):
+    faults.cut_node(run, "main-1")
+
+
+def scale_to_five_and_back(run):
+    run.edit(replicas=5)
+    run.settle()
+    run.edit(replicas=3)
+
+
+def upgrade(run):
+    run.edit(version="0.4.0")
+
+
+def broken_version(run):
+    run.edit(image=BAD_IMAGE)
+    run.settle("Stuck")
+    run.edit(image="")
+
+
+def restore_and_undo(run):
+    run.edit(restore=Restore("oops", at=Point(revision=7)))
+    run.settle()
+    faults.undo(run)
+
+
+def lost_quorum(run):
+    faults.cut_node(run, "main-1")
+    faults.lose_volume(run, "main-2")
+    run.settle("QuorumLost")
+    for choice in run.status["recoveryChoices"]:
+        run.lines += [f"  {key}: {text}" for key, text in choice.items()]
+    run.type_command(run.status["recoveryChoices"][1]["command"])
+
+
+def resource_deleted(run):
+    faults.create_again(run)
+
+
+STORIES = (
+    lost_volume,
+    unreachable_node,
+    scale_to_five_and_back,
+    upgrade,
+    broken_version,
+    restore_and_undo,
+    lost_quorum,
+    resource_deleted,
+)
+
+
+@pytest.mark.parametrize("story", [None, *STORIES], ids=lambda e: e.__name__ if e else "creation")
+def test_the_story_reads_as_recorded(story):
+    run = Run()
+    if story is not None:
+        run.settle()
+        run.passes(60, 30)
+        run.lines.clear()
+        story(run)
+        run.model.tick(1)
+    run.settle(follows_advice=True)
+    check_reached(run)
+    file, text = (
+        GOLDEN / f"{story.__name__ if story else 'creation'}.txt",
+        "\n".join(run.lines) + "\n",
+    )
+    if os.environ.get("ZETCD_REWRITE") == "1":
+        file.write_text(text)
+    assert text == file.read_text()

@@ -1,0 +1,272 @@
+"""The files, commands and objects that the operator writes, and how it reads them back."""
+
+import json
+import ssl
+import subprocess
+import time
+import tomllib
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+import pytest
+import yaml
+from msgspec.structs import replace
+
+from tests.simulation.operator.run import SPEC, Run
+from zetcd.config import parse_config
+from zetcd.operator import manifests
+from zetcd.operator.actions import CreateJob, CreatePod, WriteBundle
+from zetcd.operator.effects import facts, pki
+from zetcd.operator.effects.members import read_metrics
+from zetcd.operator.member_config import config_of, problems_of
+from zetcd.operator.names import DATA_PATH, VOLUME_PATH, Names
+from zetcd.operator.spec import Backup, Point, Restore, Source, Spec, template_of
+from zetcd.operator.world import Answer, Archive, Claim
+
+CRD = Path(__file__).parents[3] / "charts/zetcd-crds/templates/etcdclusters.yaml"
+NAMES = Names("main", "prod")
+OWNER = manifests.Owner(NAMES, "uid", "registry/zetcd")
+CLAIM = Claim(name="main-0-volume-1", member="main-0", incarnation="z1")
+TEMPLATE = template_of(SPEC)
+HOSTILE = "a\"b'\n$(HOME) `id` $$ \\ ; \U0001f600"
+NOW = 1_700_000_000
+
+
+def schema(part):
+    (version,) = yaml.safe_load(CRD.read_text())["spec"]["versions"]
+    return version["schema"]["openAPIV3Schema"]["properties"][part]
+
+
+def compare(kind, declared, path):
+    if isinstance(kind, msgspec.inspect.UnionType):
+        kind = kind.types[0]
+    if isinstance(kind, msgspec.inspect.LiteralType):
+        assert sorted(kind.values) == sorted(declared["enum"]), path
+    if not isinstance(kind, msgspec.inspect.StructType):
+        return
+    fields = {each.encode_name: each for each in kind.fields}
+    assert set(fields) == set(declared["properties"]), path
+    assert {name for name, each in fields.items() if each.required} == set(
+        declared.get("required", ())
+    ), path
+    for name, each in fields.items():
+        inner = declared["properties"][name]
+        if (
+            inner["type"] != "object"
+            and (each.default or "default" in inner)
+            and not each.required
+            and each.default is not msgspec.NODEFAULT
+        ):
+            assert inner["default"] == each.default, f"{path}.{name}"
+        compare(each.type, inner, f"{path}.{name}")
+
+
+def test_the_definition_has_exactly_the_fields_and_defaults_that_the_operator_reads():
+    compare(msgspec.inspect.type_info(Spec), schema("spec"), "spec")
+
+
+def test_the_definition_has_every_field_of_the_status():
+    run = Run()
+    run.settle()
+    assert set(run.status) | {"keptVolumes", "recoveryChoices", "next", "rule"} <= set(
+        schema("status")["properties"]
+    )
+
+
+def test_the_digest_of_a_template_never_changes_because_that_would_restart_all_members():
+    assert TEMPLATE.digest == "z55549d399"
+
+
+def test_a_member_s_file_is_valid_and_keeps_text_as_text():
+    config = f"cors = [{json.dumps(HOSTILE, ensure_ascii=False)}]\n[gateway]\nsessions-max = 7"
+    text = config_of(NAMES, "main-1", "z1", replace(TEMPLATE, config=config), ("main-0",))
+    assert tomllib.loads(text)["cors"] == [HOSTILE]
+    parsed = parse_config(text.replace(text.splitlines()[0], ""))
+    assert parsed.join == ("https://main-0.main-members.prod.svc:2380",)
+    assert (parsed.gateway.sessions_max, parsed.gateway.native_processes) == (7, 0)
+
+
+@pytest.mark.parametrize(
+    ("config", "advice"),
+    [
+        ("snapshot-count = 5", ""),
+        ("snapshot-cuont = 5", "snapshot-count"),
+        ("log-level = debug", "strings need quotes"),
+        ("gateway = 3", "must be a table"),
+        ("initial-cluster-state = 'new'", "which the operator sets"),
+        ("listen-client-urls = []", "which the operator sets"),
+        ("[peer-transport-security]\nauto-tls = true", "which the operator sets"),
+        ("quota-backend-bytes = 1", "write spec.quota instead"),
+        ("[gateway]\netcd-processes = 0\nnative-processes = 1", "etcd-processes"),
+    ],
+)
+def test_a_wrong_config_is_refused_with_what_to_write(config, advice):
+    found = problems_of(NAMES, replace(TEMPLATE, config=config))
+    assert advice in found if advice else not found
+
+
+def as_the_kubelet_runs_it(container):
+    assert not any("$(" in each.replace("$$", "") for each in container["command"])
+    return [each.replace("$$", "$") for each in container["command"]]
+
+
+def test_text_from_the_spec_stays_one_argument_of_the_sidecar():
+    template = replace(TEMPLATE, backup=Backup(f"s3://{HOSTILE}"))
+    (sidecar,) = manifests.member_pod(OWNER, CreatePod(CLAIM, template, ()))["spec"][
+        "initContainers"
+    ]
+    assert f"--to=s3://{HOSTILE}" in as_the_kubelet_runs_it(sidecar)
+
+
+def test_a_restore_job_passes_text_as_text_starts_over_and_never_repeats_what_it_finished(tmp_path):
+    order = Restore("a", Source(archive="s3://bucket"), Point(mark=HOSTILE))
+    (job,) = manifests.job_pod(OWNER, CreateJob(CLAIM, TEMPLATE, order))["spec"]["containers"]
+    command = [each.replace(VOLUME_PATH, str(tmp_path)) for each in as_the_kubelet_runs_it(job)]
+    data = tmp_path / Path(DATA_PATH).name
+    (tmp_path / "zetcd").write_text(f'#!/bin/sh\nmkdir {data} && printf "%s\\0" "$@" && exit $CODE')
+    (tmp_path / "zetcd").chmod(0o755)
+    (tmp_path / "sync").symlink_to("/bin/true")
+
+    def run(code):
+        variables = {"PATH": f"{tmp_path}:/usr/bin:/bin", "CODE": str(code)}
+        return subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
+
+    failed, passed, repeated = run(4), run(0), run(0)
+    assert [each.returncode for each in (failed, passed, repeated)] == [4, 0, 0]
+    assert f"--to-mark={HOSTILE}" in passed.stdout.split("\0")
+    assert (repeated.stdout, data.is_dir()) == ("", True)
+
+
+def test_the_sidecar_outlives_a_failing_archiver_and_lets_a_working_one_finish(tmp_path):
+    template = replace(TEMPLATE, backup=Backup("prod", claim="archive"))
+    (sidecar,) = manifests.member_pod(OWNER, CreatePod(CLAIM, template, ()))["spec"][
+        "initContainers"
+    ]
+    command = [each.replace("/backup/", f"{tmp_path}/") for each in as_the_kubelet_runs_it(sidecar)]
+    fails_once = f"mkdir {tmp_path}/prod/failed 2>/dev/null && exit 2"
+    works = "trap 'echo finished; exit' TERM; echo started; while :; do /bin/sleep 0.1; done"
+    (tmp_path / "zetcd").write_text(f"#!/bin/sh\n{fails_once}\n{works}")
+    (tmp_path / "zetcd").chmod(0o755)
+    (tmp_path / "sleep").symlink_to("/bin/true")
+    variables = {"PATH": f"{tmp_path}:/usr/bin:/bin"}
+    with subprocess.Popen(command, env=variables, stdout=subprocess.PIPE, text=True) as process:
+        assert process.stdout.readline() == "started\n"
+        process.terminate()
+        assert (process.stdout.read(), process.wait()) == ("finished\n", 0)
+
+
+def test_labels_and_annotations_of_the_spec_do_not_replace_the_operator_s():
+    own = {
+        "zetcd.dev/role": "voter",
+        "zetcd.dev/config": "x",
+        "zetcd.dev/restore": "x",
+        "team": "a",
+    }
+    template = replace(TEMPLATE, pod=replace(TEMPLATE.pod, labels=own, annotations=own))
+    pod = manifests.member_pod(OWNER, CreatePod(CLAIM, template, ("main-1",)))
+    read = facts.pod_of(stored(pod))
+    assert (read.is_voter, read.restore, read.founds, read.claim) == (False, "", False, CLAIM.name)
+    assert pod["metadata"]["labels"]["team"] == pod["metadata"]["annotations"]["team"] == "a"
+
+
+def stored(manifest, **status):
+    metadata = manifest["metadata"] | {"uid": "u", "creationTimestamp": "2023-11-14T22:13:20Z"}
+    return manifest | {"metadata": metadata, "status": status}
+
+
+def test_a_claim_reads_back_as_it_was_written_and_nonsense_as_nothing():
+    claim = replace(CLAIM, size=1 << 33, class_name="fast", owner="o", member_id="1f", retired=5.0)
+    source = stored(manifests.claim(OWNER, claim))
+    assert facts.claim_of(source) == replace(claim, uid="u", created=NOW)
+    source["metadata"]["annotations"]["zetcd.dev/retired"] = "nan"
+    assert facts.claim_of(source).retired == 0
+
+
+@pytest.mark.parametrize(
+    ("log", "error"),
+    [
+        (
+            'ut": 1}\n{"level":"error","event":"cannot start","error":"no key"}\n{"level":"info","event":"x"}',
+            "cannot start: no key",
+        ),
+        ("zetcd: 1 problem\n  - name: \x1b[2J", r"zetcd: 1 problem - name: \x1b[2J"),
+    ],
+)
+def test_the_last_error_is_taken_from_the_end_of_the_log(log, error):
+    ended = {
+        "name": "zetcd",
+        "state": {},
+        "lastState": {"terminated": {"exitCode": 3, "message": log}},
+    }
+    pod = stored(
+        manifests.member_pod(OWNER, CreatePod(CLAIM, TEMPLATE, ())), containerStatuses=[ended]
+    )
+    assert (facts.pod_of(pod).exit_code, facts.pod_of(pod).error) == (3, error)
+
+
+def test_metrics_give_the_archive_and_the_certificates_in_use():
+    expiry = "zetcd_certificate_expiry_time_seconds"
+    text = (
+        'zetcd_archive_lag_seconds 3\nzetcd_backup_gaps{cluster="a"} 1\n'
+        f'{expiry}{{listener="peer",file="cert-file"}} 5\n{expiry}{{listener="client",file="cert-file"}} 6\n'
+        f'{expiry}{{listener="peer",file="trusted-ca-file"}} 1.8e9\n'
+    )
+    wanted = Answer(archive=Archive(lag=3, gaps=1), leaf_expires=5, authority_expires=1.8e9)
+    assert read_metrics(Answer(), text) == wanted
+
+
+def handshake(tmp_path, server, client, host):
+    """Connect in memory; each side is its certificate, its key and the authorities that it trusts."""
+    contexts = [ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)]
+    for context, (certificate, key, trusted) in zip(contexts, (server, client), strict=True):
+        (tmp_path / "pair").write_bytes(certificate + key)
+        context.load_cert_chain(tmp_path / "pair")
+        context.load_verify_locations(cadata=trusted.decode())
+        context.verify_mode, context.verify_flags = ssl.CERT_REQUIRED, ssl.VERIFY_X509_STRICT
+    there, back = ssl.MemoryBIO(), ssl.MemoryBIO()
+    ends = [
+        contexts[1].wrap_bio(back, there, server_hostname=host),
+        contexts[0].wrap_bio(there, back, server_side=True),
+    ]
+    for end in ends * 3:
+        with suppress(ssl.SSLWantReadError):
+            end.do_handshake()
+    return dict(each[0] for each in ends[1].getpeercert()["subject"])["commonName"]
+
+
+def test_certificates_work_across_a_change_of_authority_and_a_client_is_no_member(tmp_path):
+    now, hosts = time.time(), NAMES.server_names(("10.0.0.7",))
+
+    def authority(after):
+        files = pki.new_authority(NAMES, now, after)
+        return files, pki.authority_of({"data": pki.encoded(files), "metadata": {}}).expires
+
+    (old, first), side = (
+        authority(0),
+        lambda files, a="tls", b="ca": (files[f"{a}.crt"], files[f"{a}.key"], files[f"{b}.crt"]),
+    )
+    new, second = authority(first)
+    members = pki.new_bundle(
+        WriteBundle("main-members", (first,), True, hosts), NAMES, old, {}, now
+    )
+    members |= pki.new_bundle(
+        WriteBundle("main-members", (first, second), False), NAMES, new, members, now
+    )
+    client = pki.new_bundle(
+        WriteBundle("main-client", (first, second), True), NAMES, new, members, now
+    )
+    bundle = pki.bundle_of({"data": pki.encoded(members), "metadata": {}}, is_of_members=True)
+    assert (bundle.trusted, bundle.names) == ((first, second), hosts)
+    for host in ("main.prod.svc", NAMES.host("main-7"), "10.0.0.7"):
+        assert handshake(tmp_path, side(members), side(client), host) == "root"
+    peer = side(members, "peer", "peer-ca")
+    assert handshake(tmp_path, peer, peer, NAMES.host("main-7")) == "zetcd member"
+    with pytest.raises(ssl.SSLError):
+        handshake(tmp_path, peer, (*side(client)[:2], peer[2]), NAMES.host("main-7"))
+    assert (
+        pki.bundle_of(
+            {"data": pki.encoded(members | {"tls.key": client["tls.key"]})}, is_of_members=True
+        )
+        is None
+    )
