@@ -6,28 +6,33 @@ Of the others, 4 is each wait for the state Ready, 5 is the writer's check, and 
 import json
 from contextlib import contextmanager
 from datetime import datetime
+from threading import Event, Thread
+
+from tests.kubernetes.rig.namespace import is_ready
 
 
 class Witness:
     def __init__(self, namespace, scratch):
         self._namespace = namespace
         self._files = {kind: scratch / f"{namespace.name}.{kind}" for kind in ("pods", "pvc")}
-        self._watches = []
-        for kind, file in self._files.items():
-            command = (
-                "get",
-                kind,
-                f"--namespace={namespace.name}",
-                "--selector=zetcd.dev/cluster=main",
-            )
-            options = ("--watch", "--output-watch-events", "--output=json")
-            with file.open("w") as output:
-                self._watches.append(
-                    namespace.rig.popen("kubectl", *command, *options, stdout=output)
-                )
         #: What the story has done itself, or has ordered: claims by name, and ranges of resource versions.
         self.deleted_claims = set()
         self._excused = []
+        self._stopped = Event()
+        self._threads = [Thread(target=self._watch, args=(kind,)) for kind in self._files]
+        for kind, thread in zip(self._files, self._threads, strict=True):
+            self._files[kind].touch()
+            thread.start()
+
+    def _watch(self, kind):
+        """An apiserver ends a watch now and then."""
+        command = ("kubectl", "get", kind, f"--namespace={self._namespace.name}", "--watch")
+        options = ("--selector=zetcd.dev/cluster=main", "--output-watch-events", "--output=json")
+        while not self._stopped.is_set():
+            with self._files[kind].open("a") as output, self._namespace.rig.popen(*command, *options, stdout=output) as watch:
+                while watch.poll() is None and not self._stopped.wait(1):
+                    pass
+                watch.terminate()
 
     def _version(self):
         listed = self._namespace.kubectl(
@@ -60,48 +65,36 @@ class Witness:
         return (datetime.fromisoformat(made["creationTimestamp"]) - ended).total_seconds()
 
     def stop(self):
-        for each in self._watches:
-            each.terminate()
-            each.wait()
+        self._stopped.set()
+        for each in self._threads:
+            each.join()
 
     def check(self):
-        assert all(each.poll() is None for each in self._watches), "a watch has ended early"
-        pods, retired, ever_ready = {}, set(), set()
+        pods, retired, seen, ever_ready = {}, set(), set(), set()
         for version, change, source in self.events():
             name, uid = source["metadata"]["name"], source["metadata"]["uid"]
             if source["kind"] != "Pod":
-                retired |= {name} if mark(source, "retired") else set()
-                retired -= {name} if change == "DELETED" else set()
-                is_former = (
-                    mark(source, "retired")
-                    or mark(source, "superseded")
-                    or not mark(source, "member-id")
-                )
-                assert not is_ending(source) or is_former or name in self.deleted_claims, (
-                    f"3: {name} is deleted"
-                )
+                is_retired = mark(source, "retired") and change != "DELETED"
+                retired = retired | {name} if is_retired else retired - {name}
+                assert not is_ending(source) or is_former(source) or name in self.deleted_claims, f"3: {name} is deleted"
                 continue
             claim = source["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"]
-            assert change != "ADDED" or claim not in retired, f"3: {name} mounts {claim}"
-            if mark(source, "founds"):
-                assert not is_voter(source), f"2: {name} serves and may found a cluster"
-                assert not any(map(is_voter, pods.values())), f"2: {name} founds beside a cluster"
-            is_stopped = (
-                uid in ever_ready and is_ending(source) and not is_ending(pods.get(uid, source))
-            )
-            if (
-                is_stopped
-                and is_voter(source)
-                and not any(version in each for each in self._excused)
-            ):
-                others = [e for key, e in pods.items() if key != uid and is_voter(e)]
+            assert uid in seen or claim not in retired, f"3: {name} mounts {claim}"
+            seen.add(uid)
+            others = [each for key, each in pods.items() if key != name and is_voter(each)]
+            assert not mark(source, "founds") or not (is_voter(source) or others), f"2: {name} may found a cluster"
+            is_stopped = is_ready(pods.get(name, source)) and is_ending(source) and is_voter(source)
+            if is_stopped and not any(version in each for each in self._excused):
                 down = [e for e in others if is_ending(e) or e["metadata"]["uid"] not in ever_ready]
                 assert not down, f"1: {name} is stopped while {down[0]['metadata']['name']} is down"
-            conditions = source["status"].get("conditions", ())
-            ever_ready |= {uid for e in conditions if (e["type"], e["status"]) == ("Ready", "True")}
-            pods[uid] = source
+            ever_ready |= {uid} if is_ready(source) else set()
+            pods[name] = source
             if change == "DELETED":
-                del pods[uid]
+                del pods[name]
+
+
+def is_former(claim):
+    return mark(claim, "retired") or mark(claim, "superseded") or not mark(claim, "member-id")
 
 
 def mark(source, field):
