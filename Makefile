@@ -163,6 +163,10 @@ sim: $(VENV)/.dev-stamp ## run simulated clusters (SEED=n replays one, COUNT=n r
 	@exec $(BIN)/python -m tests.simulation --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,100)) $(if $(MILD),--mild) $(if $(FENCE),--fence) \
 	  $(if $(UPGRADE),--upgrade) $(if $(MEETING),--meeting) $(if $(STORY),--story $(STORY))
 
+.PHONY: sim-operator
+sim-operator: $(VENV)/.dev-stamp ## run the operator's rules against random faults (SEED=n replays one, COUNT=n runs this many from there)
+	@exec $(BIN)/python -m tests.simulation.operator --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,2000))
+
 .PHONY: search
 search: $(VENV)/.dev-stamp ## try every order of events on the raft core, within small bounds (STORY=removal BOUND=timeouts=2)
 	@exec $(BIN)/python -m tests.search $(STORY) $(addprefix --bound ,$(BOUND))

@@ -9,6 +9,7 @@ from tests.mutants.durability import DURABILITY
 from tests.mutants.histories import HISTORIES
 from tests.mutants.lost_disks import LOST_DISKS
 from tests.mutants.mutant import Mutant
+from tests.mutants.operator_rules import OPERATOR
 from tests.mutants.reads import READS
 from tests.mutants.snapshots import SNAPSHOTS
 from tests.mutants.state_machine import STATE_MACHINE
@@ -18,6 +19,7 @@ MUTANTS: Final[tuple[Mutant, ...]] = (
     *DURABILITY,
     *HISTORIES,
     *LOST_DISKS,
+    *OPERATOR,
     *READS,
     *SNAPSHOTS,
     *STATE_MACHINE,

@@ -43,11 +43,12 @@ class Seeds:
     first: int = 1
     #: Further arguments: which kind of run.
     options: tuple[str, ...] = ()
+    simulator: str = "tests.simulation"
 
     def command(self) -> tuple[str, ...]:
         """Return what to run, behind the name of the interpreter."""
         seeds = ("--seed", str(self.first), "--count", str(self.count))
-        return ("-m", "tests.simulation", *seeds, *self.options, "--until-failure")
+        return ("-m", self.simulator, *seeds, *self.options, "--until-failure")
 
 
 @dataclass(frozen=True, slots=True)

@@ -144,7 +144,9 @@ class Cluster:
 
     @property
     def activity(self) -> State | None:
-        """The larger change that the next step belongs to, as far as the objects show it."""
+        """The larger change that the next step belongs to; only for the report."""
+        if self.record.activity:
+            return State(self.record.activity)
         if any(map(self.is_leaving, self.voters)):
             return State.REPLACING
         if self.leader and len(self.voters) != self.spec.replicas:
@@ -155,7 +157,7 @@ class Cluster:
         """Return whether a member that works is to be replaced."""
         claim, wanted = replica.claim, self.spec.storage.class_name
         # The only member cannot be refilled, but it can hand its data to a successor.
-        is_doomed = claim is not None and claim.is_lost and self.voter_count <= 2
+        is_doomed = (claim is None or claim.is_lost) and self.voter_count <= 2
         is_misplaced = claim is not None and wanted not in ("", claim.class_name)
         return is_doomed or is_misplaced or (replica.pod is not None and replica.pod.is_to_replace)
 

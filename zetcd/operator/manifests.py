@@ -21,6 +21,7 @@ MAIN_CONTAINER: Final = "zetcd"
 
 _USER: Final = 65532
 _IDENTITY_PATH: Final = "/etc/zetcd/identity/identity"
+_CLIENT_PATH: Final = "/etc/zetcd/client"
 _BACKUP_PATH: Final = "/backup"
 #: Clients must not see a revision twice.
 _BUMP: Final = ("--bump-revision=1000000000", "--mark-compacted")
@@ -129,6 +130,7 @@ def member_pod(owner: Owner, order: CreatePod) -> Json:
     pod.mount(
         str(config.parent), {"downwardAPI": {"items": [{"path": config.name, "fieldRef": source}]}}
     )
+    pod.equip_zetcdctl()
     command = ["zetcd", "supervise", paths.CONFIG_PATH]
     if template.backup is None:
         command = ["sh", "-c", _FORGET_ARCHIVE, "sh", *command]
@@ -186,9 +188,11 @@ class _Pod:
         self._owner, self._template, self._claim = owner, template, volume
         self._volumes: list[Json] = []
         self._mounts: list[Json] = []
+        self._variables: dict[str, str] = {}
         self.mount(paths.VOLUME_PATH, {"persistentVolumeClaim": {"claimName": volume.name}})
         self.mount("/tmp", {"emptyDir": {}})  # noqa: S108 - the pod's own
         if template.encryption is not None:
+            self._variables["ZETCD_ENCRYPTION_KEY_FILE"] = paths.DISK_KEYS_PATH
             directory = str(PurePosixPath(paths.DISK_KEYS_PATH).parent)
             # If it is missing, the member says so with exit code 3 instead of never starting.
             self.mount(directory, _secret(template.encryption.keys.name, is_optional=True))
@@ -202,6 +206,17 @@ class _Pod:
     def mount(self, path: str, source: Json) -> None:
         """Add a volume for all containers that are made from now on."""
         self._mounts.append(self.volume(path, source))
+
+    def equip_zetcdctl(self) -> None:
+        """Let ``kubectl exec POD -- zetcdctl`` work without flags."""
+        names = self._owner.names
+        self._variables["ETCDCTL_ENDPOINTS"] = f"{names.scheme}://localhost:{paths.CLIENT_PORT}"
+        if names.has_tls:
+            self.mount(_CLIENT_PATH, _secret(names.client_secret, is_optional=True))
+            files = {"CACERT": "ca.crt", "CERT": "tls.crt", "KEY": "tls.key"}
+            self._variables |= {
+                f"ETCDCTL_{key}": f"{_CLIENT_PATH}/{file}" for key, file in files.items()
+            }
 
     def located(self, place: str, claim_name: str) -> str:
         """Return a URL as it is, or a path within a claim as the next container sees it."""
@@ -225,14 +240,13 @@ class _Pod:
     ) -> Json:
         """Return a container with the mounts so far."""
         template = self._template
-        keys = [{"name": "ZETCD_ENCRYPTION_KEY_FILE", "value": paths.DISK_KEYS_PATH}]
         default = {"requests": {"cpu": "250m", "memory": "512Mi"}}
         return {
             "name": name,
             "image": template.image or f"{self._owner.repository}:{template.version}",
             # The kubelet expands $(NAME) in a command.
             "command": [each.replace("$", "$$") for each in command],
-            "env": keys if template.encryption else [],
+            "env": [{"name": key, "value": value} for key, value in self._variables.items()],
             "envFrom": [{"secretRef": {"name": credentials.name, "optional": True}}]
             if credentials
             else [],

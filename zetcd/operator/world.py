@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 from msgspec import Struct, field
 
 from zetcd.health import Verdict
@@ -45,6 +47,8 @@ class Record(Part, frozen=True):
     survivor: str = ""
     #: The revision at which the last change of version began.
     upgrade_revision: int = 0
+    #: The state to report until all members are there.
+    activity: Literal["", "Creating", "Restoring", "Replacing"] = ""
 
 
 class Claim(Struct, frozen=True, kw_only=True):

@@ -143,15 +143,8 @@ class Managed:
         return self.namespace.tls_files("main-client")
 
     def zetcdctl(self, *arguments):
-        tls = self.tls()
-        files = (f"--cacert={tls}/ca.crt", f"--cert={tls}/tls.crt", f"--key={tls}/tls.key")
-        options = (
-            f"--endpoints={self.service}",
-            "--command-timeout=60s",
-            "--dial-timeout=60s",
-            *files,
-        )
-        return self.namespace.rig.run(".venv/bin/zetcdctl", *options, *arguments).stdout
+        options = ("--command-timeout=60s", "--dial-timeout=60s")
+        return self.kubectl("exec", min(self.members()), "--", "zetcdctl", *options, *arguments)
 
     def delete_volumes(self, *names):
         claims = [self.members()[each]["claim"] for each in names]

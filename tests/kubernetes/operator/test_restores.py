@@ -133,7 +133,8 @@ def test_a_cluster_without_tls_from_a_snapshot_whose_volumes_go_with_it(main, na
         "--container=backup",
         "--",
         "zetcdctl",
-        "--endpoints=http://localhost:2379",
+        "--command-timeout=60s",
+        "--dial-timeout=60s",
     )
     main.kubectl(*inside, "put", "greeting", "hello")
     main.kubectl(*inside, "snapshot", "save", "/backup/etcd.db")

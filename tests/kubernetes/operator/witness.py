@@ -29,7 +29,10 @@ class Witness:
         command = ("kubectl", "get", kind, f"--namespace={self._namespace.name}", "--watch")
         options = ("--selector=zetcd.dev/cluster=main", "--output-watch-events", "--output=json")
         while not self._stopped.is_set():
-            with self._files[kind].open("a") as output, self._namespace.rig.popen(*command, *options, stdout=output) as watch:
+            with (
+                self._files[kind].open("a") as output,
+                self._namespace.rig.popen(*command, *options, stdout=output) as watch,
+            ):
                 while watch.poll() is None and not self._stopped.wait(1):
                     pass
                 watch.terminate()
@@ -76,13 +79,17 @@ class Witness:
             if source["kind"] != "Pod":
                 is_retired = mark(source, "retired") and change != "DELETED"
                 retired = retired | {name} if is_retired else retired - {name}
-                assert not is_ending(source) or is_former(source) or name in self.deleted_claims, f"3: {name} is deleted"
+                assert not is_ending(source) or is_former(source) or name in self.deleted_claims, (
+                    f"3: {name} is deleted"
+                )
                 continue
             claim = source["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"]
             assert uid in seen or claim not in retired, f"3: {name} mounts {claim}"
             seen.add(uid)
             others = [each for key, each in pods.items() if key != name and is_voter(each)]
-            assert not mark(source, "founds") or not (is_voter(source) or others), f"2: {name} may found a cluster"
+            assert not mark(source, "founds") or not (is_voter(source) or others), (
+                f"2: {name} may found a cluster"
+            )
             is_stopped = is_ready(pods.get(name, source)) and is_ending(source) and is_voter(source)
             if is_stopped and not any(version in each for each in self._excused):
                 down = [e for e in others if is_ending(e) or e["metadata"]["uid"] not in ever_ready]

@@ -37,6 +37,12 @@ def lose_volume(run, name):
     delete_pod(run, name)
 
 
+def remove_claim_by_force(run, name):
+    """Its finalizer is removed, so it goes while its pod runs."""
+    require(run.model.pods[name].node, "it has no volume yet")
+    run.model.claims.pop(run.model.pods[name].claim, None)
+
+
 def fail(run, name, code=4, error="the log is damaged"):
     require(run.model.pods[name].node, "it has no volume yet")
     run.model.disk_of(run.model.pods[name]).failure = (code, error)
@@ -183,7 +189,7 @@ def days_pass(run):
 
 _OF_A_POD = (
     *(delete_pod, drain, kubelet_evicts, delete_claim, lose_volume, fail, fail_writes, crash_loop),
-    *(corrupt, cut_node, delete_node, annotate, remove_by_hand),
+    *(corrupt, cut_node, delete_node, annotate, remove_by_hand, remove_claim_by_force),
 )
 _OTHERS = (
     *(add_by_hand, nodes_return, restart_all, delete_objects, remove_annotation, create_again),

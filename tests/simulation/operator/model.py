@@ -30,10 +30,10 @@ class Model:
         self.pods: dict[str, Pod] = {}
         self.claims: dict[str, Claim] = {}
         self.objects, self.secrets = {}, {}
-        #: By the uid of a claim, and by that of a pod.
+        #: Disks are by the uid of a claim; processes, orders and mounts by that of a pod.
         self.disks: dict[str, Disk] = {}
         self.processes: dict[str, Process] = {}
-        self.orders = {}
+        self.orders, self.mounts = {}, {}
         self.histories: list[History] = []
         #: The last history that a client has written to.
         self.served: History | None = None
@@ -152,14 +152,15 @@ class Model:
             self._run_member(pod, order, self.disk_of(pod))
 
     def disk_of(self, pod: Pod) -> Disk:
-        return self.disks[self.claims[pod.claim].uid]
+        return self.mounts[pod.uid]
 
     def _schedule(self, pod: Pod) -> None:
         if pod.claim not in self.claims or self.claims[pod.claim].is_lost:
             self.change(pod.name, obstacle="the claim is not found")
             return
-        disk = self.disk_of(pod)
-        taken = {e.node for e in self.pods.values() if not (e.restore or pod.restore)}
+        disk = self.mounts[pod.uid] = self.disks[self.claims[pod.claim].uid]
+        may_share = pod.restore or self.orders[pod.uid].template.spread.hosts != "Required"
+        taken = {e.node for e in self.pods.values() if not (e.restore or may_share)}
         free = (e for e in self.nodes if self.is_up(e) and e not in taken and disk.node in ("", e))
         if node := next(free, ""):
             disk.node = node

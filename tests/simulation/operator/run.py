@@ -16,7 +16,7 @@ from tests.simulation.operator.invariants import CONVERGES, Before, Watcher, che
 from tests.simulation.operator.model import BAD_MARK, Model
 from tests.simulation.operator.store import Refused
 from zetcd.operator.decide import Decision, decide
-from zetcd.operator.spec import Backup, Restore, Spec, Storage, template_of
+from zetcd.operator.spec import Backup, Restore, Spec, Spread, Storage, template_of
 
 SPEC = Spec("0.3.0", Storage("8Gi"), backup=Backup("s3://bucket/prod"))
 #: Passes with an action in which the spec must be reached, and more for each member that the spec asks for.
@@ -114,6 +114,8 @@ class Run:
         elif text.startswith("restore") and self.status["state"] == "Stuck":
             self.say("> restore the archive instead")
             self.edit(restore=Restore(f"archive-{next(self.model.serial)}"))
+        elif "no node is available" in text:
+            self.edit(spread=Spread(hosts="Preferred"))
         elif "take it back" in text:
             old = self.model.record.applied
             self.edit(version=old.version, image=old.image, config=old.config)

@@ -33,6 +33,7 @@ class Lease:
         self._held_until = 0.0
         #: The resourceVersion that was last read or written, and since when it is known.
         self._seen = ("", 0.0)
+        self._is_taken = False
         #: Counts how often it was acquired. A world that was observed in an earlier term is not acted on.
         self._terms = 0
 
@@ -56,32 +57,33 @@ class Lease:
             await asyncio.sleep(_RENEW_SECONDS)
 
     async def _attempt(self) -> None:
-        found = await self._kube.get("Lease", self._namespace, _NAME)
+        # The holder saves the read. If its write is refused, it reads again once the Lease has run out.
+        exists = bool(self.term) or await self._read()
         began, now = time.monotonic(), datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+        if self._is_taken and began - self._seen[1] < _DURATION_SECONDS:
+            return
         spec = {
             "holderIdentity": self._identity,
             "leaseDurationSeconds": _DURATION_SECONDS,
             "renewTime": now,
         }
-        if found is None:
+        if exists:
+            written = await self._write(spec)
+        else:
             written = await self._kube.create(
                 "Lease", self._namespace, {"metadata": {"name": _NAME}, "spec": spec}
             )
-        else:
-            version, holder = (
-                found["metadata"]["resourceVersion"],
-                found["spec"].get("holderIdentity"),
-            )
-            if version != self._seen[0]:
-                self._seen = (version, began)
-            if holder and holder != self._identity:
-                self._held_until = 0
-                if began - self._seen[1] < _DURATION_SECONDS:
-                    return
-            written = await self._write(spec)
-        self._seen = (written["metadata"]["resourceVersion"], began)
+        self._seen, self._is_taken = (written["metadata"]["resourceVersion"], began), False
         self._terms += not self.term
         self._held_until = began + _WORK_SECONDS
+
+    async def _read(self) -> bool:
+        """Note who holds the Lease; return whether it exists. One that is deleted stays taken for its time."""
+        found = await self._kube.get("Lease", self._namespace, _NAME)
+        if found is not None and found["metadata"]["resourceVersion"] != self._seen[0]:
+            self._seen = (found["metadata"]["resourceVersion"], time.monotonic())
+            self._is_taken = found["spec"].get("holderIdentity") not in (None, "", self._identity)
+        return found is not None
 
     async def _write(self, spec: Json) -> Json:
         patch = {"metadata": {"resourceVersion": self._seen[0]}, "spec": spec}

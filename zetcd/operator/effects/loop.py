@@ -202,7 +202,7 @@ class Keeper:
         except (KubeError, ZetcdError) as error:
             code = error.code if isinstance(error, KubeError) else 0
             is_taken = "already exists" in str(error) and "being deleted" not in str(error)
-            text = f"cannot {step.text or step.rule.replace('_', ' ')}: {error}"
+            text = f"this step has failed: {step.text or step.rule.replace('_', ' ')}: {error}"
             failure = (text, code in (400, 403, 422) or is_taken)
         if text and self._said.get(step.rule) != text:
             (self._log.warning if failure else self._log.info)(text, rule=step.rule)

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from collections import Counter
 
+from msgspec.structs import replace
+
 from zetcd.health.replacement import refusal_to_replace
 from zetcd.health.verdict import MemberState
 from zetcd.messages.cluster import AlarmType
@@ -51,13 +53,11 @@ def refill(cluster: Cluster) -> Step | None:
     waiting = None
     for each in cluster.voters:
         assert each.listed is not None
-        if each.claim is None and (each.pod is not None or each.answers):
-            waiting = remark(State.REPLACING, f"refill {each.name} when its old pod has ended")
-        elif each.claim is None:
+        if each.claim is None and each.pod is None and not each.answers:
             disarm = [Disarm(cluster.via(), alarm) for alarm in corruption_of(cluster, each)]
             create = cluster.new_claim(each.name, f"{each.listed.id:x}")
             return step(State.REPLACING, f"refill {each.name} on an empty volume", *disarm, create)
-        elif damage := damage_of(cluster, each):
+        if damage := damage_of(cluster, each):
             found = _give_up_volume(cluster, each, damage)
             if found.actions:
                 return found
@@ -68,12 +68,11 @@ def refill(cluster: Cluster) -> Step | None:
 def _give_up_volume(cluster: Cluster, replica: Replica, damage: str) -> Step:
     """Stop the member first: until its volume is retired, it can be started again if the quorum needs it."""
     name, pod, claim = replica.name, replica.pod, replica.claim
-    assert claim is not None
     if not cluster.can_stop(replica):
         return remark(State.DEGRADED, f"refill {name} when the others can spare it: {damage}")
-    if pod is None or not pod.is_running:
+    if claim is not None and (pod is None or not pod.is_running):
         return step(State.REPLACING, f"retire {claim.name}: {damage}", cluster.retire(claim))
-    if pod.is_terminating:
+    if pod is None or pod.is_terminating:
         return remark(State.REPLACING, f"refill {name} when its old pod has ended")
     return step(State.REPLACING, f"stop {name} to refill it: {damage}", EvictPod(pod))
 
@@ -85,7 +84,8 @@ def replace_dead(cluster: Cluster) -> Step | None:
         assert each.health is not None
         death = death_of(cluster, each)
         if death and not refusal_to_replace(each.health, voters) and cluster.can_remove(each):
-            return _remove(cluster, each, State.REPLACING, death)
+            removal = _remove(cluster, each, State.REPLACING, death)
+            return replace(removal, actions=(*removal.actions, cluster.save(activity="Replacing")))
     return None
 
 

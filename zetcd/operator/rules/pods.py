@@ -15,6 +15,16 @@ from zetcd.operator.world import Node, Pod
 def stop_strays(cluster: Cluster) -> Step | None:
     """Delete pods that have ended for good, or that have a volume that is not in use."""
     in_use = {each.claim.name for each in cluster.replicas if each.claim}
+    # A claim can be removed by force while its member works. `refill` stops that one when the others can spare it.
+    known = {each.name for each in cluster.world.claims}
+    in_use |= {
+        each.claim
+        for each in cluster.world.pods
+        if each.claim not in known
+        and each.is_voter
+        and each.is_running
+        and each.incarnation == cluster.record.incarnation
+    }
     members = [each for each in cluster.world.pods if not (each.restore or each.is_terminating)]
     strays = [each for each in members if each.is_finished or each.claim not in in_use]
     if not strays or _is_held_by_earlier_resource(cluster):
@@ -64,7 +74,9 @@ def seed(cluster: Cluster) -> Step | None:
     first = cluster.replicas[0]
     if cluster.leader:
         return step(
-            State.CREATING, f"{first.name} has founded the cluster", cluster.save(founded=True)
+            State.CREATING,
+            f"{first.name} has founded the cluster",
+            cluster.save(founded=True, activity="Creating"),
         )
     assert first.claim is not None, "without a member list, each replica has a claim"
     if first.claim.is_lost or first.is_node_down or never_comes_up(cluster, first):

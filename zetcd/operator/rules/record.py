@@ -62,11 +62,12 @@ def _first_record(world: World) -> Record:
 
 
 def remember(cluster: Cluster) -> Step | None:
-    """Record the numbers that were used, and the id under which the cluster is archived."""
+    """Record the numbers that were used, the id under which the cluster is archived, and the end of an activity."""
     record, verdict = cluster.record, cluster.verdict
-    cluster_id = verdict.cluster_id if verdict and cluster.leader else record.cluster_id
-    if (cluster.next_number, cluster_id) == (record.next_number, record.cluster_id):
-        return None
-    return step(
-        State.UPDATING, "", cluster.save(next_number=cluster.next_number, cluster_id=cluster_id)
+    is_complete = cluster.is_whole and len(cluster.voters) == cluster.spec.replicas
+    save = cluster.save(
+        next_number=cluster.next_number,
+        cluster_id=verdict.cluster_id if verdict and cluster.leader else record.cluster_id,
+        activity="" if is_complete else record.activity,
     )
+    return None if save.record == record else step(State.UPDATING, "", save)

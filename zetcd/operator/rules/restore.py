@@ -59,6 +59,7 @@ def _switch(cluster: Cluster, order: Restore, text: str) -> Step:
         applied=cluster.template,
         cluster_id="",
         survivor="",
+        activity="Restoring",
     )
     if cluster.record.founded and cluster.replicas:
         revision = max(each.answer.revision for each in cluster.replicas)
@@ -137,7 +138,9 @@ def _choose_survivor(cluster: Cluster, order: Restore) -> Step:
         text = f"{name} has no usable data; the survivors are: {', '.join(names) or 'none'}"
         return remark(State.STUCK, f"restore {order.id}: {text}")
     return step(
-        State.RESTORING, f"continue from {name} alone", _done(cluster, order, survivor=name)
+        State.RESTORING,
+        f"continue from {name} alone",
+        _done(cluster, order, survivor=name, activity="Restoring"),
     )
 
 

@@ -27,12 +27,20 @@ def survivors(cluster: Cluster) -> list[Replica]:
     return sorted(found, key=lambda each: -each.answer.raft_index)
 
 
+def _running_count(cluster: Cluster) -> int:
+    return sum(not never_comes_up(cluster, each) for each in survivors(cluster))
+
+
+def _voter_count(cluster: Cluster) -> int:
+    """Return how many voters there are, as far as that is known without a leader."""
+    return (cluster.verdict and cluster.verdict.voters) or len(cluster.replicas)
+
+
 def quorum_lost(cluster: Cluster) -> Step | None:
     """Touch nothing when most volumes are out of reach. Waiting loses nothing, so a person decides."""
     if leader_of(cluster.verdict):
         return None
-    voters = (cluster.verdict and cluster.verdict.voters) or len(cluster.replicas)
-    left = sum(not never_comes_up(cluster, each) for each in survivors(cluster))
+    voters, left = _voter_count(cluster), _running_count(cluster)
     if left >= quorum_of(voters):
         return None
     count = f"{left} of {voters} members can run with their data" if voters else "no volume is left"
@@ -43,7 +51,12 @@ def quorum_lost(cluster: Cluster) -> Step | None:
 def recovery_choices(cluster: Cluster) -> list[Json]:
     """Return each way out of a lost quorum, with what it loses and what to type."""
     choices: list[Json] = []
-    if down := [each.name for each in cluster.replicas if each.node.unreachable_since]:
+    down = [
+        e.name
+        for e in cluster.replicas
+        if e.node.unreachable_since and e.claim and not e.claim.is_lost
+    ]
+    if down and len(down) + _running_count(cluster) >= quorum_of(_voter_count(cluster)):
         choices.append({"way": f"bring back the nodes of {', '.join(down)}", "loses": "nothing"})
     for each in survivors(cluster):
         if each.claim is None or each.claim.is_lost:
@@ -96,7 +109,10 @@ def no_leader(cluster: Cluster) -> Step | None:
         return step(state, f"the operator gets no answer from {errors[0]}")
     if cluster.verdict is not None:
         return step(cluster.activity or State.DEGRADED, "wait for the member list")
-    return step(State.NO_LEADER, "wait for the members to start")
+    is_restored = cluster.activity is State.RESTORING
+    return step(
+        State.RESTORING if is_restored else State.NO_LEADER, "wait for the members to start"
+    )
 
 
 def unknown_members(cluster: Cluster) -> Step | None:

@@ -1,0 +1,75 @@
+"""Planted bugs: the Kubernetes operator endangers a cluster."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from tests.mutants.mutant import Edit, Mutant, Seeds
+
+_SIMULATOR: Final = Seeds(600, simulator="tests.simulation.operator")
+
+
+def _bug(name: str, story: str, file: str, old: str, new: str) -> Mutant:
+    return Mutant(
+        f"operator: {name}", story, (Edit(f"zetcd/operator/{file}", old, new),), _SIMULATOR
+    )
+
+
+OPERATOR: Final = (
+    _bug(
+        "two changes at once",
+        "A member is stopped or removed whatever the state of the others.",
+        "cluster.py",
+        "return self._counting(replica.name, self.waits.settle) >= needed",
+        "return True",
+    ),
+    _bug(
+        "new after founding",
+        "A lone member is started with the settings of a founder, and would found an empty cluster on an empty disk.",
+        "rules/pods.py",
+        " if name != each.name) or everyone,",
+        " if name != each.name),",
+    ),
+    _bug(
+        "the seed serves while it may found",
+        "The configuration of the seed is never rewritten.",
+        "rules/upkeep.py",
+        "if each.pod.founds:",
+        "if False:",
+    ),
+    _bug(
+        "refill beside a living pod",
+        "A member whose claim is gone gets a new volume under its id, though its pod may still run.",
+        "rules/members.py",
+        "if each.claim is None and each.pod is None and not each.answers:",
+        "if each.claim is None:",
+    ),
+    _bug(
+        "an old volume is mounted again",
+        "A retired volume, which has forgotten votes, is used for its member again.",
+        "cluster.py",
+        "if each.incarnation == incarnation and not each.retired",
+        "if each.incarnation == incarnation",
+    ),
+    _bug(
+        "a restore does not wait for the old pods",
+        "The restored cluster serves while members of the former one still do.",
+        "decide.py",
+        "    pods.await_former_pods,\n",
+        "",
+    ),
+    _bug(
+        "an authority changes at once",
+        "Certificates of a new authority are issued before all members trust it.",
+        "rules/certificates.py",
+        '"trust the new authority, too", (*bundle.trusted, newest), issues=False',
+        '"trust the new authority, too", (*bundle.trusted, newest), issues=True',
+    ),
+    _bug(
+        "a pause is ignored",
+        "A paused cluster is changed.",
+        "decide.py",
+        "if world.spec.paused:",
+        "if False:",
+    ),
+)
