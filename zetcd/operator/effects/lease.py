@@ -50,14 +50,16 @@ class Lease:
             try:
                 await self._attempt()
             except KubeError as error:
-                if error.code != 409:
+                if error.code in (404, 409):
+                    self._held_until = 0
+                else:
                     log.warning("cannot renew the lease", error=str(error))
             if self.term and not was_held:
                 log.info("this operator holds the lease, and works", identity=self._identity)
             await asyncio.sleep(_RENEW_SECONDS)
 
     async def _attempt(self) -> None:
-        # The holder saves the read. If its write is refused, it reads again once the Lease has run out.
+        # The holder saves the read: its write is refused if the Lease has changed.
         exists = bool(self.term) or await self._read()
         began, now = time.monotonic(), datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
         if self._is_taken and began - self._seen[1] < _DURATION_SECONDS:
