@@ -201,6 +201,8 @@ class Keeper:
                 await hands.perform(action)
         except (KubeError, ZetcdError) as error:
             code = error.code if isinstance(error, KubeError) else 0
+            if code == 404:
+                return None  # The object has gone meanwhile, and the next pass sees that.
             is_taken = "already exists" in str(error) and "being deleted" not in str(error)
             text = f"this step has failed: {step.text or step.rule.replace('_', ' ')}: {error}"
             failure = (text, code in (400, 403, 422) or is_taken)
