@@ -3,6 +3,7 @@
 Programs
     commands       `zetcd`, which `__main__` starts too     ctl    `zetcdctl`
     client         the Python client                        utl    `zetcdutl`
+    operator       the Kubernetes operator
     backup         the engine of `zetcd backup`             offline  work on a stopped member's files
 
 One node
