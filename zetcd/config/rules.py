@@ -174,7 +174,9 @@ def unknown_key(
 
 def shown(value: object) -> str:
     """Return a value as TOML would write it, cut to what fits a line."""
-    text = toml_of(value) if isinstance(value, (bool, int, float, str, list, tuple)) else repr(value)
+    text = (
+        toml_of(value) if isinstance(value, (bool, int, float, str, list, tuple)) else repr(value)
+    )
     return text if len(text) <= _SHOWN_MAX else text[: _SHOWN_MAX - 1] + "…"
 
 
