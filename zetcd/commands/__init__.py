@@ -13,6 +13,8 @@ How it works
     utl         ``zetcdutl``, which is `zetcd.utl` and restoring from an archive
     etcd        etcd's flags, variables and files, as a package of its own
 
+    `lean_start` keeps libraries that a member does not use out of its memory.
+
 Not implemented
     Administration through the cluster: that is `zetcd.ctl` (`zetcdctl`), which knows nothing of the server.
 """

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final, NoReturn, cast
 import click
 
 from zetcd import __version__
+from zetcd.commands.lean_start import import_structlog_without_rich
 from zetcd.compiled import kind_of_modules
 from zetcd.errors import ConfigError, ExitCode, require_asserts
 from zetcd.runtime.processes.core_files import forbid_core_files
@@ -71,6 +72,7 @@ def supervise(config_file: Path | None, name: str | None, data_dir: str | None) 
     if config_file is not None and given:
         options = " and ".join(f"--{key}" for key in given)
         raise click.UsageError(f"{options}: set it in {config_file} instead")
+    import_structlog_without_rich()
     config = _load(config_file, given)
     from zetcd.commands.supervise import supervise as run  # noqa: PLC0415 - see the module's docstring
 

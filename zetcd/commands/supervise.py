@@ -26,6 +26,7 @@ import zmq
 from zetcd import __version__
 from zetcd.actors.gateway.tokens import tokens_of
 from zetcd.actors.run import MODULES, run_actor
+from zetcd.commands.lean_start import preload_cryptography
 from zetcd.config import Config
 from zetcd.config.loading import holds_log, spare_runtime_dir
 from zetcd.config.native_urls import all_urls
@@ -246,6 +247,7 @@ def _run(
 ) -> Ending:
     stamp_start(_parts(config))
     program.preload()
+    preload_cryptography(config)
     addresses = {str(each): each for each in actor_addresses(config)}
     # The spawner logs nothing: it would keep log files that were rotated away.
     telemetry.close_files()

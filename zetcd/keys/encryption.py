@@ -31,13 +31,14 @@ import os
 import struct
 from collections.abc import Collection, Iterable
 from pathlib import Path
-from typing import Final
-
-from cryptography.exceptions import InvalidTag
-from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from typing import TYPE_CHECKING, Final
 
 from zetcd.errors import ConfigError, DamagedCiphertext, MissingEncryptionKey, Problem
 from zetcd.keys.unreadable import mend_of
+
+if TYPE_CHECKING:
+    # At run time, only members with keys load cryptography.
+    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 #: First byte of what is encrypted. MessagePack never uses it, and a revision that begins with it is out of reach.
 MARK: Final = b"\xc1"
@@ -164,11 +165,13 @@ class EncryptionKeys:
             if cipher is None:
                 cipher = self._cipher_of(head)
             return cipher.decrypt(content[_HEAD.size : _NONCE_END], content[_NONCE_END:], place)
-        except (InvalidTag, ValueError, struct.error):
+        except (_invalid_tag(), ValueError, struct.error):
             raise DamagedCiphertext(f"{len(content)} bytes do not decrypt") from None
 
     def _cipher_of(self, head: bytes) -> AESGCM:
         """Return the cipher of the process that wrote ``head``."""
+        from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # noqa: PLC0415
+
         _, key_id, salt = _HEAD.unpack(head)
         if error := self.missing((key_id,)):
             raise error
@@ -178,6 +181,12 @@ class EncryptionKeys:
             hmac.digest(self._keys[key_id], b"cipher" + salt, "sha256")
         )
         return cipher
+
+
+def _invalid_tag() -> type[Exception]:
+    from cryptography.exceptions import InvalidTag  # noqa: PLC0415
+
+    return InvalidTag
 
 
 #: For a process whose configuration names no file: whatever is encrypted misses its key.

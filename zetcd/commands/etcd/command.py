@@ -6,6 +6,8 @@ import os
 
 import click
 
+from zetcd.commands.lean_start import import_structlog_without_rich
+
 
 class _Unparsed(click.Command):
     """A command that reads its arguments itself: etcd's flags are Go's, not click's."""
@@ -21,6 +23,7 @@ class _Unparsed(click.Command):
 )
 def etcd_command(arguments: tuple[str, ...]) -> None:
     """Run one node with etcd's flags, variables or YAML file, until SIGTERM or SIGINT."""
+    import_structlog_without_rich()
     from zetcd.commands.etcd.running import run_as_etcd  # noqa: PLC0415 - `zetcd --help` answers at once
 
     run_as_etcd(arguments, os.environ)

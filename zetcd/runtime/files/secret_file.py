@@ -5,10 +5,6 @@ from __future__ import annotations
 import os
 from typing import Final
 
-from cryptography.hazmat.primitives.ciphers import Cipher
-from cryptography.hazmat.primitives.ciphers.algorithms import AES
-from cryptography.hazmat.primitives.ciphers.modes import CTR
-
 from zetcd.runtime.files.durable import File
 
 _BLOCK_BYTES: Final = 16
@@ -24,11 +20,15 @@ class SecretFile:
     def __init__(self, file: File) -> None:
         """Encrypt ``file``, which is empty; this object closes it."""
         self._file = file
-        self._algorithm = AES(os.urandom(_KEY_BYTES))
+        self._key = os.urandom(_KEY_BYTES)
 
     def _crypt(self, content: bytes, offset: int) -> bytes:
+        # Only members with keys load cryptography.
+        from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes  # noqa: PLC0415
+
         block, skipped = divmod(offset, _BLOCK_BYTES)
-        stream = Cipher(self._algorithm, CTR(block.to_bytes(_BLOCK_BYTES, "big"))).encryptor()
+        mode = modes.CTR(block.to_bytes(_BLOCK_BYTES, "big"))
+        stream = Cipher(algorithms.AES(self._key), mode).encryptor()
         stream.update(bytes(skipped))
         return stream.update(content)
 

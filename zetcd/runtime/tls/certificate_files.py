@@ -10,10 +10,6 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 import structlog
-from cryptography import x509
-from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import rsa
 
 from zetcd.config import TransportSecurity
 from zetcd.config.rules import key_of
@@ -40,6 +36,12 @@ class Summary(NamedTuple):
 
 def summaries(content: bytes) -> list[Summary]:
     """Return the certificates in a PEM file, without those that only OpenSSL can parse."""
+    # Only members with certificates load cryptography.
+    from cryptography import x509  # noqa: PLC0415
+    from cryptography.exceptions import UnsupportedAlgorithm  # noqa: PLC0415
+    from cryptography.hazmat.primitives import hashes  # noqa: PLC0415
+    from cryptography.hazmat.primitives.asymmetric import rsa  # noqa: PLC0415
+
     found: list[Summary] = []
     for block in _PEM.findall(content):
         with (

@@ -14,7 +14,6 @@ from zetcd.config import Config, TransportSecurity
 from zetcd.config.urls import is_secure, names_file
 from zetcd.runtime.tls.certificate_files import warn_of_weak_keys
 from zetcd.runtime.tls.contexts import check_files, files_of
-from zetcd.runtime.tls.self_signed import self_signed
 
 #: What is said, as far as etcd says it, when certificates are given and not to be made.
 _IGNORED: Final = "ignoring {} auto TLS since certs given"
@@ -95,6 +94,8 @@ def _with_peer_certificates(config: Config) -> Config:
 def _self_signed(
     config: Config, security: TransportSecurity, whose: str, urls: Sequence[str]
 ) -> TransportSecurity:
+    from zetcd.runtime.tls.self_signed import self_signed  # noqa: PLC0415 - loads cryptography
+
     hosts = [urlsplit(url).hostname or "localhost" for url in urls if not names_file(url)]
     directory = Path(config.data_dir) / "fixtures" / whose
     certificate, key = self_signed(

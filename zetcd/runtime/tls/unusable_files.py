@@ -7,10 +7,6 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cryptography import x509
-from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives.serialization import load_pem_private_key
-
 from zetcd.config import TransportSecurity
 from zetcd.config.rules import key_of
 from zetcd.keys.unreadable import mend_of
@@ -81,6 +77,8 @@ def revoked_serials(path: str) -> frozenset[int]:
     """
     if not path:
         return frozenset()
+    from cryptography import x509  # noqa: PLC0415 - only members with certificates load it
+
     content = Path(path).read_bytes()
     is_pem = content.lstrip().startswith(b"-----")
     read = x509.load_pem_x509_crl if is_pem else x509.load_der_x509_crl
@@ -92,6 +90,8 @@ def revoked_serials(path: str) -> frozenset[int]:
 
 def _fault(key: str, path: str) -> _Fault | None:
     """Return what is wrong with one file; None = nothing that can be seen in it alone."""
+    from cryptography import exceptions, x509  # noqa: PLC0415 - only members with certificates load it
+
     try:
         content = Path(path).read_bytes()
     except OSError as error:
@@ -101,20 +101,26 @@ def _fault(key: str, path: str) -> _Fault | None:
         read(content, path)
     except TypeError:
         return _Fault("the private key has a password", "write it without one: openssl pkey")
-    except (ValueError, UnsupportedAlgorithm, x509.InvalidVersion):
+    except (ValueError, exceptions.UnsupportedAlgorithm, x509.InvalidVersion):
         return _Fault(f"holds no {what}", "name the right file")
     return None
 
 
+def _read_certificates(content: bytes, _path: str) -> object:
+    from cryptography import x509  # noqa: PLC0415
+
+    return x509.load_pem_x509_certificates(content)
+
+
+def _read_key(content: bytes, _path: str) -> object:
+    from cryptography.hazmat.primitives import serialization  # noqa: PLC0415
+
+    return serialization.load_pem_private_key(content, None)
+
+
 _Read = Callable[[bytes, str], object]
-_CERTIFICATES: Final[tuple[str, _Read]] = (
-    "certificate in PEM",
-    lambda content, _: x509.load_pem_x509_certificates(content),
-)
-_KEY: Final[tuple[str, _Read]] = (
-    "private key in PEM",
-    lambda content, _: load_pem_private_key(content, None),
-)
+_CERTIFICATES: Final[tuple[str, _Read]] = ("certificate in PEM", _read_certificates)
+_KEY: Final[tuple[str, _Read]] = ("private key in PEM", _read_key)
 #: What the file of a setting holds, and how it is read; the others hold certificates.
 _KINDS: Final = {
     "key-file": _KEY,

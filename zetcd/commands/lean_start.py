@@ -1,0 +1,38 @@
+"""Keeps libraries out of a member that it does not use: each member would hold them for as long as it runs."""
+
+from __future__ import annotations
+
+import sys
+from importlib import import_module
+from typing import TYPE_CHECKING, Final, cast
+
+if TYPE_CHECKING:
+    from types import ModuleType
+
+    from zetcd.config import Config
+
+#: What members import of cryptography, but only where they use it.
+_CRYPTOGRAPHY: Final = ("cryptography.x509", "cryptography.hazmat.primitives.ciphers.aead")
+
+
+def import_structlog_without_rich() -> None:
+    """Import structlog, which would load rich and pygments (3 MiB) for tracebacks that zetcd prints plainly."""
+    if "rich" in sys.modules:
+        return
+    # None makes an import of that name fail, and structlog then does without.
+    sys.modules["rich"] = cast("ModuleType", None)
+    try:
+        import_module("structlog")
+    finally:
+        del sys.modules["rich"]
+
+
+def preload_cryptography(config: Config) -> None:
+    """Import cryptography before the spawner is forked, if this member has certificates or encrypts its disks.
+
+    Its actors then share one copy, and an upgrade of the files does not change a running member.
+    """
+    sections = (config.client_transport_security, config.peer_transport_security)
+    if config.encryption_key_file or any(each.cert_file for each in sections):
+        for name in _CRYPTOGRAPHY:
+            import_module(name)
