@@ -60,7 +60,7 @@ def test_a_client_has_the_version_of_zetcd(file: str) -> None:
     assert set(re.findall(_BEFORE_VERSION[file] + r"(\d+\.\d+\.\d+)", text)) == {__version__}
 
 
-@pytest.mark.parametrize("language", ["go", "python", "typescript"])
+@pytest.mark.parametrize("language", ["python", *CLIENTS])
 def test_a_package_has_the_licence(language: str) -> None:
     licence = (matrix.CLIENTS.parent / "LICENSE").read_text()
     assert (matrix.CLIENTS / language / "LICENSE").read_text() == licence

@@ -68,6 +68,20 @@ def test_an_example_puts_gets_and_watches_beyond_its_first_credit(example, clust
     assert lines == ["hello", *(f"PUT job/{number}" for number in range(CHANGES))]
 
 
+@pytest.mark.parametrize(
+    "linter",
+    ["rubocop --cache false minimal.rb", "phpcs -n --standard=PSR12 minimal.php"],
+    ids=["ruby", "php"],
+)
+def test_an_example_passes_the_linter_of_its_language(linter):
+    program, *arguments = linter.split()
+    found = shutil.which(program) or pytest.skip(f"{program} is not installed")
+    done = subprocess.run(
+        [found, *arguments], cwd=ROOT / "examples", capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
 def test_the_protocol_opens_with_the_example_in_python():
     program = (ROOT / "examples/minimal.py").read_text().partition("\n\n")[2]
     opening = (ROOT / "docs/protocol.md").read_text().partition("## 1 Goals")[0]
