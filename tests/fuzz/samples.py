@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from tests.unit.gateway.etcd.stage import EtcdStage
+from zetcd.gateway.etcd.own_calls import OWN_CALLS
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.proto import v3election_pb2, v3lock_pb2
 from zetcd.messages.lease import LeaseGrantRequest
@@ -20,6 +21,12 @@ _WRITE = pb.TxnRequest(
 _CREATE = pb.WatchCreateRequest(key=b"k", range_end=b"l", start_revision=2, filters=[1], watch_id=3)
 _LEADER = v3election_pb2.LeaderKey(name=b"e", key=b"e/7", rev=2, lease=7)
 _PERMISSION = {"permType": 2, "key": b"a", "range_end": b"b"}
+_OWN = (
+    {"since": 9},
+    {"prefix": b"k", "separator": b"0", "beginning": b"0", "start": b"k0", "revision": 3},
+    {"key": b"k000001", "before": 9, "limit": 2},
+    {"start": 7, "limit": 2, "keys": 2},
+)
 
 #: The gRPC method, the path of the JSON gateway, and a request.
 CALLS = (
@@ -50,6 +57,7 @@ CALLS = (
     ("/v3electionpb.Election/Campaign", "/v3/election/campaign", v3election_pb2.CampaignRequest(name=b"e", value=b"v")),
     ("/v3electionpb.Election/Proclaim", "/v3/election/proclaim", v3election_pb2.ProclaimRequest(leader=_LEADER)),
     ("/v3electionpb.Election/Observe", "/v3/election/observe", v3election_pb2.LeaderRequest(name=b"e")),
+    *((each.path, each.json_path, each.request(**fields)) for each, fields in zip(OWN_CALLS, _OWN, strict=True)),
 )  # fmt: skip
 
 

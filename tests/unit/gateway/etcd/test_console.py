@@ -11,7 +11,7 @@ from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.transport.http.browser import Browser, request_of
 from zetcd.commands.etcd.settings import Settings
 from zetcd.commands.etcd.translation import translate
-from zetcd.config import Config, config_from_table
+from zetcd.config import config_from_table
 from zetcd.gateway.etcd.console import FOLDER
 from zetcd.gateway.transport.http import HttpOptions, Surface
 
@@ -102,7 +102,7 @@ def test_the_consoles_calls_are_for_programs_and_own_pages(headers, cors, is_ser
 
 
 def test_only_zetcds_own_configuration_has_a_console_by_default():
-    assert Config().console_url().endswith(":2379/console/")
+    assert config_from_table({}).console_url().endswith(":2379/console/")
     for given, mode in (({}, "off"), ({"zetcd-console": "edit"}, "edit")):
         config = config_from_table(translate(Settings(given)).table)
         assert (config.console, bool(config.console_url())) == (mode, mode != "off")
