@@ -4,7 +4,7 @@ import base64
 import json
 import shlex
 import time
-from concurrent.futures import ThreadPoolExecutor
+from operator import methodcaller
 
 import pytest
 import yaml
@@ -13,7 +13,7 @@ from bench.peers.build import BuildUnavailable, build_program
 from tests.kubernetes.rig.cluster import ETCD, ZETCD
 from tests.kubernetes.rig.images import REGISTRY
 from tests.kubernetes.rig.network import address_of
-from tests.kubernetes.rig.programs import PROJECT
+from tests.kubernetes.rig.programs import PROJECT, all_at_once
 from tests.kubernetes.rig.waiting import until
 from tests.kubernetes.rig.writer import Writer
 from tests.manual.blocks import DOCS, chapters
@@ -91,13 +91,7 @@ def move(rig, names, old, new):
         script = "\n".join((shell, *definitions, block.script))
         machines = map(rig.machine, names if block.where == "every" else names[:1])
         began = time.monotonic()
-        with ThreadPoolExecutor() as pool:
-            list(
-                pool.map(
-                    lambda each, script=script: each.run("timeout", "900", "bash", "-ec", script),
-                    machines,
-                )
-            )
+        all_at_once(methodcaller("run", "timeout", "900", "bash", "-ec", script), machines)
         print(f"{time.monotonic() - began:4.0f} s  {block.script[:60]!r}")
     tell_kubeadm(rig, new)
 

@@ -9,7 +9,6 @@ import os
 import shutil
 import subprocess
 import sys
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tests.kubernetes.rig import settings
@@ -18,7 +17,7 @@ from tests.kubernetes.rig.downloads import download, locked
 from tests.kubernetes.rig.images import ETCD_TAG, KUBEADM_TAG, REGISTRY, RELEASE_NAME, Images
 from tests.kubernetes.rig.machines import Machine
 from tests.kubernetes.rig.network import address_of, plug_in
-from tests.kubernetes.rig.programs import PROJECT, run
+from tests.kubernetes.rig.programs import PROJECT, all_at_once, run
 from tests.kubernetes.rig.volumes import provide_volumes
 from tests.kubernetes.rig.waiting import SECONDS, until
 
@@ -82,6 +81,10 @@ class Rig:
 
     def remove(self):
         """End all its processes, and remove its cgroups and disks. Only its logs stay."""
+        with locked(self.directory.with_suffix(".lock")):
+            self._remove()
+
+    def _remove(self):
         for file in self.directory.glob("*/cgroups.json"):
             self.machine(file.parent.name).halt()
         for each in self.directory.glob("*"):
@@ -116,9 +119,7 @@ class Rig:
     def join(self, *names):
         """Add nodes, all at once."""
         machines = [self._boot_node(name) for name in names]
-        print(f"rig: kubeadm join {' '.join(names)}", flush=True)
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(self._join, machines))
+        all_at_once(self._join, machines)
 
     def join_control_plane(self, name):
         """Add a node with an apiserver and a member of the store; its keys are copied by hand."""
@@ -132,6 +133,7 @@ class Rig:
     def _join(self, machine):
         self._import(machine, self.images.pause())
         machine.write("/etc/kubeadm.yaml", settings.kubeadm_join(machine.name))
+        print(f"rig: kubeadm join on {machine.name}", flush=True)
         machine.run("kubeadm", "join", "--config", "/etc/kubeadm.yaml")
         machine.start_service("proxy", *settings.KUBE_PROXY)
         self.await_node(machine.name)
@@ -190,8 +192,7 @@ class Rig:
     def load_image(self):
         """Build zetcd's image if the sources have changed, give it to the nodes, and return its name."""
         name = self.images.zetcd()[0]
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(lambda node: self._import(node, name), self._running_nodes()))
+        all_at_once(lambda node: self._import(node, name), self._running_nodes())
         return name
 
     def tag_image(self, name, other=RELEASE_NAME):

@@ -35,7 +35,7 @@ def locked(file):
 
 
 def download(directory):
-    """Fetch what is missing; the first time takes about ten minutes."""
+    """Fetch what is missing."""
     with locked(directory / "downloads.lock"), ThreadPoolExecutor() as pool:
         if not (directory / "debootstrap").exists():
             run("apt-get", "download", "debootstrap", cwd=directory)

@@ -2,6 +2,7 @@
 
 import shlex
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 PROJECT = Path(__file__).parents[3]
@@ -16,3 +17,12 @@ def run(*arguments, stdin=None, check=True, **options):
         f"exit code {done.returncode}: {shlex.join(words)}\n{done.stdout[-4000:]}{done.stderr[-4000:]}"
     )
     return done
+
+
+def all_at_once(function, machines):
+    """Call ``function`` with each machine. An interruption does not wait for the calls: they end with the machines."""
+    pool = ThreadPoolExecutor()
+    try:
+        list(pool.map(function, machines))
+    finally:
+        pool.shutdown(wait=False)
