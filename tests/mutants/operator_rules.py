@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from tests.mutants.mutant import Edit, Mutant, Seeds
+from tests.mutants.mutant import Edit, Mutant, NamedTests, Seeds
 
 _SIMULATOR: Final = Seeds(600, simulator="tests.simulation.operator")
 
@@ -51,12 +51,16 @@ OPERATOR: Final = (
         "if each.incarnation == incarnation and not each.retired",
         "if each.incarnation == incarnation",
     ),
-    _bug(
-        "a restore does not wait for the old pods",
+    Mutant(
+        "operator: a restore does not wait for the old pods",
         "The restored cluster serves while members of the former one still do.",
-        "decide.py",
-        "    pods.await_former_pods,\n",
-        "",
+        (Edit("zetcd/operator/decide.py", "    pods.await_former_pods,\n", ""),),
+        NamedTests(
+            (
+                "tests/unit/operator/test_rules.py::test_a_restore_waits_for_a_pod_that_may_still_run",
+            ),
+            "few seeds restore while a node is unreachable",
+        ),
     ),
     _bug(
         "an authority changes at once",
