@@ -34,6 +34,8 @@ pub(crate) struct Link {
     buffer: Vec<u8>,
     /// Bytes that were read since `share_thread` last let other tasks run.
     taken: usize,
+    /// By endpoint: whether it has ended the last handshake.
+    has_hung_up: Vec<bool>,
     #[cfg(feature = "curve")]
     keyring: Option<Keyring>,
 }
@@ -43,6 +45,7 @@ impl Link {
         Self {
             #[cfg(feature = "curve")]
             keyring: options.keys.clone().map(|keys| Keyring::new(keys, options.endpoints.len())),
+            has_hung_up: vec![false; options.endpoints.len()],
             zmtp: Zmtp::new(None, options.frame_bytes_max),
             options,
             connection: None,
@@ -68,6 +71,8 @@ impl Link {
             if let Some(connection) = self.connection {
                 self.zmtp =
                     Zmtp::new(self.mechanism(connection.endpoint), self.options.frame_bytes_max);
+                self.zmtp.listens_first =
+                    std::mem::take(&mut self.has_hung_up[connection.endpoint]);
                 let address = self.options.endpoints[connection.endpoint].clone();
                 self.socket = Socket::Connecting(Box::pin(TcpStream::connect(address)));
             }
@@ -203,9 +208,10 @@ impl Link {
                 "closed without a greeting: the member stops, or this is the etcd API over TLS";
             return Broken::new(text);
         }
-        #[cfg(feature = "curve")]
-        if let (Some(keyring), Some(connection)) = (&mut self.keyring, self.connection) {
-            if !self.zmtp.is_open() {
+        if let Some(connection) = self.connection.filter(|_| !self.zmtp.is_open()) {
+            self.has_hung_up[connection.endpoint] = true;
+            #[cfg(feature = "curve")]
+            if let Some(keyring) = &mut self.keyring {
                 return keyring.rejected(connection.endpoint);
             }
         }

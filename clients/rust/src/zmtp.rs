@@ -73,6 +73,8 @@ pub struct Zmtp {
     /// How much of `input` has been read.
     position: usize,
     frame_bytes_max: usize,
+    /// Sends its READY after the other side's. A socket of the wrong type would otherwise close before naming it.
+    pub listens_first: bool,
 }
 
 /// The properties of a DEALER without a routing id.
@@ -83,7 +85,7 @@ pub fn metadata() -> Vec<u8> {
 impl Zmtp {
     pub fn new(mechanism: Option<Box<dyn Mechanism>>, frame_bytes_max: usize) -> Self {
         let (stage, output, input) = (Stage::Greeting, GREETING_START.to_vec(), Vec::new());
-        Self { stage, mechanism, output, input, position: 0, frame_bytes_max }
+        Self { stage, mechanism, output, input, position: 0, frame_bytes_max, listens_first: false }
     }
 
     /// Whether messages may be sent.
@@ -183,6 +185,7 @@ impl Zmtp {
         self.position = GREETING_BYTES;
         self.stage = Stage::Handshake;
         let command = match &mut self.mechanism {
+            None if self.listens_first => return Ok(true),
             None => [READY, &metadata()].concat(),
             Some(mechanism) => mechanism.begin(),
         };
@@ -209,6 +212,9 @@ impl Zmtp {
             None => return broken("no READY in the handshake"),
             Some(mechanism) => mechanism.answer(command)?,
         };
+        if self.listens_first && self.mechanism.is_none() {
+            self.write(&[READY, &metadata()].concat(), COMMAND);
+        }
         match next {
             Some(command) => self.write(&command, COMMAND),
             None => self.stage = Stage::Open,
@@ -289,6 +295,16 @@ mod tests {
             other.receive(&std::mem::take(&mut one.output));
             assert_eq!(other.next().unwrap().unwrap().len(), size);
         }
+    }
+
+    #[test]
+    fn listening_first_changes_only_when_ready_is_sent() {
+        let mut zmtp = Zmtp { listens_first: true, ..Zmtp::new(None, 1000) };
+        zmtp.receive(GREETING);
+        assert_eq!((zmtp.next().is_ok(), zmtp.output.len()), (true, GREETING_BYTES));
+        zmtp.receive(SERVER_READY);
+        assert_eq!(zmtp.next(), Ok(None));
+        assert_eq!((zmtp.is_open(), zmtp.output), (true, open().output));
     }
 
     #[test]
