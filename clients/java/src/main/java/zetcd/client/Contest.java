@@ -2,10 +2,11 @@ package zetcd.client;
 
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
 import java.util.function.Function;
-import java.util.function.Supplier;
 import zetcd.messages.Bytes;
 import zetcd.messages.Compare;
+import zetcd.messages.ErrorKind;
 import zetcd.messages.PutRequest;
 import zetcd.messages.RangeRequest;
 import zetcd.messages.SortOrder;
@@ -77,8 +78,7 @@ final class Contest {
 
     private <T> CompletableFuture<T> start(Attempt attempt, Function<Long, T> convert) {
         Outcome<T> outcome = new Outcome<>(() -> client.loop.run(attempt::leave));
-        attempt.result.whenComplete((token, error) -> client.loop.callbacks.execute(
-                () -> outcome.settle(error == null ? convert.apply(token) : null, error)));
+        report(attempt.result.thenApply(convert), outcome);
         client.loop.run(attempt::start);
         return outcome;
     }
@@ -90,13 +90,28 @@ final class Contest {
             return CompletableFuture.completedFuture(null);
         }
         last.isHeld = false;
-        return onLoop(last::release);
+        Outcome<Void> outcome = new Outcome<>(() -> { });
+        client.loop.run(() -> report(last.release(), outcome));
+        return outcome;
     }
 
-    /** Changes the value; returns false if the name is not owned. */
-    CompletableFuture<Boolean> proclaim(Bytes value) {
+    /** Changes the value; fails if the name is not owned. Cancelling fences the write. */
+    CompletableFuture<Void> proclaim(Bytes value) {
         Compare isOwner = isOwner();
-        return onLoop(() -> write(isOwner, value)).thenApply(TxnResponse::succeeded);
+        CompletableFuture<Void> givenUp = new CompletableFuture<>();
+        Outcome<Void> outcome = new Outcome<>(() -> client.loop.run(() -> givenUp.complete(null)));
+        client.loop.run(() -> {
+            CompletableFuture<TxnResponse> written = write(isOwner, value);
+            givenUp.thenRun(() -> written.cancel(false));
+            report(written.thenAccept(Contest::checkLead), outcome);
+        });
+        return outcome;
+    }
+
+    private static void checkLead(TxnResponse answer) {
+        if (!answer.succeeded()) {
+            throw new ZetcdException(ErrorKind.ELECTION_NOT_LEADER, 2, Retry.NEVER, "");
+        }
     }
 
     /** Changes the value if a condition holds. Only the client's thread may call it. */
@@ -104,10 +119,9 @@ final class Contest {
         return new Repetition(client, new TxnRequest(List.of(condition), List.of(put(value)), List.of())).result;
     }
 
-    private <T> CompletableFuture<T> onLoop(Supplier<CompletableFuture<T>> work) {
-        Outcome<T> outcome = new Outcome<>(() -> { });
-        client.loop.run(() -> work.get().whenComplete(
-                (value, error) -> client.loop.callbacks.execute(() -> outcome.settle(value, error))));
-        return outcome;
+    /** Passes what the client's thread has found on to the user's future. */
+    private <T> void report(CompletableFuture<T> work, Outcome<T> outcome) {
+        work.whenComplete((value, error) -> client.loop.callbacks.execute(
+                () -> outcome.settle(value, error instanceof CompletionException ? error.getCause() : error)));
     }
 }

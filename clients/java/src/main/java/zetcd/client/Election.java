@@ -4,7 +4,6 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import zetcd.messages.Bytes;
 import zetcd.messages.Compare;
-import zetcd.messages.ErrorKind;
 import zetcd.messages.KeyValue;
 import zetcd.messages.RangeResponse;
 
@@ -43,10 +42,7 @@ public final class Election {
 
     /** Changes what the leader says. Fails if this candidate does not lead. */
     public CompletableFuture<Void> proclaim(String value) {
-        return contest.proclaim(Bytes.of(value)).thenCompose(isDone -> isDone
-                ? CompletableFuture.completedFuture(null)
-                : CompletableFuture.failedFuture(
-                        new ZetcdException(ErrorKind.ELECTION_NOT_LEADER, 2, Retry.NEVER, "")));
+        return contest.proclaim(Bytes.of(value));
     }
 
     /** Lets another one lead, as {@link Lock#release} does. */

@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.List;
+import java.util.concurrent.ExecutionException;
 import zetcd.messages.Bytes;
 import zetcd.messages.Event;
 import zetcd.messages.EventType;
@@ -78,8 +79,13 @@ public final class Leaders implements AutoCloseable {
         }
     }
 
-    private KeyValue findLeader() {
-        RangeResponse found = ZetcdClient.await(client.call(Contest.oldest(name), RangeResponse.class));
+    private KeyValue findLeader() throws InterruptedException {
+        RangeResponse found;
+        try {
+            found = client.ask(Contest.oldest(name), RangeResponse.class).get();
+        } catch (ExecutionException failed) {
+            throw (ZetcdException) failed.getCause();
+        }
         KeyValue leader = found.kvs().isEmpty() ? null : found.kvs().get(0);
         follow(leader, found.header().revision());
         return leader;
