@@ -8,6 +8,7 @@ import shutil
 import pytest
 
 from protocol.conformance.driver import Driver
+from protocol.conformance.matrix import clients_here
 from tests.integration.cluster import Cluster, wait_until
 from zetcd.client import Client, ClientOptions
 from zetcd.client.curve import CurveOptions
@@ -17,7 +18,7 @@ from zetcd.keys.curve import write_keys
 pytestmark = [
     pytest.mark.integration,
     pytest.mark.timeout(900),
-    pytest.mark.parametrize("language", ["go", "typescript"]),
+    pytest.mark.parametrize("language", clients_here()),
 ]
 #: Longer than a test may wait for an answer: no error below is a time-out.
 TIMEOUT_MS = 600_000
