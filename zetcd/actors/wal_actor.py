@@ -48,7 +48,13 @@ from zetcd.metrics import Histogram, figure, histogram_figure
 from zetcd.raft.membership import bootstrap_entries
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.gradual_removal import GradualFileSystem
-from zetcd.runtime.files.log_storage import TAIL_BYTES, LogOptions, LogStorage, open_log
+from zetcd.runtime.files.log_storage import (
+    TAIL_BYTES,
+    ZEROED_BYTES,
+    LogOptions,
+    LogStorage,
+    open_log,
+)
 from zetcd.runtime.mailbox import Address, Mailbox
 from zetcd.runtime.peers.links import PeerSender, ZmqPeerSender
 from zetcd.runtime.peers.routes import PeerRoutes
@@ -76,7 +82,7 @@ _ENTRY_OVERHEAD_BYTES: Final = 32
 #: A follower's raft does not wait for its own disk: it hears of so many batches, or so much time, at
 #: once.
 _HELD_BATCHES_MAX: Final = 64
-_HELD_SECONDS: Final = 0.01
+_HELD_SECONDS: Final = 0.04
 #: What has come while the disk was busy, which may be seconds, is one batch: were it more, each of
 #: them would take as long again, and the log would never catch up. Holds all that raft hands out.
 _MESSAGES_PER_TURN_MAX: Final = 32_768
@@ -110,6 +116,7 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
             segment_bytes=config.wal.segment_bytes,
             tail_bytes=min(config.raft.log_tail_bytes_max, TAIL_BYTES),
             unsafe_no_fsync=config.unsafe_no_fsync,
+            zeroed_bytes=0 if config.unsafe_no_fsync else ZEROED_BYTES,
         ),
     )
     if storage.is_pristine and config.initial_cluster_state == "new" and config.identity is None:

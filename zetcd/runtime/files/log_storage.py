@@ -60,6 +60,8 @@ from zetcd.wal.segment import FORMAT_VERSION, SEGMENT_HEADER_BYTES, SegmentHeade
 SEGMENT_BYTES: Final = 64 * 1024 * 1024
 #: Bytes of the newest entries that recovery hands to raft.
 TAIL_BYTES: Final = 4 * 1024 * 1024
+#: Bytes behind the log's end that are filled with zeros at once; see `LogStorage._zero_ahead`.
+ZEROED_BYTES: Final = 128 * 1024
 #: Lock of the log's directory.
 LOCK_NAME: Final = "lock"
 
@@ -74,6 +76,8 @@ class LogOptions:
     tail_bytes: int = TAIL_BYTES
     #: Never sync: fast, and a crash of the machine may lose or damage the log.
     unsafe_no_fsync: bool = False
+    #: Bytes that are written ahead of small batches, as zeros; 0 = none are.
+    zeroed_bytes: int = 0
     #: Source of the segments' salts and of the life of a new log, 64 random bits each.
     salt: Callable[[], int] = lambda: secrets.randbits(64)
 
@@ -94,6 +98,8 @@ class LogStorage:
         self._reader = LogReader(filesystem, directory, self._segments)
         self._file: File | None = None
         self._lock: File | None = None
+        #: In the segment being written: where the zeros end that this process has written ahead.
+        self._zeroed_end = 0
         self._is_sync_due = False
         self._has_failed = False
         #: Bytes of batches since the newest checkpoint mark was first written.
@@ -264,6 +270,20 @@ class LogStorage:
                 self._fail(error)
         self._write_batch(self._current_file(), segment, draft)
         self._is_sync_due = True
+        if segment.end.offset > self._zeroed_end and draft.length < self._options.zeroed_bytes // 4:
+            self._zero_ahead(segment)
+
+    def _zero_ahead(self, segment: Segment) -> None:
+        """Write the zeros that follow the log, so that the next syncs have no metadata to write.
+
+        The file system marks reserved blocks as unwritten, and the first sync of each must change that mark.
+        """
+        start = segment.end.offset
+        self._zeroed_end = min(start + self._options.zeroed_bytes, segment.header.segment_bytes)
+        try:
+            self._zero(start, self._zeroed_end - start)
+        except OSError as error:
+            self._fail(error)
 
     def _write_batch(self, file: File, segment: Segment, draft: BatchDraft, flags: int = 0) -> None:
         """Write one batch at the end of a segment and replay it in memory."""
@@ -309,6 +329,7 @@ class LogStorage:
         self._sync(full)
         full.close()
         self._name(following.header)
+        self._zeroed_end = 0
         return following
 
     def _begin(self, number: int, cursor: Cursor) -> None:

@@ -644,3 +644,31 @@ def test_a_new_log_is_mute_until_told_otherwise_and_says_so_in_every_segment(
     storage.append([StorageAppend(snapshot=SnapshotMetadata(2, 1, ConfState((1,))))])
     assert storage.release(2)
     assert reopened(disk, storage).life == admitted
+
+
+@pytest.mark.parametrize("keeps_pages", [False, True])
+def test_zeros_ahead_of_the_log_change_no_byte_of_it(keeps_pages: bool) -> None:
+    plain, zeroed = MemoryFileSystem(), MemoryFileSystem()
+    for disk, zeroed_bytes in ((plain, 0), (zeroed, 1_500)):
+        storage = opened(disk, zeroed_bytes=zeroed_bytes)
+        for index in range(1, 100):
+            storage.append([appended(index, index, data=bytes([index]) * (index % 9) ** 3)])
+        # The power fails before its sync.
+        storage.write([appended(100, 100)])
+    names = [f"{DIRECTORY}/{name}" for name in segments(plain)]
+    assert len(names) > 3
+    assert list(map(zeroed.content_of, names)) == list(map(plain.content_of, names))
+    assert len(names) < zeroed.calls["pwrite"] - plain.calls["pwrite"] < 4 * len(names)
+    assert zeroed.calls["fdatasync"] == plain.calls["fdatasync"]
+    recovered = opened(zeroed.crash(lambda _path, _page: keeps_pages))
+    assert recovered.last_index == (100 if keeps_pages else 99)
+
+
+def test_a_failed_write_of_zeros_is_a_failed_disk(disk: MemoryFileSystem) -> None:
+    storage = opened(disk, zeroed_bytes=1_500)
+    disk.fail_call(2)
+    with pytest.raises(DiskFailed, match="pwrite"):
+        storage.append([appended(1, 1)])
+    disk.before_call = None
+    with pytest.raises(DiskFailed, match="failed before"):
+        storage.append([appended(1, 1)])
