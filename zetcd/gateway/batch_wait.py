@@ -7,6 +7,8 @@ proposal, or a round of reads, waits until as many requests are there as usually
 `GATHER_SECONDS` after the answers. A request that does not follow answers is not held up at all, and
 neither is the only client: it is its own company.
 
+Reads and writes count together, because a client that has read often writes next. So both leave in one turn.
+
     answers to 30 ──► 24 usually follow ──► 5 are here, 1 ms later: wait
                                         ──► 24 are here: leave
                                         ──► 11 are here, 4 ms later: leave, and expect fewer next time

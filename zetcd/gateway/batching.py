@@ -108,6 +108,7 @@ class ProposalQueue:
         options: GatewayOptions,
         replies: Replies,
         ask_again: AskAgain,
+        wait: BatchWait,
         *,
         awaits_leader: bool = False,
     ) -> None:
@@ -117,6 +118,7 @@ class ProposalQueue:
             options: of the gateway.
             replies: take what became of each request.
             ask_again: takes a request that nobody was named for and that apply wanted a user for.
+            wait: that of the rounds of reads.
             awaits_leader: let requests wait until somebody leads, as etcd does, instead of refusing them.
         """
         self._replies = replies
@@ -130,7 +132,7 @@ class ProposalQueue:
         self._waiting_bytes = 0
         self._batches: dict[int, _Batch] = {}
         self._slots_used = 0
-        self._wait = BatchWait()
+        self._wait = wait
         self._awaits_leader = awaits_leader
         self._has_leader = False
         #: Monotonic seconds until which nothing is proposed, 0 = it may be at once.
@@ -157,10 +159,6 @@ class ProposalQueue:
         size = pending.body_bytes + _REQUEST_OVERHEAD_BYTES
         self._waiting.append((pending, size))
         self._waiting_bytes += size
-        self._wait.arrived()
-
-    def turned_away(self) -> None:
-        """Note a request that has come and is refused: the next batch need not wait for it."""
         self._wait.arrived()
 
     def take(self, now: float) -> list[Propose]:

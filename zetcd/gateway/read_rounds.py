@@ -3,7 +3,7 @@
 A round's index is asked for after each of its reads has arrived, so reading once that index is
 applied sees everything acknowledged before the read began (Raft §8). Reads that arrive while a
 round is on its way collect for the next one: joining it could miss a write that was acknowledged in
-between. After answers the next round waits a moment for the reads that usually follow them (`BatchWait`).
+between. After answers the next round waits a moment for the requests that usually follow them (`BatchWait`).
 
     collecting --take--> round --result--> waiting for apply --reached--> served
 
@@ -43,7 +43,8 @@ class ReadRounds:
         """Start empty; a round without an answer is asked again after ``resend_seconds``."""
         self._resend_seconds = resend_seconds
         self._collecting: list[Pending] = []
-        self._wait = BatchWait()
+        #: Proposals share it: the next request of a client may be of either kind.
+        self.wait = BatchWait()
         self._round: _Round | None = None
         self._last_request_id = 0
         #: Figures for status.
@@ -53,11 +54,11 @@ class ReadRounds:
     def add(self, pending: Pending) -> None:
         """Let a read take part in the next round."""
         self._collecting.append(pending)
-        self._wait.arrived()
+        self.wait.arrived()
 
     def turned_away(self) -> None:
-        """Note a request that has come and is refused: the next round need not wait for it."""
-        self._wait.arrived()
+        """Note a request that has come and is refused: no round or proposal need wait for it."""
+        self.wait.arrived()
 
     def take(self, now: float) -> ReadIndex | None:
         """Return the question that is due now."""
@@ -77,7 +78,7 @@ class ReadRounds:
     def _next_round(self, now: float) -> _Round | None:
         """Return what has collected, None = nothing, or others are expected to join it."""
         self._round = None
-        if self._wait.is_expected(len(self._collecting), now):
+        if self.wait.is_expected(len(self._collecting), now):
             return None
         pendings = [pending for pending in self._collecting if pending.is_open]
         self._collecting = []
@@ -96,7 +97,7 @@ class ReadRounds:
                 current.ask_at = now + RETRY_SECONDS
             return None
         self._round = None
-        self._wait.answered(len(current.pendings))
+        self.wait.answered(len(current.pendings))
         return result.index, current.pendings
 
     def ask_again(self, now: float) -> None:
@@ -110,4 +111,4 @@ class ReadRounds:
             return self._round.ask_at
         if not self._collecting:
             return float("inf")
-        return self._wait.leave_at(len(self._collecting))
+        return self.wait.leave_at(len(self._collecting))

@@ -178,7 +178,6 @@ class Routing:
         if self._to.members.write_refusal:
             raise CannotEncrypt(self._to.members.write_refusal)
         if self._limits.is_active and not self._limits.admit_write(pending):
-            self._to.proposals.turned_away()
             self._to.rounds.turned_away()
         else:
             self._to.proposals.add(pending)

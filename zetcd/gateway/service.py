@@ -139,7 +139,6 @@ class Service:
             self.audit.admit(pending.request)
         if self.limits.is_active and not self.limits.admit(pending):
             # It is refused a little later.
-            self._to.proposals.turned_away()
             self._to.rounds.turned_away()
             self._timeouts.note(pending)
             return

@@ -72,6 +72,7 @@ from zetcd.messages.lease import (
 from zetcd.messages.node import (
     ActorRole,
     LeaderInfo,
+    Propose,
     ProposeRefused,
     ReadIndex,
     ReadIndexResult,
@@ -376,6 +377,18 @@ def test_reads_of_a_turn_share_a_round_and_later_ones_wait_for_the_next(stage: S
     assert stage.confirm_reads() == 1
     stage.turn()
     assert isinstance(stage.answer(late), RangeResponse)
+
+
+def test_a_write_and_a_read_that_follow_answers_leave_together(stage: Stage) -> None:
+    for _ in range(2):
+        stage.request(RangeRequest(b"a"))
+    stage.turn()
+    stage.confirm_reads()
+    stage.turn()
+    stage.request_and_turn(PutRequest(b"a"))
+    assert not stage.to_raft
+    stage.request_and_turn(RangeRequest(b"a"))
+    assert [type(each) for each in stage.to_raft] == [Propose, ReadIndex]
 
 
 def test_a_read_waits_until_its_index_is_applied(stage: Stage) -> None:
