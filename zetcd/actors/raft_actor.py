@@ -70,7 +70,7 @@ from zetcd.messages.node import (
     TransferLeader,
     WatchInterest,
 )
-from zetcd.messages.raft import Append, Heartbeat, InstallSnapshot, PeerMessage
+from zetcd.messages.raft import Append, ForwardProposal, Heartbeat, InstallSnapshot, PeerMessage
 from zetcd.messages.snapshot import (
     CheckpointMarked,
     SnapshotFetch,
@@ -189,7 +189,7 @@ class RaftActor(Actor):
         #: The living incarnation of apply has said where it stands.
         self._is_apply_synced = False
         self._info = LeaderInfo(0, 0, Role.FOLLOWER)
-        self._proposals = Proposals(self.mailbox, config.raft.append_bytes_max)
+        self._proposals = Proposals(self.mailbox, self.clock, config.raft.append_bytes_max)
         self._liveness = LivenessCheck(self.mailbox, config)
         self._tick_seconds = config.raft_tick_seconds()
         self._next_tick = self.clock.now() + self._tick_seconds
@@ -256,8 +256,7 @@ class RaftActor(Actor):
     def _advance_core(self, core: RawNode, now: float) -> None:
         if now >= self._next_tick:
             self._tick(core, now)
-        if self._proposals.waiting:
-            self._proposals.hand_over(core)
+        self._proposals.advance(core, now)
         has_more = True
         while has_more:
             ready = core.ready()
@@ -265,16 +264,18 @@ class RaftActor(Actor):
             has_more = ready.has_more
 
     def wait_seconds(self, now: float) -> float:
-        """Return the seconds until the next tick."""
+        """Return the seconds until the next tick, or until proposals have waited long enough."""
         if self._core is None:
             return 1.0
-        return max(0.0, self._next_tick - now)
+        return max(0.0, min(self._next_tick, self._proposals.wake_at()) - now)
 
     def _tick(self, core: RawNode, now: float) -> None:
         """Advance the logical clock by one, however late: a paused process must not count its pause as silence."""
         self._figures.ticked(now - self._next_tick)
         self._next_tick = max(self._next_tick + self._tick_seconds, now)
         self._feed.tick()
+        if core.is_leader:
+            self._proposals.gathering.tick()
         self._liveness.tick(core)
         core.tick()
         self._release.tell(core)
@@ -325,6 +326,8 @@ class RaftActor(Actor):
         if is_control:
             if self._peers.is_of_history(core, frame.sender, message, now):
                 self._on_peer_control(message)
+        elif type(message) is ForwardProposal:
+            self._proposals.add_forwarded(message)
         elif type(message) is InstallSnapshot:
             self._on_offer(core, message)
         else:
@@ -509,7 +512,7 @@ class RaftActor(Actor):
             error = NoLeader if self._core is None else Stopped
             self.mailbox.send(sender, ProposeRefused(proposal.batch_id, error.number))
         else:
-            self._proposals.waiting.append((sender, proposal))
+            self._proposals.add(sender, proposal)
             if sender != APPLY:
                 self._feed.await_answer()
 
@@ -564,6 +567,7 @@ class RaftActor(Actor):
         self._reads.leader_changed(self._info)
         self._figures.led(before, self._info)
         self._feed.hand_over()
+        self._proposals.gathering.reset()
         self._log.info(
             "leadership changed",
             term=state.term,
@@ -579,7 +583,12 @@ class RaftActor(Actor):
 
     def _on_transfer(self, request: TransferLeader) -> None:
         if self._core is not None:
-            self._core.transfer_leader(request.target_id)
+            self._transfer(self._core, request.target_id)
+
+    def _transfer(self, core: RawNode, target: NodeID) -> None:
+        # Once it has begun, the core refuses proposals.
+        self._proposals.hand_over(core)
+        core.transfer_leader(target)
 
     def shut_down(self, request: Shutdown, now: float) -> None:
         """Hand leadership over, if there is anyone to take it, and stop."""
@@ -592,7 +601,7 @@ class RaftActor(Actor):
             and any(not peer.is_learner for peer in core.status().progress)
         ):
             self._stop_at = now + request.drain_seconds * _TRANSFER_SHARE
-            core.transfer_leader(0)
+            self._transfer(core, 0)
 
     def _on_status(self, sender: Address, request: RaftStatusRequest) -> None:
         status = None if self._core is None else self._core.status()

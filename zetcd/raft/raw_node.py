@@ -285,6 +285,11 @@ class RawNode:
         return self._raft.log.committed
 
     @property
+    def last_index(self) -> Index:
+        """The index of the last entry of the log, durable or not."""
+        return self._raft.log.last_index
+
+    @property
     def lost_index(self) -> Index:
         """Up to where this disk acknowledged entries that it does not have; 0 = it has them all."""
         return self._raft.lost_index

@@ -2,7 +2,8 @@
 
 How it works
     setting         the options that the core gets from the configuration
-    proposals       what this node proposes: one call of the core a turn
+    proposals       what is proposed: one call of the core a round
+    gathering       when the leader lets proposals wait for each other
     reads           reads and lease questions, which wait until a quorum has confirmed the leader
     apply_feed      when committed entries go to apply
     answer_route    the way of an answer back to the gateway that asked, at any member

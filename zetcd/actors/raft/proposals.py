@@ -1,28 +1,61 @@
-"""The proposals of one turn: they form one call of the core, and so one message to each peer."""
+"""The proposals that wait for the core: they form one round, and so one message to each peer."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
+from zetcd.actors.raft.gathering import Gathering
 from zetcd.actors.raft.setting import error_number
 from zetcd.messages.node import Propose, ProposeRefused
+from zetcd.messages.raft import ForwardProposal
 from zetcd.raft.raw_node import RawNode
+from zetcd.runtime.clock import Clock
 from zetcd.runtime.mailbox import Address, Mailbox
 
 
 class Proposals:
-    """What the actors of this node have proposed since the last turn."""
+    """What was proposed since the last round. It waits until the end of the turn, or as `Gathering` says."""
 
-    def __init__(self, mailbox: Mailbox, group_bytes_max: int) -> None:
+    def __init__(self, mailbox: Mailbox, clock: Clock, group_bytes_max: int) -> None:
         """Start empty; ``group_bytes_max`` is about what one call of the core may hold."""
         self._mailbox = mailbox
         self._group_bytes_max = group_bytes_max
-        #: The proposals with their senders, in order.
-        self.waiting: list[tuple[Address, Propose]] = []
+        self.gathering = Gathering(clock)
+        #: Those of this node with their senders, and those of followers; each in order.
+        self._own: list[tuple[Address, Propose]] = []
+        self._forwarded: list[ForwardProposal] = []
+        self._bytes = 0
+
+    def add(self, sender: Address, proposal: Propose) -> None:
+        """Take a proposal of an actor of this node."""
+        self._own.append((sender, proposal))
+        self._bytes += len(proposal.data)
+
+    def add_forwarded(self, message: ForwardProposal) -> None:
+        """Take the proposals of a follower. For the core it is as if the network had delayed them."""
+        self._forwarded.append(message)
+        for _, data in message.proposals:
+            self._bytes += len(data)
 
     def forget(self, neighbour: Address) -> None:
         """Drop what a former incarnation of ``neighbour`` has proposed."""
-        self.waiting = [each for each in self.waiting if each[0] != neighbour]
+        self._own = [each for each in self._own if each[0] != neighbour]
+
+    def advance(self, core: RawNode, now: float) -> None:
+        """Begin a round if it is due; one that fills a message to a peer is."""
+        gathering, count = self.gathering, len(self._own) + len(self._forwarded)
+        if not core.is_leader:
+            if count:
+                self.hand_over(core)
+            return
+        gathering.committed(core.committed, count, now)
+        if count and (gathering.is_due(count, now) or self._bytes >= self._group_bytes_max):
+            self.hand_over(core)
+            gathering.began(count, core.last_index, now)
+
+    def wake_at(self) -> float:
+        """Return when `advance` has something to do, infinity = never without input."""
+        return self.gathering.leave_at if self._own or self._forwarded else float("inf")
 
     def hand_over(self, core: RawNode) -> None:
         """Hand everything to the core, in as few calls as possible.
@@ -30,7 +63,10 @@ class Proposals:
         What one call takes, a follower forwards in one frame: it must fit (`peer-frame-bytes-max`
         holds ``append-bytes-max`` and one more batch).
         """
-        proposals, self.waiting = self.waiting, []
+        for message in self._forwarded:
+            core.step(message)
+        self._forwarded.clear()
+        proposals, self._own, self._bytes = self._own, [], 0
         group: list[tuple[Address, Propose]] = []
         size = 0
         for each in proposals:

@@ -1,0 +1,118 @@
+"""Under CPU pressure the leader lets proposals share a round; with free cores it holds none back."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.unit.actors.crowded_clock import CrowdedClock
+from tests.unit.actors.memory_cluster import TICK_SECONDS, MemoryCluster, MemoryNode
+from zetcd.actors.actor import RAFT
+from zetcd.actors.raft.gathering import WAIT_SECONDS_MAX, Gathering
+from zetcd.messages.kv import PutRequest
+from zetcd.messages.node import TransferLeader
+from zetcd.runtime.clock import ManualClock
+
+NOW = 100.0
+
+
+def after_rounds(clock: ManualClock, round_seconds: float) -> Gathering:
+    """Return the gathering of a leader whose only client has made 50 rounds."""
+    gathering = Gathering(clock)
+    for index in range(1, 51):
+        gathering.began(1, index, NOW - 1)
+        gathering.committed(index, 0, NOW - 1 + round_seconds)
+    gathering.tick()
+    return gathering
+
+
+def test_with_free_cores_rounds_overlap() -> None:
+    gathering = after_rounds(ManualClock(), 0.002)
+    gathering.began(5, 60, NOW)
+    assert gathering.is_due(1, NOW)
+
+
+def test_the_only_client_never_waits() -> None:
+    gathering = after_rounds(CrowdedClock(), 0.002)
+    assert gathering.wait_seconds > 0
+    assert gathering.is_due(1, NOW)
+
+
+def test_the_next_round_waits_for_the_commit_and_for_those_that_it_answers() -> None:
+    gathering = after_rounds(CrowdedClock(), 0.002)
+    gathering.began(1, 51, NOW)
+    assert not gathering.is_due(2, NOW)
+    gathering.committed(51, 2, NOW + 0.002)
+    assert not gathering.is_due(2, NOW + 0.002)
+    assert gathering.is_due(3, NOW + 0.003)
+
+
+@pytest.mark.parametrize(("round_seconds", "longest"), [(0.002, 0.004), (3.0, WAIT_SECONDS_MAX)])
+def test_a_proposal_waits_two_rounds_at_most(round_seconds: float, longest: float) -> None:
+    gathering = after_rounds(CrowdedClock(), round_seconds)
+    gathering.began(1, 51, NOW)
+    assert not gathering.is_due(1, NOW)
+    assert not gathering.is_due(2, NOW + longest / 2)
+    assert gathering.leave_at - NOW == pytest.approx(longest, rel=0.01)
+    assert gathering.is_due(2, gathering.leave_at)
+
+
+def test_a_new_leader_waits_for_no_round_of_an_earlier_term() -> None:
+    gathering = after_rounds(CrowdedClock(), 0.002)
+    gathering.began(9, 1_000, NOW)
+    gathering.reset()
+    gathering.tick()
+    assert gathering.is_due(1, NOW)
+
+
+@pytest.fixture
+def leader(tmp_path: Path) -> Iterator[MemoryNode]:
+    """A leader under CPU pressure, whose last round had three proposals."""
+    cluster = MemoryCluster(tmp_path, settings="[raft]\nappend-bytes-max = 4096\n")
+    cluster.clock = CrowdedClock(10.0)
+    leader = cluster.start()
+    for _ in range(3):
+        leader.propose(PutRequest(b"k"))
+    leader.turn()
+    cluster.advance(2 * TICK_SECONDS)
+    yield leader
+    cluster.close()
+
+
+def test_proposals_of_all_members_share_a_round(leader: MemoryNode) -> None:
+    cluster, batches = leader.cluster, {}
+    for node in (*cluster.others(leader), leader):
+        assert not any(each.is_answered(batch) for each, batch in batches.items())
+        batches[node] = node.propose(PutRequest(b"k"))
+        cluster.settle()
+    assert all(each.is_answered(batch) for each, batch in batches.items())
+
+
+def test_a_proposal_without_company_leaves_by_its_own_timer(leader: MemoryNode) -> None:
+    cluster = leader.cluster
+    batch = leader.propose(PutRequest(b"k"))
+    cluster.settle()
+    assert not leader.is_answered(batch)
+    seconds = leader.raft.wait_seconds(cluster.clock.now())
+    assert seconds <= WAIT_SECONDS_MAX
+    cluster.clock.advance(seconds)
+    cluster.settle()
+    assert leader.is_answered(batch)
+
+
+def test_what_fills_a_message_does_not_wait(leader: MemoryNode) -> None:
+    assert leader.put(b"k", bytes(4_096)).header.revision == 5
+
+
+def test_waiting_proposals_are_not_lost_when_leadership_is_handed_over(leader: MemoryNode) -> None:
+    cluster = leader.cluster
+    follower, successor = cluster.others(leader)
+    batch = follower.propose(PutRequest(b"k"))
+    cluster.settle()
+    assert not follower.is_answered(batch)
+    leader.tell(RAFT, TransferLeader(successor.id))
+    cluster.advance(10 * TICK_SECONDS)
+    assert successor.is_leader
+    assert follower.is_answered(batch)
