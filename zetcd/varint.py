@@ -34,7 +34,9 @@ def varint(value: int) -> bytes:
 
 def number_field(field: int, value: int) -> bytes:
     """Return a field that holds a number, which may be negative; 0 is left out."""
-    return varint(field << 3 | VARINT) + varint(value & _MASK64) if value else b""
+    if not value:
+        return b""
+    return varint(field << 3 | VARINT) + varint(value if value > 0 else value & _MASK64)
 
 
 def octets_field(field: int, value: bytes) -> bytes:

@@ -14,16 +14,18 @@ from pathlib import Path
 
 from zetcd.apply import Applier, ApplierOptions, Identity, initialise
 from zetcd.compiled import kind_of_modules
+from zetcd.gateway.etcd.key_messages import encoded_kv
 from zetcd.gateway.etcd.responses import Responses
+from zetcd.gateway.reads.encoded_ranges import EncodedRange
 from zetcd.lease import Lessor
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import encode
-from zetcd.messages.kv import KeyValue, PutRequest, RangeRequest, RangeResponse, ResponseHeader
+from zetcd.messages.kv import PutRequest, RangeRequest, ResponseHeader
 from zetcd.messages.node import ActorRole, Origin, ProposalBatch
 from zetcd.messages.raft import EntryType, LogEntry
+from zetcd.mvcc.encoded_keys import EncodedKeys
 from zetcd.mvcc.key_blocks import KeyBlocks
 from zetcd.mvcc.range import RangeCursor
-from zetcd.mvcc.recent import RecentKeys
 from zetcd.mvcc.view import View
 from zetcd.runtime.lmdb.backend import LmdbBackend
 
@@ -57,23 +59,23 @@ class Reader:
     def __init__(self, backend: LmdbBackend) -> None:
         """Know nothing yet."""
         self._backend = backend
-        self._blocks, self._recent = KeyBlocks(), RecentKeys()
+        self._blocks, self._encoded = KeyBlocks(), EncodedKeys(encoded_kv)
         self._responses = Responses(1, 1)
 
     def read(self, request: RangeRequest) -> bytes:
         """Return the answer as gRPC has it."""
-        cursor, keys_max = RangeCursor(request, None, self._recent), 64
-        kvs: list[KeyValue] = []
+        cursor, keys_max = RangeCursor(request, encoded=self._encoded), 64
+        pieces: list[bytes] = []
         while True:
             with self._backend.read() as transaction:
                 view = View(transaction, blocks=self._blocks)
                 for _ in range(8):
                     chunk = cursor.next_chunk(view, keys_max=keys_max, bytes_max=1 << 20)
-                    kvs += chunk.kvs
+                    pieces += cursor.pieces
                     keys_max = min(2 * keys_max, 2_048)
                     if chunk.is_last:
                         header = ResponseHeader(1, 1)
-                        response = RangeResponse(header, tuple(kvs), chunk.more, chunk.count)
+                        response = EncodedRange(header, (), chunk.more, chunk.count, tuple(pieces))
                         return self._responses.range(response)
 
 

@@ -16,7 +16,8 @@ from tests.simulation.node import SimulatedNode
 from tests.simulation.store import SimulatedStore
 from tests.simulation.world import World
 from zetcd.actors.actor import APPLY, RAFT, WATCH
-from zetcd.gateway.native.watch_streams import WatchStream, outline_of
+from zetcd.gateway.native.watch_outline import outline_of
+from zetcd.gateway.native.watch_streams import WatchStream
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.read_rounds import ReadRounds
 from zetcd.messages.base import Message

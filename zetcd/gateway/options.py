@@ -12,6 +12,7 @@ from zetcd.defects import Defects
 from zetcd.gateway.audit.audit import Audit
 from zetcd.gateway.auth.failure_log import FailureLog
 from zetcd.keys.encryption import EncryptionKeys
+from zetcd.messages.kv import KeyValue
 from zetcd.messages.node import ActorRole, Origin
 from zetcd.scalars import NodeID
 
@@ -64,6 +65,8 @@ class GatewayOptions:
     password_length_min: int = 0
     #: Takes the unexpected exceptions of single connections and calls.
     defects: Defects = field(default_factory=Defects)
+    #: Writes one key of a list as the protocol sends it; None = lists are answered with `KeyValue`s.
+    encode_key: Callable[[KeyValue], bytes] | None = None
 
     @property
     def origin(self) -> Origin:

@@ -120,6 +120,10 @@ class Pending:
         self.leader_answer: Message | None = None
 
 
+class TakesEncodedRanges:
+    """Base of those owners of a `Pending` to whom a list may come as `EncodedRange`."""
+
+
 def begun_nothing(error: ZetcdError) -> ZetcdError:
     """Return ``error`` for a request that was certainly not begun: never AMBIGUOUS."""
     if error.retry is RetryClass.AMBIGUOUS:

@@ -26,7 +26,7 @@ from zetcd.errors import Compacted, PermissionDenied, RequestTooManyRequests, Ze
 from zetcd.gateway.auth import user_answers
 from zetcd.gateway.auth.guard import Guard
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.pending import INSIDE, Pending, Replies
+from zetcd.gateway.pending import INSIDE, Pending, Replies, TakesEncodedRanges
 from zetcd.gateway.read_queue import Answer, ReadQueue
 from zetcd.gateway.reads import children, history, lease_page, ranges, records
 from zetcd.gateway.reads.turn import Slices, Turn
@@ -47,6 +47,7 @@ from zetcd.messages.limits import Budget, LimitListRequest
 from zetcd.messages.node import ApplyWait
 from zetcd.mvcc.backend import Backend, BackendSize
 from zetcd.mvcc.budget import Meter, response_bytes
+from zetcd.mvcc.encoded_keys import EncodedKeys
 from zetcd.mvcc.key_blocks import KeyBlocks
 from zetcd.mvcc.range import ListCounts, execute_range, needs_all_keys
 from zetcd.mvcc.recent import RecentKeys
@@ -90,6 +91,7 @@ class ReadServer:
         self._guard = guard
         self._budget_of = budget_of
         self._defects = options.defects
+        self._encode_key = options.encode_key
         #: Of the turn.
         self._is_guarded = False
         self._replies = replies
@@ -110,6 +112,7 @@ class ReadServer:
         self._blocks = KeyBlocks()
         self._turn.list_counts = ListCounts()
         self._turn.recent = RecentKeys()
+        self._turn.encoded = None if self._encode_key is None else EncodedKeys(self._encode_key)
 
     # --- what may be read -------------------------------------------------------------------------
 
@@ -347,7 +350,8 @@ class ReadServer:
         request, turn = pending.request, self._turn
         meter = Meter(self._budget_of(pending))
         if isinstance(request, RangeRequest):
-            return ranges.read_range(turn, request, meter)
+            encoded = turn.encoded if isinstance(pending.owner, TakesEncodedRanges) else None
+            return ranges.read_range(turn, request, meter, encoded)
         if isinstance(request, TxnRequest):
             return ranges.read_txn(turn, pending, request, meter)
         if isinstance(request, LeaseLeasesRequest):

@@ -33,7 +33,7 @@ Files
     range_order  filters and sort orders of a range      sorter      sorts in steps and bounded memory
     slices       long loops within one transaction       cost        what operations will cost
     compares     conditions of transactions              responses   keys of responses, bounded
-    lease_keys   the keys of a lease
+    lease_keys   the keys of a lease                     encoded_keys  what lists have just sent
 
 Not implemented
     Storing the hashes of past compactions. Of keys deleted and not yet compacted a range still

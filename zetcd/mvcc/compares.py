@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from zetcd.messages.kv import Compare, CompareResult, CompareTarget
 from zetcd.mvcc.budget import Meter
 from zetcd.mvcc.cost import VALUE_BYTES_PER_KEY
-from zetcd.mvcc.revision import decode_entry
+from zetcd.mvcc.revision import MAIN_MAX, unpack_entry
 from zetcd.mvcc.slices import Slicer, live_slices, value_portions
 from zetcd.mvcc.view import Found, View
 
@@ -72,12 +72,11 @@ def _holds_in_index(compare: Compare, found: Sequence[Found]) -> tuple[bool, int
     """Do as `holds_for` for a field that the index has."""
     target = compare.target
     for position, (_, packed) in enumerate(found):
-        entry = decode_entry(packed)
-        actual = entry.main
-        if target is CompareTarget.VERSION:
-            actual = entry.version
-        elif target is CompareTarget.CREATE:
-            actual = entry.create_revision
+        inverted_main, _, create_revision, version, _ = unpack_entry(packed)
+        if target is CompareTarget.MOD:
+            actual = MAIN_MAX - inverted_main
+        else:
+            actual = version if target is CompareTarget.VERSION else create_revision
         if not is_true(compare, actual):
             return False, position + 1
     return True, len(found)

@@ -17,6 +17,7 @@ from zetcd.messages.kv import (
     SortOrder,
     SortTarget,
 )
+from zetcd.mvcc.encoded_keys import EncodedKeys
 from zetcd.mvcc.index_key import has_plain_bounds
 from zetcd.mvcc.key_count import BLOCK_KEYS
 from zetcd.mvcc.key_scan import KeyScan
@@ -26,6 +27,7 @@ from zetcd.mvcc.range_order import (
     is_cut_before_sorting,
     is_filtered,
     passing,
+    portion_keys,
     read_changes,
 )
 from zetcd.mvcc.reading import BYTES_PER_WORK, SORT_BYTES_MAX, Reading
@@ -143,6 +145,7 @@ class RangeCursor:
         *,
         is_pinned: bool = True,
         sort_bytes_max: int = SORT_BYTES_MAX,
+        encoded: EncodedKeys | None = None,
     ) -> None:
         """Start at the beginning of the answer.
 
@@ -153,6 +156,7 @@ class RangeCursor:
             is_pinned: False: the store does not change between steps, and the current revision includes the
                 changes of the open write transaction.
             sort_bytes_max: A sort that needs more memory takes several passes.
+            encoded: With it, a list of keys and values in key order goes to `pieces` instead of `RangeChunk.kvs`.
         """
         self._request = request
         self._is_pinned = is_pinned
@@ -167,6 +171,10 @@ class RangeCursor:
         self._sorted = SortedKeys(reading, request) if is_sorted else None
         is_list = not (self._needs_all or is_descending or request.count_only)
         self._counts = counts if is_list else None
+        self._encoded = None if is_sorted or request.keys_only else encoded
+        #: The encoded keys of the last step, and the bytes of their keys and values.
+        self.pieces: list[bytes] = []
+        self.pieces_bytes = 0
         #: Next in the answer, and not yet read.
         self._found: list[Found] = []
         self._returned_count = 0
@@ -208,6 +216,7 @@ class RangeCursor:
         if self._is_pinned:
             self.revision = revision = revision or view.state.current_revision
         reading.view, reading.revision, reading.work = view, revision, 0
+        self.pieces, self.pieces_bytes = [], 0
         if self._is_counting:
             return self._count_on((), COUNT_STEP_KEYS_MAX)
         limit = self._request.limit
@@ -249,17 +258,22 @@ class RangeCursor:
         """Read the first found keys, up to ``bytes_max`` bytes; reads few values beyond that."""
         found, reading = self._found[:wanted], self._reading
         keys_only = self._request.keys_only
-        if keys_only and self._sorted is None and not _has_lease(found):
+        kvs: list[KeyValue] = []
+        if self._encoded is not None:
+            self.pieces, self.pieces_bytes = self._encoded.read(reading, found, bytes_max)
+            reading.work += self.pieces_bytes // BYTES_PER_WORK
+        elif keys_only and self._sorted is None and not _has_lease(found):
             kvs = list(reading.view.kvs(found, keys_only=True))
         else:
             kvs = self._read(found, bytes_max)
             if keys_only:
                 kvs = [_without_value(kv) for kv in kvs]
-        del self._found[: len(kvs)]
-        reading.work += len(kvs)
-        self._returned_count += len(kvs)
-        if kvs:
-            self._last_key = kvs[-1].key
+        count = len(kvs) + len(self.pieces)
+        del self._found[:count]
+        reading.work += count
+        self._returned_count += count
+        if count:
+            self._last_key = found[count - 1][0]
         return tuple(kvs)
 
     def _read(self, found: list[Found], bytes_max: int) -> list[KeyValue]:
@@ -271,7 +285,7 @@ class RangeCursor:
         total = 0
         for position, kv in enumerate(known):
             if kv is None:
-                portion = found[position : position + _portion_keys(total, len(kvs), bytes_max)]
+                portion = found[position : position + portion_keys(total, len(kvs), bytes_max)]
                 for offset, read in enumerate(read_changes(self._reading, portion)):
                     known[position + offset] = read
                     if recent is not None:
@@ -305,14 +319,6 @@ class RangeCursor:
             following = self._last_key + b"\0"
             counts.note(self.revision, following, request.range_end, count - request.limit)
         return RangeChunk(kvs, True, count, more, self._reading.work)
-
-
-def _portion_keys(read_bytes: int, read_count: int, bytes_max: int) -> int:
-    """Return how many values to read next: fewer if those before were large, so that few are read in vain."""
-    if not read_count:
-        return 2
-    fitting = (bytes_max - read_bytes) * read_count // max(read_bytes, 1)
-    return max(1, min(PORTION_KEYS, fitting + 1))
 
 
 def _has_lease(found: list[Found]) -> bool:

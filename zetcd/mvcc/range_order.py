@@ -80,6 +80,14 @@ def read_changes(reading: Reading, found: list[Found]) -> list[KeyValue]:
     ]
 
 
+def portion_keys(read_bytes: int, read_count: int, bytes_max: int) -> int:
+    """Return how many values to read next: fewer if those before were large, so that few are read in vain."""
+    if not read_count:
+        return 2
+    fitting = (bytes_max - read_bytes) * read_count // max(read_bytes, 1)
+    return max(1, min(PORTION_KEYS, fitting + 1))
+
+
 class SortedKeys:
     """The keys of a range that is sorted by anything but the key; one more than its limit."""
 

@@ -120,13 +120,14 @@ class View:
 
     def live_of(self, newest: list[Found], revision: Revision | None) -> list[Found]:
         """Return those of some index keys that are live at ``revision``, with their entries of then."""
-        if (
-            revision is None
-            or not newest
-            or min([entry for _, entry in newest]) >= entry_bound(revision)
-        ):
-            return [item for item in newest if not item[1][ENTRY_FLAGS] & TOMBSTONE]
-        return list(self._live_at(iter(newest), revision))
+        bound = b"" if revision is None else entry_bound(revision)
+        has_deleted = False
+        for _, entry in newest:
+            if revision is not None and entry < bound:
+                return list(self._live_at(iter(newest), revision))
+            if entry[ENTRY_FLAGS] & TOMBSTONE:
+                has_deleted = True
+        return list(_not_deleted(iter(newest))) if has_deleted else newest
 
     def count(self, key: bytes, range_end: bytes, revision: Revision | None = None) -> int:
         """Return the number of keys that `live` yields."""

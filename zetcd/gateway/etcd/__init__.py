@@ -46,6 +46,7 @@ Files
     call_transport  gRPC and JSON, answered alike   snapshots             a saved file as a stream
     debug           what is below ``/debug``        figures               metrics of this gateway
     auth_messages   translates messages about users and roles
+    key_messages    writes keys, events and the operations of transactions
     large_responses translates long lists in slices
     own_calls       the calls of the console        console               its files
     proto           etcd's protobuf messages

@@ -13,6 +13,7 @@ Invariants
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple, cast
 
@@ -42,6 +43,7 @@ from zetcd.gateway.etcd.figures import (
 )
 from zetcd.gateway.etcd.json_paths import bindings
 from zetcd.gateway.etcd.keep_alives import KeepAlives
+from zetcd.gateway.etcd.key_messages import encoded_kv
 from zetcd.gateway.etcd.large_responses import LargeResponses
 from zetcd.gateway.etcd.local_answers import LOCAL_ANSWERS, LocalCall
 from zetcd.gateway.etcd.methods import etcd_methods
@@ -146,7 +148,7 @@ class EtcdGateway(Gateway):
         handling_clock: Callable[[], float] | None = None,
     ) -> None:
         """Start without calls and without a store; measure calls if there is a clock for that."""
-        self._options = options
+        self._options = options = replace(options, encode_key=encoded_kv)
         methods = etcd_methods(handling_clock)
         self.transport = Transport(methods.values(), limits or transport_options(options))
         http = http or HttpOptions(message_bytes_max=message_bytes_max(options))

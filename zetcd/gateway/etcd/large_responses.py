@@ -11,9 +11,10 @@ from typing import Final
 
 from zetcd.errors import Code
 from zetcd.gateway.etcd.call_transport import CallTransport
+from zetcd.gateway.etcd.key_messages import encoded_kvs
 from zetcd.gateway.etcd.outbox import Job, Outbox
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.etcd.responses import Responses, encoded_kvs, key_value
+from zetcd.gateway.etcd.responses import Responses, key_value
 from zetcd.gateway.reads.long_lists import slices_of
 from zetcd.gateway.transport.grpc import Status
 from zetcd.messages.base import Message

@@ -18,11 +18,12 @@ import msgspec
 
 from zetcd.errors import Code, ZetcdError
 from zetcd.gateway.etcd.call_transport import CallTransport
+from zetcd.gateway.etcd.key_messages import kv_pieces, range_end
 from zetcd.gateway.etcd.large_responses import MESSAGE_BYTES_MAX, too_large
 from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import status_of
-from zetcd.gateway.pending import Credentials, Pending
+from zetcd.gateway.pending import Credentials, Pending, TakesEncodedRanges
 from zetcd.gateway.transport.grpc import Status
 from zetcd.messages.base import Message
 from zetcd.messages.kv import RangeRequest, RangeResponse, SortOrder, SortTarget
@@ -51,7 +52,7 @@ class _Collected:
     pieces: list[bytes] | None = field(default_factory=list)
 
 
-class RangeAsker:
+class RangeAsker(TakesEncodedRanges):
     """Answers unary ranges."""
 
     def __init__(
@@ -70,7 +71,7 @@ class RangeAsker:
     def part(self, pending: Pending, part: RangeResponse) -> bool:
         """Collect a part, or add up its size."""
         collected = self._collected.setdefault(pending.request_id, _Collected())
-        encoded = self._responses.kvs(part.kvs)
+        encoded = b"".join(kv_pieces(part))
         collected.size += len(encoded)
         pending.parts_bytes = collected.size
         if collected.pieces is not None:
@@ -96,7 +97,7 @@ class RangeAsker:
             self._transport.answer(token, self._responses.range(response))
             return
         header = self._responses.header(response.header)
-        end = self._responses.kvs(response.kvs) + self._responses.range_end(response)
+        end = b"".join([*kv_pieces(response), range_end(response)])
         if collected.pieces is not None:
             self._transport.answer(token, b"".join((header, *collected.pieces, end)))
             return
@@ -113,7 +114,7 @@ class RangeAsker:
             revision=request.revision if request.revision > 0 else response.header.revision,
             serializable=True,
         )
-        asker = SecondReading(self._outbox, self._responses, total - len(header))
+        asker = SecondReading(self._outbox, total - len(header))
         self._resubmit(token, again, asker, pending.credentials)
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
@@ -126,13 +127,12 @@ class RangeAsker:
         self._take_collected(token)
 
 
-class SecondReading:
+class SecondReading(TakesEncodedRanges):
     """Sends the answer to one range whose length was announced."""
 
-    def __init__(self, outbox: Outbox, responses: Responses, left: int) -> None:
+    def __init__(self, outbox: Outbox, left: int) -> None:
         """Expect exactly ``left`` bytes."""
         self._outbox = outbox
-        self._responses = responses
         self._left = left
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:
@@ -140,7 +140,7 @@ class SecondReading:
         token = pending.request_id
         if self._outbox.is_full(token):
             return False
-        encoded = self._responses.kvs(part.kvs)
+        encoded = b"".join(kv_pieces(part))
         self._left -= len(encoded)
         if self._left >= 0:
             self._outbox.send_part(token, encoded)
@@ -149,7 +149,7 @@ class SecondReading:
     def answered(self, pending: Pending, response: Message) -> None:
         """Send the end, if it is the end that was announced."""
         response = cast(RangeResponse, response)
-        end = self._responses.kvs(response.kvs) + self._responses.range_end(response)
+        end = b"".join([*kv_pieces(response), range_end(response)])
         if self._left == len(end):
             self._outbox.send_part(pending.request_id, end)
             self._outbox.finish(pending.request_id)
@@ -161,7 +161,7 @@ class SecondReading:
         self._outbox.finish(pending.request_id, status_of(error))
 
 
-class RangeStreamAsker:
+class RangeStreamAsker(TakesEncodedRanges):
     """Answers RangeStream: parts without header, then the last one with it, ``more`` and ``count``."""
 
     def __init__(self, outbox: Outbox, responses: Responses) -> None:
@@ -173,7 +173,7 @@ class RangeStreamAsker:
         """Send a part, if the client reads."""
         if self._outbox.is_full(pending.request_id):
             return False
-        self._send(pending.request_id, self._responses.kvs(part.kvs))
+        self._send(pending.request_id, b"".join(kv_pieces(part)))
         return True
 
     def answered(self, pending: Pending, response: Message) -> None:

@@ -7,10 +7,17 @@ value *is* its header.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable
 from typing import Final, cast, get_args
 
 from zetcd.gateway.etcd.auth_messages import without_header
+from zetcd.gateway.etcd.key_messages import (
+    delete_fields,
+    kv_pieces,
+    put_fields,
+    range_end,
+    txn_fields,
+)
 from zetcd.gateway.etcd.own_calls import RESPONSES, response_body
 from zetcd.gateway.etcd.proto import kv_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
@@ -34,12 +41,10 @@ from zetcd.messages.cluster import (
 from zetcd.messages.kv import (
     CompactionResponse,
     DeleteRangeResponse,
-    Event,
     KeyValue,
     PutResponse,
     RangeResponse,
     ResponseHeader,
-    ResponseOp,
     TxnResponse,
 )
 from zetcd.messages.lease import (
@@ -54,15 +59,6 @@ from zetcd.varint import octets_field, varint
 
 #: Tag of field 1, length-delimited: every response's header.
 _HEADER_TAG: Final = b"\x0a"
-#: Tag of field 2, length-delimited: the keys of a range's response.
-_KVS_TAG: Final = b"\x12"
-_64_BITS: Final = 0xFFFF_FFFF_FFFF_FFFF
-#: Keys of a list whose bytes are kept for the next one.
-_LIST_KEYS_MIN: Final = 8
-#: Bytes that are kept at most, before all are dropped; what a key takes beside its own; longest key with its value.
-_WRITTEN_BYTES_MAX: Final = 8 * 1024 * 1024
-_KEY_COST_BYTES: Final = 150
-_KEPT_KEY_BYTES_MAX: Final = 5 * 1024
 #: What etcd has for the compacted revision of a store that was never compacted.
 _NEVER_COMPACTED: Final = -1
 
@@ -79,38 +75,6 @@ def key_value(kv: KeyValue) -> kv_pb2.KeyValue:
     )
 
 
-def event(message: Event) -> kv_pb2.Event:
-    """Return a change of a key."""
-    prev_kv = None if message.prev_kv is None else key_value(message.prev_kv)
-    return kv_pb2.Event(
-        type=cast(kv_pb2.Event.EventType, message.type),
-        kv=key_value(message.kv),
-        prev_kv=prev_kv,
-    )
-
-
-def encoded_kvs(kvs: Iterable[KeyValue]) -> bytes:
-    """Return the field ``kvs`` of a range response.
-
-    By hand, for it is what most reads are made of: compiled, a quarter of the time for one key, half of it for many.
-    """
-    return b"".join([_encoded_kv(kv) for kv in kvs])
-
-
-def _encoded_kv(kv: KeyValue) -> bytes:
-    """Return one key with its tag, as `key_value` would be written; of its numbers only the lease may be 0."""
-    key, value, lease = kv.key, kv.value, kv.lease
-    parts = [b"\x0a", varint(len(key)), key, b"\x10", varint(kv.create_revision)]
-    parts += (b"\x18", varint(kv.mod_revision), b"\x20", varint(kv.version))
-    if value:
-        parts += (b"\x2a", varint(len(value)), value)
-    if lease:
-        # Ids are signed: negative ones are written as the 64 bits that they are.
-        parts += (b"\x30", varint(lease & _64_BITS))
-    octets = b"".join(parts)
-    return b"".join((_KVS_TAG, varint(len(octets)), octets))
-
-
 def member(message: Member) -> pb.Member:
     """Return a member."""
     return pb.Member(
@@ -120,43 +84,6 @@ def member(message: Member) -> pb.Member:
         clientURLs=message.client_urls,
         isLearner=message.is_learner,
     )
-
-
-def _revision_only(header: ResponseHeader) -> pb.ResponseHeader:
-    """Return the header of an operation within a transaction: nothing but the revision."""
-    return pb.ResponseHeader(revision=header.revision)
-
-
-def _range_response(response: RangeResponse) -> pb.RangeResponse:
-    return pb.RangeResponse(
-        header=_revision_only(response.header),
-        kvs=[key_value(kv) for kv in response.kvs],
-        more=response.more,
-        count=response.count,
-    )
-
-
-def _operation(response: ResponseOp) -> pb.ResponseOp:
-    if isinstance(response, PutResponse):
-        prev_kv = None if response.prev_kv is None else key_value(response.prev_kv)
-        put = pb.PutResponse(header=_revision_only(response.header), prev_kv=prev_kv)
-        return pb.ResponseOp(response_put=put)
-    if isinstance(response, RangeResponse):
-        return pb.ResponseOp(response_range=_range_response(response))
-    if isinstance(response, DeleteRangeResponse):
-        deleted = pb.DeleteRangeResponse(
-            header=_revision_only(response.header),
-            deleted=response.deleted,
-            prev_kvs=[key_value(kv) for kv in response.prev_kvs],
-        )
-        return pb.ResponseOp(response_delete_range=deleted)
-    nested = pb.TxnResponse(
-        # There, but empty: etcd sets the revision of the outermost one only.
-        header=pb.ResponseHeader(),
-        succeeded=response.succeeded,
-        responses=[_operation(each) for each in response.responses],
-    )
-    return pb.ResponseOp(response_txn=nested)
 
 
 class Responses:
@@ -176,9 +103,6 @@ class Responses:
         self._last_revision: Revision = 0
         self._last_term: Term = 0
         self._last_header = b""
-        #: How keys of lists were written, and the bytes of that.
-        self._written: dict[KeyValue, bytes] = {}
-        self._written_bytes = 0
         self._encoders: dict[type[Message], Callable[..., bytes]] = {
             PutResponse: self.put,
             RangeResponse: self.range,
@@ -238,53 +162,19 @@ class Responses:
     def put(self, response: PutResponse) -> bytes:
         """Return a PutResponse."""
         header = self.header(response.header)
-        if response.prev_kv is None:
-            return header
-        rest = pb.PutResponse(prev_kv=key_value(response.prev_kv))
-        return header + rest.SerializeToString()
+        return header if response.prev_kv is None else header + put_fields(response)
 
     def range(self, response: RangeResponse) -> bytes:
         """Return a RangeResponse."""
-        return b"".join(
-            (self.header(response.header), self.kvs(response.kvs), self.range_end(response))
-        )
-
-    def kvs(self, kvs: Sequence[KeyValue]) -> bytes:
-        """Return the field ``kvs`` of a range response; lists are mostly of keys that were listed before."""
-        if len(kvs) < _LIST_KEYS_MIN:
-            return encoded_kvs(kvs)
-        if self._written_bytes > _WRITTEN_BYTES_MAX:
-            self._written.clear()
-            self._written_bytes = 0
-        known = self._written.get
-        return b"".join([known(kv) or self._write(kv) for kv in kvs])
-
-    def _write(self, kv: KeyValue) -> bytes:
-        octets = _encoded_kv(kv)
-        if len(octets) <= _KEPT_KEY_BYTES_MAX:
-            self._written[kv] = octets
-            self._written_bytes += len(octets) + _KEY_COST_BYTES
-        return octets
-
-    def range_end(self, response: RangeResponse) -> bytes:
-        """Return the fields of a RangeResponse but for header and keys."""
-        more = b"\x18\x01" if response.more else b""
-        return more + b"\x20" + varint(response.count) if response.count else more
+        return b"".join([self.header(response.header), *kv_pieces(response), range_end(response)])
 
     def delete_range(self, response: DeleteRangeResponse) -> bytes:
         """Return a DeleteRangeResponse."""
-        rest = pb.DeleteRangeResponse(
-            deleted=response.deleted, prev_kvs=[key_value(kv) for kv in response.prev_kvs]
-        )
-        return self.header(response.header) + rest.SerializeToString()
+        return self.header(response.header) + delete_fields(response)
 
     def txn(self, response: TxnResponse) -> bytes:
         """Return a TxnResponse."""
-        rest = pb.TxnResponse(
-            succeeded=response.succeeded,
-            responses=[_operation(each) for each in response.responses],
-        )
-        return self.header(response.header) + rest.SerializeToString()
+        return self.header(response.header) + txn_fields(response)
 
     def lease_grant(self, response: LeaseGrantResponse) -> bytes:
         """Return a LeaseGrantResponse."""

@@ -11,9 +11,10 @@ from typing import Final
 
 import msgspec
 
+from zetcd.gateway.etcd.key_messages import encoded_events
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.etcd.responses import Responses, event
-from zetcd.gateway.native.watch_streams import WatchOutline
+from zetcd.gateway.etcd.responses import Responses
+from zetcd.gateway.native.watch_outline import WatchOutline
 from zetcd.gateway.reads.long_lists import slices_of
 from zetcd.messages.codec import decoder_of
 from zetcd.messages.kv import Event
@@ -93,8 +94,8 @@ class WatchResponses:
             return b""
         encoded = self._kept.get(raw)
         if encoded is None:
-            events = [event(each) for each in _decode_events(raw)]
-            encoded = pb.WatchResponse(events=events).SerializeToString()
+            events = _decode_events(raw)
+            encoded = encoded_events(events)
             self.work += _EVENT_WORK * len(events) + len(raw) // 500
             self._keep(raw, encoded)
         return encoded

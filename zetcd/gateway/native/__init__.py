@@ -7,6 +7,7 @@ Files
     replies        answers → frames
     large_frames   builds a very large frame over several turns
     watch_router   frames ↔ the watch actor, also when it restarts
+    watch_outline  the first fields of a watch response
     watch_streams  where each client's watches stand
 
 Not implemented

@@ -9,7 +9,8 @@ from zetcd.gateway.checks import check_request, too_many_watches
 from zetcd.gateway.gateway import ToWatch
 from zetcd.gateway.native.replies import NativeReplies
 from zetcd.gateway.native.session import Session
-from zetcd.gateway.native.watch_streams import WatchStream, outline_of
+from zetcd.gateway.native.watch_outline import outline_of
+from zetcd.gateway.native.watch_streams import WatchStream
 from zetcd.gateway.options import GatewayOptions
 from zetcd.messages.client import FrameType, WatchRequest, pack_frame
 from zetcd.messages.node import (

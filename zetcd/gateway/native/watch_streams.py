@@ -15,35 +15,14 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import Final
 
-import msgspec
-
+from zetcd.gateway.native.watch_outline import WatchOutline
 from zetcd.messages.client import WATCH_CREDIT_INITIAL
-from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.node import WatchForward, WatchRegister, WatchResume
-from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest, WatchResponse
+from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest
 from zetcd.scalars import Revision, WatchID
 
 #: Watch id of a response that concerns the whole stream.
 WHOLE_STREAM: Final = -1
-
-
-class WatchOutline(
-    msgspec.Struct, frozen=True, array_like=True, gc=False, tag=WatchResponse.__struct_config__.tag
-):
-    """The first fields of a `WatchResponse`: all but its events, which are skipped unread."""
-
-    header: ResponseHeader
-    sequence: int
-    watch_id: WatchID
-    created: bool = False
-    canceled: bool = False
-    compact_revision: Revision = 0
-    cancel_reason: str = ""
-    fragment: bool = False
-
-
-#: Decodes the outline of an encoded `WatchResponse`.
-outline_of: Final = msgspec.msgpack.Decoder(WatchOutline).decode
 
 
 @dataclass(slots=True)

@@ -7,5 +7,5 @@ Files
     long_lists    lists that stay encoded          records  hashes, leases, alarms, users and limits
     pages         the limits of the next three     history  the changes of one key
     children      one level of keys                revision_times  when each was applied
-    lease_page    leases with their first keys
+    lease_page    leases with their first keys     encoded_ranges  ranges whose keys are encoded
 """

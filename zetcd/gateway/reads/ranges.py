@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from zetcd.errors import Compacted, FutureRev
 from zetcd.gateway.pending import Pending
+from zetcd.gateway.reads.encoded_ranges import EncodedRange
 from zetcd.gateway.reads.long_lists import LongList, ResponseSize
 from zetcd.gateway.reads.turn import Slice, Slices, Turn
 from zetcd.messages.kv import (
@@ -25,8 +26,9 @@ from zetcd.messages.kv import (
     TxnRequest,
     TxnResponse,
 )
-from zetcd.mvcc.budget import Meter, response_bytes
+from zetcd.mvcc.budget import KV_OVERHEAD_BYTES, Meter, response_bytes
 from zetcd.mvcc.compares import holds_for_missing, is_true
+from zetcd.mvcc.encoded_keys import EncodedKeys
 from zetcd.mvcc.range import RangeChunk, RangeCursor, execute_range
 from zetcd.mvcc.reading import BYTES_PER_WORK
 from zetcd.scalars import Revision
@@ -45,11 +47,17 @@ _TXN_STEP_COST: Final = 500
 class _Chunks:
     """The chunks of one range, counted towards a budget."""
 
-    def __init__(self, turn: Turn, request: RangeRequest, meter: Meter) -> None:
+    def __init__(
+        self, turn: Turn, request: RangeRequest, meter: Meter, encoded: EncodedKeys | None = None
+    ) -> None:
         self._turn = turn
         self._meter = meter
         self.cursor = RangeCursor(
-            request, turn.list_counts, turn.recent, sort_bytes_max=turn.memory_bytes_max
+            request,
+            turn.list_counts,
+            turn.recent,
+            sort_bytes_max=turn.memory_bytes_max,
+            encoded=encoded,
         )
         self._keys_max = request.limit if 0 < request.limit <= _PAGE_KEYS_MAX else _CHUNK_KEYS_FIRST
         self._counted_keys = 0
@@ -61,35 +69,46 @@ class _Chunks:
         self._meter.visit(max(0, cursor.live_count - self._counted_keys))
         self._counted_keys = max(self._counted_keys, cursor.live_count)
         size = response_bytes(chunk.kvs)
+        size += cursor.pieces_bytes + KV_OVERHEAD_BYTES * len(cursor.pieces)
         if size < turn.fragment_bytes // 8:
             self._keys_max = min(self._keys_max * 2, _CHUNK_KEYS_MAX)
         return chunk, size
 
 
-def read_range(turn: Turn, request: RangeRequest, meter: Meter) -> Slices:
-    """Read a range, and send it in parts if it is large."""
+def read_range(
+    turn: Turn, request: RangeRequest, meter: Meter, encoded: EncodedKeys | None = None
+) -> Slices:
+    """Read a range, and send it in parts if it is large; with ``encoded``, these may be `EncodedRange`s."""
     header = turn.header()
-    chunks = _Chunks(turn, request, meter)
+    chunks = _Chunks(turn, request, meter, encoded)
     kvs: list[KeyValue] = []
+    pieces: list[bytes] = []
     size = 0
     while True:
         chunk, chunk_bytes = chunks.take(turn.fragment_bytes - size)
         meter.answer(chunk_bytes)
         kvs += chunk.kvs
+        pieces += chunks.cursor.pieces
         size += chunk_bytes
         if chunk.is_last:
-            yield Slice(
-                chunk.visited, RangeResponse(header, tuple(kvs), chunk.more, chunk.count), True
-            )
+            yield Slice(chunk.visited, _response(header, kvs, pieces, chunk), True)
             return
-        part = None
-        is_enough = size >= turn.fragment_bytes // 2 or len(kvs) >= 4 * _CHUNK_KEYS_MAX
+        part, count = None, len(kvs) + len(pieces)
+        is_enough = size >= turn.fragment_bytes // 2 or count >= 4 * _CHUNK_KEYS_MAX
         # A single key is never a part: locks and elections take none.
-        if kvs and request.limit != 1 and (is_enough or turn.is_memory_short):
-            part = RangeResponse(header, tuple(kvs))
-            kvs, size = [], 0
-        held = chunks.cursor.held_bytes + size + _KEY_OBJECT_BYTES * len(kvs)
+        if count and request.limit != 1 and (is_enough or turn.is_memory_short):
+            part = _response(header, kvs, pieces, chunk)
+            kvs, pieces, size, count = [], [], 0, 0
+        held = chunks.cursor.held_bytes + size + _KEY_OBJECT_BYTES * count
         yield Slice(chunk.visited, part, False, held)
+
+
+def _response(
+    header: ResponseHeader, kvs: list[KeyValue], pieces: list[bytes], last: RangeChunk
+) -> RangeResponse:
+    if pieces:
+        return EncodedRange(header, (), last.more, last.count, tuple(pieces))
+    return RangeResponse(header, tuple(kvs), last.more, last.count)
 
 
 def read_txn(turn: Turn, pending: Pending, request: TxnRequest, meter: Meter) -> Slices:

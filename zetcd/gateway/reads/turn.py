@@ -10,6 +10,7 @@ from zetcd.gateway.reads.revision_times import RevisionTimes
 from zetcd.messages.base import Message
 from zetcd.messages.kv import ResponseHeader
 from zetcd.mvcc.backend import ReadTransaction
+from zetcd.mvcc.encoded_keys import EncodedKeys
 from zetcd.mvcc.range import ListCounts
 from zetcd.mvcc.recent import RecentKeys
 from zetcd.mvcc.view import View
@@ -49,6 +50,8 @@ class Turn:
         self.is_memory_short = False
         self.list_counts = ListCounts()
         self.recent = RecentKeys()
+        #: None: this gateway's protocol takes no encoded keys.
+        self.encoded: EncodedKeys | None = None
         self.times = RevisionTimes()
 
     def header(self) -> ResponseHeader:

@@ -319,7 +319,7 @@ class LmdbReadTable:
             return values, cursor.key() if has_next else None
         if has_next and cursor.key() < stop:
             return values, cursor.key()
-        if has_next and cursor.prev_nodup() and cursor.key() < stop:
+        if (cursor.prev_nodup() if has_next else cursor.last()) and cursor.key() < stop:
             return values, None
         # The range ends among them.
         cursor.set_range(start)

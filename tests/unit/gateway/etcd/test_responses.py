@@ -6,8 +6,9 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from zetcd.gateway.etcd.key_messages import encoded_kvs
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.etcd.responses import Responses, encoded_kvs, key_value
+from zetcd.gateway.etcd.responses import Responses, key_value
 from zetcd.messages.cluster import HashKVResponse
 from zetcd.messages.kv import KeyValue, PutResponse, RangeResponse, ResponseHeader, TxnResponse
 

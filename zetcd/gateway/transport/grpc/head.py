@@ -107,7 +107,7 @@ _OF_GRPC: Final = frozenset(
     {"content-type", "te", "content-length", "grpc-encoding", "grpc-accept-encoding"}
 )
 _ENCODINGS: Final = frozenset({b"", b"identity", b"gzip"})
-_TIMEOUT: Final = re.compile(rb"(\d{1,8})([HMSmun])")
+_TIMEOUT_DIGITS_MAX: Final = 8
 _TIMEOUT_SECONDS: Final = {b"H": 3600.0, b"M": 60.0, b"S": 1.0, b"m": 1e-3, b"u": 1e-6, b"n": 1e-9}
 _LENGTH_DIGITS_MAX: Final = 15
 
@@ -121,8 +121,10 @@ def header_list_bytes(fields: Sequence[Field]) -> int:
 
 def parse_timeout(value: bytes) -> float | None:
     """Return the seconds of a ``grpc-timeout``; None: it is malformed."""
-    match = _TIMEOUT.fullmatch(value)
-    return int(match[1]) * _TIMEOUT_SECONDS[match[2]] if match else None
+    digits, unit = value[:-1], _TIMEOUT_SECONDS.get(value[-1:])
+    if unit is None or len(digits) > _TIMEOUT_DIGITS_MAX or not digits.isdigit():
+        return None
+    return int(digits) * unit
 
 
 def has_valid_fields(fields: Sequence[Field], pseudo: frozenset[bytes] = _PSEUDO) -> bool:

@@ -316,7 +316,8 @@ def _send_frame(connection: Connection, stream: Stream) -> None:
     )
     assert size > 0
     payload = _take_queued(stream, size)
-    connection.put(FRAME_HEADER.pack(size << 8, 0, stream.id) + payload)
+    connection.put(FRAME_HEADER.pack(size << 8, 0, stream.id))
+    connection.put(payload)
     stream.send_window -= size
     connection.send_window -= size
     connection.has_answered = True

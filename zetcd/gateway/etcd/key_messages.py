@@ -1,0 +1,104 @@
+"""Writes keys, events and the operations of a transaction as protobuf. Pure.
+
+By hand, because most responses are made of them: compiled, this takes a quarter of the time of protobuf's classes.
+The tests compare both.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from zetcd.gateway.reads.encoded_ranges import EncodedRange
+from zetcd.messages.kv import (
+    DeleteRangeResponse,
+    Event,
+    KeyValue,
+    PutResponse,
+    RangeResponse,
+    ResponseOp,
+    TxnResponse,
+)
+from zetcd.varint import number_field, octets_field, varint
+
+#: Fields of a response: the keys of a range, and the events of a watch.
+_KVS: Final = 2
+_EVENTS: Final = 11
+
+
+def kv_field(field: int, kv: KeyValue) -> bytes:
+    """Return a field that holds a key; the value is copied once."""
+    key, value = kv.key, kv.value
+    head = b"".join(
+        [
+            octets_field(1, key) if key else b"",
+            number_field(2, kv.create_revision),
+            number_field(3, kv.mod_revision),
+            number_field(4, kv.version),
+            b"\x2a" + varint(len(value)) if value else b"",
+        ]
+    )
+    lease = number_field(6, kv.lease)
+    size = varint(len(head) + len(value) + len(lease))
+    return b"".join([varint(field << 3 | 2), size, head, value, lease])
+
+
+def encoded_kv(kv: KeyValue) -> bytes:
+    """Return one key of a range's response, with its tag."""
+    return kv_field(_KVS, kv)
+
+
+def encoded_kvs(kvs: Iterable[KeyValue]) -> bytes:
+    """Return the field ``kvs`` of a range's response."""
+    return b"".join([kv_field(_KVS, kv) for kv in kvs])
+
+
+def kv_pieces(response: RangeResponse) -> Sequence[bytes]:
+    """Return the keys of a range's response, each with its tag."""
+    if type(response) is EncodedRange:
+        return response.pieces
+    return [kv_field(_KVS, kv) for kv in response.kvs]
+
+
+def range_end(response: RangeResponse) -> bytes:
+    """Return the fields of a range's response that follow its keys."""
+    return (b"\x18\x01" if response.more else b"") + number_field(4, response.count)
+
+
+def put_fields(response: PutResponse) -> bytes:
+    """Return a put's response without its header."""
+    return b"" if response.prev_kv is None else kv_field(2, response.prev_kv)
+
+
+def delete_fields(response: DeleteRangeResponse) -> bytes:
+    """Return a deletion's response without its header."""
+    prev_kvs = [kv_field(3, kv) for kv in response.prev_kvs]
+    return number_field(2, response.deleted) + b"".join(prev_kvs)
+
+
+def txn_fields(response: TxnResponse) -> bytes:
+    """Return a transaction's response without its header."""
+    operations = [octets_field(3, _operation(each)) for each in response.responses]
+    return (b"\x10\x01" if response.succeeded else b"") + b"".join(operations)
+
+
+def _operation(response: ResponseOp) -> bytes:
+    """Return a ResponseOp. As in etcd, its header has only the revision, and that of a transaction is empty."""
+    if isinstance(response, TxnResponse):
+        return octets_field(4, octets_field(1, b"") + txn_fields(response))
+    header = octets_field(1, number_field(3, response.header.revision))
+    if isinstance(response, PutResponse):
+        return octets_field(2, header + put_fields(response))
+    if isinstance(response, RangeResponse):
+        return octets_field(1, b"".join([header, encoded_kvs(response.kvs), range_end(response)]))
+    return octets_field(3, header + delete_fields(response))
+
+
+def encoded_events(events: Iterable[Event]) -> bytes:
+    """Return the field ``events`` of a watch's response."""
+    return b"".join([octets_field(_EVENTS, _event(each)) for each in events])
+
+
+def _event(event: Event) -> bytes:
+    prev_kv = b"" if event.prev_kv is None else kv_field(3, event.prev_kv)
+    return b"".join([number_field(1, int(event.type)), kv_field(2, event.kv), prev_kv])

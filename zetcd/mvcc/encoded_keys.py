@@ -1,0 +1,84 @@
+"""Keeps the keys that lists have read in the form in which they are sent; pure.
+
+As in `recent`, an index entry names one change for ever. So a list of known keys reads only the index, and makes no
+`KeyValue`. One object serves the readers of one store that want the same encoding.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from zetcd.messages.kv import KeyValue
+from zetcd.mvcc.range_order import portion_keys, read_changes
+from zetcd.mvcc.reading import Reading
+from zetcd.mvcc.view import Found
+
+#: Bytes that are kept at most, before all is forgotten.
+BYTES_MAX: Final = 16 * 1024 * 1024
+#: What a key takes beside its encoding.
+_KEY_COST_BYTES: Final = 200
+#: Encoding a larger key costs little beside copying it.
+_KEPT_BYTES_MAX: Final = 8 * 1024
+
+
+class _Encoded:
+    """One change of a key."""
+
+    __slots__ = ("piece", "size")
+
+    def __init__(self, piece: bytes, size: int) -> None:
+        self.piece = piece
+        #: Bytes of key and value.
+        self.size = size
+
+
+class EncodedKeys:
+    """Encoded keys with their values, by index entry."""
+
+    __slots__ = ("_encode", "_kept", "held_bytes")
+
+    def __init__(self, encode: Callable[[KeyValue], bytes]) -> None:
+        """Know nothing; ``encode`` writes one key."""
+        self._encode = encode
+        self._kept: dict[bytes, _Encoded] = {}
+        self.held_bytes = 0
+
+    def read(self, reading: Reading, found: list[Found], bytes_max: int) -> tuple[list[bytes], int]:
+        """Return the first found keys and the bytes of their keys and values: ``bytes_max`` at most, or one key."""
+        kept = self._kept
+        known = [kept.get(entry) for _, entry in found]
+        pieces: list[bytes] = []
+        total = 0
+        for position, each in enumerate(known):
+            if each is None:
+                end = min(len(found), position + portion_keys(total, position, bytes_max))
+                each = self._fill(reading, found, known, range(position, end))
+            if total + each.size > bytes_max and pieces:
+                break
+            total += each.size
+            pieces.append(each.piece)
+        return pieces, total
+
+    def _fill(
+        self, reading: Reading, found: list[Found], known: list[_Encoded | None], portion: range
+    ) -> _Encoded:
+        """Read what ``known`` lacks at these positions; return the first one."""
+        missing = [at for at in portion if known[at] is None]
+        for number, kv in enumerate(read_changes(reading, [found[at] for at in missing])):
+            at = missing[number]
+            each = known[at] = _Encoded(self._encode(kv), len(kv.key) + len(kv.value))
+            self._keep(found[at][1], each)
+        first = known[missing[0]]
+        assert first is not None
+        return first
+
+    def _keep(self, entry: bytes, each: _Encoded) -> None:
+        if each.size > _KEPT_BYTES_MAX:
+            return
+        size = _KEY_COST_BYTES + len(each.piece)
+        if self.held_bytes + size > BYTES_MAX:
+            self._kept.clear()
+            self.held_bytes = 0
+        self._kept[entry] = each
+        self.held_bytes += size
