@@ -86,6 +86,7 @@ def measure(member: LoneMember, call: Call, keys: int) -> Result:
             prober.keep_alive(_SMALL_LEASE)
             prober.read_one()
 
+        member.wait_until_healthy()
         # The first renewal of a lease that was checkpointed goes through the log.
         probe()
         writer.put_one()

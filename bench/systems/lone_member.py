@@ -63,15 +63,23 @@ class LoneMember:
         capped = ["prlimit", f"--data={self._heap_bytes}", *self._command()]
         with log.open("wb") as file:
             self._process = subprocess.Popen(capped, stdout=file, stderr=file)
+        try:
+            self.wait_until_healthy()
+        except RuntimeError as error:
+            self.__exit__()
+            raise RuntimeError(f"{error}:\n{log.read_text()[-3000:]}") from None
+        self._shared_bytes = self.memory_bytes() - self._proportional_bytes()
+        return self
+
+    def wait_until_healthy(self) -> None:
+        """Return when it has started, or has finished a call that timed out."""
         deadline = time.monotonic() + _PATIENCE_SECONDS
         while self.is_running and time.monotonic() < deadline:
             with contextlib.suppress(OSError):
                 self.check_health()
-                self._shared_bytes = self.memory_bytes() - self._proportional_bytes()
-                return self
+                return
             time.sleep(0.1)
-        self.__exit__()
-        raise RuntimeError(f"the member did not start:\n{log.read_text()[-3000:]}")
+        raise RuntimeError("the member does not become healthy")
 
     def __exit__(self, *_: object) -> None:
         self._process.send_signal(signal.SIGTERM)
