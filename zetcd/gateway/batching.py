@@ -370,10 +370,15 @@ class ProposalQueue:
             self._replies.fail(pending, error)
 
     def forget_expired(self, now: float) -> None:
-        """Forget batches whose requests have all timed out."""
+        """Forget batches whose requests have all timed out. One that was given more time holds no slot."""
         for batch_id in [key for key, batch in self._batches.items() if batch.expires <= now]:
-            self.failed_count += 1
-            self._remove(batch_id)
+            batch = self._batches[batch_id]
+            if not any(each.is_open for each in batch.pendings):
+                self.failed_count += 1
+                self._remove(batch_id)
+            elif batch.holds_slot:
+                batch.holds_slot = False
+                self._slots_used -= 1
         if self._is_held(now):
             # Nobody takes them from the queue meanwhile.
             self._waiting = deque(each for each in self._waiting if each[0].is_open)

@@ -51,7 +51,7 @@ from zetcd.mvcc.encoded_keys import EncodedKeys
 from zetcd.mvcc.key_blocks import KeyBlocks
 from zetcd.mvcc.range import ListCounts, execute_range, needs_all_keys
 from zetcd.mvcc.recent import RecentKeys
-from zetcd.mvcc.state import load_state
+from zetcd.mvcc.state import StoreState, load_state
 from zetcd.mvcc.view import View
 from zetcd.scalars import Index, Revision, Term
 
@@ -413,10 +413,14 @@ class ReadServer:
 
     def applied_index(self) -> Index:
         """Return the index of the last entry that is in the store; 0: none, or there is no store yet."""
+        return self.store_state().consistent_index
+
+    def store_state(self) -> StoreState:
+        """Return where the store stands; as an empty one while there is none."""
         if self._backend is None:
-            return 0
+            return StoreState()
         with self._backend.read() as transaction:
-            return load_state(transaction).consistent_index
+            return load_state(transaction)
 
     def wake_at(self) -> float:
         """Return when `serve` has something to do, infinity = never without input."""

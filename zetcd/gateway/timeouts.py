@@ -19,16 +19,13 @@ from zetcd.gateway.destinations import Destinations
 from zetcd.gateway.pending import Pending, Replies, begun_nothing
 from zetcd.gateway.request_kinds import Route, kinds_with
 from zetcd.messages.base import Message
-from zetcd.messages.cluster import (
-    MemberAddRequest,
-    MoveLeaderRequest,
-)
-from zetcd.messages.kv import (
-    TxnRequest,
-)
+from zetcd.messages.cluster import MemberAddRequest, MoveLeaderRequest
+from zetcd.messages.kv import CompactionRequest, TxnRequest
 
 #: Timeouts are looked for no more often than this: a scan costs a look at every waiting request.
 EXPIRY_GRAIN_SECONDS: Final = 0.02
+#: Further time for a physical compaction, each time that it is found at work.
+_COMPACTING_SECONDS: Final = 5.0
 
 _NEED_LESSOR: Final = kinds_with(Route.LESSOR)
 #: What etcd does not propose.
@@ -56,6 +53,9 @@ class Timeouts:
         earliest = float("inf")
         behind = self._to.reads.waiting_for_apply()
         for pending in list(self._replies.waiting()):
+            if pending.deadline <= now and self._is_compacting(pending):
+                later = now + _COMPACTING_SECONDS
+                pending.deadline = min(later, pending.client_deadline or later)
             if pending.deadline <= now:
                 self._replies.fail(pending, self._timeout_of(pending, pending in behind))
             else:
@@ -64,6 +64,16 @@ class Timeouts:
         self._to.proposals.forget_expired(now)
         self._to.maintenance.forget_expired()
         self._to.overviews.forget_expired()
+
+    def _is_compacting(self, pending: Pending) -> bool:
+        """Whether a physical compaction is applied and waits for the removal, which may take minutes."""
+        request = pending.request
+        if not (
+            pending.is_proposed and isinstance(request, CompactionRequest) and request.physical
+        ):
+            return False
+        state = self._to.reads.store_state()
+        return state.compact_finished_revision < request.revision <= state.compact_revision
 
     def _timeout_of(self, pending: Pending, waits_for_apply: bool) -> ZetcdError:
         """Return etcd's text for a request that took too long; SAFE if it was not proposed."""

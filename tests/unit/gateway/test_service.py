@@ -78,6 +78,7 @@ from zetcd.messages.node import (
     ReadIndexResult,
     Role,
 )
+from zetcd.messages.raft import EntryType, LogEntry
 
 OTHER = NODE + 1
 
@@ -265,6 +266,33 @@ def test_a_proposed_mutation_without_result_times_out_as_ambiguous(stage: Stage)
     stage.commit()
     stage.turn()
     assert not stage.has_answer(request_id)
+
+
+def test_a_physical_compaction_has_time_while_it_works_and_holds_up_no_write() -> None:
+    stage = Stage(options_of(batches_inflight_max=1))
+    stage.hello()
+    for _ in range(2):
+        stage.do(PutRequest(b"a"))
+    compaction = stage.request(CompactionRequest(3, physical=True))
+    stage.turn()
+    (proposal,) = stage.proposals()
+    stage.index += 1
+    entry = LogEntry(EntryType.NORMAL, TERM, stage.index, proposal.data)
+    (held,) = stage.applier.apply_entries([entry], stage.now).results
+    stage.turn(30.0)
+    assert not stage.has_answer(compaction)
+    assert isinstance(stage.do(PutRequest(b"b")), PutResponse)
+    assert stage.applier.compact_step(100).is_finished
+    stage.step_node(held.results)
+    stage.turn()
+    assert isinstance(stage.answer(compaction), CompactionResponse)
+
+
+def test_a_physical_compaction_that_is_not_applied_times_out(stage: Stage) -> None:
+    compaction = stage.request(CompactionRequest(1, physical=True))
+    stage.turn()
+    stage.turn(7.1)
+    assert stage.error(compaction).number == Timeout.number
 
 
 def test_the_clients_deadline_counts_if_it_is_earlier(stage: Stage) -> None:
