@@ -32,6 +32,8 @@ EXEMPT: Final = {
     "stopped zetcd wal dump % --json": "leases are saved every 200 ms, so the log's length varies",
 }
 
+_WELCOME: Final = "5a0102"
+_SESSION_ID_AT: Final = 6
 #: Sizes of files may differ in answers that are otherwise as they were.
 _SIZE_FIELDS: Final = frozenset({"totalSize"})
 
@@ -59,7 +61,12 @@ def differences(old: Any, new: Any, place: str) -> Iterator[str]:
 def answers_of(release: str) -> dict[str, Any]:
     # A member names its own version.
     text = recorded(release, "session").read_text().replace(f'"{release}"', f'"{__version__}"')
-    return {each["name"]: each["answer"] for each in map(json.loads, text.splitlines())}
+    answers = {each["name"]: each["answer"] for each in map(json.loads, text.splitlines())}
+    for name, answer in answers.items():
+        if name.startswith("frame ") and answer[0].startswith(_WELCOME):
+            # It counts the sessions so far, and a client on a busy machine connects twice.
+            answer[1][_SESSION_ID_AT] = {"any": "int"}
+    return answers
 
 
 @pytest.fixture(scope="module")
