@@ -248,7 +248,9 @@ class Connection implements Link {
     clearTimeout(this.#probeTimer);
     if (this.#isClosed || (await this.#probe(address))) return;
     const diagnosis = this.#dialer.handshakeClosed(this.#endpoint);
-    this.#end(diagnosis?.reason ?? "the connection was closed during the handshake", diagnosis);
+    const cause = this.#dialer.hasKeys ? "it has another key, it stops" : "the member stops";
+    const reason = `the connection was closed during the handshake: ${cause}, or this is the etcd API with TLS`;
+    this.#end(diagnosis?.reason ?? reason, diagnosis);
   }
 
   /** Ends the connection if a probe shows why it cannot work; says whether it has ended. */

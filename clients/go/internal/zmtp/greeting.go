@@ -24,7 +24,7 @@ var (
 	// ErrKeysRefused means that the keys do not fit, or that only one side encrypts.
 	ErrKeysRefused = errors.New("zetcd: keys refused")
 	// ErrNoGreeting means that the peer has closed the connection during the greetings. [Probe] may find out why.
-	ErrNoGreeting = errors.New("the connection was closed during the handshake")
+	ErrNoGreeting = errors.New("the connection was closed during the handshake: the member stops, or this is the etcd API with TLS")
 )
 
 // Refusal is why a peer does not accept this client as it is.
