@@ -172,3 +172,40 @@ def test_the_page_becomes_read_only_again_without_input(page, node):
     expect(page.get_by_role("button", name="Changes allowed")).to_be_visible()
     page.clock.fast_forward("15:30")
     expect(page.get_by_role("button", name="Read only")).to_be_visible()
+
+
+def test_put_back_restores_the_lease_of_then_and_undo_the_one_of_now(page, node, client):
+    lease = client.lease_grant(600).id
+    client.put(b"permanent", b"1")
+    client.put(b"permanent", b"2", lease=lease)
+    page.goto(url_of(node, "keys?key=permanent"))
+    for name in ("Read only", "Put back the value before"):
+        press(page, name)
+    expect(page.get_by_role("dialog")).to_contain_text("no longer expires")
+    press(page, "Put back")
+    expect_notice(page, "Saved as revision")
+    assert client.get(b"permanent").kvs[0].lease == 0
+    press(page, "Undo")
+    expect_notice(page, "Undone")
+    assert client.get(b"permanent").kvs[0].lease == lease
+    client.lease_revoke(lease)
+    page.reload()
+    for name in ("Read only", "Put back the value before"):
+        press(page, name)
+    expect(page.get_by_role("dialog")).to_contain_text("will have no lease, and never expires")
+
+
+def test_a_value_that_is_too_large_says_so_and_a_failure_ends_the_last_notice(page, node, client):
+    client.put(b"size/small", b"1")
+    client.put(b"size/large", b"x" * 300_000)
+    edit(page, node, "size/small").fill("2")
+    press(page, "Save")
+    expect_notice(page, "Saved as revision")
+    page.get_by_role("link", name="large").click()
+    expect(page.locator("h2")).to_have_text("size/large")
+    press(page, "Edit")
+    expect(page.get_by_text("more than 256 KiB are not edited as text")).to_be_visible()
+    client.delete(b"size/large")
+    press(page, "Save")
+    expect(page.get_by_role("alert")).to_contain_text("Nothing was saved")
+    expect(page.get_by_text("Saved as revision")).to_have_count(0)

@@ -176,3 +176,10 @@ def test_leases_come_in_pages_with_their_time_and_keys(page, node, client):
     client.lease_revoke(51)
     press(page, "Refresh")
     expect(page.get_by_text("This lease does not exist.")).to_be_visible()
+
+
+def test_a_watch_from_a_compacted_revision_names_the_oldest_one(page, node, client):
+    revision = [client.put(b"old").header.revision for _ in range(2)][-1]
+    client.compact(revision)
+    page.goto(url_of(node, "watch?prefix=old&from=1"))
+    expect(page.get_by_text(f"history before revision {revision:,} is compacted")).to_be_visible()

@@ -89,7 +89,7 @@ def test_zetcdctl_has_the_same_calls(node, client, scheme):
     url = node.endpoint if scheme == "tcp" else f"http://127.0.0.1:{node.client_port}"
     base = f"ctl-{scheme}/"
     revision = client.put(f"{base}a/b".encode(), b"one").header.revision
-    client.put(f"{base}c\x1b".encode())
+    client.put(f"{base}c\\\x1b".encode())
     client.delete(f"{base}a/b".encode())
 
     def lines(*arguments):
@@ -97,7 +97,7 @@ def test_zetcdctl_has_the_same_calls(node, client, scheme):
 
     assert lines("children", base, f"--rev={revision + 1}") == [
         f"{base}a/  (1 key)",
-        f"{base}c\\x1b",
+        f"{base}c\\\\\\x1b",
     ]
     assert [line.split()[:3] for line in lines("history", f"{base}a/b")[1:3]] == [
         [str(revision + 2), "deleted", "-"],

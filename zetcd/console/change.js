@@ -1,6 +1,6 @@
 // Changes a key if it is still as the user saw it, and offers to undo that.
 
-import { announce, call, entryOf, get } from "./api.js";
+import { announce, attempt, call, entryOf, get } from "./api.js";
 import { nameOf, toText } from "./bytes.js";
 import { button, command, confirmed, dialog, fill, h } from "./dom.js";
 import { leaseName, number } from "./format.js";
@@ -8,6 +8,7 @@ import { allowChanges, session } from "./session.js";
 import { changeView, downloadButton } from "./value.js";
 
 const COMMAND_BYTES_MAX = 2000;
+const NO_LEASE = "0";
 
 /** Says what became of the last change; it stays while the user goes to other pages. */
 export const notice = h("div", { role: "status", tabindex: -1 });
@@ -26,10 +27,17 @@ export const failureText = ({ isAmbiguous, isDenied, message }) => {
 export const conflictText = (found) =>
   `Nothing was saved: ${found ? `revision ${number(found.revision)} has written the key` : "the key was deleted"} meanwhile.`;
 
+/** Returns the lease that turns one entry into another; undefined if they have the same. */
+const leaseChange = (from, to) => (from?.lease === to?.lease ? undefined : (to?.lease ?? NO_LEASE));
+
 function transaction(key, seen, value, lease) {
   const target = { key: btoa(key) };
   // A put without a lease would let the key outlive its owner.
-  const put = value !== null && { ...target, value: btoa(value), ...(seen ? { ignore_lease: true } : { lease }) };
+  const put = value !== null && {
+    ...target,
+    value: btoa(value),
+    ...(seen && !lease ? { ignore_lease: true } : { lease }),
+  };
   const body = {
     compare: [{ ...target, target: "MOD", result: "EQUAL", mod_revision: seen?.revision ?? 0 }],
     success: [put ? { request_put: put } : { request_delete_range: target }],
@@ -40,7 +48,8 @@ function transaction(key, seen, value, lease) {
 
 /**
  * Writes a value, or deletes the key for null, unless the key differs from the entry `seen` (null: absent).
- * A key that is created gets `lease` if that still exists. Returns null, or { found } if nothing was saved.
+ * The key keeps its lease, unless `lease` names one that exists, or NO_LEASE.
+ * Returns null, or { found } if nothing was saved.
  */
 export async function change(key, seen, value, { lease = undefined, remark = "", isUndo = false } = {}) {
   let response;
@@ -48,16 +57,18 @@ export async function change(key, seen, value, { lease = undefined, remark = "",
     response = await transaction(key, seen, value, lease);
   } catch (error) {
     if (!lease || !error.message.includes("lease not found")) throw error;
-    return change(key, seen, value, { isUndo, remark: " Its lease no longer exists, so it has none now." });
+    const now = seen?.lease ? "it keeps the present one" : "it has none now";
+    return change(key, seen, value, { isUndo, remark: ` Its lease no longer exists, so ${now}.` });
   }
   if (!response.succeeded) {
     const found = entryOf(response.responses[0].response_range);
     const isRewritten = found && found.value === seen?.value && found.lease === seen.lease;
-    return isRewritten ? change(key, found, value, { isUndo }) : { found };
+    return isRewritten ? change(key, found, value, { lease, remark, isUndo }) : { found };
   }
   const revision = Number(response.header.revision);
-  const written = value === null ? null : { value, revision, lease: seen ? seen.lease : lease };
-  const undo = () => apply(key, written, seen?.value ?? null, { lease: seen?.lease, isUndo: true });
+  const written =
+    value === null ? null : { value, revision, lease: lease === NO_LEASE ? undefined : (lease ?? seen?.lease) };
+  const undo = () => apply(key, written, seen?.value ?? null, { lease: leaseChange(written, seen), isUndo: true });
   const verb = isUndo ? "Undone" : written ? "Saved" : "Deleted";
   tell("good", key, `${verb} as revision ${number(revision)}.${remark}`, !isUndo && button("Undo", undo));
   announce("changed");
@@ -91,17 +102,41 @@ function quoted(bytes) {
 }
 
 /** In a console that only reads, shows how to write the value from a terminal. */
-function showCommand(title, key, value, seen) {
+function showCommand(title, key, value, seen, { lease, note }) {
+  const kept = seen?.lease && !lease ? "--ignore-lease " : "";
+  const flag = lease && lease !== NO_LEASE ? `--lease=${leaseName(lease)} ` : kept;
   const [name, text] = [quoted(key), quoted(value)];
-  const put = `zetcdctl put ${seen?.lease ? "--ignore-lease " : ""}-- ${name ?? "KEY"} ${text ?? "< value.bin"}`;
+  const put = `zetcdctl put ${flag}-- ${name ?? "KEY"} ${text ?? "< value.bin"}`;
   return dialog(title, (close) => [
     h("p", 'This console only reads: it changes keys with console = "edit" in the configuration. In a terminal:'),
     command(put),
+    note,
     h("div.row.end", text === null && downloadButton(value), button("Close", close)),
   ]);
 }
 
-/** Gives a key the value of an earlier entry, after showing what that changes. */
+/** Returns the lease that goes with an earlier value, and a note if that is not the key's present one. */
+async function leasePlan(seen, old) {
+  const lease = leaseChange(seen, old);
+  if (!lease) return { lease, note: null };
+  if (lease === NO_LEASE) {
+    return {
+      lease,
+      note: h("p", `It had no lease then, so it leaves lease ${leaseName(seen.lease)} and no longer expires.`),
+    };
+  }
+  const answer = await attempt("lease/timetolive", { ID: lease }, { needsLeader: true }).catch(() => ({}));
+  if (Number(answer.TTL ?? 0) >= 0) {
+    return { lease, note: h("p", `It gets its lease ${leaseName(lease)} back, and is deleted when that expires.`) };
+  }
+  const then = seen?.lease ? `keeps lease ${leaseName(seen.lease)}` : "will have no lease, and never expires";
+  return {
+    lease: undefined,
+    note: h("p.banner.warn", `Its lease ${leaseName(lease)} no longer exists. The key ${then}.`),
+  };
+}
+
+/** Gives a key the value and the lease of an earlier entry, after showing what that changes. */
 export async function putBack(key, old) {
   const title = `Put back the value of revision ${number(old.revision)}`;
   let seen;
@@ -110,13 +145,13 @@ export async function putBack(key, old) {
   } catch (error) {
     return tell("bad", key, `The key could not be read: ${error.message}.`);
   }
-  if (session.mode !== "edit") return showCommand(title, key, old.value, seen);
+  const { lease, note } = await leasePlan(seen, old);
+  if (session.mode !== "edit") return showCommand(title, key, old.value, seen, { lease, note });
   if (!(await allowChanges())) return;
-  const lease = seen ? undefined : old.lease;
   const content = [
     h("p", h("code", nameOf(key)), seen ? " will change like this:" : " will be created again:"),
     await changeView(key, seen?.value ?? null, old.value),
-    lease && h("p", `It gets its lease ${leaseName(lease)} back if that still exists.`),
+    note,
   ];
   if (await confirmed(`${title}?`, content, "Put back")) await apply(key, seen, old.value, { lease });
 }

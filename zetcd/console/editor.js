@@ -2,7 +2,7 @@
 
 import { announce } from "./api.js";
 import { fromArray, fromText, nameOf, parseName } from "./bytes.js";
-import { change, conflictText, failureText } from "./change.js";
+import { change, conflictText, failureText, notice } from "./change.js";
 import { merge } from "./diff.js";
 import { button, field, fill, form, h, input } from "./dom.js";
 import { number, size } from "./format.js";
@@ -28,6 +28,11 @@ function editable(value) {
   return lines && !lines.some((line) => /[\r\n]/.test(line)) ? { lines, newline } : null;
 }
 
+const whyNoBox = (value) =>
+  value.length > SHOWN_BYTES_MAX
+    ? `Values of more than ${size(SHOWN_BYTES_MAX)} are not edited as text.`
+    : "A text box cannot hold this value unchanged.";
+
 export class Editor {
   #problem = h("div.stack", { role: "alert" });
   #preview = h("div.stack");
@@ -52,7 +57,7 @@ export class Editor {
       "form.stack.editor",
       () => this.#submit(),
       this.name && field("Key", this.name),
-      this.box ? field("Value", this.box) : h("p.soft", "A text box cannot hold this value unchanged."),
+      this.box ? field("Value", this.box) : h("p.soft", whyNoBox(seen.value)),
       field(this.box ? "Or from a file" : "Replace it by a file", this.chooser),
       this.#problem,
       this.#preview,
@@ -112,6 +117,8 @@ export class Editor {
   }
 
   #say(text, ...more) {
+    // The success of an earlier change must not stand above this failure.
+    fill(notice);
     fill(this.#problem, h("p.banner.warn", text), more);
   }
 

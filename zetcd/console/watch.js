@@ -24,7 +24,8 @@ async function* responses(request, signal) {
     rest = lines.pop();
     for (const { result, error } of lines.map((line) => JSON.parse(line))) {
       if (error) throw new CallError(error.message, error.code);
-      if (result.compact_revision) throw new CallError("has been compacted", 11);
+      if (result.compact_revision)
+        throw new CallError(`the history before revision ${number(result.compact_revision)} is compacted`, 11);
       if (result.canceled) throw new CallError(result.cancel_reason ?? "canceled", 9);
       yield result;
     }

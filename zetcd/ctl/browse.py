@@ -120,7 +120,7 @@ def _children(
 
 
 def _child_line(child: browse.Child) -> str:
-    key = printable(child.key.decode("utf-8", "backslashreplace"))
+    key = printable(child.key.replace(b"\\", b"\\\\").decode("utf-8", "backslashreplace"))
     if not child.count:
         return key
     unit = "key" if child.count == 1 and not child.is_partial else "keys"
