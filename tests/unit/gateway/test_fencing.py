@@ -112,6 +112,18 @@ def test_a_mixed_cluster_says_that_it_has_no_fence_until_it_is_upgraded(stage):
     assert FENCE in stage.hello(BOB).features
 
 
+def test_a_roll_back_ends_the_sessions_that_count_on_the_fence(stage):
+    assert FENCE in stage.hello(ALICE, ASKING).features
+    stage.hello(BOB)
+    stage.step_node(members_of(3, 2, 3))
+    stage.turn()
+    assert [header.type for header, _ in stage.received(ALICE)] == [FrameType.GOAWAY]
+    assert not stage.received(BOB)
+    assert FENCE not in stage.hello(ALICE, ASKING).features
+    stage.step_node(members_of(3, 2, 2))
+    assert isinstance(stage.do(PUT), PutResponse)
+
+
 def test_a_learner_lets_the_client_ask_elsewhere(stage):
     secret = stage.hello(ALICE, ASKING).fence_secret
     stage.step_node(LeaderInfo(TERM, NODE + 1, Role.FOLLOWER, is_learner=True))

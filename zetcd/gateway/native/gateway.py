@@ -526,7 +526,15 @@ class NativeGateway(Gateway):
             self._authorize_first(message.session_id, now)
             self._watch.deliver(message)
         else:
+            had_fences = self.service.has_fences
             self.service.step(message, now)
+            if had_fences and not self.service.has_fences:
+                self._withdraw_fence()
+
+    def _withdraw_fence(self) -> None:
+        """End the sessions that count on the fence: their next WELCOME tells the truth."""
+        for session in [each for each in self._sessions.values() if each.fence_secret]:
+            self._dismiss(session, "a member runs a version without the fence")
 
     def neighbour_started(self, neighbour: ActorRole, now: float) -> None:
         """Note a new incarnation; a new watch must be told of every watcher."""
