@@ -218,7 +218,9 @@ class Lock(_Contender):
     """A lock with a name in the cluster; a context manager."""
 
     def acquire(self, timeout: float | None = None) -> None:
-        """Wait until the lock is held, at most ``timeout`` seconds.
+        """Wait until the lock is held; for its owner at most ``timeout`` seconds.
+
+        Each request to the cluster has the client's own timeout.
 
         Raises:
             DeadlineExceeded: it was not free in time.

@@ -188,7 +188,7 @@ def _advice(scheme: str, host: str, port: int, service: Service) -> str:
     if service is Service.ETCD and scheme != "http":
         return f"port {port} speaks the etcd API: use http://{shown}"
     if service is Service.ETCD_TLS and scheme != "https":
-        return f"port {port} speaks TLS: use https://{shown}"
+        return f"port {port} speaks TLS: if it is for clients, use https://{shown}"
     if service is Service.ETCD:
         return f"port {port} speaks HTTP, but no gRPC: use the member's client URL"
     return ""

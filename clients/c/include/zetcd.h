@@ -246,7 +246,8 @@ ZETCD_API int zetcd_lease_end(zetcd *client, zetcd_lease *lease, zetcd_error *er
  * A second call with the same lease and name waits like any other contender.
  * After a failure, its key is deleted in the background, for as long as the lease lives.
  *
- * @param timeout_ms     0 = only if it is free; -1 = wait for ever
+ * @param timeout_ms     how long to wait for its owner: 0 = only if it is free; -1 = for ever.
+ *                       Each request to the cluster has the client's own timeout
  * @param fencing_token  takes a number that grows with every owner. Pass it to what the lock protects:
  *                       a process that was stopped for longer than its lease has lost the lock without noticing
  * @return ZETCD_ERROR_DEADLINE_EXCEEDED if somebody else has it

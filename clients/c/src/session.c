@@ -383,7 +383,7 @@ void session_wake(zetcd *client)
     if (client->state != READY || slept < client->dead_after - client->ping_interval / 2)
         return;
     zetcd_error error;
-    set_not_connected(&error, url_of(client), "the client was idle for too long");
+    set_not_connected(&error, url_of(client), "no answer since the client was last used");
     /* Not the server's fault: no pause. */
     client->failures = -1;
     session_end(client, &error, 0, false);
