@@ -81,3 +81,14 @@ def test_an_expired_token_keeps_what_was_typed(page, node, root):
     sign_in(page, NAME, "pw")
     expect(page.locator(".value")).to_have_text("typed")
     assert root.get(b"team/own/a").kvs[0].version == 2
+
+
+def test_a_user_who_sees_some_keys_of_a_lease_is_not_offered_to_revoke_it(page, node, root):
+    lease = root.lease_grant(600).id
+    for key in (b"team/own/leased", b"secret-leased"):
+        root.put(key, lease=lease)
+    page.goto(url_of(node, f"leases?id={lease}"))
+    sign_in(page, NAME, "pw")
+    expect(page.get_by_text("1 key that you may read")).to_be_visible()
+    expect(page.get_by_text("lease revoke")).to_have_count(0)
+    root.lease_revoke(lease)

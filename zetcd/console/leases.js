@@ -68,7 +68,9 @@ async function leaseView(id, signal) {
       keys.map((key) => h("li", keyLink(key))),
     ),
     hasMore && h("p", "To list all: ", command(`zetcdctl lease timetolive --keys ${leaseName(id)}`)),
-    h("p", "To revoke it, which deletes its keys for good: ", command(`zetcdctl lease revoke ${leaseName(id)}`)),
+    // A user with roles may not see all of its keys.
+    !session.permissions &&
+      h("p", "To revoke it, which deletes its keys for good: ", command(`zetcdctl lease revoke ${leaseName(id)}`)),
   ];
 }
 
