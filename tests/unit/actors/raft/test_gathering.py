@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.actors.crowded_clock import CrowdedClock
 from tests.unit.actors.memory_cluster import TICK_SECONDS, MemoryCluster, MemoryNode
 from zetcd.actors.actor import RAFT
 from zetcd.actors.raft.gathering import WAIT_SECONDS_MAX, Gathering
@@ -18,9 +17,11 @@ from zetcd.runtime.clock import ManualClock
 NOW = 100.0
 
 
-def after_rounds(clock: ManualClock, round_seconds: float) -> Gathering:
-    """Return the gathering of a leader whose only client has made 50 rounds."""
+def after_rounds(round_seconds: float, waited_seconds: float = 1.0) -> Gathering:
+    """Return the gathering of a leader whose only client has made 50 rounds in a second of work."""
+    clock = ManualClock()
     gathering = Gathering(clock)
+    clock.worked_seconds, clock.waited_seconds = 1.0, waited_seconds
     for index in range(1, 51):
         gathering.began(1, index, NOW - 1)
         gathering.committed(index, 0, NOW - 1 + round_seconds)
@@ -29,19 +30,19 @@ def after_rounds(clock: ManualClock, round_seconds: float) -> Gathering:
 
 
 def test_with_free_cores_rounds_overlap() -> None:
-    gathering = after_rounds(ManualClock(), 0.002)
+    gathering = after_rounds(0.002, waited_seconds=0.15)
     gathering.began(5, 60, NOW)
     assert gathering.is_due(1, NOW)
 
 
 def test_the_only_client_never_waits() -> None:
-    gathering = after_rounds(CrowdedClock(), 0.002)
+    gathering = after_rounds(0.002)
     assert gathering.wait_seconds > 0
     assert gathering.is_due(1, NOW)
 
 
 def test_the_next_round_waits_for_the_commit_and_for_those_that_it_answers() -> None:
-    gathering = after_rounds(CrowdedClock(), 0.002)
+    gathering = after_rounds(0.002)
     gathering.began(1, 51, NOW)
     assert not gathering.is_due(2, NOW)
     gathering.committed(51, 2, NOW + 0.002)
@@ -51,7 +52,7 @@ def test_the_next_round_waits_for_the_commit_and_for_those_that_it_answers() -> 
 
 @pytest.mark.parametrize(("round_seconds", "longest"), [(0.002, 0.004), (3.0, WAIT_SECONDS_MAX)])
 def test_a_proposal_waits_two_rounds_at_most(round_seconds: float, longest: float) -> None:
-    gathering = after_rounds(CrowdedClock(), round_seconds)
+    gathering = after_rounds(round_seconds)
     gathering.began(1, 51, NOW)
     assert not gathering.is_due(1, NOW)
     assert not gathering.is_due(2, NOW + longest / 2)
@@ -60,7 +61,7 @@ def test_a_proposal_waits_two_rounds_at_most(round_seconds: float, longest: floa
 
 
 def test_a_new_leader_waits_for_no_round_of_an_earlier_term() -> None:
-    gathering = after_rounds(CrowdedClock(), 0.002)
+    gathering = after_rounds(0.002)
     gathering.began(9, 1_000, NOW)
     gathering.reset()
     gathering.tick()
@@ -71,8 +72,8 @@ def test_a_new_leader_waits_for_no_round_of_an_earlier_term() -> None:
 def leader(tmp_path: Path) -> Iterator[MemoryNode]:
     """A leader under CPU pressure, whose last round had three proposals."""
     cluster = MemoryCluster(tmp_path, settings="[raft]\nappend-bytes-max = 4096\n")
-    cluster.clock = CrowdedClock(10.0)
     leader = cluster.start()
+    cluster.clock.worked_seconds = cluster.clock.waited_seconds = 1.0
     for _ in range(3):
         leader.propose(PutRequest(b"k"))
     leader.turn()
