@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import shlex
 
 import pytest
@@ -43,6 +44,33 @@ def test_a_new_user_finds_the_value_from_before_and_puts_it_back(page, node, cli
     press(page, "Undo")
     expect_notice(page, "Undone as revision")
     assert value_of(client, b"story/timeout") == b"3s"
+
+
+def test_a_revision_that_repeats_after_a_restore_is_a_conflict(page, node, client):
+    client.put(b"restored", b"after the restore")
+
+    def as_before_the_restore(route):
+        answer = route.fetch().json()
+        for entry in answer.get("kvs", []):
+            entry["value"] = base64.b64encode(b"before").decode()
+        route.fulfill(json=answer)
+
+    page.route("**/kv/range", as_before_the_restore)
+    box = edit(page, node, "restored")
+    expect(box).to_have_value("before")
+    page.unroute_all(behavior="wait")
+    box.fill("mine")
+    press(page, "Save")
+    expect(page.get_by_role("alert")).to_contain_text("Nothing was saved")
+    assert value_of(client, b"restored") == b"after the restore"
+
+
+def test_saving_an_unchanged_value_writes_nothing(page, node, client):
+    client.put(b"unchanged", b"same")
+    box = edit(page, node, "unchanged")
+    press(page, "Save")
+    expect(box).to_have_count(0)
+    assert client.get(b"unchanged").kvs[0].version == 1
 
 
 def test_a_console_that_only_reads_gives_the_command_instead(page, cluster, client):

@@ -46,12 +46,23 @@ function transaction(key, seen, value, lease) {
   return call("kv/txn", body, { needsLeader: true });
 }
 
+/** Returns the key's entry if it has the revision of `seen` but another value: a restore makes revisions repeat. */
+async function lookalike(key, seen) {
+  const found = await call("kv/range", { key: btoa(key), serializable: true }).then(entryOf, (error) => {
+    if (error.needsUser) throw error;
+    return null;
+  });
+  return found?.revision === seen.revision && found.value !== seen.value ? found : null;
+}
+
 /**
  * Writes a value, or deletes the key for null, unless the key differs from the entry `seen` (null: absent).
  * The key keeps its lease, unless `lease` names one that exists, or NO_LEASE.
  * Returns null, or { found } if nothing was saved.
  */
 export async function change(key, seen, value, { lease = undefined, remark = "", isUndo = false } = {}) {
+  const other = seen && (await lookalike(key, seen));
+  if (other) return { found: other };
   let response;
   try {
     response = await transaction(key, seen, value, lease);
@@ -110,6 +121,8 @@ function showCommand(title, key, value, seen, { lease, note }) {
   return dialog(title, (close) => [
     h("p", 'This console only reads: it changes keys with console = "edit" in the configuration. In a terminal:'),
     command(put),
+    name === null && h("p", "The key cannot be shown as a word of the shell. Write its bytes in place of KEY."),
+    h("p", "Add your endpoint and user. The command does not check whether the key has changed meanwhile."),
     note,
     h("div.row.end", text === null && downloadButton(value), button("Close", close)),
   ]);

@@ -124,6 +124,7 @@ export class Editor {
 
   async #submit() {
     if (this.#isSaving || !(await allowChanges())) return;
+    if (this.seen && !this.isChanged) return this.#close(this.key);
     const key = this.key || parseName(this.name.value);
     if (isKubernetes(key)) return this.#say("Only the Kubernetes API server may write this key.");
     this.#isSaving = true;

@@ -11,6 +11,7 @@ const SOON_MS = 1000;
 // Polling renews a token, so it stops in a tab that nobody uses.
 const IDLE_MS = 30 * 60_000;
 const EVENTS_SHOWN = 8;
+const ARCHIVE_LATE_SECONDS = 60;
 const TONES = { healthy: "good", warning: "warn", "at-risk": "bad", unavailable: "bad", unknown: "warn" };
 const SEVERITIES = { critical: ["bad", "Critical"], warning: ["warn", "Warning"], note: ["soft", "Note"] };
 const ABSENT = ["missing", "foreign", "unstarted"];
@@ -149,13 +150,18 @@ function storeView(overview) {
   );
 }
 
+const lagView = (seconds) =>
+  seconds > ARCHIVE_LATE_SECONDS
+    ? h("strong.warn", duration(seconds), ". Check that zetcd backup run is running")
+    : known(seconds, duration);
+
 function archiveView(overview) {
   const nameOf = (details) => label(byId(overview, details.id) ?? details);
   const archiving = overview.details.filter((each) => each.archive);
   const one = ({ archive, ...details }) =>
     facts([
       ["Beside", nameOf(details)],
-      ["Lag", known(archive.lag_seconds, duration)],
+      ["Lag", lagView(archive.lag_seconds)],
       ["Restorable from", archive.window_start ? time(archive.window_start) : "unknown"],
       ["Gaps", archive.gaps ? h("strong.warn", archive.gaps) : "0"],
       ["Proof", archive.has_proof_failed ? h("strong.bad", archive.proof) : archive.proof],
