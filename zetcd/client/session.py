@@ -697,7 +697,7 @@ class ClientSession:
         slept = now - self._last_turn
         self._last_turn = now
         if self.state is SessionState.READY and slept >= self._dead_after - self._ping_interval / 2:
-            error = NotConnected("the client was idle for too long")
+            error = NotConnected("no answer since the client was last used")
             self._failures = -1  # Not the server's fault: no pause.
             self._end_connection(error, now, moves=False)
 

@@ -19,7 +19,7 @@ impl Session {
         let has_overslept = self.has_overslept(now);
         self.last_turn = now;
         if has_overslept {
-            let error = Error::disconnected("the client was idle for too long");
+            let error = Error::disconnected("no answer since the client was last used");
             self.end_connection(error, now, Duration::ZERO, false);
             if self.state == State::Paused {
                 self.connect(now);
