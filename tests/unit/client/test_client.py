@@ -142,7 +142,7 @@ def test_a_killed_server_leaves_a_mutation_unknown_and_reads_go_on_elsewhere() -
     ):
         begun = time.monotonic()
         call = client._submit(PutRequest(b"k"), begun + 20.0)
-        while first.received.empty() or first.expect(FrameType.REQ) is None:
+        while first.received.empty() or first.received.get().type is not FrameType.REQ:
             client._turn(time.monotonic() + 0.01)
         first.stop()
         while not call.is_done:

@@ -20,7 +20,7 @@ def test_names_types_and_labels_are_as_written_down() -> None:
 def test_names_are_prometheus_names() -> None:
     for each in DEFINITIONS.values():
         assert re.fullmatch(r"[a-z_][a-z0-9_]*", each.name)
-        assert all(re.fullmatch(r"[A-Za-z_]+", label) for label in each.labels)
+        assert all(re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]*", label) for label in each.labels)
         assert each.help.endswith(".")
         assert bool(each.buckets) == (each.kind is Kind.HISTOGRAM)
         assert list(each.buckets) == sorted(set(each.buckets))
