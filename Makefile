@@ -79,7 +79,7 @@ test-all: ## run everything that CI runs
 
 .PHONY: test-long
 test-long: ## run what is too long for CI, before a release: planted bugs, every fault, search, lives, fuzzing, S3, built clients, Kubernetes
-	@for target in mutants robustness search life fuzz fuzz-pipes test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
+	@for target in mutants robustness search life fuzz test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
 
 .PHONY: wheel
 wheel: $(RELEASE)/.stamp ## build dist/*.whl with the busiest modules compiled: for production, and what `make bench` measures
@@ -174,10 +174,6 @@ search: $(VENV)/.dev-stamp ## try every order of events on the raft core, within
 .PHONY: fuzz
 fuzz: $(VENV)/.dev-stamp ## feed the parsers mutated input until the first finding (TARGET=name SEED=n COUNT=inputs)
 	@exec $(BIN)/python -m tests.fuzz $(if $(TARGET),--target $(TARGET)) $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT))
-
-.PHONY: fuzz-pipes
-fuzz-pipes: $(VENV)/.dev-stamp ## fuzz the C code of the pipes under sanitizers, for ten minutes (SEED=n COUNT=100 short runs)
-	@exec $(BIN)/python -m tests.fuzz.pipes.programs $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--times $(COUNT))
 
 .PHONY: mutants
 mutants: $(VENV)/.dev-stamp ## plant known bugs in copies of the code: simulator and tests must catch each (MATCH=text JOBS=2)
@@ -280,7 +276,7 @@ $(LOWEST)/.stamp: pyproject.toml requirements-dev.lock | $(VENV)/.run-stamp
 	$(LOWEST)/bin/python -m pip --disable-pip-version-check --quiet install --only-binary :all: --requirement $(LOWEST)/requirements.txt
 	touch $@
 
-$(RELEASE)/.stamp: $(VENV)/.dev-stamp $(shell find zetcd -name '*.[ch]' -o -name '*.py' -not -name '*_pb2.py')
+$(RELEASE)/.stamp: $(VENV)/.dev-stamp $(shell find zetcd -name '*.c' -o -name '*.py' -not -name '*_pb2.py')
 	@headers="import os, sysconfig, sys; sys.exit(not os.path.exists(sysconfig.get_path('include') + '/Python.h'))"
 	if ! command -v cc >/dev/null || ! $(BIN)/python -c "$$headers"; then
 	  if [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then

@@ -13,7 +13,7 @@ Files
     client_socket     clients of the native port    peers        connections between members
     client_listeners  sockets of the etcd API       processes    forking, signals
     listening         whether a port is free        tls          certificates and encryption
-    memory_backend    the store in memory           sockets      a node's pipes, and the calls of a turn
+    memory_backend    the store in memory           sockets      the ZeroMQ calls of a turn
     jwt_keys          tokens that are signed with keys in files
     native_connections  which connection a native client's routing id belongs to
     native_keys       keys of the native port, and who may connect

@@ -25,7 +25,8 @@ from zetcd.errors import InvariantViolation
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder, encode
 from zetcd.messages.node import ActorRole, Hello
-from zetcd.runtime.sockets.pipes import open_pipes
+from zetcd.runtime.sockets.calls import send
+from zetcd.runtime.sockets.inlet import Inlet
 
 _ENVELOPE: Final = struct.Struct(">BBHII")
 _ENVELOPE_BYTES: Final[int] = _ENVELOPE.size
@@ -94,18 +95,18 @@ class Mailbox(Protocol):
 
 
 def socket_path(directory: str, address: Address) -> str:
-    """Return the file of an actor's inbox."""
-    return f"{directory}/{address}"
+    """Return the ZeroMQ endpoint of an actor's inbox."""
+    return f"ipc://{directory}/{address}"
 
 
 class _Neighbour:
     """What is known of one neighbour."""
 
-    __slots__ = ("address", "envelope", "incarnation", "outbox", "pipe")
+    __slots__ = ("address", "envelope", "incarnation", "outbox", "socket")
 
-    def __init__(self, address: Address, pipe: int) -> None:
+    def __init__(self, address: Address, socket: zmq.Socket[bytes]) -> None:
         self.address = address
-        self.pipe = pipe
+        self.socket = socket
         self.incarnation = 0
         self.envelope = b""
         self.outbox: deque[bytes] = deque()
@@ -139,21 +140,36 @@ class ZmqMailbox:
         self.incarnation = incarnation
         self.has_more = False
         self._decode: Callable[[bytes | memoryview], Message] = decoder.decode
-        self._pipes = open_pipes(socket_path(directory, address), PIPE_MESSAGES_MAX, context)
+        self._directory = directory
+        self._context = context
+        self._inbox = context.socket(zmq.PULL)
+        self._inbox.set_hwm(PIPE_MESSAGES_MAX)
+        self._inbox.setsockopt(zmq.LINGER, 0)
+        self._inbox.bind(socket_path(directory, address))
+        self.inlet = Inlet(self._inbox)
         self._neighbours: dict[Address, _Neighbour] = {}
         #: The living neighbours, by the envelope of their messages to this incarnation.
         self._senders: dict[bytes, _Neighbour] = {}
         #: False: every outbox is empty.
         self._has_backlog = False
         for neighbour in neighbours:
-            pipe = self._pipes.connect(socket_path(directory, neighbour))
-            self._neighbours[neighbour] = _Neighbour(neighbour, pipe)
+            self._neighbours[neighbour] = _Neighbour(neighbour, self._connect(neighbour))
             self._greet(neighbour)
 
+    def _connect(self, neighbour: Address) -> zmq.Socket[bytes]:
+        """Return a pipe to the process that has, or will have, the inbox of ``neighbour``."""
+        socket = self._context.socket(zmq.PUSH)
+        socket.set_hwm(PIPE_MESSAGES_MAX)
+        socket.setsockopt(zmq.LINGER, 0)
+        socket.setsockopt(zmq.RECONNECT_IVL, 10)
+        socket.setsockopt(zmq.RECONNECT_IVL_MAX, 100)
+        socket.connect(socket_path(self._directory, neighbour))
+        return socket
+
     @property
-    def inbox(self) -> zmq.Socket[bytes] | int:
-        """The socket or descriptor to poll for input."""
-        return self._pipes.inbox
+    def inbox(self) -> zmq.Socket[bytes]:
+        """The socket to poll for input."""
+        return self._inbox
 
     def _envelope(self, receiver_incarnation: int) -> bytes:
         role, instance = self.address
@@ -176,7 +192,7 @@ class ZmqMailbox:
         return True
 
     def _transmit(self, neighbour: _Neighbour, envelope: bytes, body: bytes) -> None:
-        if neighbour.outbox or not self._pipes.send(neighbour.pipe, envelope, body):
+        if neighbour.outbox or not send(neighbour.socket, envelope, body):
             neighbour.outbox.append(envelope + body)
             self._has_backlog = True
 
@@ -185,7 +201,7 @@ class ZmqMailbox:
         if not self._has_backlog:
             return
         for neighbour in self._neighbours.values():
-            while neighbour.outbox and self._pipes.send(neighbour.pipe, b"", neighbour.outbox[0]):
+            while neighbour.outbox and send(neighbour.socket, b"", neighbour.outbox[0]):
                 neighbour.outbox.popleft()
         self._has_backlog = self.has_backlog()
 
@@ -208,8 +224,8 @@ class ZmqMailbox:
     def receive(self, limit: int) -> list[Received]:
         """Return at most ``limit`` messages without waiting."""
         received: list[Received] = []
-        frames = self._pipes.receive(limit)
-        for frame in frames:
+        for parts in self.inlet.take(limit):
+            frame = parts[0]
             envelope = frame[:_ENVELOPE_BYTES]
             sender = self._senders.get(envelope) or self._identify(envelope, received)
             if sender is not None:
@@ -218,7 +234,7 @@ class ZmqMailbox:
                     # Calling `Received` would run interpreted code for every message.
                     fields = (sender.address, sender.incarnation, message)
                     received.append(tuple.__new__(Received, fields))
-        self.has_more = len(frames) == limit
+        self.has_more = self.inlet.has_more
         return received
 
     def _identify(self, envelope: bytes, received: list[Received]) -> _Neighbour | None:
@@ -236,9 +252,10 @@ class ZmqMailbox:
             neighbour.incarnation = incarnation
             neighbour.envelope = self._envelope(incarnation)
             # Whatever still waits was meant for the previous incarnation. So was the connection: until
-            # its end has been noticed, it would swallow what is sent next.
+            # libzmq has noticed that it is dead, it would swallow what is sent next.
             neighbour.outbox.clear()
-            self._pipes.reconnect(neighbour.pipe)
+            neighbour.socket.close(0)
+            neighbour.socket = self._connect(sender)
             self._greet(sender)
             received.append(Received(sender, incarnation, Hello()))
         if meant_for != self.incarnation:
@@ -246,9 +263,11 @@ class ZmqMailbox:
         self._senders[envelope] = neighbour
         return neighbour
 
-    def close(self, linger_ms: int = 0) -> None:
-        """Close the pipes, and drop what has not left within ``linger_ms``."""
-        self._pipes.close(linger_ms)
+    def close(self) -> None:
+        """Close every socket at once, dropping what has not left."""
+        self._inbox.close(0)
+        for neighbour in self._neighbours.values():
+            neighbour.socket.close(0)
 
 
 class MemoryMailbox:

@@ -10,18 +10,17 @@ from typing import TYPE_CHECKING, Final
 from zetcd.runtime.sockets import pyzmq_calls
 
 
-def extension(name: str) -> ModuleType | None:
-    """Return a C module of this package; None if it cannot be loaded or is switched off."""
+def _extension() -> ModuleType | None:
     if os.environ.get("ZETCD_EXTENSION") == "0":
         return None
     try:
-        return import_module(f"zetcd.runtime.sockets.{name}")
+        return import_module("zetcd.runtime.sockets._libzmq")
     except ImportError:
         # It was not built, or this pyzmq hides the functions of its libzmq.
         return None
 
 
-EXTENSION: Final = extension("_libzmq")
+EXTENSION: Final = _extension()
 
 if TYPE_CHECKING:
     _chosen = pyzmq_calls
