@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import os
 import shutil
 import sys
 import tempfile
@@ -136,6 +137,8 @@ def results(options: argparse.Namespace, system: str, keys: int) -> Iterator[tup
             store = built_store(options, system, keys, is_leased=group[0].needs_lease)
             with tempfile.TemporaryDirectory(dir=options.stores) as directory:
                 data = shutil.copytree(store, Path(directory) / "data")
+                # Otherwise the member's fdatasync waits while the copy is written back.
+                os.sync()
                 with _member(options, system, data) as member:
                     while group and member.is_running:
                         call = group.pop(0)
