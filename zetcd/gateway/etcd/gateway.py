@@ -80,7 +80,7 @@ from zetcd.gateway.transport.http import (
     HttpTransport,
 )
 from zetcd.gateway.transport.http import Answer as HttpAnswer
-from zetcd.messages.auth import AuthStatusRequest, Caller
+from zetcd.messages.auth import Caller, RoleListRequest
 from zetcd.messages.base import Message
 from zetcd.messages.browse import OverviewRequest
 from zetcd.messages.cluster import AlarmType, HealthRequest, StatusRequest
@@ -283,9 +283,9 @@ class EtcdGateway(Gateway):
             else:
                 self._refuse_without_leader(call.head)
                 if method is self._downgrade_method:
-                    # Like the status of users and roles, it is for admins.
+                    # Like the list of roles, it is for admins.
                     then = partial(self._answer_locally, call)
-                    self._judge(call.head, AuthStatusRequest(), then)
+                    self._judge(call.head, RoleListRequest(), then)
                 else:
                     self._answer_locally(call)
         except DecodeError as error:
