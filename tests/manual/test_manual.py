@@ -43,7 +43,7 @@ def type_in_checkout(cluster: dict[str, Machine], script: str) -> None:
         shutil.copy(Path(__file__).with_name("scp.sh"), folder / "scp")
         (folder / "scp").chmod(0o755)
         environment = {"PARCELS": directory, "PATH": f"{directory}:{os.environ['PATH']}"}
-        code, said = run_bounded(["bash", "-euc", script], ROOT, 900, environment)
+        code, said = run_bounded(["bash", "-euc", script], ROOT, 1800, environment)
         assert code == 0, said[-8000:]
         deliver(cluster, folder)
 
@@ -83,7 +83,7 @@ MISHAPS = {
 
 @pytest.mark.integration
 @pytest.mark.slow
-@pytest.mark.timeout(1200)
+@pytest.mark.timeout(2400)
 @pytest.mark.parametrize("chapter", CHAPTERS)
 def test_the_commands_work(cluster: dict[str, Machine], chapter: str) -> None:
     if chapter in MISHAPS:

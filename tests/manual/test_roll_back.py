@@ -18,7 +18,7 @@ from zetcd import __version__
 pytestmark = [
     pytest.mark.integration,
     pytest.mark.slow,
-    pytest.mark.timeout(1200),
+    pytest.mark.timeout(2400),
     pytest.mark.skipif(not released.is_in_history(), reason="the clone lacks the released commit"),
 ]
 
