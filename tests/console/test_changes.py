@@ -234,6 +234,9 @@ def test_a_value_that_is_too_large_says_so_and_a_failure_ends_the_last_notice(pa
     press(page, "Edit")
     expect(page.get_by_text("more than 256 KiB are not edited as text")).to_be_visible()
     client.delete(b"size/large")
+    file = {"name": "value", "mimeType": "text/plain", "buffer": b"short"}
+    page.get_by_label("Replace it by a file").set_input_files(file)
+    expect(page.get_by_text("What Save changes")).to_be_visible()
     press(page, "Save")
     expect(page.get_by_role("alert")).to_contain_text("Nothing was saved")
     expect(page.get_by_text("Saved as revision")).to_have_count(0)
