@@ -91,7 +91,7 @@ class GuardedStage(Stage):
             options_of(),
             tokens=tokens,
             audit=audit,
-            wall_seconds=lambda: WALL + self.now - STARTED_AT,
+            wall_seconds=lambda: int(WALL + self.now - STARTED_AT),
         )
         super().__init__(options)
         self.change(*changes)
