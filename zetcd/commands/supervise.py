@@ -144,20 +144,13 @@ def run_node(
             mend=f"make its directory, and let user {os.geteuid()} write there; or name another file",
         )
         return Ending(ExitCode.CONFIG, None)
-    log.info("starting", version=__version__, pid=os.getpid(), data_dir=config.data_dir)
-    for each in remarks(config):
-        log.warning(
-            "a setting may be a mistake",
-            setting=each.key,
-            value=each.value,
-            reason=each.why,
-            mend=each.mend,
-        )
     set_process_name(f"zetcd:{config.name}", f"zetcd: {config.name} supervisor")
-    _raise_descriptor_limit(config)
     ending = Ending(ExitCode.FAILED, None)
     try:
         with stop_signals(ignores_interrupt=ignores_interrupt) as signals:
+            # Only now: whoever reads this line may send a signal.
+            _log_start(config)
+            _raise_descriptor_limit(config)
             if prepare is not None:
                 prepare(config)
             ending = _supervise(config, program, signals, began, notify_socket)
@@ -183,6 +176,19 @@ def _raise_descriptor_limit(config: Config) -> None:
             limit=limit,
             sessions_max=config.gateway.sessions_max,
             mend="raise the hard limit (ulimit -Hn, LimitNOFILE=)",
+        )
+
+
+def _log_start(config: Config) -> None:
+    log = telemetry.get_logger()
+    log.info("starting", version=__version__, pid=os.getpid(), data_dir=config.data_dir)
+    for each in remarks(config):
+        log.warning(
+            "a setting may be a mistake",
+            setting=each.key,
+            value=each.value,
+            reason=each.why,
+            mend=each.mend,
         )
 
 
