@@ -79,8 +79,8 @@ class OwnCall(NamedTuple):
     read: Callable[[bytes], Message]
 
 
-def _read(kind: type[Message], octets: bytes) -> Message:
-    message = _CLASSES[kind].FromString(octets)
+def _read(kind: type[Message], encoded: bytes) -> Message:
+    message = _CLASSES[kind].FromString(encoded)
     return kind(*[getattr(message, name) for name in kind.__struct_fields__])
 
 
