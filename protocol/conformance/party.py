@@ -28,6 +28,15 @@ class Party:
         self.drivers = drivers
         self.observer = AsyncClient(cluster.endpoints, timeout=PATIENCE_SECONDS)
 
+    def observe_at(self, node: Node) -> None:
+        """Look at the store through this member alone from now on."""
+        self.observer.close()
+        self.observer = AsyncClient(node.endpoint, options=self.observer.options)
+
+    def close(self) -> None:
+        """Close the observer."""
+        self.observer.close()
+
     async def keys(self, name: str) -> list[int]:
         """Return the create revisions of the keys of a lock, oldest first."""
         found = await self.observer.get_prefix(f"{name}/".encode())
@@ -62,7 +71,7 @@ async def party_of(clients: dict[str, Sequence[str]]) -> AsyncIterator[Party]:
                 stack.push_async_callback(drivers[name].stop)
         directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="zetcd-"))
         party = Party(stack.enter_context(Cluster(Path(directory))), drivers)
-        stack.callback(party.observer.close)
+        stack.callback(party.close)
         yield party
 
 

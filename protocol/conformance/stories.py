@@ -107,8 +107,7 @@ async def tell(party: Party, story: Story) -> dict[str, str]:
     """Play a story to all clients; return why each failed, or nothing."""
     cluster = party.cluster
     used, other = await asyncio.to_thread(cluster.followers)
-    party.observer.close()
-    party.observer = AsyncClient(other.endpoint, options=party.observer.options)
+    party.observe_at(other)
     await _catch_up(used)
     faults = dict.fromkeys(party.drivers, "")
     plays = {}
