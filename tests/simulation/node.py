@@ -247,6 +247,7 @@ class SimulatedNode:
         self.world.note("start", self.name)
         self.is_up = True
         self._epoch += 1
+        self._post.node_starts()
         self.config = replace(self.config, start_id=self._rng.getrandbits(64), identity=None)
         self._start_supervisor()
         if self.world.is_mild or self._is_founder or self._has_log():

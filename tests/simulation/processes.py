@@ -37,6 +37,11 @@ class Post(MemoryPost):
         self._rng = node.world.rng(f"pipes {node.name}")
         #: Until when the pipe of an incarnation to somebody stands still.
         self._stalled: dict[tuple[Address, int, Address], float] = {}
+        self._starts = 0
+
+    def node_starts(self) -> None:
+        """Drop what is in the pipes: they end with the node's processes, and incarnations may go back."""
+        self._starts += 1
 
     def deliver(self, sender: MemoryMailbox, to: Address, meant_for: int, message: Message) -> None:
         self._node.saw(sender.address, to, message)
@@ -44,14 +49,17 @@ class Post(MemoryPost):
         until = self._stalled.get(pipe, 0.0)
         if until <= world.now and self._rng.random() < _STALL_CHANCE:
             until = self._stalled[pipe] = world.now + self._rng.choice(_STALL_SECONDS)
-        if until <= world.now:
-            self._put(sender, to, meant_for, message)
-        else:
-            world.at(until, lambda: self._put(sender, to, meant_for, message))
+        starts = self._starts
 
-    def _put(self, sender: MemoryMailbox, to: Address, meant_for: int, message: Message) -> None:
-        super().deliver(sender, to, meant_for, message)
-        self._node.wake(to)
+        def arrive() -> None:
+            if starts == self._starts:
+                MemoryPost.deliver(self, sender, to, meant_for, message)
+                self._node.wake(to)
+
+        if until <= world.now:
+            arrive()
+        else:
+            world.at(until, arrive)
 
     def incarnation(self, address: Address) -> int:
         """Return the incarnation that lives at ``address``, 0 = none."""

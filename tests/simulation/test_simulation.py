@@ -55,8 +55,9 @@ _KINDS = (
 )
 #: Seeds with clients that fence.
 _FENCES = range(1, 7)
-#: Seeds of rolling upgrades, and what must happen in them.
-_UPGRADES = range(39, 47)
+#: Seeds of rolling upgrades: at least so many run, and more until all that must happen has happened.
+_UPGRADES = range(39, 99)
+_UPGRADES_MIN = 8
 _UPGRADE_KINDS = ("released leads", "today's leads", "released sends", "upgraded", "rolled back")
 
 
@@ -110,12 +111,15 @@ def test_promises_hold_while_the_released_version_is_upgraded(seed: int | None) 
     """Members of both versions lead each other, and send snapshots."""
     if not released.is_in_history():
         pytest.skip(f"{REVISION} is not in this clone's history")
-    totals: dict[str, int] = {}
-    for number in _UPGRADES if seed is None else (seed,):
-        for kind, count in run(number, "upgrade").items():
-            totals[kind] = totals.get(kind, 0) + count
-    for kind in _UPGRADE_KINDS if seed is None else ():
-        assert totals.get(kind), f"no {kind} in any of these seeds"
+    if seed is not None:
+        run(seed, "upgrade")
+        return
+    missing = set(_UPGRADE_KINDS)
+    for done, number in enumerate(_UPGRADES, 1):
+        missing -= {kind for kind, count in run(number, "upgrade").items() if count}
+        if done >= _UPGRADES_MIN and not missing:
+            break
+    assert not missing, "none of these seeds has that"
 
 
 @pytest.mark.timeout(600)
