@@ -34,7 +34,7 @@ from zetcd.keys.encryption import LOG
 from zetcd.messages.auth import Caller
 from zetcd.messages.codec import encode
 from zetcd.messages.fence import Fence, FenceRequest
-from zetcd.messages.kv import PutRequest
+from zetcd.messages.kv import CompactionRequest, PutRequest
 from zetcd.messages.limits import Budget
 from zetcd.messages.node import (
     ApplyResults,
@@ -85,6 +85,12 @@ def _needs_budgets(requests: tuple[Proposal, ...]) -> bool:
         if type(request) is not PutRequest or request.prev_kv or request.ignore_value:
             return True
     return False
+
+
+def is_physical_compaction(pending: Pending) -> bool:
+    """Whether the result of a request, and so of its batch, waits until history is removed."""
+    request = pending.request
+    return type(request) is CompactionRequest and request.physical
 
 
 @dataclass(slots=True)
@@ -197,7 +203,7 @@ class ProposalQueue:
         return self._wait.leave_at(len(self._waiting))
 
     def _take_batch(self) -> tuple[list[Pending], bool]:
-        """Take as many requests as fit in one batch; those cancelled meanwhile are left out.
+        """Take as many requests as fit in one batch, or a physical compaction alone; not those that were cancelled.
 
         Returns:
             The requests, and whether it is known of any who makes it. It may not be of all: some are older than
@@ -209,7 +215,9 @@ class ProposalQueue:
         has_callers = False
         while waiting and len(pendings) < requests_max:
             pending, size = waiting[0]
-            if pendings and size_total + size > self._batch_bytes_max:
+            if is_physical_compaction(pending):
+                requests_max = 1
+            if pendings and (requests_max == 1 or size_total + size > self._batch_bytes_max):
                 break
             waiting.popleft()
             self._waiting_bytes -= size
@@ -257,8 +265,9 @@ class ProposalQueue:
         if self._encryption_keys is not None:
             data = self._encryption_keys.encrypt(data, LOG)
         expires = max([pending.deadline for pending in pendings])
-        self._batches[batch_id] = _Batch(pendings, self._term, expires)
-        self._slots_used += 1
+        holds_slot = not is_physical_compaction(pendings[0])
+        self._batches[batch_id] = _Batch(pendings, self._term, expires, holds_slot)
+        self._slots_used += holds_slot
         self.batches_count += 1
         self.requests_count += len(pendings)
         return Propose(batch_id, data)
@@ -370,15 +379,11 @@ class ProposalQueue:
             self._replies.fail(pending, error)
 
     def forget_expired(self, now: float) -> None:
-        """Forget batches whose requests have all timed out. One that was given more time holds no slot."""
+        """Forget batches whose requests have all timed out; a physical compaction is given more time."""
         for batch_id in [key for key, batch in self._batches.items() if batch.expires <= now]:
-            batch = self._batches[batch_id]
-            if not any(each.is_open for each in batch.pendings):
+            if not any(each.is_open for each in self._batches[batch_id].pendings):
                 self.failed_count += 1
                 self._remove(batch_id)
-            elif batch.holds_slot:
-                batch.holds_slot = False
-                self._slots_used -= 1
         if self._is_held(now):
             # Nobody takes them from the queue meanwhile.
             self._waiting = deque(each for each in self._waiting if each[0].is_open)

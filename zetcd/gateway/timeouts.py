@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, cast
 
 from zetcd.errors import (
     NoLeader,
@@ -15,6 +15,7 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.gateway import checks
+from zetcd.gateway.batching import is_physical_compaction
 from zetcd.gateway.destinations import Destinations
 from zetcd.gateway.pending import Pending, Replies, begun_nothing
 from zetcd.gateway.request_kinds import Route, kinds_with
@@ -67,13 +68,11 @@ class Timeouts:
 
     def _is_compacting(self, pending: Pending) -> bool:
         """Whether a physical compaction is applied and waits for the removal, which may take minutes."""
-        request = pending.request
-        if not (
-            pending.is_proposed and isinstance(request, CompactionRequest) and request.physical
-        ):
+        if not (pending.is_proposed and is_physical_compaction(pending)):
             return False
+        revision = cast(CompactionRequest, pending.request).revision
         state = self._to.reads.store_state()
-        return state.compact_finished_revision < request.revision <= state.compact_revision
+        return state.compact_finished_revision < revision <= state.compact_revision
 
     def _timeout_of(self, pending: Pending, waits_for_apply: bool) -> ZetcdError:
         """Return etcd's text for a request that took too long; SAFE if it was not proposed."""

@@ -41,6 +41,7 @@ from zetcd.messages.cluster import (
     HashKVRequest,
     HashKVResponse,
 )
+from zetcd.messages.codec import decoder_of
 from zetcd.messages.kv import (
     CompactionRequest,
     CompactionResponse,
@@ -72,6 +73,7 @@ from zetcd.messages.lease import (
 from zetcd.messages.node import (
     ActorRole,
     LeaderInfo,
+    ProposalBatch,
     Propose,
     ProposeRefused,
     ReadIndex,
@@ -286,6 +288,17 @@ def test_a_physical_compaction_has_time_while_it_works_and_holds_up_no_write() -
     stage.step_node(held.results)
     stage.turn()
     assert isinstance(stage.answer(compaction), CompactionResponse)
+
+
+def test_a_physical_compaction_shares_no_batch_and_holds_no_slot() -> None:
+    stage = Stage(options_of(batches_inflight_max=2))
+    stage.hello()
+    for request in (PutRequest(b"a"), CompactionRequest(1, physical=True), PutRequest(b"b")):
+        stage.request(request)
+    stage.turn()
+    batches = [decoder_of(ProposalBatch).decode(each.data) for each in stage.proposals()]
+    kinds = [[type(request) for request in each.requests] for each in batches]
+    assert kinds == [[PutRequest], [CompactionRequest], [PutRequest]]
 
 
 def test_a_physical_compaction_that_is_not_applied_times_out(stage: Stage) -> None:
