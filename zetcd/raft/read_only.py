@@ -7,6 +7,8 @@ state machine.
 
 * All reads that wait are confirmed by one round. At most one round is under way; what arrives
   meanwhile goes with the next. A follower does the same with what it forwards.
+* A round asks only the peers that confirmed the last one. The next tick asks the others too, and lets the next round
+  ask all: so the quickest peers are asked, and one that fails costs a tick.
 * A follower that forwards reads acknowledges the leader by that: when it was asked, it was still in
   the leader's term. Where it and the leader are a majority, as among three, no round is needed.
   Not before the leader's first heartbeat: with that a member finds out that its log was lost.
@@ -63,9 +65,11 @@ class ReadOnly:
         "index",
         "last_id",
         "now",
+        "quickest",
         "requests",
         "round_id",
         "to_forward",
+        "unasked",
         "waiting",
         "waiting_since",
     )
@@ -88,6 +92,10 @@ class ReadOnly:
         self.requests: list[ReadRequest] = []
         self.acknowledged: set[NodeID] = set()
         self.deadline: Ticks = 0
+        #: Voters that it has not asked.
+        self.unasked: list[NodeID] = []
+        #: Who confirmed the last round since the last tick.
+        self.quickest: set[NodeID] = set()
         # --- follower ---
         #: Contexts for the next message to the leader.
         self.to_forward: list[int] = []
@@ -205,11 +213,23 @@ def start_round(r: Raft) -> None:
     reads.requests, reads.waiting = reads.waiting, []
     reads.acknowledged = {r.node_id}
     reads.deadline = reads.now + r.options.election_ticks
-    for peer, progress in r.progress.items():
-        if not progress.is_learner:
-            heartbeat.send_heartbeat(r, peer)
+    _ask_voters(r)
     # A single voter is its own quorum.
     maybe_finish_round(r)
+
+
+def _ask_voters(r: Raft) -> None:
+    """Send the heartbeats of a new round: to the quickest voters, if these are a majority."""
+    reads = r.read_only
+    are_enough = quorum.has_majority(r.conf.voters, reads.quickest)
+    reads.unasked = []
+    for peer, progress in r.progress.items():
+        if progress.is_learner:
+            continue
+        if are_enough and peer not in reads.quickest:
+            reads.unasked.append(peer)
+        else:
+            heartbeat.send_heartbeat(r, peer)
 
 
 def note_acknowledged(r: Raft, peer: NodeID, round_id: int) -> None:
@@ -226,6 +246,7 @@ def maybe_finish_round(r: Raft) -> None:
     if not reads.round_id or not quorum.has_majority(r.conf.voters, reads.acknowledged):
         return
     requests, reads.requests, reads.round_id = reads.requests, [], 0
+    reads.quickest = reads.acknowledged
     for origin, context in requests:
         if origin == r.node_id:
             r.read_states.append(ReadState(context, reads.index))
@@ -262,9 +283,14 @@ def handle_read_index_resp(r: Raft, m: ReadIndexResp) -> None:
 
 
 def tick(r: Raft) -> None:
-    """Give up what was not confirmed within an election timeout."""
+    """Ask the voters that a round has left out; give up what was not confirmed within an election timeout."""
     reads = r.read_only
     reads.now += 1
+    if reads.round_id:
+        for peer in reads.unasked:
+            if peer in r.progress:
+                heartbeat.send_heartbeat(r, peer)
+    reads.unasked, reads.quickest = [], set()
     while reads.forwarded and reads.forwarded[0].deadline <= reads.now:
         for context in reads.forwarded.popleft().contexts:
             _refuse(r, context, Refusal.READ_TIMEOUT)

@@ -17,6 +17,7 @@ from zetcd.messages.raft import (
     HeartbeatResp,
     ReadIndexResp,
 )
+from zetcd.raft import read_only
 from zetcd.raft.raw_node import RawNode
 from zetcd.raft.ready import ReadState, Refusal, RefusedRead
 
@@ -41,6 +42,48 @@ def test_one_round_confirms_all() -> None:
     ]
     node.step(HeartbeatResp(3, 1, node.term, 101))
     assert node.ready().read_states == (ReadState(1, 1), ReadState(2, 1))
+
+
+def asked_by(node: RawNode) -> list[int]:
+    """Return the peers that get the heartbeat of a round."""
+    return [m.to for m in node.ready().messages if isinstance(m, Heartbeat) and m.read_context]
+
+
+def after_a_round_confirmed_by(peer: int) -> RawNode:
+    node = reading()
+    node.read_index(1)
+    assert asked_by(node) == [2, 3]
+    node.step(HeartbeatResp(peer, 1, node.term, 101))
+    node.ready()
+    return node
+
+
+def test_the_next_round_asks_only_the_quickest() -> None:
+    node = after_a_round_confirmed_by(3)
+    node.read_index(2)
+    assert asked_by(node) == [3]
+    node.step(HeartbeatResp(3, 1, node.term, 102))
+    assert node.ready().read_states == (ReadState(2, 1),)
+
+
+def test_a_silent_peer_costs_one_tick_and_is_no_longer_the_quickest() -> None:
+    node = after_a_round_confirmed_by(3)
+    node.read_index(2)
+    assert asked_by(node) == [3]
+    read_only.tick(node._raft)
+    assert asked_by(node) == [2]
+    node.step(HeartbeatResp(2, 1, node.term, 102))
+    assert node.ready().read_states == (ReadState(2, 1),)
+    node.read_index(3)
+    assert asked_by(node) == [2]
+
+
+def test_the_first_round_after_a_tick_asks_all() -> None:
+    node = after_a_round_confirmed_by(3)
+    node.tick()
+    node.ready()
+    node.read_index(2)
+    assert asked_by(node) == [2, 3]
 
 
 def test_answers_of_another_round_do_not_count() -> None:
