@@ -4,7 +4,7 @@ Clients in closed loops send their next request as soon as they have an answer. 
 so the next requests trickle in one after the other, and the first of them would leave alone: batches of
 one and of many would alternate, and everything behind the gateway is paid per batch. So after answers a
 proposal, or a round of reads, waits until as many requests are there as usually follow, and never longer than
-`GATHER_SECONDS` after the answers. A request that does not follow answers is not held up at all, and
+a window after the answers. A request that does not follow answers is not held up at all, and
 neither is the only client: it is its own company.
 
 Reads and writes count together, because a client that has read often writes next. So both leave in one turn.
@@ -18,10 +18,10 @@ from __future__ import annotations
 
 from typing import Final
 
-#: Longest that answers let a later request wait for others, in seconds. A client needs a fraction of a
-#: millisecond to send its next one, but on a machine whose cores all are busy clients are as slow as the rest:
-#: with 2 ms batches of clients of gRPC were half as large there, with 8 ms hardly larger.
+#: A window lasts as long as its first answers took, within these limits. A client needs a fraction of a
+#: millisecond to send its next request, but on a machine whose cores all are busy clients are as slow as the rest.
 GATHER_SECONDS: Final = 0.004
+GATHER_SECONDS_MAX: Final = 0.016
 #: Weight of what followed the newest answers in the share that is expected to.
 _NEWEST_WEIGHT: Final = 0.25
 #: Below this share it is not worth waiting: a batch would hardly grow.
@@ -39,12 +39,14 @@ class BatchWait:
         self._arrivals = 0
         #: Monotonic seconds at which it closes, 0 = at most a window's length after the next question.
         self._until = 0.0
+        self._window_seconds = GATHER_SECONDS
 
-    def answered(self, count: int) -> None:
-        """Note ``count`` answers: opens a window, or adds to the open one without making it longer."""
+    def answered(self, count: int, seconds: float = 0.0) -> None:
+        """Note ``count`` answers, the newest request ``seconds`` old: opens a window, or adds to the open one."""
         if not self._answers:
             self._arrivals = 0
             self._until = 0.0
+            self._window_seconds = min(max(seconds, GATHER_SECONDS), GATHER_SECONDS_MAX)
         self._answers += count
 
     def arrived(self) -> None:
@@ -56,7 +58,7 @@ class BatchWait:
         if not self._answers:
             return False
         if not self._until:
-            self._until = now + GATHER_SECONDS
+            self._until = now + self._window_seconds
         if now >= self._until or self._arrivals >= self._answers:
             self._close()
             return False

@@ -292,12 +292,12 @@ class ProposalQueue:
         batch = self._batches.get(batch_id)
         return [] if batch is None else batch.pendings
 
-    def results(self, results: ApplyResults) -> None:
+    def results(self, results: ApplyResults, now: float) -> None:
         """Hand the results of a batch to those who wait for them."""
         pendings = self._remove(results.batch_id)
         if not pendings:
             return
-        self._wait.answered(len(pendings))
+        self._wait.answered(len(pendings), now - pendings[-1].started)
         assert len(pendings) == len(results.bodies), "a batch has one result for each request"
         if not results.errors:
             answer = self._replies.answer_encoded

@@ -97,7 +97,7 @@ class ReadRounds:
                 current.ask_at = now + RETRY_SECONDS
             return None
         self._round = None
-        self.wait.answered(len(current.pendings))
+        self.wait.answered(len(current.pendings), now - current.pendings[-1].started)
         return result.index, current.pendings
 
     def ask_again(self, now: float) -> None:

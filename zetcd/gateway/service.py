@@ -176,7 +176,7 @@ class Service:
             if self.limits.is_active:
                 pendings = self._to.proposals.pendings_of(message.batch_id)
                 self.limits.written.applied(pendings, message, now)
-            self._to.proposals.results(message)
+            self._to.proposals.results(message, now)
         elif type(message) is ReadIndexResult:
             self._on_read_index(message, now)
         elif type(message) is ApplyReached:

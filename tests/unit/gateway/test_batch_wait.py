@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from zetcd.gateway.batch_wait import GATHER_SECONDS, BatchWait
+from zetcd.gateway.batch_wait import GATHER_SECONDS, GATHER_SECONDS_MAX, BatchWait
 
 NOW = 100.0
 
@@ -67,6 +68,18 @@ def test_it_waits_no_longer_than_the_window() -> None:
     assert wait.is_expected(1, NOW + GATHER_SECONDS / 2)
     assert wait.leave_at(1) == NOW + GATHER_SECONDS
     assert not wait.is_expected(1, wait.leave_at(1))
+
+
+@pytest.mark.parametrize(
+    ("took", "window"), [(0.001, GATHER_SECONDS), (0.01, 0.01), (3.0, GATHER_SECONDS_MAX)]
+)
+def test_the_window_lasts_as_long_as_its_first_answers_took(took: float, window: float) -> None:
+    wait = BatchWait()
+    wait.answered(3, took)
+    wait.answered(3, 5.0)
+    wait.arrived()
+    assert wait.is_expected(1, NOW)
+    assert wait.leave_at(1) == NOW + window
 
 
 def test_it_learns_that_nobody_follows_and_that_they_follow_again() -> None:
