@@ -36,8 +36,9 @@ _MACHINES: Final = ("x86_64", "aarch64")
 _GLIBC: Final = 28
 #: The compiler's option -O: 2 takes twice as long for no gain that could be measured.
 _OPTIMISATION: Final = "1"
-#: Beside those of the user, instead of the interpreter's own: no debug information, and counting may wrap.
-_C_FLAGS: Final = "-fwrapv -g0"
+#: Beside those of the user, instead of the interpreter's own: counting may wrap, no debug information,
+#: no assertions of Python's headers (ours stay), and direct calls within a library.
+_C_FLAGS: Final = "-fwrapv -g0 -DNDEBUG -fvisibility=hidden"
 
 
 class CustomBuildHook(BuildHookInterface[Any]):
