@@ -164,6 +164,7 @@ class SnapshotActor(Actor):
             clock=setting.clock,
             first_id=setting.mailbox.incarnation << 16,
             map_bytes=setting.config.map_bytes(),
+            write_bytes_per_second=setting.config.snapshot.write_bytes_per_second,
             encryption_keys=read_keys(setting.config.encryption_key_file),
             send=self.mailbox.send,
         )

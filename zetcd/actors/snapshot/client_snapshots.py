@@ -9,8 +9,9 @@ been read to the end, or nobody has read on for a while.
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -25,6 +26,7 @@ from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.checkpoints import SLICE_BYTES, CheckpointFiles, CheckpointSource
 from zetcd.runtime.files.durable import File
 from zetcd.runtime.files.secret_file import SecretFile
+from zetcd.runtime.files.write_behind import WriteBehind
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.mailbox import Address
 from zetcd.snapshot.checkpoint_format import PARTIAL_SUFFIX
@@ -55,18 +57,21 @@ class _Backup:
     total_bytes: int = 0
     #: Requests that wait until it is.
     waiting: list[SnapshotRead] = field(default_factory=list)
+    #: Of its open files, oldest first.
+    writes: list[WriteBehind] = field(default_factory=list)
 
 
 class Backups:
     """The snapshots that clients of this member are saving."""
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - its limits, and what it works with
         self,
         files: CheckpointFiles,
         *,
         clock: Clock,
         first_id: int,
         map_bytes: int,
+        write_bytes_per_second: int,
         encryption_keys: EncryptionKeys | None = None,
         send: Callable[[Address, SnapshotPart], bool],
     ) -> None:
@@ -77,6 +82,7 @@ class Backups:
             clock: Says how long a slice took, and how crowded the machine is.
             first_id: Above every id that an earlier process has given out.
             map_bytes: What a copy of the store may hold.
+            write_bytes_per_second: How fast each file is handed to the disk.
             encryption_keys: Decrypt it: clients get clear text.
             send: Sends to a gateway.
         """
@@ -88,6 +94,7 @@ class Backups:
         self._next_slice = 0.0
         self._last_id = first_id
         self._map_bytes = map_bytes
+        self._write_bytes_per_second = write_bytes_per_second
         self._encryption_keys = encryption_keys
         self._send = send
         self._backups: dict[int, _Backup] = {}
@@ -154,6 +161,8 @@ class Backups:
         began = self._clock.worked()
         try:
             holds_store = next(making.steps)
+            for each in making.writes:
+                each.advance(self._clock.now())
         except StopIteration:
             making.used_at = now
             waiting, making.waiting = making.waiting, []
@@ -186,26 +195,13 @@ class Backups:
     def _make(self, backup: _Backup, source: CheckpointSource) -> Iterator[bool]:
         """Make the file: pages, buckets, digest."""
         pages_path = self._path(backup, "pages")
-        yield from self._copy_pages(pages_path, source)
-        plain = self._filesystem.open(self._path(backup, "snapshot"), is_new=True)
-        # Clients get clear text; the disk of a member with keys gets none.
-        file = backup.file = plain if self._encryption_keys is None else SecretFile(plain)
-        copy = LmdbBackend(
-            Path(pages_path),
-            map_bytes=self._map_bytes,
-            readonly=True,
-            has_writer=False,
-            is_file=True,
-            keys=self._encryption_keys,
-        )
-        try:
-            with copy.read() as transaction:
-                export = Export(transaction, file.pwrite)
-                while (size := export.step()) is None:
-                    self._files.require_room()
-                    yield False
-        finally:
-            copy.close()
+        with contextlib.closing(self._open(backup, pages_path)) as pages:
+            yield from self._copy_pages(pages, source)
+            plain = self._open(backup, self._path(backup, "snapshot"))
+            # Clients get clear text; the disk of a member with keys gets none.
+            file = backup.file = plain if self._encryption_keys is None else SecretFile(plain)
+            size = yield from self._export(pages_path, file)
+            del backup.writes[0]
         self._filesystem.unlink(pages_path)
         digest = hashlib.sha256()
         for offset in range(0, size, SLICE_BYTES):
@@ -216,18 +212,35 @@ class Backups:
         self._made_count += 1
         self._log.info("snapshot made for a client", bytes=backup.total_bytes)
 
-    def _copy_pages(self, path: str, source: CheckpointSource) -> Iterator[bool]:
-        """Copy the store as it is now: its pages are held up so long."""
+    def _open(self, backup: _Backup, path: str) -> File:
         file = self._filesystem.open(path, is_new=True)
-        copy = source.begin_copy()
-        try:
+        backup.writes.append(WriteBehind(file, self._write_bytes_per_second, self._clock.now()))
+        return file
+
+    def _copy_pages(self, file: File, source: CheckpointSource) -> Iterator[bool]:
+        """Copy the store as it is now: its pages are held up so long."""
+        with contextlib.closing(source.begin_copy()) as copy:
             self._files.require_room(copy.bytes_total)
             for offset in range(0, copy.bytes_total, SLICE_BYTES):
                 file.pwrite(copy.pread(SLICE_BYTES, offset), offset)
                 yield True
-        finally:
-            copy.close()
-            file.close()
+
+    def _export(self, pages_path: str, file: File | SecretFile) -> Generator[bool, None, int]:
+        """Write the copy as etcd's buckets; return their bytes."""
+        copy = LmdbBackend(
+            Path(pages_path),
+            map_bytes=self._map_bytes,
+            readonly=True,
+            has_writer=False,
+            is_file=True,
+            keys=self._encryption_keys,
+        )
+        with contextlib.closing(copy), copy.read() as transaction:
+            export = Export(transaction, file.pwrite)
+            while (size := export.step()) is None:
+                self._files.require_room()
+                yield False
+        return size
 
     # --- answers ------------------------------------------------------------------------------------
 

@@ -9,7 +9,7 @@ How it works
     `given_directories` checks existing directories, and `etcd_files` recognises the files of an etcd.
     `stamps` notices when log, store and checkpoints do not belong together.
     `rotating_file` is a file of lines that is renamed when it is full, `secret_file` one that only its process reads.
-    `gradual_removal` frees the blocks of large files in steps.
+    `gradual_removal` frees the blocks of large files in steps, and `write_behind` writes them at a steady rate.
     `disk_errors` has the messages for disk failures, and `mounts` tells one mount from another.
 
 Not implemented

@@ -46,6 +46,7 @@ class Stage:
             clock=clock or ManualClock(),
             first_id=1000,
             map_bytes=MAP_BYTES,
+            write_bytes_per_second=1 << 26,
             encryption_keys=keys,
             send=self._send,
         )
