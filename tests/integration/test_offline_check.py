@@ -86,12 +86,15 @@ def test_a_changed_value_is_found_and_named(tmp_path: Path) -> None:
 
 def test_a_store_ahead_of_its_log_is_well_as_far_as_the_log_goes(tmp_path: Path) -> None:
     """The followers committed what the slow disk of the killed leader had not yet taken."""
-    slow = "[wal]\ntest-fdatasync-delay-ms = 1500\n"
+    delay = tmp_path / "delay"
+    slow = f'[wal]\ntest-fdatasync-delay-file = "{delay}"\n'
     with Cluster(tmp_path, extra_of={0: slow}) as cluster:
         leader = cluster.nodes[0]
         cluster.move_leader(leader)
+        # A sync that ended would be followed by a batch with everything so far.
+        delay.write_text("600000")
         with Writer([leader.endpoint], put_seconds_max=2.0) as writer:
-            writer.wait_progress(300)
+            writer.wait_progress(50)
             leader.kill()
             writer.stop()
         report = checked(leader)
