@@ -6,7 +6,8 @@ These rules belong to version 3 of the log: every member must refuse the same re
     delete           the keys that it deletes; their bytes with ``prev_kv``
     revocation       the keys of the lease. An expiry has no budget
     range            the keys that it returns, and one for every 512 that it only counts. All keys of the range if it
-                     is sorted, filtered or at a given revision. The bytes that it returns
+                     is sorted or filtered. At a given revision, all keys of then or all of now, whichever are more.
+                     The bytes that it returns
     compare          the keys up to the first one for which it fails (`zetcd.mvcc.txn`)
     a value          that is compared, sorted by or copied counts one more key for each 16 KiB
 
@@ -100,8 +101,13 @@ def _count_delete(view: View, request: DeleteRangeRequest, meter: Meter, slicer:
 
 def _count_range(view: View, request: RangeRequest, meter: Meter, slicer: Slicer) -> None:
     revision = view.resolve_revision(request.revision)
-    count = count_live(view, request.key, request.range_end, slicer, revision)
-    if revision is not None or (_visits_all(request) and not request.count_only):
+    count = count_live(view, request.key, request.range_end, slicer)
+    if revision is not None:
+        # It passes the newer keys too. They are counted without a visit, so this refusal is quick.
+        meter.visit(count)
+        count_now, count = count, count_live(view, request.key, request.range_end, slicer, revision)
+        meter.visit(max(0, count - count_now))
+    elif _visits_all(request) and not request.count_only:
         meter.visit(count)
     else:
         returned = 0 if request.count_only else count

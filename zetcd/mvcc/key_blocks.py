@@ -115,6 +115,27 @@ class KeyBlocks:
         rest = None if last == len(starts) or starts[last] == stop else starts[last]
         return total, rest, stop
 
+    def without_empty_edges(
+        self, start: bytes, stop: bytes | None, revision: Revision | None
+    ) -> tuple[bytes, bytes | None] | None:
+        """Return ``[start, stop)`` without the blocks at its ends that have no live key; None = nothing is left."""
+        starts = self._starts
+        first = max(0, bisect_right(starts, start) - 1)
+        last = len(starts) - 1 if stop is None else bisect_left(starts, stop) - 1
+        while first <= last and self._is_empty(first, revision):
+            first += 1
+        if first > last:
+            return None
+        while self._is_empty(last, revision):
+            last -= 1
+        end = self._end(last)
+        is_cut = end is not None and (stop is None or end < stop)
+        return max(start, starts[first]), end if is_cut else stop
+
+    def _is_empty(self, position: int, revision: Revision | None) -> bool:
+        is_known = revision is None or self._changed[position] <= revision
+        return is_known and self._live[position] == 0
+
     def counted(self) -> Iterator[tuple[bytes, bytes | None, int]]:
         """Yield begin, end and number of live keys of each block that was counted."""
         for position, live in enumerate(self._live):

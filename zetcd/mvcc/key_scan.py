@@ -1,8 +1,8 @@
 """Walks over the live keys of a range in key order, forwards or backwards, in batches of bounded cost.
 
-A batch visits a bounded number of index keys, so it is empty where all of them are deleted. Long keys that share
-their head lie in the index in the order of their hashes (`index_key`). Small groups of them are sorted within a batch,
-large ones by a `Sorter`.
+A batch visits a bounded number of index keys, so it is empty where all of them are deleted. Blocks of such keys are
+then skipped (`key_blocks`). Long keys that share their head lie in the index in the order of their hashes
+(`index_key`). Small groups of them are sorted within a batch, large ones by a `Sorter`.
 """
 
 from __future__ import annotations
@@ -34,6 +34,8 @@ _COUNTED_KEYS_PER_WORK: Final = 16
 _ADDED_KEYS_PER_WORK: Final = 16 * BLOCK_KEYS
 #: Keys that one step visits to count them at an earlier revision.
 _PAST_KEYS_MAX: Final = 4 * BLOCK_KEYS
+#: After so many dead keys in one batch it pays to ask the counts.
+_DEAD_KEYS_MIN: Final = LONG_KEYS_MAX // 2
 
 
 class KeyScan:
@@ -140,9 +142,20 @@ class KeyScan:
         if items:
             self._pass(items[-1][0])
         found = reading.view.live_of(items, reading.revision)
+        if not found and not is_end and len(items) >= _DEAD_KEYS_MIN:
+            self._skip_empty_blocks()
         if self._has_long_keys:
             return sorted(_with_whole_keys(reading, found), reverse=self._is_descending)
         return found
+
+    def _skip_empty_blocks(self) -> None:
+        reading = self._reading
+        left = reading.view.blocks().without_empty_edges(self._start, self._stop, reading.revision)
+        if left is None:
+            self._is_index_done = True
+        else:
+            # A block may begin within a group of long keys, and `next_index_key` must not.
+            self._start, self._stop = max(self._start, left[0][:PLAIN_BYTES_MAX]), left[1]
 
     def _pass(self, place: bytes) -> None:
         """Leave an index key behind."""

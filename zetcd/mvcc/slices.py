@@ -67,19 +67,12 @@ def live_slices(
     reading = Reading()
     reading.view, reading.revision = view, revision
     scan, keys_max = KeyScan(reading, key, range_end), _FIRST_KEYS
-    may_count = revision is None and has_plain_bounds(key, range_end)
     while not scan.is_done:
         reading.work = 0
         found = scan.take(keys_max)
         slicer.worked(reading.work + len(found))
         if found:
-            may_count = False
             yield found
-        elif may_count and keys_max == STEP_KEYS_MAX:
-            # After a large deletion the counts know at once that there are only tombstones.
-            may_count = False
-            if not count_live(view, key, range_end, slicer):
-                return
         keys_max = min(4 * keys_max, STEP_KEYS_MAX)
 
 

@@ -150,8 +150,7 @@ class View:
         """
         if stop is not None and stop <= start:
             return 0, None
-        blocks = self._blocks = self._blocks or KeyBlocks()
-        blocks.refresh(self._transaction, self.state)
+        blocks = self.blocks()
         total, place, end = blocks.whole(start or FIRST, stop, revision)
         while place is not None and keys_max > 0:
             keys = min(_COUNT_BATCH_KEYS, keys_max)
@@ -164,6 +163,12 @@ class View:
                 total += counted
             place = following
         return total, place
+
+    def blocks(self) -> KeyBlocks:
+        """Return the counts of keys that belong to this state."""
+        blocks = self._blocks = self._blocks or KeyBlocks()
+        blocks.refresh(self._transaction, self.state)
+        return blocks
 
     def _visit(
         self, place: bytes, end: bytes | None, revision: Revision | None, keys: int

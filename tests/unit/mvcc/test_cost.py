@@ -34,6 +34,7 @@ def store():
         ([RangeRequest(b"k", b"l", limit=1, sort_order=SortOrder.DESCEND)], 1 + 2, SMALL),
         ([RangeRequest(b"k", b"l", count_only=True)], 2, 0),
         ([RangeRequest(b"k", b"l", count_only=True, revision=2)], 1_100, 0),
+        ([RangeRequest(b"k", b"l", limit=1, revision=1)], 1_030, 0),
         ([RangeRequest(b"k", b"l", limit=1, sort_target=SortTarget.MOD)], 1_030, SMALL),
         ([RangeRequest(b"b", b"c", keys_only=True, sort_target=SortTarget.VALUE)], 3, 3 + 16),
         ([RangeRequest(b"k", b"l", min_mod_revision=9)], 1_030, 0),

@@ -13,11 +13,11 @@ from zetcd.runtime.memory_backend import MemoryBackend
 BLOCKS = ((FIRST, 1, 2), (b"a", 3, 7), (b"f", 4, 9), (b"m", 2, 5), (b"t", UNCOUNTED, 0))
 
 
-def blocks_of(index: int) -> KeyBlocks:
+def blocks_of(index: int, stored: tuple[tuple[bytes, int, int], ...] = BLOCKS) -> KeyBlocks:
     """Return what a reader sees of these blocks in a store whose last entry is 5; counts know up to ``index``."""
     backend, blocks = MemoryBackend(), KeyBlocks()
     with backend.write() as transaction:
-        for start, live, changed in BLOCKS:
+        for start, live, changed in stored:
             transaction.table(Table.COUNT).put(start, BLOCK.pack(live, 9, changed))
         transaction.table(Table.META).put(STAMP_KEY, STAMP.pack(index, 1))
     with backend.read() as transaction:
@@ -44,6 +44,22 @@ def test_whole_blocks_are_added_up(
     expected: tuple[int, bytes | None, bytes | None],
 ) -> None:
     assert blocks_of(5).whole(place, stop, revision) == expected
+
+
+@pytest.mark.parametrize(
+    ("start", "stop", "revision", "expected"),
+    [
+        (b"b", b"z", None, (b"f", b"m")),
+        (b"g", b"h", None, (b"g", b"h")),
+        (b"b", b"f", None, None),
+        (b"m", None, None, None),
+        (b"b", None, 8, (b"f", b"t")),
+        (b"", b"g", 6, (b"a", b"g")),
+    ],
+)
+def test_empty_blocks_at_the_ends_are_left_out(start, stop, revision, expected) -> None:
+    stored = ((FIRST, 0, 2), (b"a", 0, 7), (b"f", 4, 3), (b"m", 0, 9), (b"t", 0, 5))
+    assert blocks_of(5, stored).without_empty_edges(start, stop, revision) == expected
 
 
 def test_counts_of_another_entry_are_not_believed() -> None:

@@ -26,6 +26,8 @@ from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.mvcc import key_count
 from zetcd.mvcc.backend import Backend, Table
 from zetcd.mvcc.key_blocks import KeyBlocks
+from zetcd.mvcc.key_scan import KeyScan
+from zetcd.mvcc.reading import Reading
 from zetcd.mvcc.state import load_state, save_state
 from zetcd.mvcc.view import View
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -86,6 +88,18 @@ class Store:
                 for begin, end in (*pairwise(bounds), (bounds[1], b"\0"), (b"\0", b"\0")):
                     live = list(view.live(begin, end, revision))
                     assert view.count(begin, end, revision) == len(live), (begin, end, revision)
+                    assert scanned(view, begin, end, revision)[0] == live
+                    assert scanned(view, begin, end, revision, is_descending=True)[0] == live[::-1]
+
+
+def scanned(view: View, begin: bytes, end: bytes, revision: int | None, **order: bool):
+    """Return the keys that a scan finds, and how many batches it takes."""
+    reading = Reading()
+    reading.view, reading.revision = view, revision
+    scan, batches = KeyScan(reading, begin, end, **order), []
+    while not scan.is_done:
+        batches.append(scan.take(8))
+    return [found for batch in batches for found in batch], len(batches)
 
 
 def key(random: Random) -> bytes:
@@ -172,6 +186,16 @@ def test_a_range_visits_no_keys_but_those_at_its_edges(tmp_path: Path) -> None:
         view = View(transaction)
         edges = 4 * key_count.BLOCK_KEYS
         assert view.count_some(b"00100", b"19900", None, edges) == (19_800, None)
+
+
+@pytest.mark.parametrize("is_descending", [False, True])
+def test_a_scan_skips_blocks_of_deleted_keys(tmp_path: Path, is_descending: bool) -> None:
+    store = filled(tmp_path, 20_000)
+    store.apply(DeleteRangeRequest(b"00001", b"19999"))
+    with store.backend.read() as transaction:
+        found, batches = scanned(View(transaction), b"0", b"2", None, is_descending=is_descending)
+    assert sorted(key for key, _ in found) == [b"00000", b"19999"]
+    assert 8 * batches < 5 * key_count.BLOCK_KEYS
 
 
 def test_a_copy_of_the_store_has_its_counts(tmp_path: Path) -> None:
