@@ -128,6 +128,8 @@ _GLOBALS: Final[tuple[tuple[str, object, str], ...]] = (
     ("discovery-srv-name", str, "not implemented"),
 )
 _SHORT: Final = {"write-out": "-w", "discovery-srv": "-d"}
+#: For work that grows with the store, unless --command-timeout is given.
+_LONG_SECONDS: Final = 600.0
 _NOT_IMPLEMENTED: Final = ("discovery_srv", "discovery_srv_name")
 _TLS: Final = ("cert", "key", "cacert", "insecure_skip_tls_verify")
 
@@ -177,6 +179,15 @@ class Cli:
     def is_web(self) -> bool:
         """Whether the endpoints are those of the etcd API."""
         return is_web(self.endpoints[0])
+
+    def timeout_of_long_work(self) -> float:
+        """Return the seconds for a call whose work grows with the store.
+
+        Raises:
+            ZetcdError: no member answers within the usual time.
+        """
+        self.client.status()
+        return self.flags.command_timeout if "command_timeout" in self.given else _LONG_SECONDS
 
     def options(self, endpoints: Sequence[str] = ()) -> ClientOptions:
         """Return a client's options; without endpoints, those of the flags."""

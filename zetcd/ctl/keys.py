@@ -272,7 +272,8 @@ def compaction(cli: Cli, arguments: tuple[str, ...], *, physical: bool) -> None:
         revision = cli.client.call(
             RangeRequest(b"\0", count_only=True), RangeResponse
         ).header.revision
-    response: CompactionResponse = cli.client.compact(revision, physical=physical)
+    timeout = cli.timeout_of_long_work() if physical else None
+    response: CompactionResponse = cli.client.compact(revision, physical=physical, timeout=timeout)
     if cli.is_simple:
         emit(b"compacted revision %d\n" % revision)
     else:

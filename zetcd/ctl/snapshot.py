@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import sys
 from pathlib import Path
-from typing import Final
 
 import click
 
@@ -13,9 +12,6 @@ from zetcd.ctl.cli import Cli, command
 from zetcd.ctl.exits import CtlError, Exit, bad_arguments
 from zetcd.ctl.go_text import os_error_text
 from zetcd.ctl.groups import CtlGroup
-
-#: The member makes the whole file before it sends a byte. It has this long, unless --command-timeout is given.
-_SAVE_SECONDS: Final = 600.0
 
 
 @click.group("snapshot", cls=CtlGroup, short_help="Manages etcd node snapshots")
@@ -42,10 +38,8 @@ def save(cli: Cli, arguments: tuple[str, ...]) -> None:
         raise CtlError(f"could not open {partial} ({reason})", Exit.INTERRUPTED) from None
     try:
         with os.fdopen(descriptor, "wb") as file:
-            # A member that is down is noticed within the usual time.
-            cli.client.status()
-            timeout = None if "command_timeout" in cli.given else _SAVE_SECONDS
-            version = cli.client.save_snapshot(file.write, timeout=timeout)
+            # The member makes the whole file before it sends a byte.
+            version = cli.client.save_snapshot(file.write, timeout=cli.timeout_of_long_work())
             file.flush()
             os.fsync(file.fileno())
         partial.rename(path)

@@ -363,10 +363,13 @@ class ProposalQueue:
         """Whether something proposed before ``term`` has no answer yet."""
         return any(batch.term < term for batch in self._batches.values())
 
-    def fail_older_than(self, term: Term, error: ZetcdError) -> None:
-        """Give up what was proposed before ``term``; its outcome is unknown."""
-        for batch_id in [key for key, batch in self._batches.items() if batch.term < term]:
-            self._fail(batch_id, error)
+    def fail_older_than(
+        self, term: Term, error: ZetcdError, is_at_work: Callable[[Pending], bool]
+    ) -> None:
+        """Give up what was proposed before ``term``, unless its result is still to come; its outcome is unknown."""
+        for batch_id, batch in list(self._batches.items()):
+            if batch.term < term and not is_at_work(batch.pendings[0]):
+                self._fail(batch_id, error)
 
     def fail_proposed(self, error: ZetcdError) -> None:
         """Give up everything that was proposed; its outcome is unknown. What still waits stays."""

@@ -290,6 +290,7 @@ class Service:
                 self._to.proposals.fail_older_than(
                     pending.request.term,
                     TimeoutDueToLeaderFail("the leader changed before the proposal was committed"),
+                    self._timeouts.is_compacting,
                 )
             else:
                 self._routing.answer_members(pending)

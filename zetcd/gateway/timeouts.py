@@ -54,7 +54,7 @@ class Timeouts:
         earliest = float("inf")
         behind = self._to.reads.waiting_for_apply()
         for pending in list(self._replies.waiting()):
-            if pending.deadline <= now and self._is_compacting(pending):
+            if pending.deadline <= now and self.is_compacting(pending):
                 later = now + _COMPACTING_SECONDS
                 pending.deadline = min(later, pending.client_deadline or later)
             if pending.deadline <= now:
@@ -66,7 +66,7 @@ class Timeouts:
         self._to.maintenance.forget_expired()
         self._to.overviews.forget_expired()
 
-    def _is_compacting(self, pending: Pending) -> bool:
+    def is_compacting(self, pending: Pending) -> bool:
         """Whether a physical compaction is applied and waits for the removal, which may take minutes."""
         if not (pending.is_proposed and is_physical_compaction(pending)):
             return False

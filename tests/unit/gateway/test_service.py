@@ -270,7 +270,10 @@ def test_a_proposed_mutation_without_result_times_out_as_ambiguous(stage: Stage)
     assert not stage.has_answer(request_id)
 
 
-def test_a_physical_compaction_has_time_while_it_works_and_holds_up_no_write() -> None:
+@pytest.mark.parametrize("has_new_leader", [False, True])
+def test_a_physical_compaction_has_time_while_it_works_and_holds_up_no_write(
+    has_new_leader: bool,
+) -> None:
     stage = Stage(options_of(batches_inflight_max=1))
     stage.hello()
     for _ in range(2):
@@ -281,6 +284,9 @@ def test_a_physical_compaction_has_time_while_it_works_and_holds_up_no_write() -
     stage.index += 1
     entry = LogEntry(EntryType.NORMAL, TERM, stage.index, proposal.data)
     (held,) = stage.applier.apply_entries([entry], stage.now).results
+    if has_new_leader:
+        stage.step_node(LeaderInfo(TERM + 1, OTHER, Role.FOLLOWER))
+        stage.settle()
     stage.turn(30.0)
     assert not stage.has_answer(compaction)
     assert isinstance(stage.do(PutRequest(b"b")), PutResponse)
