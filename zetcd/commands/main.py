@@ -16,7 +16,7 @@ import click
 from zetcd import __version__
 from zetcd.commands.lean_start import import_structlog_without_rich
 from zetcd.compiled import kind_of_modules
-from zetcd.errors import ConfigError, ExitCode, require_asserts
+from zetcd.errors import ConfigError, ExitCode, Problem, require_asserts
 from zetcd.runtime.processes.core_files import forbid_core_files
 
 if TYPE_CHECKING:
@@ -74,9 +74,11 @@ def supervise(config_file: Path | None, name: str | None, data_dir: str | None) 
         raise click.UsageError(f"{options}: set it in {config_file} instead")
     import_structlog_without_rich()
     config = _load(config_file, given)
-    from zetcd.commands.supervise import supervise as run  # noqa: PLC0415 - see the module's docstring
+    warnings = _ignored_variables(config)
+    from zetcd.commands.supervise import run_node  # noqa: PLC0415 - see the module's docstring
 
-    sys.exit(run(config, notify_socket=os.environ.get("NOTIFY_SOCKET", "")))
+    notify_socket = os.environ.get("NOTIFY_SOCKET", "")
+    sys.exit(run_node(config, notify_socket=notify_socket, warnings=warnings).code)
 
 
 @main.command()
@@ -156,7 +158,7 @@ def check(config_file: Path, *, show: bool) -> None:
     from zetcd.config.remarks import remarks  # noqa: PLC0415
 
     found = _load(config_file, {})
-    for each in remarks(found):
+    for each in (*remarks(found), *_ignored_variables(found)):
         click.echo(f"warning: {each}", err=True)
     click.echo(found.to_toml(is_whole=True) if show else f"{config_file}: no problems")
 
@@ -176,6 +178,16 @@ def _load(file: Path | None, settings: dict[str, str]) -> Config:
 
     try:
         return load_config(file) if file is not None else config_from_table(settings)
+    except ConfigError as error:
+        _refuse(error)
+
+
+def _ignored_variables(config: Config) -> list[Problem]:
+    """Return warnings about the environment; ends the process if it requires more than ``config`` does."""
+    from zetcd.commands.encryption_variables import ignored_variables  # noqa: PLC0415
+
+    try:
+        return ignored_variables(config, os.environ)
     except ConfigError as error:
         _refuse(error)
 

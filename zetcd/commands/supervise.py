@@ -15,7 +15,7 @@ import os
 import secrets
 import signal
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from importlib import import_module
 from pathlib import Path
@@ -31,7 +31,7 @@ from zetcd.config import Config
 from zetcd.config.loading import holds_log, spare_runtime_dir
 from zetcd.config.native_urls import all_urls
 from zetcd.config.remarks import remarks
-from zetcd.errors import ExitCode, ZetcdError, exit_code_of, require_asserts
+from zetcd.errors import ExitCode, Problem, ZetcdError, exit_code_of, require_asserts
 from zetcd.runtime.clock import SystemClock
 from zetcd.runtime.files.etcd_files import refuse_data_of_etcd
 from zetcd.runtime.files.given_directories import take_directory
@@ -113,6 +113,7 @@ def run_node(
     notify_socket: str = "",
     ignores_interrupt: bool = False,
     prepare: Callable[[Config], None] | None = None,
+    warnings: Sequence[Problem] = (),
 ) -> Ending:
     """Run one node until it stops; return how it did.
 
@@ -122,6 +123,7 @@ def run_node(
         notify_socket: where a service manager listens for READY=1; empty = nowhere.
         ignores_interrupt: leave SIGINT to the parent, which stops this node by SIGTERM.
         prepare: called with the configuration before anything of the node is opened.
+        warnings: logged with those about the configuration.
     """
     require_asserts()
     began = time.monotonic() - process_age_seconds()
@@ -149,7 +151,7 @@ def run_node(
     try:
         with stop_signals(ignores_interrupt=ignores_interrupt) as signals:
             # Only now: whoever reads this line may send a signal.
-            _log_start(config)
+            _log_start(config, warnings)
             _raise_descriptor_limit(config)
             if prepare is not None:
                 prepare(config)
@@ -179,10 +181,10 @@ def _raise_descriptor_limit(config: Config) -> None:
         )
 
 
-def _log_start(config: Config) -> None:
+def _log_start(config: Config, warnings: Sequence[Problem]) -> None:
     log = telemetry.get_logger()
     log.info("starting", version=__version__, pid=os.getpid(), data_dir=config.data_dir)
-    for each in remarks(config):
+    for each in (*remarks(config), *warnings):
         log.warning(
             "a setting may be a mistake",
             setting=each.key,

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from zetcd import __version__
+from zetcd.commands.encryption_variables import ignored_variables, is_required
 from zetcd.commands.etcd.checks import check, check_initial_cluster
 from zetcd.commands.etcd.command_line import HelpWanted, UsageError, read_command_line
 from zetcd.commands.etcd.config_file import read_config_file
@@ -23,7 +24,7 @@ from zetcd.config.loading import holds_log
 from zetcd.config.text_file import read_text
 from zetcd.ctl.go_text import os_error_text
 from zetcd.errors import ExitCode, require_asserts
-from zetcd.keys.encryption import KEY_FILE_VARIABLE, REQUIRED_VARIABLE
+from zetcd.keys.encryption import KEY_FILE_VARIABLE
 from zetcd.telemetry import log as telemetry
 from zetcd.version import API_VERSION
 
@@ -60,7 +61,7 @@ def run_as_etcd(arguments: Sequence[str], environment: Mapping[str, str]) -> NoR
         sys.exit(ExitCode.OK)
     telemetry.configure_process(logger="zap")
     config, is_forced = _configure(settings, rest, environment)
-    _run(config, environment.get("NOTIFY_SOCKET", ""), is_forced=is_forced)
+    _run(config, environment, is_forced=is_forced)
 
 
 def _configure(
@@ -85,8 +86,7 @@ def _configure(
             check_initial_cluster(settings)
         # etcd has no such flag.
         table["encryption-key-file"] = environment.get(KEY_FILE_VARIABLE, "")
-        is_required = environment.get(REQUIRED_VARIABLE, "").lower() not in ("", "0", "false")
-        table["encryption-required"] = is_required
+        table["encryption-required"] = is_required(environment)
         config = config_from_table(table)
     except Shadowed as error:
         log.critical(str(error), **{"environment-variable": error.variable})
@@ -140,13 +140,18 @@ def _gather(settings: Settings, rest: Sequence[str], environment: Mapping[str, s
     return settings
 
 
-def _run(config: Config, notify_socket: str, *, is_forced: bool) -> NoReturn:
+def _run(config: Config, environment: Mapping[str, str], *, is_forced: bool) -> NoReturn:
     # Help and complaints come at once.
     from zetcd.commands.etcd.new_cluster import force_new_cluster, forget  # noqa: PLC0415
     from zetcd.commands.supervise import run_node  # noqa: PLC0415
 
     prepare = force_new_cluster if is_forced else forget
-    ending = run_node(config, notify_socket=notify_socket, prepare=prepare)
+    ending = run_node(
+        config,
+        notify_socket=environment.get("NOTIFY_SOCKET", ""),
+        prepare=prepare,
+        warnings=ignored_variables(config, environment),
+    )
     if ending.code is ExitCode.REMOVED:
         # As etcd: nothing failed, and a service manager that restarts what failed lets it rest.
         sys.exit(ExitCode.OK)

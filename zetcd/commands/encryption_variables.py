@@ -1,0 +1,40 @@
+"""Notices variables of the environment that ask for encryption and have no effect; pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from zetcd.config import Config
+from zetcd.errors import ConfigError, Problem
+from zetcd.keys.encryption import KEY_FILE_VARIABLE, REQUIRED_VARIABLE
+
+_PREFIX: Final = "ZETCD_ENCRYPT"
+_NOT_READ: Final = "is not read by a member with a configuration file of zetcd"
+
+
+def is_required(environment: Mapping[str, str]) -> bool:
+    """Return whether the environment forbids unencrypted writes."""
+    return environment.get(REQUIRED_VARIABLE, "").lower() not in ("", "0", "false")
+
+
+def ignored_variables(config: Config, environment: Mapping[str, str]) -> list[Problem]:
+    """Return a warning for each such variable.
+
+    Raises:
+        ConfigError: the environment requires encryption, and the configuration does not.
+    """
+    if is_required(environment) and not config.encryption_required:
+        value, mend = environment[REQUIRED_VARIABLE], "set encryption-required = true"
+        raise ConfigError(problems=[Problem(REQUIRED_VARIABLE, value, _NOT_READ, mend)])
+    known = (KEY_FILE_VARIABLE, REQUIRED_VARIABLE)
+    # The value of an unknown variable may be a key.
+    found = [
+        Problem(name, "", "is not a variable of zetcd", f"use {' or '.join(known)}")
+        for name in sorted(environment)
+        if name.startswith(_PREFIX) and name not in known
+    ]
+    if environment.get(KEY_FILE_VARIABLE) and not config.encryption_key_file:
+        why, mend = f"{_NOT_READ}: its disks are unencrypted", "set encryption-key-file"
+        found.append(Problem(KEY_FILE_VARIABLE, environment[KEY_FILE_VARIABLE], why, mend))
+    return found
