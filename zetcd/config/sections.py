@@ -203,7 +203,7 @@ class SnapshotConfig:
     log_held_bytes_max: int = setting(
         4 * GIB, "bytes; limits the log", low=1 * MIB, high=1024 * GIB
     )
-    #: Bytes of a checkpoint, or of a file for `snapshot save`, written per second. The limit leaves the disk to the log.
+    #: Bytes of a checkpoint or of a client's snapshot written per second. The limit leaves the disk to the log.
     write_bytes_per_second: int = setting(64 * MIB, "bytes/s", low=1 * MIB, high=64 * GIB)
     #: Port for peers that fetch snapshots, on the host of the first of ``listen-peer-urls``; 0 = the peer port.
     #: With 0 the system also chooses a port, for members of version 0.1.0, which cannot use the peer port.
