@@ -46,9 +46,10 @@ from zetcd.messages.node import (
 from zetcd.messages.snapshot import CheckpointMarked, LogSize, SnapshotFetch, SnapshotFrame
 from zetcd.metrics import figure, histogram_figure
 from zetcd.mvcc.backend import Backend
-from zetcd.runtime.files.checkpoints import CheckpointFiles
+from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
 from zetcd.runtime.files.gradual_removal import GradualFileSystem
 from zetcd.runtime.files.history_file import read_history
+from zetcd.runtime.files.write_behind import Sweep
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
 from zetcd.runtime.mailbox import Address
@@ -169,6 +170,7 @@ class SnapshotActor(Actor):
             send=self.mailbox.send,
         )
         self._replaced = ReplacedStores(Path(setting.config.store_dir()), self._removals)
+        self._sweep = Sweep(Path(setting.config.store_dir()) / TABLES_NAME)
         self.is_ready = True
 
     def neighbour_started(self, neighbour: Address) -> None:
@@ -224,6 +226,7 @@ class SnapshotActor(Actor):
         self._transfer.advance(now)
         self._replaced.advance(now)
         self._removals.advance(now)
+        self._sweep.advance(now)
 
     def wait_seconds(self, now: float) -> float:
         """Return the seconds until the next slice or timer."""
@@ -234,6 +237,7 @@ class SnapshotActor(Actor):
             self._compaction.wake_at(),
             self._removals.wake_at(),
             self._replaced.wake_at(),
+            self._sweep.wake_at(),
             self._transfer.wake_at(),
         )
         return max(0.0, wake_at - now)

@@ -1,10 +1,13 @@
-"""Hands a large temporary file to the disk at a steady rate.
+"""Hands large files that nobody syncs to the disk at a steady rate: temporary ones, and the store.
 
 Left alone, the kernel writes hundreds of megabytes at once after half a minute, and the log's fdatasync waits for them.
 """
 
 from __future__ import annotations
 
+import contextlib
+import ctypes
+from pathlib import Path
 from typing import Final
 
 from zetcd.runtime.files.durable import File
@@ -12,6 +15,14 @@ from zetcd.runtime.files.durable import File
 #: Bytes that are handed over at once: at least, and at most after a long rest.
 STEP_BYTES_MIN: Final = 512 * 1024
 STEP_BYTES_MAX: Final = 8 * STEP_BYTES_MIN
+#: A `Sweep` begins this often, and has this many steps at most.
+SWEEP_SECONDS: Final = 4.0
+SWEEP_STEPS: Final = 160
+
+_SYNC_FILE_RANGE: Final = ctypes.CDLL(None).sync_file_range
+_SYNC_FILE_RANGE.argtypes = (ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint)
+#: SYNC_FILE_RANGE_WRITE: it neither waits for the disk, nor takes an error away from a later fsync.
+_START_WRITING: Final = 2
 
 
 class WriteBehind:
@@ -33,3 +44,45 @@ class WriteBehind:
             self._file.drop_cache(self.handed_bytes, size)
             self.handed_bytes += size
             self._handed_at = now
+
+
+class Sweep:
+    """Passes over a file that is changed anywhere, every few seconds, and hands its changed pages to the disk.
+
+    Nothing depends on it, so errors are ignored. The pages stay in the cache.
+    """
+
+    def __init__(self, path: Path) -> None:
+        """Follow whichever file has this name."""
+        self._path = path
+        #: The part that this pass has not reached.
+        self.offset = self._end = 0
+        self._changed_ns = 0
+        self._next_pass = self._next_step = 0.0
+
+    def advance(self, now: float) -> None:
+        """Do a step if one is due; begin a pass if it is time and the file has changed."""
+        with contextlib.suppress(OSError):
+            if self.offset >= self._end and now >= self._next_pass:
+                self._begin(now)
+            if now >= self.wake_at():
+                self._step(now)
+
+    def wake_at(self) -> float:
+        """Return when the next step is due, infinity = no pass is under way. Any later turn begins the next one."""
+        return self._next_step if self.offset < self._end else float("inf")
+
+    def _begin(self, now: float) -> None:
+        self._next_pass = now + SWEEP_SECONDS
+        status = self._path.stat()
+        if status.st_mtime_ns != self._changed_ns:
+            self._changed_ns = status.st_mtime_ns
+            self.offset, self._end = 0, status.st_size
+
+    def _step(self, now: float) -> None:
+        start, size = self.offset, max(2 * STEP_BYTES_MIN, self._end // SWEEP_STEPS + 1)
+        self.offset += size
+        self._next_step = now + SWEEP_SECONDS / SWEEP_STEPS
+        # Not kept open: a replaced store shrinks in steps only if nobody else has it.
+        with self._path.open("rb", buffering=0) as file:
+            _SYNC_FILE_RANGE(file.fileno(), start, size, _START_WRITING)
