@@ -109,6 +109,9 @@ def _sweep(points: Sequence[SweepPoint]) -> Figure:
             _curves(axes, [point for point in points if point.who == who], delays, value)
             axes.set_yscale(scale)
             axes.set_ylabel(label if column == 0 else "")
+        most = max(point.elections for point in points)
+        grid[-1][column].set_yticks(range(0, most + 2, 1 + most // 5))
+        grid[-1][column].set_ylim(-0.1, most + 1.1)
         grid[0][column].set_title(f"slow: {_WHO[who]}")
         grid[-1][column].set_xlabel("ms added to each fdatasync")
     if grid[0][0].get_legend_handles_labels()[0]:
