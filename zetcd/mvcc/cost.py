@@ -50,6 +50,10 @@ def check_cost(view: View, operations: Sequence[RequestOp], meter: Meter, slicer
     Raises:
         LimitReached: they exceed the budget.
     """
+    for operation in operations:
+        if isinstance(operation, RangeRequest) and operation.revision > 0:
+            # It passes the newer keys too. Those are counted without a visit: first, so that the refusal is quick.
+            meter.visit(count_live(view, operation.key, operation.range_end, slicer))
     #: Keys that were put, ascending, each with the bytes of its value.
     written: list[tuple[bytes, int]] = []
     for operation in operations:
@@ -103,8 +107,6 @@ def _count_range(view: View, request: RangeRequest, meter: Meter, slicer: Slicer
     revision = view.resolve_revision(request.revision)
     count = count_live(view, request.key, request.range_end, slicer)
     if revision is not None:
-        # It passes the newer keys too. They are counted without a visit, so this refusal is quick.
-        meter.visit(count)
         count_now, count = count, count_live(view, request.key, request.range_end, slicer, revision)
         meter.visit(max(0, count - count_now))
     elif _visits_all(request) and not request.count_only:

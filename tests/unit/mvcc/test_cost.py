@@ -3,6 +3,7 @@
 import pytest
 
 from tests.unit.mvcc.test_slices import filled
+from zetcd.errors import LimitReached
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, SortOrder, SortTarget
 from zetcd.messages.limits import Budget
 from zetcd.mvcc.budget import Meter
@@ -47,3 +48,11 @@ def test_the_cost_of_operations(store, operations, keys, size):
     with store.view() as view:
         check_cost(view, operations, meter, Slicer())
     assert (meter.keys, meter.response_bytes) == (keys, size)
+
+
+def test_ranges_over_newer_keys_are_refused_before_any_is_read(store):
+    then, now = RangeRequest(b"k", b"l", revision=2), RangeRequest(b"k", b"l", revision=1)
+    meter = Meter(Budget(keys=3_000))
+    with store.view() as view, pytest.raises(LimitReached):
+        check_cost(view, [then, now, now], meter, Slicer())
+    assert meter.response_bytes == 0
