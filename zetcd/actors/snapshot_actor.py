@@ -8,6 +8,7 @@ slices: it answers its neighbours in between. It may wait for a disk, though, as
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 from random import Random
 from typing import Final, NamedTuple
@@ -132,45 +133,35 @@ class SnapshotActor(Actor):
         self._lanes = lanes
         self._removals = removals or GradualFileSystem()
         self._store: OpenedStore | None = None
+        config, clock, incarnation = setting.config, setting.clock, setting.mailbox.incarnation
+        to_raft = partial(self.mailbox.send, RAFT)
         self._check = DivergenceCheck(
-            setting.config,
-            setting.mailbox.incarnation,
-            clock=setting.clock,
-            rng=rng,
-            send_to_raft=lambda message: self.mailbox.send(RAFT, message),
+            config, incarnation, clock=clock, rng=rng, send_to_raft=to_raft
         )
         self._compaction = AutoCompaction(
-            setting.config,
-            setting.mailbox.incarnation,
-            now=setting.clock.now(),
-            send_to_raft=lambda message: self.mailbox.send(RAFT, message),
+            config, incarnation, now=clock.now(), send_to_raft=to_raft
         )
         self._checkpointer = Checkpointer(
-            setting.config,
+            config,
             files,
-            clock=setting.clock,
+            clock=clock,
             send_to_wal=lambda message: self.mailbox.send(WAL, message),
             pauses=pauses,
         )
         self._transfer = SnapshotTransfer(
-            setting.config,
-            files,
-            clock=setting.clock,
-            listener=listener,
-            fetcher=fetcher,
-            send_to_raft=lambda message: self.mailbox.send(RAFT, message),
+            config, files, clock=clock, listener=listener, fetcher=fetcher, send_to_raft=to_raft
         )
         self._backups = Backups(
             files,
-            clock=setting.clock,
-            first_id=setting.mailbox.incarnation << 16,
-            map_bytes=setting.config.map_bytes(),
-            write_bytes_per_second=setting.config.snapshot.write_bytes_per_second,
-            encryption_keys=read_keys(setting.config.encryption_key_file),
+            clock=clock,
+            first_id=incarnation << 16,
+            map_bytes=config.map_bytes(),
+            write_bytes_per_second=config.snapshot.write_bytes_per_second,
+            encryption_keys=read_keys(config.encryption_key_file),
             send=self.mailbox.send,
         )
-        self._replaced = ReplacedStores(Path(setting.config.store_dir()), self._removals)
-        self._sweep = Sweep(Path(setting.config.store_dir()) / TABLES_NAME)
+        self._replaced = ReplacedStores(Path(config.store_dir()), self._removals)
+        self._sweep = Sweep(Path(config.store_dir()) / TABLES_NAME)
         self.is_ready = True
 
     def neighbour_started(self, neighbour: Address) -> None:
