@@ -25,8 +25,8 @@ def ignored_variables(config: Config, environment: Mapping[str, str]) -> list[Pr
         ConfigError: the environment requires encryption, and the configuration does not.
     """
     if is_required(environment) and not config.encryption_required:
-        value, mend = environment[REQUIRED_VARIABLE], "set encryption-required = true"
-        raise ConfigError(problems=[Problem(REQUIRED_VARIABLE, value, _NOT_READ, mend)])
+        value, fix = environment[REQUIRED_VARIABLE], "set encryption-required = true"
+        raise ConfigError(problems=[Problem(REQUIRED_VARIABLE, value, _NOT_READ, fix)])
     known = (KEY_FILE_VARIABLE, REQUIRED_VARIABLE)
     # The value of an unknown variable may be a key.
     found = [
@@ -35,6 +35,6 @@ def ignored_variables(config: Config, environment: Mapping[str, str]) -> list[Pr
         if name.startswith(_PREFIX) and name not in known
     ]
     if environment.get(KEY_FILE_VARIABLE) and not config.encryption_key_file:
-        why, mend = f"{_NOT_READ}: its disks are unencrypted", "set encryption-key-file"
-        found.append(Problem(KEY_FILE_VARIABLE, environment[KEY_FILE_VARIABLE], why, mend))
+        why, fix = f"{_NOT_READ}: its disks are unencrypted", "set encryption-key-file"
+        found.append(Problem(KEY_FILE_VARIABLE, environment[KEY_FILE_VARIABLE], why, fix))
     return found

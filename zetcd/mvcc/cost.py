@@ -6,8 +6,8 @@ These rules belong to version 3 of the log: every member must refuse the same re
     delete           the keys that it deletes; their bytes with ``prev_kv``
     revocation       the keys of the lease. An expiry has no budget
     range            the keys that it returns, and one for every 512 that it only counts. All keys of the range if it
-                     is sorted or filtered. At a given revision, all keys of then or all of now, whichever are more.
-                     The bytes that it returns
+                     is sorted or filtered. At a given revision, its keys at that revision, or its current keys if
+                     those are more. The bytes that it returns
     compare          the keys up to the first one for which it fails (`zetcd.mvcc.txn`)
     a value          that is compared, sorted by or copied counts one more key for each 16 KiB
 
@@ -52,7 +52,7 @@ def check_cost(view: View, operations: Sequence[RequestOp], meter: Meter, slicer
     """
     for operation in operations:
         if isinstance(operation, RangeRequest) and operation.revision > 0:
-            # It passes the newer keys too. Those are counted without a visit: first, so that the refusal is quick.
+            # Its current keys come first: counting them is cheap, so a refusal is quick.
             meter.visit(count_live(view, operation.key, operation.range_end, slicer))
     #: Keys that were put, ascending, each with the bytes of its value.
     written: list[tuple[bytes, int]] = []
@@ -107,6 +107,7 @@ def _count_range(view: View, request: RangeRequest, meter: Meter, slicer: Slicer
     revision = view.resolve_revision(request.revision)
     count = count_live(view, request.key, request.range_end, slicer)
     if revision is not None:
+        # `check_cost` has charged the current keys.
         count_now, count = count, count_live(view, request.key, request.range_end, slicer, revision)
         meter.visit(max(0, count - count_now))
     elif _visits_all(request) and not request.count_only:

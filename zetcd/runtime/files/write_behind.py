@@ -1,4 +1,4 @@
-"""Hands large files that nobody syncs to the disk at a steady rate: temporary ones, and the store.
+"""Starts the write-back of unsynced files at a steady rate: large temporary ones, and the store.
 
 Left alone, the kernel writes hundreds of megabytes at once after half a minute, and the log's fdatasync waits for them.
 """
