@@ -5,7 +5,7 @@ They use the rig that `python -m tests.kubernetes up` has left running. Otherwis
 
 import os
 import signal
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from typing import NamedTuple
 
 import pytest
@@ -50,9 +50,10 @@ def session_rig(new_rig):
 
 
 @pytest.fixture
-def rig(session_rig):
-    """Return the rig, once no other process runs a story on it: its nodes share the cores of one machine."""
-    with locked(session_rig.directory / "stories.lock"):
+def rig(session_rig, request):
+    """Return the rig. A story that hurts it waits for the stories of other processes, and keeps them waiting."""
+    is_harmless = {"nodes", "frozen"}.isdisjoint(request.fixturenames)
+    with locked(session_rig.directory / "stories.lock", is_shared=is_harmless):
         provide_volumes(session_rig)
         yield session_rig
 
@@ -105,6 +106,22 @@ def nodes(rig):
             rig.restart_node(name)
     rig.kubectl("uncordon", *NODES)
     rig.set_dns_seconds(1)
+
+
+@pytest.fixture
+def frozen(rig):
+    """Return a context in which a program of the rig is silent: it accepts connections, and answers nothing."""
+
+    @contextmanager
+    def freeze(machine, program):
+        pid = rig.machine(machine).run("pidof", "-s", program).stdout.strip()
+        rig.machine(machine).run("kill", "-STOP", pid)
+        try:
+            yield
+        finally:
+            rig.machine(machine).run("kill", "-CONT", pid)
+
+    return freeze
 
 
 @pytest.fixture

@@ -32,7 +32,7 @@ class WebAddress(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TlsOptions:
-    """How an ``https://`` endpoint is checked, and what it is shown; all of them are paths."""
+    """How an ``https://`` endpoint is checked, and what it is shown."""
 
     #: Certificates that are trusted; "" = those of this machine.
     ca_file: str = ""
@@ -41,6 +41,8 @@ class TlsOptions:
     key_file: str = ""
     #: Accept any server without verifying its certificate.
     skips_verification: bool = False
+    #: The name that the server's certificate must have; "" = the host of the endpoint.
+    server_name: str = ""
 
 
 def parse_web_address(text: str) -> WebAddress:

@@ -119,7 +119,9 @@ class Managed:
             pods = {name: pod for name, pod in self.pods().items() if is_ready(pod)}
             return set(pods) == {each["name"] for each in status["members"]} and condition(pods)
 
-        return self.await_status(is_well, "the cluster to be ready")
+        status = self.await_status(is_well, "the cluster to be ready")
+        self.witness.check_steps()
+        return status
 
     def pods(self):
         found = self.namespace.list("pods", "zetcd.dev/cluster=main,zetcd.dev/role!=job")

@@ -1,6 +1,6 @@
-"""Records every change of a story's pods and claims, and judges the operator's invariants 1 to 3 by them.
+"""Records every change of a story's pods and claims, and judges the operator's invariants 1 to 4.
 
-Of the others, 4 is each wait for the state Ready, 5 is the writer's check, and 6 has a story of its own.
+Of the others, 5 is the writer's check, and 6 has a story of its own.
 """
 
 import json
@@ -10,6 +10,9 @@ from threading import Event, Thread
 
 from tests.kubernetes.rig.namespace import is_ready
 
+#: In which the operator must reach the spec.
+_STEPS_MAX = 40
+
 
 class Witness:
     def __init__(self, namespace, scratch):
@@ -18,6 +21,7 @@ class Witness:
         #: What the story has done itself, or has ordered: claims by name, and ranges of resource versions.
         self.deleted_claims = set()
         self._excused = []
+        self._counted_steps = set()
         self._stopped = Event()
         self._threads = [Thread(target=self._watch, args=(kind,)) for kind in self._files]
         for kind, thread in zip(self._files, self._threads, strict=True):
@@ -71,6 +75,14 @@ class Witness:
         self._stopped.set()
         for each in self._threads:
             each.join()
+
+    def check_steps(self):
+        """Count the operator's steps since the cluster was last ready. It writes an event for each."""
+        selector = "--field-selector=source=zetcd-operator"
+        steps = set(self._namespace.kubectl("get", "events", selector, "--output=name").split())
+        count, self._counted_steps = len(steps - self._counted_steps), steps
+        print(f"{count} steps of the operator")
+        assert count <= _STEPS_MAX, f"4: {count} steps"
 
     def check(self):
         pods, retired, seen, ever_ready = {}, set(), set(), set()

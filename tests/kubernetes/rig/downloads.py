@@ -26,11 +26,11 @@ _ROOTS = {
 
 
 @contextmanager
-def locked(file):
-    """Keep out the other processes that use this rig."""
+def locked(file, *, is_shared=False):
+    """Keep out the other processes that use this rig, or only those that want it for themselves."""
     file.parent.mkdir(parents=True, exist_ok=True)
     with file.open("a") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+        fcntl.flock(lock, fcntl.LOCK_SH if is_shared else fcntl.LOCK_EX)
         yield
 
 

@@ -28,18 +28,22 @@ _KIND_OCTET: Final = 3
 class Carrier:
     """One connection; `socket` is the client's end of it."""
 
-    def __init__(self, address: WebAddress, tls: ssl.SSLContext | None, seconds: float) -> None:
+    def __init__(
+        self, address: WebAddress, tls: ssl.SSLContext | None, seconds: float, server_name: str
+    ) -> None:
         """Begin to connect.
 
         Args:
             address: of the server.
             tls: how to check it; None = without TLS.
             seconds: for the connection, and again for the handshake.
+            server_name: what its certificate must be valid for; "" = its host.
         """
         self.socket, self._other = socket.socketpair()
         self._address = address
         self._tls = tls
         self._seconds = seconds
+        self._server_name = server_name or address.host
         #: Why the connection failed or ended; valid once `socket` has come to its end.
         self.reason = "the connection was lost"
         #: It will fail again in the same way.
@@ -94,7 +98,7 @@ class Carrier:
         if self._tls is None:
             return plain
         try:
-            return self._tls.wrap_socket(plain, server_hostname=self._address.host)
+            return self._tls.wrap_socket(plain, server_hostname=self._server_name)
         except BaseException:
             plain.close()
             raise

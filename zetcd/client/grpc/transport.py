@@ -46,7 +46,7 @@ class GrpcTransport:
         options = self._options
         address = parse_web_address(endpoint)
         tls = self._tls if address.scheme == "https" else None
-        self._carrier = Carrier(address, tls, options.connect_timeout)
+        self._carrier = Carrier(address, tls, options.connect_timeout, options.tls.server_name)
         self._wakeup, self._is_woken = socket.socketpair(), False
         self._connection = Connection(
             authority=address.authority,

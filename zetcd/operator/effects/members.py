@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import re
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
@@ -13,11 +14,11 @@ import httpx2
 from msgspec.structs import replace
 
 from zetcd.client import AsyncClient, ClientOptions
-from zetcd.client.web import TlsOptions
-from zetcd.errors import ZetcdError
+from zetcd.client.web import TlsOptions, WebAddress
+from zetcd.errors import NotConnected, ZetcdError
 from zetcd.operator.effects.pki import Files
-from zetcd.operator.names import METRICS_PORT, Names
-from zetcd.operator.world import Answer, Archive
+from zetcd.operator.names import CLIENT_PORT, METRICS_PORT, Names
+from zetcd.operator.world import Answer, Archive, Pod
 
 ASK_SECONDS: Final = 2.0
 _SAMPLE: Final = re.compile(
@@ -27,7 +28,7 @@ _CLIENT_FILES: Final = ("ca.crt", "tls.crt", "tls.key")
 
 
 class Members:
-    """Connections for one pass."""
+    """Connections for one pass. They lead to the pods' addresses, because name servers lag or fail."""
 
     def __init__(self, names: Names, tls: TlsOptions, stack: ExitStack) -> None:
         """``stack`` closes the connections."""
@@ -35,20 +36,32 @@ class Members:
         self._clients: dict[str, AsyncClient] = {}
 
     def client(self, member: str) -> AsyncClient:
-        """Return the client of one member."""
+        """Return the client of a member that has answered in this pass.
+
+        Raises:
+            NotConnected: it has not.
+        """
         if member not in self._clients:
-            endpoints = (self._names.client_url(member),)
-            options = ClientOptions(endpoints=endpoints, tls=self._tls, client="zetcd-operator")
-            self._clients[member] = self._stack.enter_context(closing(AsyncClient(options=options)))
+            raise NotConnected(f"{member} has not answered")
         return self._clients[member]
 
-    async def ask(self, member: str) -> Answer:
-        """Return a member's verdict and status, which need no quorum."""
+    def _connect(self, pod: Pod) -> AsyncClient:
+        endpoint = str(WebAddress(self._names.scheme, pod.address, CLIENT_PORT))
+        tls = dataclasses.replace(self._tls, server_name=self._names.host(pod.name))
+        options = ClientOptions(endpoints=(endpoint,), tls=tls, client="zetcd-operator")
+        return self._stack.enter_context(closing(AsyncClient(options=options)))
+
+    async def ask(self, pod: Pod, member_id: str) -> Answer:
+        """Return a member's verdict and status, which need no quorum. Its id is empty if its claim is gone."""
         try:
-            client = self.client(member)
+            client = self._connect(pod)
             verdict = await client.health(timeout=ASK_SECONDS)
         except ZetcdError as error:
             return Answer(error=str(error))
+        # After a node's restart, a pod's status may have an address that another cluster's member has by now.
+        if member_id and verdict.seen_by != member_id:
+            return Answer(error=f"another member, {verdict.seen_by}, answers at {pod.address}")
+        self._clients[pod.name] = client
         try:
             status = await client.status(timeout=ASK_SECONDS)
         except ZetcdError as error:

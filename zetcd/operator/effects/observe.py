@@ -169,11 +169,11 @@ async def with_answers(world: World, members: Members, http: httpx2.AsyncClient)
     """Add what the members say."""
     if world.record is None:
         return world
-    bundle = world.member_bundle
+    bundle, ids = world.member_bundle, {each.name: each.member_id for each in world.claims}
     needs_metrics = world.record.accepted.backup or (bundle and len(bundle.trusted) > 1)
 
     async def ask(pod: Pod) -> tuple[str, Answer]:
-        answer = await members.ask(pod.name)
+        answer = await members.ask(pod, ids.get(pod.claim, ""))
         return pod.name, await with_metrics(answer, http, pod.address) if needs_metrics else answer
 
     running = [

@@ -138,6 +138,7 @@ def test_tls_with_certificates_on_both_sides(authority: Authority) -> None:
         for tls, reason in (
             (TlsOptions(ca_file=str(authority.file)), "give --cert and --key"),
             (TlsOptions(), "its certificate is refused"),
+            (TlsOptions(ca_file=str(authority.file), server_name="other"), "not valid for 'other'"),
         ):
             options = ClientOptions(endpoints=url, tls=tls, timeout=30)
             with Client(options=options) as client, pytest.raises(NotConnected, match=reason):
