@@ -139,9 +139,10 @@ test-kubernetes: $(VENV)/.dev-stamp ## run the stories on a real Kubernetes in n
 	@exec $(BIN)/python -m pytest -v -m kubernetes tests/kubernetes $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
 
 .PHONY: charts
-charts: $(VENV)/.dev-stamp ## check the Helm charts (part of `make test-all`; micromamba installs helm if it is missing)
+charts: $(VENV)/.dev-stamp ## check the Helm charts and shell scripts (part of `make test-all`; micromamba installs helm and shellcheck)
 	@export PATH="$$PATH:$(CURDIR)/build/helm/bin"
-	command -v helm >/dev/null || micromamba create -y -q -p "$(CURDIR)/build/helm" -c conda-forge kubernetes-helm
+	{ command -v helm && command -v shellcheck; } >/dev/null ||
+	  micromamba create -y -q -p "$(CURDIR)/build/helm" -c conda-forge kubernetes-helm shellcheck
 	exec $(BIN)/python -m pytest -m charts tests/charts $(PYTEST)
 
 .PHONY: verify

@@ -51,6 +51,10 @@ encryption:
   # Secret whose entry `keys` is the encryption-key-file. Restart the pods after a change.
   keysSecret: ""
 
+native:
+  # Secret with the entries `members.key` and `clients.pub`. It opens the native protocol on port 2382.
+  keysSecret: ""
+
 backup:
   # URL of the archive, such as s3://bucket/prod. Empty = no backup.
   to: ""
@@ -117,7 +121,7 @@ service:
 
 networkPolicy:
   enabled: false
-  # Peers of a NetworkPolicy that may reach the clients' port, and the port for metrics.
+  # Peers of a NetworkPolicy that may reach the clients' ports, and the port for metrics.
   allowFrom: [{podSelector: {}}]
   monitoringFrom: [{namespaceSelector: {}}]
 

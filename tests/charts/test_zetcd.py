@@ -14,6 +14,7 @@ from zetcd import __version__
 from zetcd.commands.backup.commands import backup_group
 from zetcd.config import parse_config
 from zetcd.config.remarks import remarks
+from zetcd.operator.manifests import KEEP_ARCHIVING
 
 pytestmark = pytest.mark.charts
 
@@ -39,6 +40,7 @@ MATRIX = {
         "config": {"snapshot-count": 20_000_000, "raft": {"founding-wait": 1.5}, "cors": ["a"]},
         "tls": {"extraNames": ["db.example.org"], "extraAddresses": ["192.0.2.1"]},
         "encryption": {"keysSecret": "keys"},
+        "native": {"keysSecret": "native"},
         "backup": {
             "to": "/backups/a",
             "claim": "nfs",
@@ -188,6 +190,27 @@ def test_an_empty_list_of_peers_admits_nobody():
     objects = render(networkPolicy={"enabled": True, "allowFrom": [], "monitoringFrom": []})
     (rule,) = objects["NetworkPolicy/main"]["spec"]["ingress"]
     assert rule["from"] == [{"podSelector": objects["StatefulSet/main"]["spec"]["selector"]}]
+
+
+def test_the_native_protocol_is_served_only_with_keys():
+    assert configs_of(render())[0].gateway.native_processes == 0
+    objects = render(**MATRIX["everything"])
+    config = configs_of(objects)[1]
+    assert config.gateway.native_processes == 1
+    assert config.advertise_native_client_urls == ("tcp://main-1.main-members.team.svc:2382",)
+    assert config.native_key_file and config.native_client_keys_file
+    assert [each["port"] for each in objects["Service/main"]["spec"]["ports"]] == [2379, 2382]
+    assert {"port": 2382} in objects["NetworkPolicy/main"]["spec"]["ingress"][1]["ports"]
+
+
+def test_the_sidecar_has_the_script_that_is_tested_with_the_operator():
+    assert (CHART / "files/archive.sh").read_text().endswith(f"\n{KEEP_ARCHIVING}\n")
+
+
+def test_the_shell_scripts_of_the_project_pass_shellcheck():
+    scripts = [*ROOT.glob(".ci/*"), *CHART.glob("files/*.sh"), *ROOT.glob("tests/*/*.sh")]
+    done = subprocess.run(["shellcheck", "--severity=warning", *scripts], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout
 
 
 def test_texts_stay_texts():

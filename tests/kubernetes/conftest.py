@@ -30,7 +30,7 @@ def pytest_collection_modifyitems(items):
 def new_rig():
     """Return `Rig` where it can run. SIGTERM then ends the tests as Ctrl-C does: after their clean-up."""
     if reason := obstacle():
-        pytest.skip(reason)
+        pytest.fail(reason, pytrace=False)
     before = signal.signal(signal.SIGTERM, signal.default_int_handler)
     yield Rig
     signal.signal(signal.SIGTERM, before)

@@ -29,7 +29,7 @@ _BUMP: Final = ("--bump-revision=1000000000", "--mark-compacted")
 _FORGET_ARCHIVE: Final = f'rm -f {paths.DATA_PATH}/wal/archived; exec "$@"'
 #: A container that exits makes its pod unready, and trouble with the archive must not take a member out of service.
 #: So the archiver is restarted within its container. The first argument is a directory to make.
-_KEEP_ARCHIVING: Final = """\
+KEEP_ARCHIVING: Final = """\
 trap 'stop=1; kill $! 2>/dev/null' TERM
 mkdir -p "$1"; shift
 until [ "$stop" ]; do "$@" & wait $!; [ "$stop" ] || { sleep 10 & wait $!; }; done
@@ -65,7 +65,7 @@ class Owner(NamedTuple):
         }
 
 
-def services(names: Names) -> dict[tuple[str, str], Json]:
+def services(names: Names, *, has_native: bool) -> dict[tuple[str, str], Json]:
     """Return the specs of the service for clients, and of the one that names the members."""
 
     def ports(**numbers: int) -> list[Json]:
@@ -73,10 +73,11 @@ def services(names: Names) -> dict[tuple[str, str], Json]:
             {"name": k, "port": v, "targetPort": v, "protocol": "TCP"} for k, v in numbers.items()
         ]
 
+    native = ports(native=paths.NATIVE_PORT) if has_native else []
     clients = {
         "type": "ClusterIP",
         "selector": _voters(names),
-        "ports": ports(client=paths.CLIENT_PORT),
+        "ports": ports(client=paths.CLIENT_PORT) + native,
     }
     members = {
         "clusterIP": "None",
@@ -137,6 +138,9 @@ def member_pod(owner: Owner, order: CreatePod) -> Json:
     member = pod.container(MAIN_CONTAINER, command) | _ports_and_probes()
     if names.has_tls:
         member["volumeMounts"].append(pod.volume(paths.TLS_PATH, _secret(names.member_secret)))
+    if template.native is not None:
+        keys = _secret(template.native.keys.name, is_optional=True)
+        member["volumeMounts"].append(pod.volume(paths.NATIVE_PATH, keys))
     spec = {
         "hostname": name,
         "subdomain": names.headless,
@@ -304,7 +308,7 @@ def _sidecar(pod: _Pod, backup: Backup) -> Json:
         durations["prove-every"] = backup.prove_every
     place = pod.located(backup.to, backup.claim)
     command = [
-        *("sh", "-c", _KEEP_ARCHIVING, "sh", place if backup.claim else paths.VOLUME_PATH),
+        *("sh", "-c", KEEP_ARCHIVING, "sh", place if backup.claim else paths.VOLUME_PATH),
         *("zetcd", "backup", "run", paths.CONFIG_PATH, f"--to={place}"),
         f"--every={parse_duration(backup.every):g}",
         *(f"--{key}={parse_duration(value):.0f}s" for key, value in durations.items()),

@@ -28,7 +28,13 @@ _RESERVED: Final = (
     "client-transport-security",
     "peer-transport-security",
 )
-_FIELDS: Final = {"quota-backend-bytes": "spec.quota", "encryption-key-file": "spec.encryption"}
+_FIELDS: Final = {
+    "quota-backend-bytes": "spec.quota",
+    "encryption-key-file": "spec.encryption",
+    "native-key-file": "spec.native",
+    "native-client-keys-file": "spec.native",
+    "listen-native-client-urls": "spec.native",
+}
 
 
 def config_of(
@@ -78,7 +84,9 @@ def _table(
     else:
         table["initial-cluster"] = f"{member}={names.peer_url(member)}"
     if isinstance(table.setdefault("gateway", {}), dict):
-        table["gateway"].setdefault("native-processes", 0)
+        table["gateway"].setdefault("native-processes", int(template.native is not None))
+    if template.native is not None:
+        table |= _native(names.host(member))
     if template.encryption is not None:
         table["encryption-key-file"] = paths.DISK_KEYS_PATH
     if names.has_tls:
@@ -87,6 +95,16 @@ def _table(
         unchecked = {"skip-client-san-verification": True}
         table["peer-transport-security"] = _security("peer", "peer-ca") | unchecked
     return table
+
+
+def _native(host: str) -> Json:
+    own, clients = (f"{paths.NATIVE_PATH}/{each}" for each in paths.NATIVE_FILES)
+    return {
+        "listen-native-client-urls": [f"tcp://0.0.0.0:{paths.NATIVE_PORT}"],
+        "advertise-native-client-urls": [f"tcp://{host}:{paths.NATIVE_PORT}"],
+        "native-key-file": own,
+        "native-client-keys-file": clients,
+    }
 
 
 def _security(leaf: str, authority: str) -> Json:

@@ -13,12 +13,16 @@ ROLE_LABEL: Final = f"{GROUP}/role"
 CLIENT_PORT: Final = 2379
 PEER_PORT: Final = 2380
 METRICS_PORT: Final = 2381
+NATIVE_PORT: Final = 2382
 
 VOLUME_PATH: Final = "/var/lib/zetcd"
 DATA_PATH: Final = f"{VOLUME_PATH}/data"
 CONFIG_PATH: Final = "/etc/zetcd/config/member.toml"
 TLS_PATH: Final = "/etc/zetcd/tls"
 DISK_KEYS_PATH: Final = "/etc/zetcd/encryption/keys"
+NATIVE_PATH: Final = "/etc/zetcd/native"
+#: The keys of the Secret in ``spec.native``: the members' secret key, and the clients' public ones.
+NATIVE_FILES: Final = ("members.key", "clients.pub")
 
 
 def key_of(field: str) -> str:

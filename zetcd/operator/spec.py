@@ -50,6 +50,12 @@ class Encryption(Part, frozen=True):
     keys: SecretName
 
 
+class Native(Part, frozen=True):
+    """The keys of the native protocol."""
+
+    keys: SecretName
+
+
 class PodSettings(Part, frozen=True):
     """What is copied into each pod."""
 
@@ -131,6 +137,7 @@ class Spec(Part, frozen=True):
     config: str = ""
     tls: Tls = Tls()
     encryption: Encryption | None = None
+    native: Native | None = None
     pod: PodSettings = field(default_factory=PodSettings)
     spread: Spread = Spread()
     replace_after: str = "15m"
@@ -150,6 +157,7 @@ class Template(Part, frozen=True):
     encryption: Encryption | None = None
     #: Changes with the content of the Secret in ``encryption``.
     keys_digest: str = ""
+    native: Native | None = None
     pod: PodSettings = field(default_factory=PodSettings)
     spread: Spread = Spread()
     backup: Backup | None = None
@@ -172,6 +180,7 @@ def template_of(spec: Spec, keys_digest: str = "") -> Template:
         config=spec.config,
         encryption=spec.encryption,
         keys_digest=keys_digest if spec.encryption else "",
+        native=spec.native,
         pod=spec.pod,
         spread=spec.spread,
         backup=spec.backup,

@@ -144,6 +144,16 @@ spec:
                       required: [name]
                       properties: &secret
                         name: {type: string, maxLength: 253, pattern: *name}
+                native:
+                  description: Serves the native protocol on port 2382.
+                  type: object
+                  required: [keys]
+                  properties:
+                    keys:
+                      description: A Secret with the keys "members.key" and "clients.pub". Members load a change without a restart.
+                      type: object
+                      required: [name]
+                      properties: *secret
                 pod:
                   description: Copied into each pod. A change restarts the members one at a time.
                   type: object

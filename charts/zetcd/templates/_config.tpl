@@ -18,9 +18,16 @@
   "peer-transport-security" dict
   "client-transport-security" dict
 }}
+{{- if $.Values.native.keysSecret }}
+  {{- $own = merge $own (dict
+    "listen-native-client-urls" "tcp://0.0.0.0:2382"
+    "advertise-native-client-urls" (printf "tcp://%s.%s:2382" $pod (include "zetcd.domain" $))
+    "native-key-file" "/etc/zetcd/native/members.key"
+    "native-client-keys-file" "/etc/zetcd/native/clients.pub") }}
+{{- end }}
 {{- range $key, $_ := $.Values.config }}
   {{- if hasKey $own $key }}
-    {{- fail (printf "config.%s is set by the chart: remove it. values.yaml has quota, tls and encryption instead" $key) }}
+    {{- fail (printf "config.%s is set by the chart: remove it. values.yaml has quota, tls, encryption and native instead" $key) }}
   {{- end }}
 {{- end }}
 {{- if eq $scheme "https" }}
@@ -33,7 +40,7 @@
     "trusted-ca-file" ($.Values.tls.clientAuth | ternary "/etc/zetcd/server/ca.crt" "")
     "client-cert-auth" $.Values.tls.clientAuth) }}
 {{- end }}
-{{- $settings := mergeOverwrite (dict "gateway" (dict "native-processes" 0)) (deepCopy $.Values.config) $own }}
+{{- $settings := mergeOverwrite (dict "gateway" (dict "native-processes" (empty $.Values.native.keysSecret | ternary 0 1))) (deepCopy $.Values.config) $own }}
 {{- /* Not toToml, which writes the whole numbers of values as floats. */}}
 {{- range $key, $value := $settings }}
   {{- if not (kindIs "map" $value) }}

@@ -56,10 +56,16 @@ resources: {{ toJson .Values.backup.resources }}
 name: zetcd
 args: [supervise, "/etc/zetcd/config/$(POD_NAME).toml"]
 {{ include "zetcd.container" . }}
+{{- if .Values.native.keysSecret }}
+- {name: native, mountPath: /etc/zetcd/native, readOnly: true}
+{{- end }}
 ports:
 - {name: client, containerPort: 2379}
 - {name: peer, containerPort: 2380}
 - {name: metrics, containerPort: 2381}
+{{- if .Values.native.keysSecret }}
+- {name: native, containerPort: 2382}
+{{- end }}
 {{- if .Values.resources }}
 resources: {{ toJson .Values.resources }}
 {{- else }}
@@ -85,7 +91,10 @@ readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 5, time
 {{- if and $backup.proveEvery $backup.identitySecret }}{{ $options = append $options "--identity=/etc/zetcd/identity/identity" }}{{ end -}}
 name: backup
 restartPolicy: Always
+command:
+{{- include "zetcd.literally" (list "sh" "-c" (.Files.Get "files/archive.sh") "archive.sh" (hasPrefix "/" $backup.to | ternary $backup.to "/tmp")) }}
 args:
+- zetcd
 - backup
 - run
 - /etc/zetcd/config/$(POD_NAME).toml

@@ -12,7 +12,7 @@ spec:
   - {ports: [{port: 2379}, {port: 2380}], from: [{podSelector: {{ $members }}}]}
   {{- /* A rule with an empty `from` would admit everyone. */}}
   {{- with .Values.networkPolicy.allowFrom }}
-  - {ports: [{port: 2379}], from: {{ toJson . }}}
+  - {ports: [{port: 2379}{{ if $.Values.native.keysSecret }}, {port: 2382}{{ end }}], from: {{ toJson . }}}
   {{- end }}
   {{- with .Values.networkPolicy.monitoringFrom }}
   - {ports: [{port: 2381}], from: {{ toJson . }}}

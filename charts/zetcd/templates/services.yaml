@@ -8,7 +8,11 @@ metadata:
 spec:
   type: {{ .Values.service.type }}
   selector: {{- include "zetcd.selector" . | nindent 4 }}
-  ports: [{name: client, port: 2379, targetPort: client}]
+  ports:
+  - {name: client, port: 2379, targetPort: client}
+  {{- if .Values.native.keysSecret }}
+  - {name: native, port: 2382, targetPort: native}
+  {{- end }}
 ---
 # A name for each member. Members become ready only after they have found each other.
 apiVersion: v1

@@ -82,7 +82,7 @@ spec:
           {{- range $members }}
           - {path: {{ . }}.toml, fieldRef: {fieldPath: "metadata.annotations['zetcd.dev/{{ . }}.toml']"}}
           {{- end }}
-      {{- $secrets := dict "encryption" $v.encryption.keysSecret "identity" $v.backup.identitySecret }}
+      {{- $secrets := dict "encryption" $v.encryption.keysSecret "identity" $v.backup.identitySecret "native" $v.native.keysSecret }}
       {{- if ne $v.tls.mode "Disabled" }}
       {{- range list "peer" "server" "client" }}
       {{- $_ := set $secrets . (include "zetcd.secret" (list $ .)) }}

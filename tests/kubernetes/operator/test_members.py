@@ -134,7 +134,7 @@ def test_a_drain_an_unreachable_node_and_a_deleted_node(main, nodes, rig, writer
     client = started(main, writer, spread={"hosts": "Preferred"}, replaceAfter="10s")
     placed = {each["node"]: name for name, each in main.members().items()}
     assert sorted(placed) == sorted(nodes)
-    drain = ("drain", "--pod-selector=zetcd.dev/cluster=main")
+    drain = ("drain", "--pod-selector=zetcd.dev/cluster=main", "--delete-emptydir-data")
     rig.kubectl(*drain, "node1")
     main.await_state("Stuck", "cannot start")
     refused = rig.run("kubectl", *drain, "node2", "--timeout=3s", check=False)

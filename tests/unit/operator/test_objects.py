@@ -21,7 +21,7 @@ from zetcd.operator.effects import facts, pki
 from zetcd.operator.effects.members import read_metrics
 from zetcd.operator.member_config import config_of, problems_of
 from zetcd.operator.names import DATA_PATH, VOLUME_PATH, Names
-from zetcd.operator.spec import Backup, Point, Restore, Source, Spec, template_of
+from zetcd.operator.spec import Backup, Native, Point, Restore, SecretName, Source, Spec, template_of
 from zetcd.operator.world import Answer, Archive, Claim
 
 CRD = Path(__file__).parents[3] / "charts/zetcd-crds/templates/etcdclusters.yaml"
@@ -98,12 +98,25 @@ def test_a_member_s_file_is_valid_and_keeps_text_as_text():
         ("listen-client-urls = []", "which the operator sets"),
         ("[peer-transport-security]\nauto-tls = true", "which the operator sets"),
         ("quota-backend-bytes = 1", "write spec.quota instead"),
+        ("listen-native-client-urls = []", "write spec.native instead"),
         ("[gateway]\netcd-processes = 0\nnative-processes = 1", "etcd-processes"),
     ],
 )
 def test_a_wrong_config_is_refused_with_what_to_write(config, advice):
     found = problems_of(NAMES, replace(TEMPLATE, config=config))
     assert advice in found if advice else not found
+
+
+def test_the_native_protocol_has_its_keys_in_the_member_s_container_only():
+    template = replace(TEMPLATE, native=Native(SecretName("keys")))
+    parsed = parse_config(config_of(NAMES, "main-1", "z1", template, ("main-0",)))
+    assert parsed.gateway.native_processes == 1
+    assert parsed.advertise_native_client_urls == ("tcp://main-1.main-members.prod.svc:2382",)
+    pod = manifests.member_pod(OWNER, CreatePod(CLAIM, template, ()))["spec"]
+    (member,), (sidecar,) = pod["containers"], pod["initContainers"]
+    mount = {"name": "native", "mountPath": str(Path(parsed.native_key_file).parent)}
+    assert mount in member["volumeMounts"]
+    assert mount not in sidecar["volumeMounts"]
 
 
 def as_the_kubelet_runs_it(container):

@@ -20,7 +20,7 @@ from zetcd.operator.effects.kube import Kube, KubeError
 from zetcd.operator.effects.members import ASK_SECONDS, Members, with_metrics
 from zetcd.operator.manifests import Owner
 from zetcd.operator.member_config import problems_of
-from zetcd.operator.names import CLUSTER_LABEL, Names
+from zetcd.operator.names import CLUSTER_LABEL, NATIVE_FILES, Names
 from zetcd.operator.spec import Json, SecretName, Spec, digest_of, template_of
 from zetcd.operator.world import Answer, Claim, Node, Pod, Refusal, Waits, World
 
@@ -144,6 +144,8 @@ def _secrets_of(spec: Spec) -> Iterator[tuple[str, SecretName, str]]:
     """Yield field, Secret and key of what members need to start."""
     if spec.encryption:
         yield "encryption.keys", spec.encryption.keys, "keys"
+    if spec.native:
+        yield from (("native.keys", spec.native.keys, each) for each in NATIVE_FILES)
     if spec.backup and spec.backup.credentials:
         yield "backup.credentials", spec.backup.credentials, ""
     if spec.backup and spec.backup.identity:

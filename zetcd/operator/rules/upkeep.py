@@ -44,7 +44,7 @@ _RETIRED_MAX: Final = 7
 
 def write_objects(cluster: Cluster) -> Step | None:
     """Write the services and the budget if they are missing or were edited."""
-    wanted = manifests.services(cluster.names)
+    wanted = manifests.services(cluster.names, has_native=cluster.spec.native is not None)
     if cluster.leader:
         voters = cluster.voter_count
         needed = quorum_of(voters) if voters > 1 else 0
