@@ -154,8 +154,8 @@ def _archive_problem(cluster: Cluster) -> Problem:
     assert backup is not None
     member = cluster.leader or next((each.name for each in cluster.replicas), "POD")
     logs = cluster.names.kubectl(f"logs {member} -c backup")
-    if not archives:
-        return "NotArchived", f"nothing is archived yet: {logs}"
+    if not any(each.window_start for each in archives):
+        return "NotArchived", f"the archive is empty or out of reach: {logs}"
     if min(each.lag for each in archives) > parse_duration(backup.every) + _LAG_SECONDS:
         return "Lagging", f"the archive is behind: {logs}"
     if any(each.gaps for each in archives):

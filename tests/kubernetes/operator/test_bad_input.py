@@ -119,7 +119,7 @@ def test_refused_specs_a_broken_version_edits_by_hand_and_a_pause(main, namespac
     main.edit(paused=True, replicas=5)
     main.await_state("Paused")
     main.kubectl("delete", "pod", "main-3")
-    main.await_status(lambda status: status["ready"] == "2/5", "the report of the missing pod")
+    main.await_status(lambda status: status["ready"] == "2/3", "the report of the missing pod")
     assert sorted(main.pods()) == ["main-0", "main-2"]
     main.edit(paused=False)
     main.await_state("Stuck", "didn't match pod anti-affinity rules")
@@ -156,7 +156,7 @@ def test_all_pods_at_once_a_missing_disk_key_an_unreachable_archive_and_a_dead_s
     backup = {"to": "s3://bucket/prod", "every": BACKUP["every"], "credentials": {"name": "s3"}}
     client = started(main, writer, encryption={"keys": {"name": "disk"}}, backup=backup)
     (backed_up,) = (each for each in main.status["conditions"] if each["type"] == "BackedUp")
-    assert backed_up["status"] == "False"
+    assert (backed_up["status"], backed_up["reason"]) == ("False", "NotArchived")
     print(main.kubectl("get", "zetcd"))
 
     def sidecar():

@@ -38,7 +38,7 @@ class Model:
         #: The last history that a client has written to.
         self.served: History | None = None
         self.can_grow, self.free_bytes, self.key_digests = True, 0, {}
-        self.archive = Archive(proved=START)
+        self.archive = Archive(proved=START, window_start=START)
         self.serial = count(1)
 
     # --- what the operator sees -------------------------------------------------------------------

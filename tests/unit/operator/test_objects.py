@@ -203,6 +203,11 @@ def test_a_claim_reads_back_as_it_was_written_and_nonsense_as_nothing():
             'ut": 1}\n{"level":"error","event":"cannot start","error":"no key"}\n{"level":"info","event":"x"}',
             "cannot start: no key",
         ),
+        (
+            '{"level":"error","event":"actor stopped","error":"no key","detail":"no key 7"}\n'
+            '{"level":"error","event":"the member stops","reason":"apply has ended"}',
+            "actor stopped: no key 7",
+        ),
         ("zetcd: 1 problem\n  - name: \x1b[2J", r"zetcd: 1 problem - name: \x1b[2J"),
     ],
 )

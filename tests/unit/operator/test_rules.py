@@ -468,11 +468,12 @@ def test_a_store_that_is_half_free_is_defragmented_at_most_hourly(run):
     ("archive", "why"),
     [
         (None, "NotArchived"),
-        (Archive(lag=61, proved=1), "Lagging"),
-        (Archive(gaps=1, proved=1), "Gap"),
-        (Archive(failing_tasks=1, proved=1), "TaskFails"),
-        (Archive(), "NotProved"),
-        (Archive(lag=9, proved=1), "BackedUp"),
+        (Archive(lag=9), "NotArchived"),
+        (Archive(lag=61, proved=1, window_start=1), "Lagging"),
+        (Archive(gaps=1, proved=1, window_start=1), "Gap"),
+        (Archive(failing_tasks=1, proved=1, window_start=1), "TaskFails"),
+        (Archive(window_start=1), "NotProved"),
+        (Archive(lag=9, proved=1, window_start=1), "BackedUp"),
     ],
 )
 def test_trouble_with_the_archive_is_reported_and_changes_nothing(run, archive, why):

@@ -110,7 +110,8 @@ def _last_end(container: Json) -> Json:
 
 def _obstacle(scheduled: Json, containers: list[Json]) -> str:
     if scheduled.get("status") == "False":
-        return str(scheduled.get("message", "")).partition(" preemption:")[0]
+        # Later sentences are about preemption and devices.
+        return str(scheduled.get("message", "")).partition(". ")[0]
     for each in containers:
         waiting = each.get("state", {}).get("waiting", {})
         if waiting and waiting.get("reason") not in _ORDINARY_WAITS:
@@ -125,20 +126,26 @@ def _error_of(ended: Json) -> str:
     """Return the last error in the end of a container's log, which has JSON lines and plain ones."""
     if not ended.get("exitCode"):
         return ""
-    errors: list[str] = []
+    errors: list[Json] = []
     plain: list[str] = []
     for line in ended.get("message", "").splitlines():
         try:
             entry = json.loads(line)
             if entry["level"] in ("error", "critical"):
-                errors.append(
-                    ": ".join(str(entry[key]) for key in ("event", "error") if key in entry)
-                )
+                errors.append(entry)
         except (ValueError, TypeError, KeyError):
             # The kubelet cuts the log anywhere, also within a JSON line.
             plain += [] if line.endswith("}") else [line]
-    found = " ".join(plain) or " ".join(dict.fromkeys(errors[-2:]))
+    found = " ".join(plain) or _cause_of(errors)
     return _shown("it exceeded its memory limit" if ended.get("reason") == "OOMKilled" else found)
+
+
+def _cause_of(entries: list[Json]) -> str:
+    """Return the last error that names a cause: the supervisor's line after it only says that the member stops."""
+    for key in ("detail", "error", "reason"):
+        if found := [each for each in entries if key in each]:
+            return f"{found[-1].get('event')}: {found[-1][key]}"
+    return str(entries[-1].get("event", "")) if entries else ""
 
 
 def _shown(text: str) -> str:
