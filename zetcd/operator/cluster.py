@@ -114,17 +114,17 @@ class Cluster:
         return found
 
     def _name_of(self, member: Member) -> str:
-        """Return the name that the operator has given to a member; empty = it has not added it."""
+        """Return the name of a member that has one of the operator's URLs; empty = it was added by hand."""
         url = member.peer_urls[0] if member.peer_urls else ""
         name = url.partition("://")[2].partition(".")[0]
         is_own = name == f"{self.world.name}-{number_of(name)}" and url == self.names.peer_url(name)
-        return name if is_own and number_of(name) < self.next_number else ""
+        return name if is_own else ""
 
     @property
     def next_number(self) -> int:
         """The lowest number that no member has ever had."""
-        used = (number_of(each.member) + 1 for each in self.world.claims)
-        return max([self.record.next_number, *used])
+        used = (*(each.member for each in self.world.claims), *map(self._name_of, self.members))
+        return max([self.record.next_number, *(number_of(each) + 1 for each in used)])
 
     @property
     def restore(self) -> Restore | None:

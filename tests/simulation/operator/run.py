@@ -108,7 +108,7 @@ class Run:
             self.type_command(self.random.choice(commands))
         elif "volumes of an earlier" in text:
             self.type_command(text)
-        elif "--force" in text:
+        elif "--force" in text and text.split()[0] in self.model.pods:
             self.say(f"> {text.partition(': ')[2]}")
             self.model.remove_pod(text.split()[0])
         elif text.startswith("restore") and self.status["state"] == "Stuck":
@@ -116,10 +116,10 @@ class Run:
             self.edit(restore=Restore(f"archive-{next(self.model.serial)}"))
         elif "no node is available" in text:
             self.edit(spread=Spread(hosts="Preferred"))
-        elif "take it back" in text:
+        elif "take it back" in text and self.model.record:
             old = self.model.record.applied
             self.edit(version=old.version, image=old.image, config=old.config)
-        elif "version" in text and "is refused" in text:
+        elif "version" in text and "is refused" in text and self.model.record:
             self.edit(version=self.model.record.accepted.version)
 
 

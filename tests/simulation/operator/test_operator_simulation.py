@@ -14,6 +14,11 @@ def test_the_invariants_hold_under_random_faults(first):
         live(Run(seed=seed))
 
 
+@pytest.mark.parametrize("seed", [266, 299, 412, 565, 659, 935, 1047])
+def test_seeds_that_found_a_fault(seed):
+    live(Run(seed=seed))
+
+
 def test_a_seed_always_gives_the_same_run():
     runs = [Run(seed=3), Run(seed=3)]
     assert live(runs[0]) == live(runs[1])

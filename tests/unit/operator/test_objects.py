@@ -21,7 +21,16 @@ from zetcd.operator.effects import facts, pki
 from zetcd.operator.effects.members import read_metrics
 from zetcd.operator.member_config import config_of, problems_of
 from zetcd.operator.names import DATA_PATH, VOLUME_PATH, Names
-from zetcd.operator.spec import Backup, Native, Point, Restore, SecretName, Source, Spec, template_of
+from zetcd.operator.spec import (
+    Backup,
+    Native,
+    Point,
+    Restore,
+    SecretName,
+    Source,
+    Spec,
+    template_of,
+)
 from zetcd.operator.world import Answer, Archive, Claim
 
 CRD = Path(__file__).parents[3] / "charts/zetcd-crds/templates/etcdclusters.yaml"
@@ -204,8 +213,10 @@ def test_a_claim_reads_back_as_it_was_written_and_nonsense_as_nothing():
             "cannot start: no key",
         ),
         (
-            '{"level":"error","event":"actor stopped","error":"no key","detail":"no key 7"}\n'
-            '{"level":"error","event":"the member stops","reason":"apply has ended"}',
+            (
+                '{"level":"error","event":"actor stopped","error":"no key","detail":"no key 7"}\n'
+                '{"level":"error","event":"the member stops","reason":"apply has ended"}'
+            ),
             "actor stopped: no key 7",
         ),
         ("zetcd: 1 problem\n  - name: \x1b[2J", r"zetcd: 1 problem - name: \x1b[2J"),

@@ -10,6 +10,7 @@ from zetcd.health.words import timestamp
 from zetcd.operator.actions import State, Step, step
 from zetcd.operator.cluster import Cluster, Replica
 from zetcd.operator.rules.diagnosis import needs_a_person
+from zetcd.operator.world import Node, Pod
 
 
 def trouble_of(cluster: Cluster, replica: Replica) -> Step | None:
@@ -33,6 +34,14 @@ def trouble_of(cluster: Cluster, replica: Replica) -> Step | None:
         text = f"{name} exits with code {pod.exit_code}: {pod.error}"
         return step(State.STUCK if needs_a_person(pod) else State.DEGRADED, text)
     return None
+
+
+def if_unreachable(cluster: Cluster, pod: Pod) -> str:
+    """Return what to do about a pod whose end cannot be seen; empty = its node is within reach."""
+    if not cluster.world.nodes.get(pod.node, Node()).unreachable_since:
+        return ""
+    command = cluster.names.kubectl(f"delete pod {pod.name} --force")
+    return f"{pod.name} may still run on the unreachable node {pod.node}. If that machine is off: {command}"
 
 
 def restore_command(cluster: Cluster, source: dict[str, str]) -> str:

@@ -7,30 +7,34 @@ from collections.abc import Iterable
 from zetcd.config.membership_id import member_id_of
 from zetcd.operator.actions import CreatePod, DeletePod, State, Step, step
 from zetcd.operator.cluster import Cluster
-from zetcd.operator.rules.advice import restore_command, trouble_of
+from zetcd.operator.rules.advice import if_unreachable, restore_command, trouble_of
 from zetcd.operator.rules.diagnosis import damage_of, never_comes_up
-from zetcd.operator.world import Node, Pod
+from zetcd.operator.world import Pod
 
 
 def stop_strays(cluster: Cluster) -> Step | None:
     """Delete pods that have ended for good, or that have a volume that is not in use."""
     in_use = {each.claim.name for each in cluster.replicas if each.claim}
-    # A claim can be removed by force while its member works. `refill` stops that one when the others can spare it.
-    known = {each.name for each in cluster.world.claims}
-    in_use |= {
-        each.claim
-        for each in cluster.world.pods
-        if each.claim not in known
-        and each.is_voter
-        and each.is_running
-        and each.incarnation == cluster.record.incarnation
-    }
     members = [each for each in cluster.world.pods if not (each.restore or each.is_terminating)]
-    strays = [each for each in members if each.is_finished or each.claim not in in_use]
+    strays = [
+        each
+        for each in members
+        if each.is_finished or not (each.claim in in_use or _may_vote(cluster, each))
+    ]
     if not strays or _is_held_by_earlier_resource(cluster):
         return None
     is_restore = any(each.incarnation != cluster.record.incarnation for each in strays)
     return stop_all(cluster, State.RESTORING if is_restore else State.REPLACING, strays)
+
+
+def _may_vote(cluster: Cluster, pod: Pod) -> bool:
+    """Return whether the quorum may need a pod. Its claim can have been removed by force, or retired as it started.
+
+    `refill` stops it when the others can spare it.
+    """
+    is_listed = any(each.name == pod.name and each.listed for each in cluster.replicas)
+    is_current = cluster.record.founded and pod.incarnation == cluster.record.incarnation
+    return is_current and pod.is_running and (is_listed or not cluster.leader)
 
 
 def hibernate(cluster: Cluster) -> Step | None:
@@ -56,10 +60,8 @@ def stop_all(cluster: Cluster, state: State, pods: Iterable[Pod]) -> Step | None
     if living := [each for each in pods if not each.is_terminating]:
         return step(state, f"stop {_listed(living)}", *map(DeletePod, living))
     for pod in pods:
-        if cluster.world.nodes.get(pod.node, Node()).unreachable_since:
-            command = cluster.names.kubectl(f"delete pod {pod.name} --force")
-            text = f"{pod.name} may still run on the unreachable node {pod.node}"
-            return step(State.STUCK, f"{text}. If that machine is off: {command}")
+        if advice := if_unreachable(cluster, pod):
+            return step(State.STUCK, advice)
     return step(state, f"wait for the end of {_listed(pods)}") if pods else None
 
 

@@ -20,6 +20,7 @@ from zetcd.operator.actions import (
     step,
 )
 from zetcd.operator.cluster import Cluster, leader_of
+from zetcd.operator.rules.advice import if_unreachable
 from zetcd.operator.rules.pods import founder_id, stop_all
 from zetcd.operator.rules.troubles import survivors
 from zetcd.operator.spec import Restore, Source, digest_of
@@ -121,8 +122,11 @@ def _of_job(cluster: Cluster, job: Pod) -> Step:
         again = cluster.names.kubectl(f"delete pod {job.name}")
         text = f"Write another spec.restore with a new id, remove it, or try again: {again}"
         return remark(State.STUCK, f"restore {job.restore} has failed: {job.error} {text}")
+    if advice := if_unreachable(cluster, job):
+        return remark(State.STUCK, advice)
     if job.obstacle and cluster.has_lasted(job, cluster.waits.settle):
-        return remark(State.STUCK, f"restore {job.restore} cannot start: {job.obstacle}")
+        text = "To try with a new volume, write spec.restore with a new id"
+        return remark(State.STUCK, f"restore {job.restore} cannot start: {job.obstacle}. {text}")
     logs = cluster.names.kubectl(f"logs {job.name}")
     return remark(State.RESTORING, f"restore {job.restore} runs: {logs}")
 
