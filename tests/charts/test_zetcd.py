@@ -198,7 +198,8 @@ def test_the_native_protocol_is_served_only_with_keys():
     config = configs_of(objects)[1]
     assert config.gateway.native_processes == 1
     assert config.advertise_native_client_urls == ("tcp://main-1.main-members.team.svc:2382",)
-    assert config.native_key_file and config.native_client_keys_file
+    assert config.native_key_file
+    assert config.native_client_keys_file
     assert [each["port"] for each in objects["Service/main"]["spec"]["ports"]] == [2379, 2382]
     assert {"port": 2382} in objects["NetworkPolicy/main"]["spec"]["ingress"][1]["ports"]
 
@@ -209,7 +210,9 @@ def test_the_sidecar_has_the_script_that_is_tested_with_the_operator():
 
 def test_the_shell_scripts_of_the_project_pass_shellcheck():
     scripts = [*ROOT.glob(".ci/*"), *CHART.glob("files/*.sh"), *ROOT.glob("tests/*/*.sh")]
-    done = subprocess.run(["shellcheck", "--severity=warning", *scripts], capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        ["shellcheck", "--severity=warning", *scripts], capture_output=True, text=True, check=False
+    )
     assert done.returncode == 0, done.stdout
 
 

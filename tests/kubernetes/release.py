@@ -56,13 +56,8 @@ class Release:
         return self.namespace.kubectl(*command, **options)
 
     def leader(self):
-        found = json.loads(self.zetcdctl("endpoint", "status", "--cluster", "--write-out=json"))
-        (url,) = (
-            each["Endpoint"]
-            for each in found
-            if each["Status"]["header"]["member_id"] == each["Status"]["leader"]
-        )
-        return self.pods[self.endpoints.index(url)]
+        members = json.loads(self.zetcdctl("status", "--write-out=json"))["members"]
+        return next(each["name"] for each in members if each["is_leader"])
 
     def uids(self):
         return {

@@ -11,7 +11,9 @@ securityContext:
   capabilities: {drop: [ALL]}
 env:
 - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-- {name: ETCDCTL_ENDPOINTS, value: "{{ include "zetcd.url" (list . "$(POD_NAME)" 2379) }}"}
+{{- /* Name servers lag behind new pods, but a provided certificate need not be valid for localhost. */}}
+{{- $local := printf "%s://localhost:2379" (include "zetcd.scheme" .) }}
+- {name: ETCDCTL_ENDPOINTS, value: "{{ eq .Values.tls.mode "Provided" | ternary (include "zetcd.url" (list . "$(POD_NAME)" 2379)) $local }}"}
 {{- if ne .Values.tls.mode "Disabled" }}
 - {name: ETCDCTL_CACERT, value: /etc/zetcd/client/ca.crt}
 - {name: ETCDCTL_CERT, value: /etc/zetcd/client/tls.crt}

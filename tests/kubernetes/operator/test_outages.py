@@ -21,7 +21,9 @@ def test_a_silent_name_server_and_an_apiserver_that_answers_late(main, operator,
     until(lambda: "main-3" in main.pods(), "the first learner", interval=0.2)
     with frozen("control1", "kube-apiserver"):
         # By then the lease has expired, and each unanswered call waits in the apiserver's socket.
-        until(lambda: operator.log.read_text().count("cannot renew the lease") >= 3, "three timeouts")
+        until(
+            lambda: operator.log.read_text().count("cannot renew the lease") >= 3, "three timeouts"
+        )
         client.await_writes()
     assert main.await_ready()["ready"] == "5/5"
     assert sorted(main.members()) == [f"main-{number}" for number in range(5)]
