@@ -26,6 +26,8 @@ _OWN = (
     {"prefix": b"k", "separator": b"0", "beginning": b"0", "start": b"k0", "revision": 3},
     {"key": b"k000001", "before": 9, "limit": 2},
     {"start": 7, "limit": 2, "keys": 2},
+    {"limit": {"prefix": b"limited", "keys": 2, "write_rate": 1000}},
+    {},
 )
 
 #: The gRPC method, the path of the JSON gateway, and a request.

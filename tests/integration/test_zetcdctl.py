@@ -170,6 +170,18 @@ def test_both_protocols_tell_the_same(ctl: Control, cluster: Cluster) -> None:
         assert first == second
 
 
+def test_limits_are_set_and_listed_over_the_etcd_api(ctl: Control, cluster: Cluster) -> None:
+    web = Control([f"http://127.0.0.1:{cluster.nodes[0].client_port}"])
+    web("limit", "set", "prefix", "/few/", "--keys=1", "--write-rate=1MiB")
+    web("put", "/few/1", "x")
+    assert "limit" in ctl.run("put", "/few/2", "x").stderr
+    assert "/few/" in web("limit", "list")
+    assert web("limit", "list") == ctl("limit", "list")
+    web("limit", "remove", "prefix", "/few/")
+    assert ctl("put", "/few/2", "x") == "OK\n"
+    assert "/few/" not in web("limit", "list")
+
+
 def test_a_snapshot_over_the_etcd_api(cluster: Cluster, tmp_path: Path) -> None:
     web = Control([f"http://127.0.0.1:{cluster.nodes[0].client_port}"])
     path = tmp_path / "s.db"

@@ -6,7 +6,7 @@ from typing import Final
 
 from zetcd.errors import BY_TEXT, Code, RetryClass
 from zetcd.http2.codes import Status
-from zetcd.messages import browse
+from zetcd.messages import browse, limits
 from zetcd.messages.auth import (
     AuthDisableRequest,
     AuthDisableResponse,
@@ -123,6 +123,8 @@ METHODS: Final[dict[type[Message], tuple[str, type[Message]]]] = {
     browse.ChildrenRequest: ("/zetcdpb.Console/Children", browse.ChildrenResponse),
     browse.HistoryRequest: ("/zetcdpb.Console/History", browse.HistoryResponse),
     browse.LeasePageRequest: ("/zetcdpb.Console/LeasePage", browse.LeasePageResponse),
+    limits.LimitSetRequest: ("/zetcdpb.Limits/LimitSet", limits.LimitSetResponse),
+    limits.LimitListRequest: ("/zetcdpb.Limits/LimitList", limits.LimitListResponse),
     DefragmentRequest: ("/etcdserverpb.Maintenance/Defragment", DefragmentResponse),
     HashKVRequest: ("/etcdserverpb.Maintenance/HashKV", HashKVResponse),
     MoveLeaderRequest: ("/etcdserverpb.Maintenance/MoveLeader", MoveLeaderResponse),

@@ -221,8 +221,10 @@ class Translation:
             return
         method = METHODS.get(type(request))
         if method is None:
-            # etcd has no call for these. A grant and then a put is no substitute: the put might fail alone.
-            what = "a put with a time to live" if isinstance(request, PutTTLRequest) else "a limit"
+            # etcd has no call for it. A grant and then a put is no substitute: the put might fail alone.
+            what = (
+                "a put with a time to live" if isinstance(request, PutTTLRequest) else "this call"
+            )
             detail = f"{what} needs zetcd's native protocol: a tcp:// endpoint"
             error = NotCapable
             self._refuse(

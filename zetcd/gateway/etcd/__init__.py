@@ -48,7 +48,7 @@ Files
     auth_messages   translates messages about users and roles
     key_messages    writes keys, events and the operations of transactions
     large_responses translates long lists in slices
-    own_calls       the calls of the console        console               its files
+    own_calls       the calls that etcd lacks       console               its files
     proto           etcd's protobuf messages
 
 Not implemented

@@ -1,12 +1,13 @@
-"""The service ``zetcdpb.Console``: the requests of `zetcd.messages.browse` as calls of gRPC and of the JSON gateway.
+"""The services ``zetcdpb.Console`` and ``zetcdpb.Limits``: requests that etcd lacks, as calls of gRPC and of JSON.
 
-Its protobuf messages are derived from the structs, so there is one definition: the number of a field is its position.
+Their protobuf messages are derived from the structs, so there is one definition: the number of a field is its position.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from types import UnionType
 from typing import Final, NamedTuple, get_args, get_origin, get_type_hints
 
 from google.protobuf import descriptor_pool
@@ -15,7 +16,7 @@ from google.protobuf.message import Message as ProtoMessage
 from google.protobuf.message_factory import GetMessageClass
 
 from zetcd.gateway.etcd.proto import rpc_pb2
-from zetcd.messages import browse
+from zetcd.messages import browse, limits
 from zetcd.messages.base import Message
 from zetcd.messages.kv import ResponseHeader
 from zetcd.varint import number_field, octets_field
@@ -27,9 +28,23 @@ _SCALARS: Final[dict[object, int]] = {
     bytes: FieldDescriptor.TYPE_BYTES,
     str: FieldDescriptor.TYPE_STRING,
 }
-_REQUESTS: Final[tuple[type[Message], ...]] = get_args(browse.BrowseRequest)
-RESPONSES: Final[tuple[type[Message], ...]] = get_args(browse.BrowseResponse)
-_PARTS: Final[tuple[type[Message], ...]] = (browse.Child, browse.KeyChange, browse.ListedLease)
+#: Service, request and response of each call.
+_METHODS: Final[tuple[tuple[str, type[Message], type[Message]], ...]] = (
+    *(
+        ("Console", *pair)
+        for pair in zip(
+            get_args(browse.BrowseRequest), get_args(browse.BrowseResponse), strict=True
+        )
+    ),
+    ("Limits", limits.LimitSetRequest, limits.LimitSetResponse),
+    ("Limits", limits.LimitListRequest, limits.LimitListResponse),
+)
+_REQUESTS: Final = tuple(request for _, request, _ in _METHODS)
+RESPONSES: Final = tuple(response for _, _, response in _METHODS)
+_PARTS: Final[tuple[type[Message], ...]] = (
+    *(browse.Child, browse.KeyChange, browse.ListedLease),
+    *(limits.Limit, limits.LimitUse),
+)
 
 
 def _text(number: int, text: str) -> bytes:
@@ -41,6 +56,8 @@ def _field_descriptor(number: int, name: str, hint: type) -> bytes:
     label = FieldDescriptor.LABEL_OPTIONAL
     if get_origin(hint) is tuple:
         label, hint = FieldDescriptor.LABEL_REPEATED, get_args(hint)[0]
+    elif isinstance(hint, UnionType):
+        hint = get_args(hint)[0]
     kind = number_field(5, _SCALARS.get(hint, FieldDescriptor.TYPE_MESSAGE))
     if hint not in _SCALARS:
         package = rpc_pb2.DESCRIPTOR.package if hint is ResponseHeader else _PACKAGE
@@ -69,7 +86,7 @@ _CLASSES: Final = _classes()
 
 
 class OwnCall(NamedTuple):
-    """One method of the service."""
+    """One method of a service."""
 
     path: str
     json_path: str
@@ -79,29 +96,37 @@ class OwnCall(NamedTuple):
     read: Callable[[bytes], Message]
 
 
+_KINDS: Final = {message: kind for kind, message in _CLASSES.items()}
+
+
+def _struct(message: ProtoMessage) -> Message:
+    kind = _KINDS[type(message)]
+    values = (getattr(message, name) for name in kind.__struct_fields__)
+    return kind(*[_struct(each) if type(each) in _KINDS else each for each in values])
+
+
 def _read(kind: type[Message], encoded: bytes) -> Message:
-    message = _CLASSES[kind].FromString(encoded)
-    return kind(*[getattr(message, name) for name in kind.__struct_fields__])
+    return _struct(_CLASSES[kind].FromString(encoded))
 
 
-def _call(request: type[Message], response: type[Message]) -> OwnCall:
+def _call(service: str, request: type[Message], response: type[Message]) -> OwnCall:
     name = request.__name__.removesuffix("Request")
-    paths = f"/{_PACKAGE}.Console/{name}", f"/v3/zetcd/{name.lower()}"
+    paths = f"/{_PACKAGE}.{service}/{name}", f"/v3/zetcd/{name.lower()}"
     return OwnCall(*paths, _CLASSES[request], _CLASSES[response], partial(_read, request))
 
 
-OWN_CALLS: Final = tuple(map(_call, _REQUESTS, RESPONSES))
+OWN_CALLS: Final = tuple(_call(*each) for each in _METHODS)
 
 
 def _fields(message: Message) -> dict[str, object]:
-    values = {name: getattr(message, name) for name in message.__struct_fields__}
-    values.pop("header", None)
-    return {
-        name: [_fields(each) if isinstance(each, Message) else each for each in value]
-        if isinstance(value, tuple)
-        else value
-        for name, value in values.items()
-    }
+    names = (each for each in message.__struct_fields__ if each != "header")
+    return {name: _value(getattr(message, name)) for name in names}
+
+
+def _value(value: object) -> object:
+    if isinstance(value, tuple):
+        return list(map(_value, value))
+    return _fields(value) if isinstance(value, Message) else value
 
 
 def response_body(response: Message) -> bytes:

@@ -54,6 +54,7 @@ from zetcd.messages.lease import (
     LeaseRevokeResponse,
     LeaseTimeToLiveResponse,
 )
+from zetcd.messages.limits import LimitListResponse, LimitSetResponse
 from zetcd.scalars import NodeID, Revision, Term
 from zetcd.varint import octets_field, varint
 
@@ -126,7 +127,7 @@ class Responses:
             MoveLeaderResponse: self.without_header,
             AlarmResponse: self.alarm,
             **dict.fromkeys(get_args(AuthResponse), self.auth),
-            **dict.fromkeys(RESPONSES, self._browse),
+            **dict.fromkeys(RESPONSES, self._own),
         }
 
     def encode(self, response: Message) -> bytes:
@@ -240,7 +241,7 @@ class Responses:
         verdict = octets_field(2, response.verdict.encode())
         return b"".join([self.header(response.header), verdict, *removed])
 
-    def _browse(self, response: BrowseResponse) -> bytes:
+    def _own(self, response: BrowseResponse | LimitSetResponse | LimitListResponse) -> bytes:
         return self.header(response.header) + response_body(response)
 
     def hash_kv(self, response: HashKVResponse) -> bytes:

@@ -32,7 +32,6 @@ from zetcd.messages.client import (
 from zetcd.messages.cluster import SnapshotReadRequest, SnapshotReadResponse
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.kv import PutRequest, PutResponse, PutTTLRequest
-from zetcd.messages.limits import LimitListRequest
 from zetcd.messages.watch import (
     WatchCloseRequest,
     WatchCreateRequest,
@@ -132,8 +131,6 @@ def test_what_etcd_has_no_call_for_is_refused() -> None:
     error = member.heard(ErrorBody, FrameType.ERR, 5)
     assert (error.number, error.retry) == (NotCapable.number, RetryClass.NEVER)
     assert "tcp://" in error.detail
-    member.say(FrameType.REQ, 6, LimitListRequest())
-    assert member.heard(ErrorBody, FrameType.ERR, 6).detail.startswith("a limit needs")
 
 
 def test_every_call_carries_the_token_of_its_user() -> None:

@@ -25,7 +25,6 @@ from zetcd.messages.client import FrameType, pack_frame, unpack_header
 from zetcd.messages.cluster import SnapshotReadRequest
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutTTLRequest
-from zetcd.messages.limits import LimitListRequest
 
 HOST = "127.0.0.1"
 HEADER = pb.ResponseHeader(cluster_id=1, member_id=2, revision=3, raft_term=4)
@@ -157,7 +156,7 @@ def test_nobody_listens_and_a_name_that_does_not_exist() -> None:
 
 
 def test_an_answer_that_needs_no_server_wakes_the_client() -> None:
-    requests = (PutTTLRequest(b"k", b"", 9), LimitListRequest(), SnapshotReadRequest(id=7))
+    requests = (PutTTLRequest(b"k", b"", 9), SnapshotReadRequest(id=7))
     dialogue = [(pack_frame(FrameType.REQ, 1, encode(each)), FrameType.ERR) for each in requests]
     dialogue.append((pack_frame(FrameType.PING, 0), FrameType.PONG))
     with socket.create_server((HOST, 0)) as silent:

@@ -27,7 +27,7 @@ def test_some_have_two() -> None:
     own = [path for path in found if path.startswith("/v3/zetcd/")]
     of_etcd = sum(len(paths) for calls in PATHS.values() for paths in calls.values())
     assert len(found) == of_etcd + len(own)
-    assert (of_etcd, len(own)) == (51, 4)
+    assert (of_etcd, len(own)) == (51, 6)
 
 
 def test_the_messages_are_those_of_the_call() -> None:
