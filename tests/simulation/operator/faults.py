@@ -26,9 +26,16 @@ def kubelet_evicts(run, name):
     run.model.change(name, is_finished=True, is_running=False, exit_code=137)
 
 
+def _require_a_trace(model, claim):
+    """Without its record and all its volumes, a resource is a new one."""
+    others = (e for e in model.claims.values() if e.name != claim and not e.is_lost)
+    require(model.record or any(others), "nothing would be left")
+
+
 def delete_claim(run, name):
     model, claim = run.model, run.model.pods[name].claim
     require(claim in model.claims, "it is gone")
+    _require_a_trace(model, claim)
     model.claims[claim] = replace(model.claims[claim], is_lost=True)
 
 
@@ -40,6 +47,7 @@ def lose_volume(run, name):
 def remove_claim_by_force(run, name):
     """Its finalizer is removed, so it goes while its pod runs."""
     require(run.model.pods[name].node, "it has no volume yet")
+    _require_a_trace(run.model, run.model.pods[name].claim)
     run.model.claims.pop(run.model.pods[name].claim, None)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.simulation.operator.model import BAD_CONFIG, Model
 from tests.simulation.operator.store import has_quorum, voting
 from zetcd.operator import actions as a
-from zetcd.operator.world import World
+from zetcd.operator.world import Record, World
 
 ONE_AT_A_TIME = "1 one change at a time, and no loss of quorum"
 FOUNDS_ONCE = "2 a cluster is founded once"
@@ -55,12 +55,14 @@ def _copies(model: Model) -> int:
 
 def _is_ordered_to_stop(model: Model, seen: World) -> bool:
     """Return whether the served history is to end: by hibernation, or by a restore that the user has asked for."""
-    claims = (e for e in model.claims.values() if model.disks[e.uid].history is model.served)
     record = model.record or seen.record
-    is_replaced = all(each.incarnation != record.incarnation for each in claims)
-    return seen.record.accepted.hibernated or bool(
-        record.restores and (record.survivor or is_replaced)
-    )
+    return seen.record.accepted.hibernated or bool(record.survivor) or _is_replaced(model, record)
+
+
+def _is_replaced(model: Model, record: Record) -> bool:
+    """Return whether a restore has switched to other volumes than those of the served history."""
+    claims = (e for e in model.claims.values() if model.disks[e.uid].history is model.served)
+    return bool(record.restores) and all(each.incarnation != record.incarnation for each in claims)
 
 
 def check_action(model: Model, action: a.Action, seen: World, before: Before) -> None:
@@ -136,4 +138,6 @@ class Watcher:
                 WRITES,
                 "the history has changed",
             )
-            self._served = (model.served, done)
+            # The old members serve until they are stopped, which is after the restore is recorded.
+            is_ending = model.record and _is_replaced(model, model.record)
+            self._served = (model.served, done[:-1] if is_ending else done)
