@@ -69,6 +69,13 @@ def _give_up_volume(cluster: Cluster, replica: Replica, damage: str) -> Step:
     """Stop the member first: until its volume is retired, it can be started again if the quorum needs it."""
     name, pod, claim = replica.name, replica.pod, replica.claim
     if not cluster.can_stop(replica):
+        # One of two cannot be stopped. It must not stay to fill a third, or to be the only one.
+        if (
+            corruption_of(cluster, replica)
+            and cluster.voter_count == 2
+            and cluster.can_remove(replica)
+        ):
+            return _remove(cluster, replica, State.REPLACING, damage)
         return remark(State.DEGRADED, f"refill {name} when the others can spare it: {damage}")
     if claim is not None and (pod is None or not pod.is_running):
         return step(State.REPLACING, f"retire {claim.name}: {damage}", cluster.retire(claim))
@@ -146,7 +153,7 @@ def grow(cluster: Cluster) -> Step | None:
 
 
 def shrink(cluster: Cluster) -> Step | None:
-    """Remove one voter: one that is to leave, else one that is down, else one of the fullest zone."""
+    """Remove one voter: one that is down or damaged, else one that is to leave, else one of the fullest zone."""
     if len(cluster.voters) <= cluster.spec.replicas:
         return None
     zones = Counter(each.node.zone for each in cluster.voters)
@@ -154,6 +161,7 @@ def shrink(cluster: Cluster) -> Step | None:
         cluster.voters,
         key=lambda each: (
             not each.answers,
+            bool(corruption_of(cluster, each)),
             each.claim is None or each.claim.is_lost,
             cluster.is_leaving(each),
             not each.counts,

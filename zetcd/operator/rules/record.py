@@ -50,7 +50,10 @@ def _first_record(world: World) -> Record:
     own = [each for each in world.claims if each.owner == world.uid and each.member_id]
     if not own:
         # Only a founded cluster has a pod in its service, or a volume that waits for a member id.
-        signs: tuple[Pod | Claim, ...] = (*(each for each in world.pods if each.is_voter), *world.claims)
+        signs: tuple[Pod | Claim, ...] = (
+            *(each for each in world.pods if each.is_voter),
+            *world.claims,
+        )
         return replace(record, founded=any(e.incarnation == record.incarnation for e in signs))
     mounted = {each.claim for each in world.pods if not (each.restore or each.is_terminating)}
     in_use = max(own, key=lambda e: (e.name in mounted, not (e.retired or e.superseded), e.created))
