@@ -1,6 +1,6 @@
 apiVersion: v2
 name: zetcd-operator
-description: Runs zetcd clusters that repair themselves (alpha). Needs the chart zetcd-crds.
+description: Runs zetcd clusters that repair themselves. Needs the chart zetcd-crds.
 type: application
 version: 0.3.0
 appVersion: 0.3.0

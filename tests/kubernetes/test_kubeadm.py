@@ -4,14 +4,15 @@ import base64
 import json
 import shlex
 import time
+from contextlib import contextmanager
 from operator import methodcaller
 
 import pytest
 import yaml
 
 from bench.peers.build import BuildUnavailable, build_program
-from tests.kubernetes.rig.cluster import ETCD, ZETCD
-from tests.kubernetes.rig.images import REGISTRY
+from tests.kubernetes.rig.cluster import ETCD, ZETCD, Rig
+from tests.kubernetes.rig.images import KUBEADM_TAG, REGISTRY
 from tests.kubernetes.rig.network import address_of
 from tests.kubernetes.rig.programs import PROJECT, all_at_once
 from tests.kubernetes.rig.waiting import until
@@ -25,6 +26,8 @@ PAGE = chapters((DOCS / "kubeadm.md").read_text())
 _PRELUDE = """export KUBECONFIG=/etc/kubernetes/admin.conf
 scp() { cp "$1" "/rig/${2%%:*}/lib/${2#*:/var/lib/}"; }
 """
+#: The same image under a later tag.
+_UPGRADED = {"local": ZETCD["local"] | {"imageTag": f"{KUBEADM_TAG}.1"}}
 
 
 def image_of(etcd):
@@ -36,23 +39,29 @@ def status_at(machine):
     return machine.run("bash", "-c", _PRELUDE + block.script, check=False).stdout
 
 
-def test_a_new_control_plane_runs_on_zetcd_and_is_archived(rig, namespace):
-    """The rig itself is one."""
-    control = rig.machine("control1")
-    assert "Writes" in until(lambda: status_at(control), "the status")
-    manifest = "/etc/kubernetes/manifests/etcd-backup.yaml"
+@contextmanager
+def archiving(rig):
+    """Run the backup pod on the first node; give a function that waits until a key is archived."""
+    control, manifest = rig.machine("control1"), "/etc/kubernetes/manifests/etcd-backup.yaml"
     control.run("mkdir", "-p", "/var/backups/zetcd")
     control.write(manifest, (PROJECT / "deploy/kubeadm-backup.yaml").read_text())
-    key = f"/registry/namespaces/{namespace.name}"
-    log = ("-n", "kube-system", "exec", "etcd-backup-control1", "--", "zetcd", "backup", "get")
+    get = ("zetcd", "backup", "get", control.disk / "upper/var/backups/zetcd")
+
+    def await_key(key):
+        options = {"check": False, "errors": "replace"}
+        until(lambda: key in rig.run(*get, key, **options).stdout, "the archive", interval=3)
+
     try:
-        until(
-            lambda: key in rig.kubectl(*log, "/backups", key, check=False, errors="replace"),
-            "the archive",
-            interval=10,
-        )
+        yield await_key
     finally:
         control.run("rm", manifest)
+
+
+def test_a_new_control_plane_runs_on_zetcd_and_is_archived(rig, namespace):
+    """The rig itself is one."""
+    assert "Writes" in until(lambda: status_at(rig.machine("control1")), "the status")
+    with archiving(rig) as await_key:
+        await_key(f"/registry/namespaces/{namespace.name}")
 
 
 @pytest.fixture
@@ -71,29 +80,60 @@ def on_etcd(new_rig):
         rig.remove()
 
 
+class Shells:
+    """A shell on each control-plane node. It keeps what "Prepare" defines, so that is typed before each block."""
+
+    def __init__(self, rig, names, old, new):
+        self._machines = list(map(rig.machine, names))
+        variables = {
+            "OLD": image_of(old),
+            "NEW": image_of(new),
+            "MEMBERS": ",".join(f"{name}=https://{address_of(name)}:2380" for name in names),
+            "OTHERS": " ".join(names[1:]),
+        }
+        (prepare,) = PAGE["Prepare"]
+        self._lines = [
+            _PRELUDE,
+            *(f"{name}={shlex.quote(value)}" for name, value in variables.items()),
+            *(e for e in prepare.script.splitlines() if not e.startswith(("mkdir", "grep"))),
+        ]
+
+    def type(self, *blocks):
+        for block in blocks:
+            script = "\n".join((*self._lines, block.script))
+            run = methodcaller("run", "timeout", "900", "bash", "-ec", script)
+            began = time.monotonic()
+            if block.where == "every":
+                all_at_once(run, self._machines)
+            else:
+                list(map(run, self._machines if block.where == "each" else self._machines[:1]))
+            print(f"{time.monotonic() - began:4.0f} s  {block.script[:60]!r}")
+
+
 def move(rig, names, old, new):
-    """Type the chapters of the move. A shell keeps what "Prepare" defines, so that is typed before each step."""
-    members = ",".join(f"{name}=https://{address_of(name)}:2380" for name in names)
-    variables = {
-        "OLD": image_of(old),
-        "NEW": image_of(new),
-        "MEMBERS": members,
-        "OTHERS": " ".join(names[1:]),
-    }
-    shell = _PRELUDE + "".join(
-        f"{name}={shlex.quote(value)}\n" for name, value in variables.items()
-    )
-    (prepare,) = PAGE["Prepare"]
-    definitions = [
-        line for line in prepare.script.splitlines() if not line.startswith(("mkdir", "grep"))
-    ]
-    for block in (prepare, *PAGE["Move"], *PAGE["Finish"]):
-        script = "\n".join((shell, *definitions, block.script))
-        machines = map(rig.machine, names if block.where == "every" else names[:1])
-        began = time.monotonic()
-        all_at_once(methodcaller("run", "timeout", "900", "bash", "-ec", script), machines)
-        print(f"{time.monotonic() - began:4.0f} s  {block.script[:60]!r}")
+    Shells(rig, names, old, new).type(*PAGE["Prepare"], *PAGE["Move"], *PAGE["Finish"])
     tell_kubeadm(rig, new)
+
+
+def restore(rig, names, client):
+    """Restore the end of the archive, once that has the last acknowledged write."""
+    shells, (stop, _, _, *start) = Shells(rig, names, ZETCD, ZETCD), PAGE["Move"]
+    with archiving(rig) as await_key:
+        shells.type(*PAGE["Prepare"], stop)
+        await_key(f"/registry/configmaps/default/{client.acknowledged[-1].key}")
+    shells.type(*PAGE["Restore"], *start, *PAGE["Finish"])
+    client.await_writes()
+    assert client.acknowledged[-1].revision > 1_000_000_000
+
+
+def upgrade(rig, names):
+    for name in names:
+        tag = ("ctr", "-n", "k8s.io", "images", "tag", image_of(ZETCD), image_of(_UPGRADED))
+        rig.machine(name).run(*tag)
+    tell_kubeadm(rig, _UPGRADED)
+    Shells(rig, names, ZETCD, _UPGRADED).type(*PAGE["Upgrade"])
+    pods = rig.list("pods", "--namespace=kube-system", "--selector=component=etcd")
+    assert [e["spec"]["containers"][0]["image"] for e in pods] == [image_of(_UPGRADED)] * len(names)
 
 
 def tell_kubeadm(rig, etcd):
@@ -122,31 +162,32 @@ def is_zetcd(machine):
     return "zetcd_build_info" in machine.run("curl", "-sf", "http://127.0.0.1:2381/metrics").stdout
 
 
-def test_a_control_plane_moves_from_etcd_gains_a_node_and_moves_back(on_etcd, tmp_path):
+def test_a_control_plane_moves_from_etcd_grows_is_restored_and_upgraded_and_moves_back(
+    on_etcd, tmp_path
+):
     rig, names = on_etcd, ["control1", "control2", "control3"]
     apiservers = [f"https://{address_of(name)}:6443" for name in names]
     client = Writer(
         rig, tmp_path, apiservers[:2], admin_files(rig, tmp_path), program="apiserver_client"
     )
 
-    def measured_move(machines, old, new):
+    def measured(event, procedure, *arguments):
         client.await_writes()
         began = time.time()
-        move(rig, machines, old, new)
+        procedure(rig, *arguments)
         client.await_writes()
-        print(f"to {image_of(new)}: no write for {client.longest_pause(began):.0f} s")
-        assert [is_zetcd(rig.machine(name)) for name in machines] == [new == ZETCD] * len(machines)
+        print(f"{event}: no write for {client.longest_pause(began):.0f} s")
 
     try:
-        measured_move(names[:2], ETCD, ZETCD)
-        rig.join_control_plane("control3")
-        assert is_zetcd(rig.machine("control3"))
-        until(
-            lambda: "All 3 voting members are ok" in status_at(rig.machine("control3")),
-            "three voters",
-            interval=5,
-        )
-        measured_move(names, ZETCD, ETCD)
+        measured("to zetcd", move, names[:2], ETCD, ZETCD)
+        measured("a third node", Rig.join_control_plane, "control3")
+        assert all(is_zetcd(rig.machine(name)) for name in names)
+        last = rig.machine("control3")
+        until(lambda: "All 3 voting members are ok" in status_at(last), "three voters", interval=5)
+        measured("restore", restore, names, client)
+        measured("upgrade", upgrade, names)
+        measured("back to etcd", move, names, _UPGRADED, ETCD)
+        assert not any(is_zetcd(rig.machine(name)) for name in names)
         client.check(apiservers)
     finally:
         client.stop()
