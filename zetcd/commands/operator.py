@@ -57,7 +57,7 @@ def _seconds(_context: click.Context, _option: click.Parameter, text: str) -> fl
     help="How often a cluster is checked while nothing happens.",
 )
 def operator_command(namespace: str, image_repository: str, **waits: float) -> None:
-    """Run the Kubernetes operator (alpha) until SIGTERM or SIGINT.
+    """Run the Kubernetes operator until SIGTERM or SIGINT.
 
     It uses the service account of its pod, or else $KUBECONFIG.
     """

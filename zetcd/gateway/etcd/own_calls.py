@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from types import UnionType
 from typing import Final, NamedTuple, get_args, get_origin, get_type_hints
 
 from google.protobuf import descriptor_pool
@@ -56,7 +55,7 @@ def _field_descriptor(number: int, name: str, hint: type) -> bytes:
     label = FieldDescriptor.LABEL_OPTIONAL
     if get_origin(hint) is tuple:
         label, hint = FieldDescriptor.LABEL_REPEATED, get_args(hint)[0]
-    elif isinstance(hint, UnionType):
+    elif get_args(hint):  # An optional message.
         hint = get_args(hint)[0]
     kind = number_field(5, _SCALARS.get(hint, FieldDescriptor.TYPE_MESSAGE))
     if hint not in _SCALARS:
