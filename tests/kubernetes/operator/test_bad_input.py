@@ -198,7 +198,10 @@ def test_200_resources_fit_into_200_mb_and_an_idle_pass_writes_nothing(
         return is_issued and len(namespace.list("secrets", "zetcd.dev/cluster")) == 600
 
     def versions():
-        found = namespace.list("zetcd,secrets,services,events,pdb")
+        events = [
+            e for e in namespace.list("events") if e["source"] == {"component": "zetcd-operator"}
+        ]
+        found = events + namespace.list("zetcd,secrets,services,pdb")
         return {each["metadata"]["uid"]: each["metadata"]["resourceVersion"] for each in found}
 
     until(are_settled, "all resources", seconds=1800, interval=15)

@@ -12,7 +12,7 @@ _NUMBERS = {
     **{f"node{each}": 20 + each for each in (1, 2, 3)},
 }
 PODS = "10.78.0.0/16"
-SERVICES = "10.79.0.0/24"
+SERVICES = "10.79.0.0/16"
 
 
 def address_of(name):
