@@ -196,13 +196,22 @@ def test_a_deleted_namespace_comes_back_from_the_encrypted_archive(
     (tmp_path / "keys").write_text(rig.run("openssl", "rand", "-base64", "32").stdout)
     made = rig.run("zetcd", "backup", "key", tmp_path / "identity").stdout
 
+    rig.run("zetcd", "keys", "members", "shop", cwd=tmp_path)
+
     def install(volume=None, **more):
         shared_claim(namespace, volume)
+        native = ("--from-file=members.key", "--from-file=clients.pub=shop.pub")
+        namespace.kubectl("create", "secret", "generic", "native", *native, cwd=tmp_path)
         for name in ("keys", "identity"):
             namespace.kubectl("create", "secret", "generic", name, f"--from-file={tmp_path / name}")
         backup = {"to": "/backups", "claim": "backups", "identitySecret": "identity"}
         backup["recipients"] = re.findall(r"age1\w+", made)[:1]
-        main.install(backup=backup, encryption={"keysSecret": "keys"}, **more)
+        main.install(
+            backup=backup,
+            encryption={"keysSecret": "keys"},
+            native={"keysSecret": "native"},
+            **more,
+        )
 
     install()
     client = writer(main.endpoints, main.tls())
@@ -219,6 +228,9 @@ def test_a_deleted_namespace_comes_back_from_the_encrypted_archive(
     rig.kubectl("label", "pv", volume, "rig=shared")
     client.tls = main.tls()
     client.check()
+    native = (f"--endpoints=tcp://main.{namespace.name}.svc:2382", "--command-timeout=60s")
+    keys, last = ("--cacert=members.pub", "--key=shop.key"), client.acknowledged[-1].key
+    assert last in rig.run("zetcdctl", *native, *keys, "get", last, cwd=tmp_path).stdout
 
     later = writer(main.endpoints, main.tls())
     later.await_writes()
@@ -251,6 +263,15 @@ def test_one_member_without_tls_archives_its_last_write_and_takes_a_new_size(nam
     namespace.kubectl("delete", "statefulset/main", "--cascade=orphan")
     one.install(storage={"size": "24Gi"}, restore={"archive": "/backups"}, **values)
     assert one.zetcdctl("get", "last", "--print-value-only") == "word\n"
+
+
+def test_an_archiver_that_exits_takes_no_member_out_of_service(namespace, image):
+    """It has no credentials."""
+    one = Release(namespace, image, replicas=1).install(backup={"to": "s3://bucket/prod"})
+    log = ("logs", "main-0", "--container=backup")
+    until(lambda: namespace.kubectl(*log).count("AWS_ACCESS_KEY_ID") >= 2, "a second attempt")
+    assert one.is_ready("main-0")
+    assert namespace.get("pod", "main-0")["status"]["initContainerStatuses"][0]["restartCount"] == 0
 
 
 def test_an_apiserver_keeps_its_events_in_the_second_store(namespace, image, rig, tmp_path):

@@ -69,12 +69,7 @@ def _give_up_volume(cluster: Cluster, replica: Replica, damage: str) -> Step:
     """Stop the member first: until its volume is retired, it can be started again if the quorum needs it."""
     name, pod, claim = replica.name, replica.pod, replica.claim
     if not cluster.can_stop(replica):
-        # One of two cannot be stopped. It must not stay to fill a third, or to be the only one.
-        if (
-            corruption_of(cluster, replica)
-            and cluster.voter_count == 2
-            and cluster.can_remove(replica)
-        ):
+        if _is_corrupt_one_of_two(cluster, replica):
             return _remove(cluster, replica, State.REPLACING, damage)
         return remark(State.DEGRADED, f"refill {name} when the others can spare it: {damage}")
     if claim is not None and (pod is None or not pod.is_running):
@@ -82,6 +77,16 @@ def _give_up_volume(cluster: Cluster, replica: Replica, damage: str) -> Step:
     if pod is None or pod.is_terminating:
         return remark(State.REPLACING, f"refill {name} when its old pod has ended")
     return step(State.REPLACING, f"stop {name} to refill it: {damage}", EvictPod(pod))
+
+
+def _is_corrupt_one_of_two(cluster: Cluster, replica: Replica) -> bool:
+    """Return whether to remove a member that cannot be stopped, so that it fills no third one with its data."""
+    has_sound_partner = [not damage_of(cluster, e) for e in cluster.voters if e is not replica] == [
+        True
+    ]
+    return (
+        bool(corruption_of(cluster, replica)) and has_sound_partner and cluster.can_remove(replica)
+    )
 
 
 def replace_dead(cluster: Cluster) -> Step | None:
@@ -161,8 +166,8 @@ def shrink(cluster: Cluster) -> Step | None:
         cluster.voters,
         key=lambda each: (
             not each.answers,
-            bool(corruption_of(cluster, each)),
             each.claim is None or each.claim.is_lost,
+            bool(corruption_of(cluster, each)),
             cluster.is_leaving(each),
             not each.counts,
             zones[each.node.zone],
