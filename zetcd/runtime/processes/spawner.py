@@ -147,6 +147,8 @@ class Spawner:
 
     def _send(self, kind: _RequestKind, key: int, body: bytes) -> None:
         try:
+            # Nobody else can start or kill actors, so it must not stay stopped.
+            os.kill(self.pid, signal.SIGCONT)
             self._link.send(_REQUEST.pack(kind, key) + body)
         except OSError as error:
             # A full socket: hundreds of unread requests. A stuck spawner is as good as dead.

@@ -88,6 +88,13 @@ def test_a_killed_process_is_reported_with_its_signal(spawner: Spawner) -> None:
     assert events(spawner, 1) == [(EventKind.EXITED, forked.value, -signal.SIGKILL)]
 
 
+def test_a_stopped_spawner_continues_when_it_is_needed(spawner: Spawner) -> None:
+    os.kill(spawner.pid, signal.SIGSTOP)
+    os.waitpid(spawner.pid, os.WUNTRACED)
+    spawner.spawn("wait", 1)
+    assert [each.kind for each in events(spawner, 1)] == [EventKind.FORKED]
+
+
 def test_work_that_raises_ends_its_process_with_1(spawner: Spawner) -> None:
     spawner.spawn("raise", 1)
     _, exited = events(spawner, 2)
