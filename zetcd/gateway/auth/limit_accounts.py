@@ -15,6 +15,8 @@ REFUSAL_SECONDS: Final = 0.1
 REFUSAL_SECONDS_MAX: Final = 1.0
 #: Requests that may come at once, if the limit allows so many a second; of higher limits, a tenth of a second's.
 BURST_REQUESTS: Final = 100
+#: Watches that may resume at once: all of a session, whose member has stopped.
+BURST_RESUMED_WATCHES: Final = 10_000
 #: The bytes of this time may be written at once.
 BURST_WRITE_SECONDS: Final = 1.0
 #: A lease may be renewed once in this time for free; the shortest TTL needs a renewal about twice as seldom.
@@ -80,6 +82,7 @@ class Account:
         "_renewed_until",
         "limit",
         "requests",
+        "resumed_watches",
         "watches_count",
         "whose",
         "writes",
@@ -92,11 +95,14 @@ class Account:
         self.whose = holder_text((limit.user, limit.prefix))
         #: None = no limit.
         self.requests: Rate | None = None
+        self.resumed_watches: Rate | None = None
         self.writes: Rate | None = None
         if limit.requests:
             burst = min(limit.requests, max(BURST_REQUESTS, limit.requests // 10))
             seconds = (burst - 1) * (1 / limit.requests)
             self.requests = Rate(limit.requests, seconds, f"requests a second {self.whose}")
+            seconds = (BURST_RESUMED_WATCHES - 1) / limit.requests
+            self.resumed_watches = Rate(limit.requests, seconds, f"watches a second {self.whose}")
         if limit.write_rate:
             what = f"written bytes a second {self.whose}"
             self.writes = Rate(limit.write_rate, BURST_WRITE_SECONDS, what)

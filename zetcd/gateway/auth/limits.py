@@ -324,7 +324,7 @@ class Limits:
                     f"{account.watches_count} of {account.limit.watches} watches {account.whose} are open "
                     f"at this gateway; cancel some first"
                 )
-        refused = self._take(_one_request(self._concerned(user, (request.key,))), now)
+        refused = self._take(_one_watch(self._concerned(user, (request.key,)), request), now)
         if refused is not None:
             return refused[0].refusal(now)
         for account in accounts:
@@ -350,6 +350,13 @@ def _has_account(limit: Limit) -> bool:
 
 def _one_request(accounts: list[Account]) -> list[_Charge]:
     return [(each.requests, 1) for each in accounts if each.requests is not None]
+
+
+def _one_watch(accounts: list[Account], request: WatchCreateRequest) -> list[_Charge]:
+    """A client that fails over opens all its watches again at once, each from its revision, and a refusal ends one."""
+    if request.start_revision <= 0:
+        return _one_request(accounts)
+    return [(each.resumed_watches, 1) for each in accounts if each.resumed_watches is not None]
 
 
 def _keys_of(request: Message) -> Iterable[bytes] | None:

@@ -16,6 +16,7 @@ from zetcd.errors import (
     RetryClass,
     UserEmpty,
 )
+from zetcd.gateway.auth import limit_accounts
 from zetcd.gateway.auth.limit_accounts import REFUSAL_SECONDS, REFUSAL_SECONDS_MAX
 from zetcd.gateway.auth.limits import (
     REFUSED_BYTES_MAX,
@@ -373,6 +374,20 @@ def test_watches(stage: Stage) -> None:
     stage.now += 1
     watch(stage, 1006, b"/a/4", BOB)
     assert not refused_streams(stage, BOB)
+
+
+def test_watches_resume_all_at_once_and_then_at_the_rate_of_requests(
+    stage: Stage, monkeypatch
+) -> None:
+    monkeypatch.setattr(limit_accounts, "BURST_RESUMED_WATCHES", 20)
+    limit(stage, Limit(prefix=b"/a/", requests=2))
+    for stream_id in range(1001, 1022):
+        request = WatchCreateRequest(key=b"/a/1", start_revision=1, stream_id=stream_id)
+        stage.frame(ALICE, pack_frame(FrameType.WATCH, stream_id, encode(request)))
+        stage.turn()
+    refused = [e.request_id for e, body in stage.received(ALICE) if isinstance(body, ErrorBody)]
+    assert refused == [1021]
+    assert refusal(stage, PutRequest(b"/a/1")) is None
 
 
 def test_limits_are_listed_with_what_is_used(stage: Stage) -> None:
