@@ -35,6 +35,8 @@ class HistoryRecord(msgspec.Struct, frozen=True):
     history_id: Annotated[str, msgspec.Meta(pattern="^[0-9a-f]{16}$")]
     #: When it was first archived, in milliseconds since 1970.
     began_ms: int
+    #: It was founded with an empty store, though the archive had another history of its cluster.
+    began_empty: bool = False
 
 
 class KeySet(msgspec.Struct, frozen=True):

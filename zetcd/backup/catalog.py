@@ -16,6 +16,7 @@ from zetcd.backup.repository import Keys, StoredArchive
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.client import Client
 from zetcd.errors import NotArchived, ZetcdError
+from zetcd.scalars import Revision
 
 
 class Named(NamedTuple):
@@ -92,6 +93,27 @@ def opened(
     return newest.archive
 
 
+def refuse_an_empty_start(found: list[Named], url: str) -> None:
+    """Refuse to choose a history that may have replaced the others by accident, as when all disks were lost.
+
+    Raises:
+        NotArchived: the newest of several histories began with an empty store.
+    """
+    *older, newest = found
+    record = newest.archive.records.history()
+    if older and record is not None and record.began_empty:
+        raise NotArchived(
+            f"{url} has several histories of the cluster, and the newest begins with an empty store: "
+            f"name one with --cluster{_overview(found)}"
+        )
+
+
+def highest_revision(found: list[Named]) -> Revision:
+    """Return the highest revision that any of these archives is known to have."""
+    ranges = (each for named in found for each in listed(named.archive).restorable)
+    return max((each.last_revision for each in ranges), default=0)
+
+
 def archive_of(client: Client, store: ObjectStore, url: str, keys: Keys | None) -> StoredArchive:
     """Return the archive of the running cluster's own history.
 
@@ -125,4 +147,7 @@ def _last_time(archive: StoredArchive) -> int:
 
 
 def _overview(found: list[Named]) -> str:
-    return "".join(f"\n  {each.name}  {ranges_text(listed(each.archive))}" for each in found)
+    """Return a line for each archive, in the order of their last changes."""
+    ordered = sorted(found, key=lambda each: _last_time(each.archive))
+    lines = "".join(f"\n  {each.name}  {ranges_text(listed(each.archive))}" for each in ordered)
+    return lines + ", changed last" * (len(found) > 1)

@@ -86,9 +86,9 @@ def another_history(archive: StoredArchive, index: Index) -> AnotherHistory:
     )
 
 
-def claim(archive: StoredArchive, history: str) -> bool:
+def claim(archive: StoredArchive, history: str, *, began_empty: bool = False) -> bool:
     """Record a history in an archive that has none; return whether the archive belongs to that history."""
-    return archive.records.claim(HistoryRecord(history, time.time_ns() // 1_000_000))
+    return archive.records.claim(HistoryRecord(history, time.time_ns() // 1_000_000, began_empty))
 
 
 def continued(first: StoredArchive, log: LogFacts) -> StoredArchive:
@@ -115,7 +115,8 @@ def continued(first: StoredArchive, log: LogFacts) -> StoredArchive:
             "the archive has another history with this cluster id, which is kept; beginning a new folder",
             folder=own.name,
         )
-    if not claim(own, log.history):
+    origin = read_history(OSFileSystem(), str(log.directory)).origin
+    if not claim(own, log.history, began_empty=origin is HistoryOrigin.FOUNDED):
         raise another_history(own, 1)
     return own
 

@@ -228,7 +228,8 @@ def _paragraph(found: Listed) -> str:
     secrecy = "values encrypted with disk keys" if has_disk_keys else "unencrypted"
     counts = f"{_counted(found.bases, 'base backup')}, {_counted(found.pieces, 'segment')}"
     secrecy = "encrypted" if found.is_encrypted else secrecy
-    lines = [f"cluster {found.name}: {size_text(found.bytes)}, {counts}, {secrecy}"]
+    counts += f", {secrecy}" if found.bases or found.pieces else ""
+    lines = [f"cluster {found.name}: {size_text(found.bytes)}, {counts}"]
     ranges = _ranges(found.restorable)
     lines += [
         f"  revision {each.first_revision} only, {each.first_time or 'unknown'}"

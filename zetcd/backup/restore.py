@@ -21,10 +21,27 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.scalars import Revision
 
 
+def repeated_bump(revision: Revision, bump: int, above: Revision) -> int:
+    """Return the least multiple of ``bump`` that passes ``above``, with half a bump for what was not archived.
+
+    >>> repeated_bump(40, 1000, 90), repeated_bump(40, 1000, 1030), repeated_bump(40, 0, 1030)
+    (1000, 2000, 0)
+    """
+    return bump and bump * max(1, -((revision - above - bump // 2) // bump))
+
+
 def restore(
-    archive: StoredArchive, point: Point, config: Config, bump_revision: int, progress: Progress
+    archive: StoredArchive,
+    point: Point,
+    config: Config,
+    bump_revision: int,
+    progress: Progress,
+    *,
+    above: Revision = 0,
 ) -> Revision:
     """Make the data directory of a new cluster's member; return the revision that it is at, before it is raised.
+
+    The bump is repeated until it has passed the revision ``above``.
 
     Raises:
         DataDirMismatch: the directory cannot be used, or is not empty.
@@ -40,7 +57,9 @@ def restore(
         try:
             reached = replay.state.current_revision
             identity = Identity(config.cluster_id(), config.member_id())
-            replay.found(identity, founders_of(config), bump_revision)
+            replay.found(
+                identity, founders_of(config), repeated_bump(reached, bump_revision, above)
+            )
         except BaseException:
             replay.close()
             raise

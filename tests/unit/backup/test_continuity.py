@@ -26,6 +26,7 @@ from zetcd.errors import DataDirMismatch
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.raft import HistoryOrigin
 from zetcd.runtime.files.archive_hold import read_hold, read_summary
+from zetcd.runtime.lmdb.checkpoint import describe_tables
 
 FIRST, LATER = "00000000000000c1", "00000000000000c1-000000000000000b"
 
@@ -67,6 +68,24 @@ def test_a_later_history_gets_its_own_folder(tmp_path: Path, first_id: int, coun
     assert newest == keys_in(place) == keys_in(place, "--cluster", names[1])
     assert f"using the newest history, {LATER}" in run("get", place).stderr
     assert run("verify", place).stdout.count("Restored entries") == 2
+
+
+def test_a_restore_does_not_choose_a_history_that_began_empty_after_another(tmp_path: Path) -> None:
+    place = tmp_path / "archive"
+    for name, count, history_id in (("one", 30, 0xA), ("two", 2, 0xB)):
+        with closing(member(tmp_path / name, b"a", count, history_id)) as each:
+            each.name_history(history_id, HistoryOrigin.FOUNDED)
+            with closing(Archiver(each.paths, archive_of(place), each.seen, seconds_max=0)) as one:
+                one.step(1.0)
+    restore = ("restore", "--from", place, "--data-dir", tmp_path / "new")
+    assert "the newest begins with an empty store" in run(*restore).stderr
+    assert not (tmp_path / "new").exists()
+
+    restore += ("--cluster", LATER, "--above-archive")
+    assert "needs --bump-revision" in run(*restore).stderr
+    assert run(*restore, "--bump-revision", 20, "--mark-compacted").exit_code == 0
+    (checkpoint,) = (tmp_path / "new").rglob("*.checkpoint")
+    assert describe_tables(str(checkpoint), map_bytes=1 << 30).revision == 3 + 2 * 20
 
 
 def test_an_upgraded_member_continues_its_archive(tmp_path: Path, history: History) -> None:

@@ -34,6 +34,8 @@ if TYPE_CHECKING:
     from zetcd.client import Client
     from zetcd.scalars import Index, Revision
 
+_PROGRESS_SECONDS: Final = 15.0
+
 FILE: Final = click.Path(path_type=Path, dir_okay=False, exists=True)
 DIRECTORY: Final = click.Path(path_type=Path, file_okay=False, exists=True)
 REVISION: Final = click.IntRange(1, 2**63 - 1)
@@ -48,7 +50,11 @@ RECIPIENTS: Final = click.option(
     help="Encrypt for the owner of this public key (age1…). Can be repeated.",
 )
 IDENTITY: Final = click.option(
-    "--identity", type=FILE, help="File with the secret keys of an encrypted archive."
+    "--identity",
+    type=FILE,
+    envvar="ZETCD_IDENTITY_FILE",
+    show_envvar=True,
+    help="File with the secret keys of an encrypted archive.",
 )
 DISK_KEYS: Final = click.option(
     "--encryption-key-file",
@@ -333,11 +339,23 @@ def report_point(target: Target, point: Point, revision: Revision) -> None:
     note(point.note)
 
 
+def _logged_progress() -> Callable[[Index], None]:
+    due = time.monotonic() + _PROGRESS_SECONDS
+
+    def report(index: Index) -> None:
+        nonlocal due
+        if time.monotonic() >= due:
+            due = time.monotonic() + _PROGRESS_SECONDS
+            note(f"reading the archive: {f'entry {index}' if index else 'base backup'}")
+
+    return report
+
+
 @contextmanager
 def progress_shown() -> Iterator[Callable[[Index], None]]:
-    """Show on a terminal how far the entries are."""
+    """Show how far the entries are: on a terminal all the time, and in a log now and then."""
     if not sys.stderr.isatty():
-        yield lambda _: None
+        yield _logged_progress()
         return
     from rich.console import Console  # noqa: PLC0415
 

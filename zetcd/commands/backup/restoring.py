@@ -243,6 +243,11 @@ def export_command(source: Source, file: Path, **points: int | str | None) -> No
     default="",
     help="Part of the new cluster's id. Default: made of the old id and the point restored.",
 )
+@click.option(
+    "--above-archive",
+    is_flag=True,
+    help="Repeat --bump-revision until the revision is above those of all clusters in the archive.",
+)
 @reading
 def restore_command(
     source: Source,
@@ -256,10 +261,15 @@ def restore_command(
     It is for a new cluster. Do this for each of its members, with the same revision or time.
     """
     from zetcd.archive.times import time_text  # noqa: PLC0415
+    from zetcd.backup.catalog import highest_revision, refuse_an_empty_start  # noqa: PLC0415
     from zetcd.backup.points import Target, find  # noqa: PLC0415
     from zetcd.backup.restore import restore  # noqa: PLC0415
 
     bump, archive = bump_of(member), source.archive("--from")
+    refuse_an_empty_start(source.archives(), source.url)
+    if (is_above := member.pop("above_archive")) and not bump:
+        raise InvalidArgument("--above-archive needs --bump-revision")
+    above = highest_revision(source._replace(cluster="").archives()) if is_above else 0
     points = {"to_revision": to_revision, "to_time": to_time, "to_mark": to_mark}
     target = target_of("to", points, archive)
     point = find(archive, target)
@@ -267,7 +277,7 @@ def restore_command(
         member["initial_cluster_token"] = f"{archive.name}-{point.token}"
     config = member_of(member)
     with progress_shown() as progress:
-        revision = restore(archive, point, config, bump, progress)
+        revision = restore(archive, point, config, bump, progress, above=above)
     report_point(target, point, revision)
     if target == Target():
         last_ms = archive.time_of(point.index, archive.contents())
