@@ -6,7 +6,7 @@ image:
 imagePullSecrets: []
 
 # One works, and the others wait for its Lease. Members need no operator to keep running.
-replicas: 1
+replicas: 2
 
 # Manage only the namespace of this release, and get permissions only there.
 ownNamespaceOnly: false

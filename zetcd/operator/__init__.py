@@ -11,4 +11,6 @@ One task for each resource repeats three steps. It remembers nothing between the
     decide          the order of the rules        rules/      the rules
     report          the status of the resource    manifests   pods, claims, services and the budget
     member_config   a member's TOML file          names       names, labels and URLs
+
+Not implemented: ephemeral storage and certificates of other issuers, which the chart has.
 """

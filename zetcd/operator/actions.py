@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from enum import StrEnum
+from typing import Final
 
 from msgspec import Struct
 
 from zetcd.messages.cluster import AlarmMember
 from zetcd.operator.spec import Json, Restore, Template
 from zetcd.operator.world import Claim, Pod, Record
+
+BUMP: Final = 1_000_000_000
 
 
 class Action(Struct, frozen=True):
@@ -94,6 +97,8 @@ class CreateJob(Action, frozen=True):
     claim: Claim
     template: Template
     restore: Restore
+    #: Added to the restored revision: clients must not see one twice.
+    bump: int = BUMP
 
 
 class ForbidFounding(Action, frozen=True):

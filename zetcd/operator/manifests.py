@@ -23,8 +23,6 @@ _USER: Final = 65532
 _IDENTITY_PATH: Final = "/etc/zetcd/identity/identity"
 _CLIENT_PATH: Final = "/etc/zetcd/client"
 _BACKUP_PATH: Final = "/backup"
-#: Clients must not see a revision twice.
-_BUMP: Final = ("--bump-revision=1000000000", "--mark-compacted")
 #: A member keeps its log for an archiver while this file exists.
 _FORGET_ARCHIVE: Final = f'rm -f {paths.DATA_PATH}/wal/archived; exec "$@"'
 #: A container that exits makes its pod unready, and trouble with the archive must not take a member out of service.
@@ -165,7 +163,8 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
         f"--initial-cluster={member}={url}",
         f"--initial-advertise-peer-urls={url}",
         f"--initial-cluster-token={order.claim.incarnation}",
-        *_BUMP,
+        f"--bump-revision={order.bump}",
+        "--mark-compacted",
     ]
     once = ["sh", "-c", _RESTORE_ONCE, "sh"]
     if source.survivor:
@@ -178,8 +177,8 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
         options = {"from": pod.located(source.archive, source.claim), "cluster": source.cluster}
         options |= {"to-time": at.time, "to-revision": str(at.revision or ""), "to-mark": at.mark}
         given = [f"--{key}={value}" for key, value in options.items() if value]
-        given += pod.archive_options(source.identity, backup)
-        command = [*once, "zetcd", "backup", "restore", *given, *founder]
+        pod.equip_backup(source.identity, backup)
+        command = [*once, "zetcd", "backup", "restore", *given, "--above-archive", *founder]
     job = pod.container(MAIN_CONTAINER, command, source.credentials)
     spec = {"containers": [job], "restartPolicy": "Never"}
     return pod.manifest(owner.names.job, "job", {"restore": order.restore.id}, spec)
@@ -229,15 +228,14 @@ class _Pod:
         self.mount(_BACKUP_PATH, {"persistentVolumeClaim": {"claimName": claim_name}})
         return f"{_BACKUP_PATH}/{place}"
 
-    def archive_options(self, identity: SecretName | None, backup: Backup | None) -> list[str]:
-        """Return the options with which an archive is opened, and mount what they need."""
-        options = ["--metadata-credentials"] if backup and backup.metadata_credentials else []
+    def equip_backup(self, identity: SecretName | None, backup: Backup | None) -> None:
+        """Let ``zetcd backup`` in the next container open the archive without flags, also for ``kubectl exec``."""
+        if backup and backup.metadata_credentials:
+            self._variables["ZETCD_METADATA_CREDENTIALS"] = "1"
         if identity is not None:
-            self.mount(
-                str(PurePosixPath(_IDENTITY_PATH).parent), _secret(identity.name, is_optional=True)
-            )
-            options.append(f"--identity={_IDENTITY_PATH}")
-        return options
+            directory = str(PurePosixPath(_IDENTITY_PATH).parent)
+            self.mount(directory, _secret(identity.name, is_optional=True))
+            self._variables["ZETCD_IDENTITY_FILE"] = _IDENTITY_PATH
 
     def container(
         self, name: str, command: list[str], credentials: SecretName | None = None
@@ -313,8 +311,8 @@ def _sidecar(pod: _Pod, backup: Backup) -> Json:
         f"--every={parse_duration(backup.every):g}",
         *(f"--{key}={parse_duration(value):.0f}s" for key, value in durations.items()),
         *(f"--recipient={each}" for each in backup.recipients),
-        *pod.archive_options(backup.identity, backup),
     ]
+    pod.equip_backup(backup.identity, backup)
     resources = {"requests": {"cpu": "50m", "memory": "128Mi"}}
     container = pod.container("backup", command, backup.credentials)
     return container | {"restartPolicy": "Always", "resources": resources}

@@ -40,7 +40,7 @@ spec:
               type: object
               required: [version, storage]
               x-kubernetes-validations:
-                - rule: "!has(self.quota) || quantity(self.storage.size).asApproximateFloat() >= 5.0 * quantity(self.quota).asApproximateFloat()"
+                - rule: "!has(self.quota) || !isQuantity(self.quota) || !isQuantity(self.storage.size) || quantity(self.storage.size).asApproximateFloat() >= 5.0 * quantity(self.quota).asApproximateFloat()"
                   message: "storage.size must be at least five times the quota: raise storage.size, or lower quota"
                 - rule: "!has(self.restore) || has(self.backup) || (has(self.restore.from) && (has(self.restore.from.archive) || has(self.restore.from.snapshot) || has(self.restore.from.volumes) || has(self.restore.from.survivor)))"
                   message: "without spec.backup there is no archive of its own: write restore.from with archive, snapshot, volumes or survivor"
@@ -75,11 +75,13 @@ spec:
                       description: A member needs 1Gi and four times the file of its store.
                       type: string
                       maxLength: 16
-                      pattern: &quantity '^[0-9]+([.][0-9]+)?[MGT]i?$'
                       x-kubernetes-validations:
-                        - rule: quantity(self).compareTo(quantity('2Gi')) >= 0
+                        - &quantity
+                          rule: self.matches('^[0-9]+([.][0-9]+)?[MGT]i?$')
+                          message: write a size in Mi, Gi or Ti, such as 8Gi
+                        - rule: "!isQuantity(self) || quantity(self).compareTo(quantity('2Gi')) >= 0"
                           message: write at least 2Gi
-                        - rule: quantity(self).compareTo(quantity(oldSelf)) >= 0
+                        - rule: "!isQuantity(self) || quantity(self).compareTo(quantity(oldSelf)) >= 0"
                           message: "volumes cannot shrink: write at least the former size"
                     className:
                       description: By default the default class. A change replaces the members one at a time.
@@ -96,14 +98,16 @@ spec:
                       type: string
                       default: 24h
                       maxLength: 24
-                      pattern: &duration '^([0-9]{1,5}[hms]){1,3}$'
+                      x-kubernetes-validations: &duration
+                        - rule: self.matches('^([0-9]{1,5}[hms]){1,3}$')
+                          message: write hours, minutes or seconds, such as 168h, 15m or 30s
                 quota:
                   description: The store refuses writes at this size. By default a sixth of storage.size, at most 8Gi.
                   type: string
                   maxLength: 16
-                  pattern: *quantity
                   x-kubernetes-validations:
-                    - rule: quantity(self).compareTo(quantity('1Mi')) >= 0
+                    - *quantity
+                    - rule: "!isQuantity(self) || quantity(self).compareTo(quantity('1Mi')) >= 0"
                       message: write at least 1Mi
                 config:
                   description: Further settings of each member, as TOML. Names, URLs, directories and TLS are the operator's.
@@ -186,7 +190,7 @@ spec:
                   type: string
                   default: 15m
                   maxLength: 24
-                  pattern: *duration
+                  x-kubernetes-validations: *duration
                 paused:
                   description: The operator only reports, and renews certificates.
                   type: boolean
@@ -202,11 +206,11 @@ spec:
                   x-kubernetes-validations:
                     - rule: "has(self.claim) ? self.to.matches('^[A-Za-z0-9_][-A-Za-z0-9_/]*$') : self.to.matches('^(s3|gs|az)://[^/]+')"
                       message: write to as s3://, gs:// or az://BUCKET/FOLDER; or write claim, and to as a directory on it
-                    - rule: duration(self.window) >= duration(self.baseEvery)
+                    - rule: "!(self.window + self.baseEvery).matches('^([0-9]+[hms])+$') || duration(self.window) >= duration(self.baseEvery)"
                       message: "window must be at least baseEvery: raise window, or lower baseEvery"
-                    - rule: duration(self.every) >= duration('1s') && duration(self.every) <= duration('1h')
+                    - rule: "!self.every.matches('^([0-9]+[hms])+$') || duration(self.every) >= duration('1s') && duration(self.every) <= duration('1h')"
                       message: write every between 1s and 1h
-                    - rule: duration(self.baseEvery) >= duration('1m') && duration(self.proveEvery) >= duration('1m')
+                    - rule: "!(self.baseEvery + self.proveEvery).matches('^([0-9]+[hms])+$') || duration(self.baseEvery) >= duration('1m') && duration(self.proveEvery) >= duration('1m')"
                       message: write baseEvery and proveEvery of at least 1m
                   properties:
                     to: {description: "A URL such as s3://bucket/prod, or a directory on claim.", type: string, maxLength: 1024}
@@ -230,10 +234,10 @@ spec:
                       type: object
                       required: [name]
                       properties: *secret
-                    every: {description: A change is in the archive after this time., type: string, default: 10s, maxLength: 24, pattern: *duration}
-                    window: {description: Every point of this time can be restored., type: string, default: 168h, maxLength: 24, pattern: *duration}
-                    baseEvery: {description: Time between base backups., type: string, default: 24h, maxLength: 24, pattern: *duration}
-                    proveEvery: {description: Time between test restores., type: string, default: 24h, maxLength: 24, pattern: *duration}
+                    every: {description: A change is in the archive after this time., type: string, default: 10s, maxLength: 24, x-kubernetes-validations: *duration}
+                    window: {description: Every point of this time can be restored., type: string, default: 168h, maxLength: 24, x-kubernetes-validations: *duration}
+                    baseEvery: {description: Time between base backups., type: string, default: 24h, maxLength: 24, x-kubernetes-validations: *duration}
+                    proveEvery: {description: Time between test restores., type: string, default: 24h, maxLength: 24, x-kubernetes-validations: *duration}
                 restore:
                   description: Replaces the cluster's data, once for each id.
                   type: object

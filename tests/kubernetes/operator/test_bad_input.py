@@ -21,6 +21,8 @@ REFUSED = [
     ({"version": "latest"}, "write a version such as 0.3.0"),
     ({"storage": {"size": "3Gi"}}, "volumes cannot shrink"),
     ({"storage": {"size": "1Gi"}}, "write at least 2Gi"),
+    ({"storage": {"size": "8GB"}}, "write a size in Mi, Gi or Ti"),
+    ({"backup": S3 | {"window": "7d"}}, "such as 168h"),
     ({"quota": "1Gi"}, "at least five times the quota"),
     ({"quota": "0Mi"}, "write at least 1Mi"),
     ({"tls": {"mode": "Disabled"}}, "tls.mode cannot be changed"),
@@ -49,9 +51,9 @@ def test_the_apiserver_refuses_each_wrong_spec_and_says_what_to_write(main, name
     main.create(restore={"id": "a", "from": {"volumes": "some"}})
     for change, advice in REFUSED:
         patch = ("patch", "zetcd", "main", "--type=merge", "--patch", json.dumps({"spec": change}))
-        assert advice in rig.run("kubectl", "-n", namespace.name, *patch, check=False).stderr, (
-            change
-        )
+        refusal = rig.run("kubectl", "-n", namespace.name, *patch, check=False).stderr
+        assert advice in refusal, change
+        assert "evaluating rule" not in refusal, change
     for name in ("a" * 41, "with.dot", "1st"):
         created = rig.run(
             "kubectl",

@@ -108,9 +108,10 @@ class Run:
             self.type_command(self.random.choice(commands))
         elif "volumes of an earlier" in text:
             self.type_command(text)
-        elif "--force" in text and text.split()[0] in self.model.pods:
-            self.say(f"> {text.partition(': ')[2]}")
-            self.model.remove_pod(text.split()[0])
+        elif "--force" in text:
+            self.say(f"> {text.rpartition(': ')[2]}")
+            for name in sorted(set(text.rpartition(": ")[2].split()) & set(self.model.pods)):
+                self.model.remove_pod(name)
         elif text.startswith("restore") and self.status["state"] == "Stuck":
             self.say("> restore the archive instead")
             self.edit(restore=Restore(f"archive-{next(self.model.serial)}"))

@@ -219,7 +219,8 @@ def test_a_claim_reads_back_as_it_was_written_and_nonsense_as_nothing():
             ),
             "actor stopped: no key 7",
         ),
-        ("zetcd: 1 problem\n  - name: \x1b[2J", r"zetcd: 1 problem - name: \x1b[2J"),
+        ("zetcd: 1 problem\n  - name: \x1b[2J", r"zetcd: 1 problem | - name: \x1b[2J"),
+        ("Note: reading\nError: name one\n  a\n  b\n", "name one | a | b"),
     ],
 )
 def test_the_last_error_is_taken_from_the_end_of_the_log(log, error):

@@ -136,8 +136,14 @@ def _error_of(ended: Json) -> str:
         except (ValueError, TypeError, KeyError):
             # The kubelet cuts the log anywhere, also within a JSON line.
             plain += [] if line.endswith("}") else [line]
-    found = " ".join(plain) or _cause_of(errors)
+    found = _joined(plain) or _cause_of(errors)
     return _shown("it exceeded its memory limit" if ended.get("reason") == "OOMKilled" else found)
+
+
+def _joined(lines: list[str]) -> str:
+    """Return lines as one. Of a command that has printed an error, its notes before that are left out."""
+    first = next((n for n, each in enumerate(lines) if each.startswith("Error: ")), 0)
+    return " | ".join(filter(None, map(str.strip, lines[first:]))).removeprefix("Error: ")
 
 
 def _cause_of(entries: list[Json]) -> str:

@@ -36,12 +36,14 @@ def trouble_of(cluster: Cluster, replica: Replica) -> Step | None:
     return None
 
 
-def if_unreachable(cluster: Cluster, pod: Pod) -> str:
-    """Return what to do about a pod whose end cannot be seen; empty = its node is within reach."""
-    if not cluster.world.nodes.get(pod.node, Node()).unreachable_since:
+def if_unreachable(cluster: Cluster, pods: list[Pod]) -> str:
+    """Return what to do about pods whose end cannot be seen; empty = all their nodes are within reach."""
+    cut_off = [e for e in pods if cluster.world.nodes.get(e.node, Node()).unreachable_since]
+    if not cut_off:
         return ""
-    command = cluster.names.kubectl(f"delete pod {pod.name} --force")
-    return f"{pod.name} may still run on the unreachable node {pod.node}. If that machine is off: {command}"
+    where = ", ".join(f"{each.name} on {each.node}" for each in cut_off)
+    command = cluster.names.kubectl(f"delete pod {' '.join(each.name for each in cut_off)} --force")
+    return f"out of reach, and perhaps still running: {where}. Only if each such node is off: {command}"
 
 
 def restore_command(cluster: Cluster, source: dict[str, str]) -> str:

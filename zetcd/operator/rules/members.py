@@ -141,6 +141,9 @@ def finish_joining(cluster: Cluster) -> Step | None:
             return _remove(cluster, each, state, why)
         if each.health and each.health.state is MemberState.OK and each.answer.verdict:
             return step(state, f"promote {each.name}", Promote(cluster.via(), each.listed.id))
+        if each.pod is not None and not each.pod.is_running:
+            obstacle = f": {each.pod.obstacle}" if each.pod.obstacle else ""
+            return step(state, f"wait for {each.name} to start{obstacle}")
         lag = f": {each.health.lag} entries to go" if each.health and each.health.lag else ""
         return step(state, f"promote {each.name} when it has caught up{lag}")
     return None

@@ -59,9 +59,8 @@ def stop_all(cluster: Cluster, state: State, pods: Iterable[Pod]) -> Step | None
     pods = list(pods)
     if living := [each for each in pods if not each.is_terminating]:
         return step(state, f"stop {_listed(living)}", *map(DeletePod, living))
-    for pod in pods:
-        if advice := if_unreachable(cluster, pod):
-            return step(State.STUCK, advice)
+    if advice := if_unreachable(cluster, pods):
+        return step(State.STUCK, advice)
     return step(state, f"wait for the end of {_listed(pods)}") if pods else None
 
 

@@ -7,9 +7,12 @@ do the rest.
 
 from __future__ import annotations
 
+from typing import Final
+
 from msgspec.structs import replace
 
 from zetcd.operator.actions import (
+    BUMP,
     CreateJob,
     DeletePod,
     MarkClaim,
@@ -25,6 +28,15 @@ from zetcd.operator.rules.pods import founder_id, stop_all
 from zetcd.operator.rules.troubles import survivors
 from zetcd.operator.spec import Restore, Source, digest_of
 from zetcd.operator.world import Pod
+
+_FIELDS: Final = {
+    "--cluster": "from.cluster",
+    "--from": "the archive",
+    "--identity FILE": "from.identity",
+    "--to-mark": "at.mark",
+    "--to-revision": "at.revision",
+    "--to-time": "at.time",
+}
 
 
 def incarnation_of(cluster: Cluster, order: Restore) -> str:
@@ -92,12 +104,21 @@ def _restore_into_new_volume(cluster: Cluster, order: Restore) -> Step:
     if claim.member_id:
         return _switch(cluster, order, f"continue from restore {order.id}")
     if job is None:
-        start = CreateJob(claim, cluster.template, _with_own_archive(cluster, order))
+        start = CreateJob(
+            claim, cluster.template, _with_own_archive(cluster, order), _bump(cluster, order)
+        )
         return step(State.RESTORING, f"restore {order.id} into {claim.name}", start)
     if job.is_terminating or not job.is_finished or job.exit_code != 0:
         return _of_job(cluster, job)
     mark = MarkClaim(claim, {"member_id": founder_id(cluster, claim.member, incarnation)})
     return step(State.RESTORING, job.error or f"restore {order.id} is prepared", mark)
+
+
+def _bump(cluster: Cluster, order: Restore) -> int:
+    """Return a bump beyond the present revision. The job finds that in the cluster's own archive, but in no other."""
+    is_foreign = order.source.snapshot or order.source.archive
+    revisions = [each.answer.revision for each in cluster.replicas if is_foreign]
+    return BUMP * (1 + (max(revisions, default=0) + BUMP // 2) // BUMP)
 
 
 def _with_own_archive(cluster: Cluster, order: Restore) -> Restore:
@@ -121,14 +142,23 @@ def _of_job(cluster: Cluster, job: Pod) -> Step:
     if job.is_finished and not job.is_terminating:
         again = cluster.names.kubectl(f"delete pod {job.name}")
         text = f"Write another spec.restore with a new id, remove it, or try again: {again}"
-        return remark(State.STUCK, f"restore {job.restore} has failed: {job.error} {text}")
-    if advice := if_unreachable(cluster, job):
+        return remark(
+            State.STUCK, f"restore {job.restore} has failed: {_in_fields(job.error)}. {text}"
+        )
+    if advice := if_unreachable(cluster, [job]):
         return remark(State.STUCK, advice)
     if job.obstacle and cluster.has_lasted(job, cluster.waits.settle):
         text = "To try with a new volume, write spec.restore with a new id"
         return remark(State.STUCK, f"restore {job.restore} cannot start: {job.obstacle}. {text}")
     logs = cluster.names.kubectl(f"logs {job.name}")
     return remark(State.RESTORING, f"restore {job.restore} runs: {logs}")
+
+
+def _in_fields(error: str) -> str:
+    """Return an error of the job, with the fields of ``spec.restore`` in place of its flags."""
+    for flag, field in _FIELDS.items():
+        error = error.replace(flag, field)
+    return error.rstrip(".")
 
 
 def _choose_survivor(cluster: Cluster, order: Restore) -> Step:

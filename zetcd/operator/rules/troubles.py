@@ -123,7 +123,8 @@ def unknown_members(cluster: Cluster) -> Step | None:
         return remark(State.DEGRADED, text)
     for replica in cluster.voters:
         if not replica.counts:
-            return remark(
-                cluster.activity or State.DEGRADED, f"wait for {replica.name} to be ready"
-            )
+            is_filled = replica.health and replica.health.state is MemberState.RECOVERING
+            why = ": the leader copies the store to it" if is_filled else ""
+            text = f"wait for {replica.name} to be ready{why}"
+            return remark(cluster.activity or State.DEGRADED, text)
     return None
