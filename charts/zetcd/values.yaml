@@ -91,6 +91,7 @@ restore:
   snapshot: false
 
 # Empty = requests of 250m and 512Mi, and a memory limit of 1Gi plus half of the quota.
+# With a limit of your own, set config.gateway.write-response-bytes-max to an eighth of it.
 # Set no CPU limit: throttled heartbeats cause elections.
 resources: {}
 

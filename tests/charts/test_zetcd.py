@@ -123,7 +123,7 @@ def test_the_sidecar_and_the_restore_have_options_that_exist():
             for each in containers[container]["args"]
             if each.startswith("--")
         }
-        assert "--identity" in given
+        assert "ZETCD_IDENTITY_FILE" in {each["name"] for each in containers[container]["env"]}
         assert given <= known
     assert "--to-revision=20000000" in containers["restore"]["args"]
     assert "envFrom" not in containers["zetcd"]
@@ -141,6 +141,8 @@ def test_quota_and_memory_follow_the_size(values, quota_mib, limit):
     objects = render(**values)
     assert configs_of(objects)[0].quota_backend_bytes == quota_mib << 20
     assert containers_of(objects)["zetcd"]["resources"]["limits"] == {"memory": limit}
+    budget = configs_of(objects)[0].gateway.write_response_bytes_max
+    assert budget == (int(limit.removesuffix("Mi")) << 20) // 8
 
 
 @pytest.mark.parametrize(("replicas", "available"), [(1, None), (3, 2), (5, 3), (7, 4)])

@@ -237,7 +237,7 @@ def test_a_deleted_namespace_comes_back_from_the_encrypted_archive(
     survive(main, later, "volume deleted", lambda: main.delete_volumes("main-2"))
     assert "nothing is restored" in namespace.kubectl("logs", "main-2", "-c", "restore")
     later.check()
-    prove = ("zetcd", "backup", "prove", "/backups", "--identity=/etc/zetcd/identity/identity")
+    prove = ("zetcd", "backup", "prove", "/backups")
     namespace.kubectl("exec", "main-0", "-c", "backup", "--", *prove, "--wait=120s")
 
 

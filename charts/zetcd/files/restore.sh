@@ -10,11 +10,17 @@ if [ -d data/wal ]; then
   echo "This member has data: nothing is restored."
   exit 0
 fi
-while :; do
+
+leave_if_served() {
   if ETCDCTL_ENDPOINTS=$service zetcdctl endpoint health >/dev/null 2>&1; then
+    rm -rf restoring "$snapshot"
     echo "The cluster serves, and fills this member: nothing is restored."
     exit 0
   fi
+}
+
+while :; do
+  leave_if_served
   if [ -z "$snapshot" ] || [ -e "$snapshot" ]; then
     break
   fi
@@ -25,6 +31,9 @@ done
 # Under another name, so that an interrupted restore is not taken for data.
 rm -rf restoring
 "$@" --data-dir restoring
+# The others may have begun meanwhile, and this restore may have read what they have archived.
+leave_if_served
 mv -T restoring data
 rm -f "$snapshot"
 sync -f .
+echo "The data is in place, and the member starts: there is nothing to type."

@@ -40,7 +40,12 @@
     "trusted-ca-file" ($.Values.tls.clientAuth | ternary "/etc/zetcd/server/ca.crt" "")
     "client-cert-auth" $.Values.tls.clientAuth) }}
 {{- end }}
-{{- $settings := mergeOverwrite (dict "gateway" (dict "native-processes" (empty $.Values.native.keysSecret | ternary 0 1))) (deepCopy $.Values.config) $own }}
+{{- $gateway := dict "native-processes" (empty $.Values.native.keysSecret | ternary 0 1) }}
+{{- if not $.Values.resources }}
+  {{- /* A response that is built whole takes up to three times its size: an eighth of the limit, at most the default. */}}
+  {{- $_ := set $gateway "write-response-bytes-max" (include "zetcd.memoryMebibytes" $ | mul 131072 | min 1073741824) }}
+{{- end }}
+{{- $settings := mergeOverwrite (dict "gateway" $gateway) (deepCopy $.Values.config) $own }}
 {{- /* Not toToml, which writes the whole numbers of values as floats. */}}
 {{- range $key, $value := $settings }}
   {{- if not (kindIs "map" $value) }}

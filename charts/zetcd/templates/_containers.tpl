@@ -22,6 +22,9 @@ env:
 {{- if .Values.encryption.keysSecret }}
 - {name: ZETCD_ENCRYPTION_KEY_FILE, value: /etc/zetcd/encryption/keys}
 {{- end }}
+{{- if .Values.backup.identitySecret }}
+- {name: ZETCD_IDENTITY_FILE, value: /etc/zetcd/identity/identity}
+{{- end }}
 {{- if .Values.backup.metadataCredentials }}
 - {name: ZETCD_METADATA_CREDENTIALS, value: "1"}
 {{- end }}
@@ -73,7 +76,7 @@ resources: {{ toJson .Values.resources }}
 {{- else }}
 resources:
   requests: {cpu: 250m, memory: 512Mi}
-  limits: {memory: {{ div (include "zetcd.quotaMebibytes" .) 2 | add 1024 }}Mi}
+  limits: {memory: {{ include "zetcd.memoryMebibytes" . }}Mi}
 {{- end }}
 # A start reads the whole log. /livez does not depend on the other members; /readyz does.
 startupProbe: {httpGet: {path: /livez, port: metrics}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 300}
@@ -89,8 +92,7 @@ readinessProbe: {httpGet: {path: /readyz, port: metrics}, periodSeconds: 5, time
   {{- $options = concat $options (list (print "--keep=" $backup.keep) (printf "--keep-daily=%d" (int $backup.keepDaily))) }}
 {{- end }}
 {{- with $backup.proveEvery }}{{ $options = append $options (print "--prove-every=" .) }}{{ end }}
-{{- range $backup.recipients }}{{ $options = append $options (print "--recipient=" .) }}{{ end }}
-{{- if and $backup.proveEvery $backup.identitySecret }}{{ $options = append $options "--identity=/etc/zetcd/identity/identity" }}{{ end -}}
+{{- range $backup.recipients }}{{ $options = append $options (print "--recipient=" .) }}{{ end -}}
 name: backup
 restartPolicy: Always
 command:
@@ -108,12 +110,11 @@ args:
 {{- $restore := .Values.restore }}
 {{- $command := list "/var/lib/zetcd/snapshot.db" "zetcdutl" "snapshot" "restore" "/var/lib/zetcd/snapshot.db" }}
 {{- if $restore.archive }}
-  {{- $command = list "" "zetcd" "backup" "restore" (print "--from=" $restore.archive) }}
+  {{- $command = list "" "zetcd" "backup" "restore" (print "--from=" $restore.archive) "--above-archive" }}
   {{- with $restore.revision }}{{ $command = append $command (printf "--to-revision=%d" (int64 .)) }}{{ end }}
   {{- with $restore.time }}{{ $command = append $command (print "--to-time=" .) }}{{ end }}
   {{- with $restore.mark }}{{ $command = append $command (print "--to-mark=" .) }}{{ end }}
   {{- with $restore.cluster }}{{ $command = append $command (print "--cluster=" .) }}{{ end }}
-  {{- if .Values.backup.identitySecret }}{{ $command = append $command "--identity=/etc/zetcd/identity/identity" }}{{ end }}
 {{- end -}}
 name: restore
 command:

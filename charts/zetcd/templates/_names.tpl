@@ -69,6 +69,11 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 {{- end }}
 
+{{/* The default limit of a member's container. */}}
+{{- define "zetcd.memoryMebibytes" -}}
+{{ div (include "zetcd.quotaMebibytes" .) 2 | add 1024 }}
+{{- end }}
+
 {{/* Takes a list of arguments. The kubelet would expand $(NAME) in them. */}}
 {{- define "zetcd.literally" -}}
 {{ range . }}

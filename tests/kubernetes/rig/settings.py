@@ -37,10 +37,7 @@ _API = "kubeadm.k8s.io/v1beta4"
 _ENDPOINT = f"{address_of('control1')}:6443"
 _TOKEN = "zetcd0.0000000000000rig"
 #: An overloaded machine needs longer than kubeadm expects.
-_TIMEOUTS = dict.fromkeys(
-    ("controlPlaneComponentHealthCheck", "etcdAPICall", "kubernetesAPICall", "kubeletHealthCheck"),
-    "10m",
-)
+_TIMEOUTS = dict.fromkeys(("etcdAPICall", "kubernetesAPICall", "kubeletHealthCheck"), "10m")
 _KUBELET_CONFIGURATION = {
     "apiVersion": "kubelet.config.k8s.io/v1beta1",
     "kind": "KubeletConfiguration",
