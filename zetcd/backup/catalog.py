@@ -148,6 +148,7 @@ def _last_time(archive: StoredArchive) -> int:
 
 def _overview(found: list[Named]) -> str:
     """Return a line for each archive, in the order of their last changes."""
-    ordered = sorted(found, key=lambda each: _last_time(each.archive))
-    lines = "".join(f"\n  {each.name}  {ranges_text(listed(each.archive))}" for each in ordered)
+    rows = [(listed(each.archive), each.name) for each in found]
+    rows.sort(key=lambda row: max((each.last_time for each in row[0].restorable), default=""))
+    lines = "".join(f"\n  {name}  {ranges_text(contents)}" for contents, name in rows)
     return lines + ", changed last" * (len(found) > 1)

@@ -78,7 +78,9 @@ def test_a_restore_does_not_choose_a_history_that_began_empty_after_another(tmp_
             with closing(Archiver(each.paths, archive_of(place), each.seen, seconds_max=0)) as one:
                 one.step(1.0)
     restore = ("restore", "--from", place, "--data-dir", tmp_path / "new")
-    assert "the newest begins with an empty store" in run(*restore).stderr
+    refusal = run(*restore).stderr
+    assert "the newest begins with an empty store" in refusal
+    assert LATER in next(each for each in refusal.splitlines() if "changed last" in each)
     assert not (tmp_path / "new").exists()
 
     restore += ("--cluster", LATER, "--above-archive")

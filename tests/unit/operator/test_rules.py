@@ -374,11 +374,25 @@ def test_a_restore_that_fails_stops_no_member_and_no_repair(run):
     assert len(run.model.claims) == len(run.model.pods) == 3
 
 
+def test_a_restore_from_elsewhere_passes_the_present_revision(run):
+    run.model.served.writes = 2_000_000_000
+    run.edit(restore=Restore("import", Source(snapshot="etcd.db", claim="files")))
+    assert [each.bump for each in actions_until(run, kind=a.CreateJob)] == [3_000_000_000]
+
+
+def test_a_failed_restore_names_fields_of_the_spec_and_not_flags(run):
+    run.edit(restore=Restore("typo", at=Point(mark=BAD_MARK)))
+    run.settle("Stuck")
+    run.model.change("main-restore", error="name one with --cluster.")
+    assert "name one with from.cluster. Write another" in run.one_pass().status["next"]
+
+
 def test_a_restore_waits_for_a_pod_that_may_still_run(run):
     faults.cut_node(run, "main-1")
+    faults.cut_node(run, "main-2")
     run.edit(restore=Restore("oops"))
     assert actions_within(run, 3600, a.CreatePod) == []
-    assert run.status["next"].endswith("kubectl -n prod delete pod main-1 --force")
+    assert run.status["next"].endswith("kubectl -n prod delete pod main-1 main-2 --force")
 
 
 def lose_quorum(run):

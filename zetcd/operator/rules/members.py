@@ -81,12 +81,10 @@ def _give_up_volume(cluster: Cluster, replica: Replica, damage: str) -> Step:
 
 def _is_corrupt_one_of_two(cluster: Cluster, replica: Replica) -> bool:
     """Return whether to remove a member that cannot be stopped, so that it fills no third one with its data."""
-    has_sound_partner = [not damage_of(cluster, e) for e in cluster.voters if e is not replica] == [
-        True
-    ]
-    return (
-        bool(corruption_of(cluster, replica)) and has_sound_partner and cluster.can_remove(replica)
-    )
+    others = [each for each in cluster.voters if each is not replica]
+    if len(others) != 1 or damage_of(cluster, others[0]):
+        return False
+    return bool(corruption_of(cluster, replica)) and cluster.can_remove(replica)
 
 
 def replace_dead(cluster: Cluster) -> Step | None:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from zetcd.operator.actions import State, Step, step
 from zetcd.operator.cluster import Cluster
 from zetcd.operator.spec import digest_of, release_of, template_of
-from zetcd.operator.world import Claim, Pod, Record, Refusal, World
+from zetcd.operator.world import Record, Refusal, World
 
 #: Earlier members give no health verdict.
 _OLDEST_RELEASE: Final = (0, 3)
@@ -50,11 +50,9 @@ def _first_record(world: World) -> Record:
     own = [each for each in world.claims if each.owner == world.uid and each.member_id]
     if not own:
         # Only a founded cluster has a pod in its service, or a volume that waits for a member id.
-        signs: tuple[Pod | Claim, ...] = (
-            *(each for each in world.pods if each.is_voter),
-            *world.claims,
-        )
-        return replace(record, founded=any(e.incarnation == record.incarnation for e in signs))
+        served = {each.incarnation for each in world.pods if each.is_voter}
+        grown = {each.incarnation for each in world.claims}
+        return replace(record, founded=record.incarnation in served | grown)
     mounted = {each.claim for each in world.pods if not (each.restore or each.is_terminating)}
     in_use = max(own, key=lambda e: (e.name in mounted, not (e.retired or e.superseded), e.created))
     return replace(
