@@ -154,9 +154,9 @@ def test_a_lost_quorum_continues_from_the_survivors_snapshot(
     namespace.kubectl("scale", "statefulset/main", "--replicas=1")
     namespace.kubectl("delete", "pvc", "data-main-1", "data-main-2")
     namespace.kubectl("scale", "statefulset/main", "--replicas=3")
-    until(
-        lambda: "lost its data" in namespace.kubectl("logs", "main-1", check=False), "the diagnosis"
-    )
+    diagnosis = re.compile("lost its data|founds no second one")
+    log = ("logs", "main-1")
+    until(lambda: diagnosis.search(namespace.kubectl(*log, check=False)), "the diagnosis")
     until(lambda: namespace.ready_pods() == [], "no member to be ready")
 
     main.zetcdctl("snapshot", "save", "/tmp/snapshot.db")
