@@ -77,6 +77,8 @@ def test_a_second_founding_stops_at_the_first_contact_until_a_person_decides(
         first = cluster.nodes[0]
         survivor = add(cluster, "survivor")
         put(first, b"a")
+        # Once the other disk is lost, nobody can tell the survivor that the write was committed.
+        assert keys(survivor) == {b"a"}
         survivor.stop()
         lose_disk(first)
         first.start_serving()

@@ -45,6 +45,9 @@ def leave_behind(cluster: Cluster) -> tuple[Node, Node]:
     follower = next(node for node in cluster.nodes if node is not leader)
     with Client(leader.endpoint) as client:
         client.put(b"before", b"it went")
+    # The leader answers before a follower has applied the write.
+    with Client(follower.endpoint) as client:
+        assert client.get(b"before").count == 1
     follower.kill()
     for node in cluster.running:
         grow_until_released(node, leader.endpoint)
