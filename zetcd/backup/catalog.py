@@ -48,13 +48,12 @@ def _histories(archives: list[StoredArchive]) -> list[Named]:
     return [named for _, named in sorted(found, key=lambda each: each[0])]
 
 
-def selected(store: ObjectStore, url: str, cluster: str, keys: Keys | None = None) -> list[Named]:
+def selected(there: list[Named], url: str, cluster: str) -> list[Named]:
     """Return the archives that ``cluster`` names: all histories of a cluster id, or one; empty = all archives.
 
     Raises:
         NotArchived: there is none.
     """
-    there = archives_in(store, keys)
     if not there:
         raise NotArchived(f"{url} has no archive: zetcd backup run writes one")
     wanted = cluster.lower().lstrip("0")
@@ -68,15 +67,13 @@ def selected(store: ObjectStore, url: str, cluster: str, keys: Keys | None = Non
     return found
 
 
-def opened(
-    store: ObjectStore, url: str, cluster: str, keys: Keys | None, note: Callable[[str], None]
-) -> StoredArchive:
-    """Return the one archive that ``cluster`` names; ``note`` is told if the cluster has older histories.
+def newest_history(found: list[Named], url: str, note: Callable[[str], None]) -> StoredArchive:
+    """Return the newest of one cluster's archives; ``note`` is told of older ones, and gets the archive's notes.
 
     Raises:
-        NotArchived: there is none, or there are several clusters.
+        NotArchived: there are several clusters.
     """
-    *older, newest = found = selected(store, url, cluster, keys)
+    *older, newest = found
     if any(each.archive.cluster_id != newest.archive.cluster_id for each in older):
         raise NotArchived(
             f"{url} has several clusters: name one of them with --cluster{_overview(found)}"
@@ -90,6 +87,7 @@ def opened(
             )
         names = ", ".join(each.name for each in older)
         note(f"using the newest history, {newest.name}; --cluster selects an older one: {names}")
+    newest.archive.note = note
     return newest.archive
 
 
@@ -108,10 +106,18 @@ def refuse_an_empty_start(found: list[Named], url: str) -> None:
         )
 
 
-def highest_revision(found: list[Named]) -> Revision:
-    """Return the highest revision that any of these archives is known to have."""
-    ranges = (each for named in found for each in listed(named.archive).restorable)
-    return max((each.last_revision for each in ranges), default=0)
+def highest_revision(found: list[Named], note: Callable[[str], None]) -> Revision:
+    """Return the highest revision that any of these archives is known to have; ``note`` is told where it is unknown."""
+    highest = 0
+    for name, archive in found:
+        ranges = listed(archive).restorable
+        if ranges and not ranges[-1].last_revision:
+            note(
+                f"the last revision of cluster {name} is unknown: the new revision may be below it, "
+                "unless --bump-revision is above it"
+            )
+        highest = max([highest, *(max(e.first_revision, e.last_revision) for e in ranges)])
+    return highest
 
 
 def archive_of(client: Client, store: ObjectStore, url: str, keys: Keys | None) -> StoredArchive:
@@ -125,7 +131,7 @@ def archive_of(client: Client, store: ObjectStore, url: str, keys: Keys | None) 
     with suppress(ZetcdError):
         history = client.health().history
     client.status()
-    found = selected(store, url, f"{client.cluster_id:x}", keys)
+    found = selected(archives_in(store, keys), url, f"{client.cluster_id:x}")
     if not history and len(found) > 1:
         raise NotArchived(
             f"{url} has several histories of the cluster, which does not report its own: name it with "

@@ -85,9 +85,22 @@ def test_a_restore_does_not_choose_a_history_that_began_empty_after_another(tmp_
 
     restore += ("--cluster", LATER, "--above-archive")
     assert "needs --bump-revision" in run(*restore).stderr
-    assert run(*restore, "--bump-revision", 20, "--mark-compacted").exit_code == 0
+    done = run(*restore, "--bump-revision", 20, "--mark-compacted")
+    assert (done.exit_code, "is unknown" in done.stderr) == (0, False)
     (checkpoint,) = (tmp_path / "new").rglob("*.checkpoint")
     assert describe_tables(str(checkpoint), map_bytes=1 << 30).revision == 3 + 2 * 20
+
+
+def test_a_restore_says_when_it_does_not_know_what_to_pass(
+    tmp_path: Path, history: History
+) -> None:
+    """The archiver learns revisions from a running member only."""
+    history.go_on(5)
+    archive(history, archive_of(tmp_path / "archive"))
+    bump = ("--above-archive", "--bump-revision", 20, "--mark-compacted")
+    done = run("restore", "--from", tmp_path / "archive", "--data-dir", tmp_path / "new", *bump)
+    assert done.exit_code == 0
+    assert f"the last revision of cluster {FIRST} is unknown" in done.stderr
 
 
 def test_an_upgraded_member_continues_its_archive(tmp_path: Path, history: History) -> None:

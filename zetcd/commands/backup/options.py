@@ -125,19 +125,17 @@ class Source(NamedTuple):
             unseal=None if self.identity is None else Identities(self.identity).unseal,
         )
 
-    def archive(self, field: str = "URL") -> StoredArchive:
+    def archive(self) -> StoredArchive:
         """Open the one archive that is meant."""
-        from zetcd.backup.catalog import opened  # noqa: PLC0415
+        from zetcd.backup.catalog import newest_history  # noqa: PLC0415
 
-        archive = opened(self.store(field), self.url, self.cluster, self.keys(), note)
-        archive.note = note
-        return archive
+        return newest_history(self.archives(), self.url, note)
 
     def archives(self) -> list[Named]:
         """Open all archives, or those that ``--cluster`` names."""
-        from zetcd.backup.catalog import selected  # noqa: PLC0415
+        from zetcd.backup.catalog import archives_in, selected  # noqa: PLC0415
 
-        return selected(self.store(), self.url, self.cluster, self.keys())
+        return selected(archives_in(self.store(), self.keys()), self.url, self.cluster)
 
     def archive_of(self, client: Client) -> StoredArchive:
         """Open the archive of the running cluster's own history, unless ``--cluster`` names another."""

@@ -30,8 +30,10 @@ from zetcd.utl.new_member import bump_of, how_to_start, member_of, member_option
 
 if TYPE_CHECKING:
     from zetcd.backup.inspect import KeyRange
+    from zetcd.backup.repository import StoredArchive
     from zetcd.backup.revert import Reverted
     from zetcd.messages.kv import KeyValue
+    from zetcd.scalars import Revision
 
 #: The values of ``--to-…`` and ``--from-…``.
 _Points = dict[str, int | str | None]
@@ -261,15 +263,13 @@ def restore_command(
     It is for a new cluster. Do this for each of its members, with the same revision or time.
     """
     from zetcd.archive.times import time_text  # noqa: PLC0415
-    from zetcd.backup.catalog import highest_revision, refuse_an_empty_start  # noqa: PLC0415
     from zetcd.backup.points import Target, find  # noqa: PLC0415
     from zetcd.backup.restore import restore  # noqa: PLC0415
 
-    bump, archive = bump_of(member), source.archive("--from")
-    refuse_an_empty_start(source.archives(), source.url)
-    if (is_above := member.pop("above_archive")) and not bump:
+    bump, is_above = bump_of(member), bool(member.pop("above_archive"))
+    if is_above and not bump:
         raise InvalidArgument("--above-archive needs --bump-revision")
-    above = highest_revision(source._replace(cluster="").archives()) if is_above else 0
+    archive, above = _to_restore(source, is_above=is_above)
     points = {"to_revision": to_revision, "to_time": to_time, "to_mark": to_mark}
     target = target_of("to", points, archive)
     point = find(archive, target)
@@ -290,6 +290,17 @@ def restore_command(
         f"{config.cluster_id():x}\n{how_to_start(config, with_token=True)}",
         nl=False,
     )
+
+
+def _to_restore(source: Source, *, is_above: bool) -> tuple[StoredArchive, Revision]:
+    """Return the archive that is meant, and the revision that the bump must pass."""
+    from zetcd.backup import catalog  # noqa: PLC0415
+
+    there = catalog.archives_in(source.store("--from"), source.keys())
+    found = catalog.selected(there, source.url, source.cluster)
+    archive = catalog.newest_history(found, source.url, note)
+    catalog.refuse_an_empty_start(found, source.url)
+    return archive, catalog.highest_revision(there, note) if is_above else 0
 
 
 COMMANDS: Final = (log_command, get_command, revert_command, export_command, restore_command)
