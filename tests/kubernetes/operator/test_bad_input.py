@@ -203,6 +203,7 @@ def test_200_resources_fit_into_200_mb_and_an_idle_pass_writes_nothing(
         events = [
             e for e in namespace.list("events") if e["source"] == {"component": "zetcd-operator"}
         ]
+        assert events
         found = events + namespace.list("zetcd,secrets,services,pdb")
         return {each["metadata"]["uid"]: each["metadata"]["resourceVersion"] for each in found}
 

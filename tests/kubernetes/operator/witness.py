@@ -82,6 +82,7 @@ class Witness:
         steps = set(self._namespace.kubectl("get", "events", selector, "--output=name").split())
         count, self._counted_steps = len(steps - self._counted_steps), steps
         print(f"{count} steps of the operator")
+        assert steps, "a cluster that is ready was made in steps"
         assert count <= _STEPS_MAX, f"4: {count} steps"
 
     def check(self):
