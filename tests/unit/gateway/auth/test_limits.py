@@ -376,6 +376,7 @@ def test_watches(stage: Stage) -> None:
     assert not refused_streams(stage, BOB)
 
 
+@pytest.mark.interpreted
 def test_watches_resume_all_at_once_and_then_at_the_rate_of_requests(
     stage: Stage, monkeypatch
 ) -> None:
