@@ -22,7 +22,6 @@ MAIN_CONTAINER: Final = "zetcd"
 _USER: Final = 65532
 _IDENTITY_PATH: Final = "/etc/zetcd/identity/identity"
 _CLIENT_PATH: Final = "/etc/zetcd/client"
-_BACKUP_PATH: Final = "/backup"
 #: A member keeps its log for an archiver while this file exists.
 _FORGET_ARCHIVE: Final = f'rm -f {paths.DATA_PATH}/wal/archived; exec "$@"'
 #: A container that exits makes its pod unready, and trouble with the archive must not take a member out of service.
@@ -223,10 +222,9 @@ class _Pod:
 
     def located(self, place: str, claim_name: str) -> str:
         """Return a URL as it is, or a path within a claim as the next container sees it."""
-        if not claim_name:
-            return place
-        self.mount(_BACKUP_PATH, {"persistentVolumeClaim": {"claimName": claim_name}})
-        return f"{_BACKUP_PATH}/{place}"
+        if claim_name:
+            self.mount(paths.BACKUP_PATH, {"persistentVolumeClaim": {"claimName": claim_name}})
+        return paths.place_in_pod(place, claim_name)
 
     def equip_backup(self, identity: SecretName | None, backup: Backup | None) -> None:
         """Let ``zetcd backup`` in the next container open the archive without flags, also for ``kubectl exec``."""

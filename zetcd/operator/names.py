@@ -21,6 +21,7 @@ CONFIG_PATH: Final = "/etc/zetcd/config/member.toml"
 TLS_PATH: Final = "/etc/zetcd/tls"
 DISK_KEYS_PATH: Final = "/etc/zetcd/encryption/keys"
 NATIVE_PATH: Final = "/etc/zetcd/native"
+BACKUP_PATH: Final = "/backup"
 #: The keys of the Secret in ``spec.native``: the members' secret key, and the clients' public ones.
 NATIVE_FILES: Final = ("members.key", "clients.pub")
 
@@ -28,6 +29,11 @@ NATIVE_FILES: Final = ("members.key", "clients.pub")
 def key_of(field: str) -> str:
     """Return the label or annotation that holds a field."""
     return f"{GROUP}/{field.replace('_', '-')}"
+
+
+def place_in_pod(place: str, claim: str) -> str:
+    """Return a URL as it is, or where a pod that mounts ``claim`` sees a path within it."""
+    return f"{BACKUP_PATH}/{place}" if claim else place
 
 
 def number_of(member: str) -> int:

@@ -152,13 +152,16 @@ def _archives(cluster: Cluster) -> list[Archive]:
 def _archive_problem(cluster: Cluster) -> Problem:
     backup, archives = cluster.spec.backup, _archives(cluster)
     assert backup is not None
-    member = cluster.leader or next((each.name for each in cluster.replicas), "POD")
+    # Only the archiver that has found a gap has logged it.
+    with_gaps = [e.name for e in cluster.replicas if e.answer.archive and e.answer.archive.gaps]
+    first = next((each.name for each in cluster.replicas), "POD")
+    member = with_gaps[0] if with_gaps else cluster.leader or first
     logs = cluster.names.kubectl(f"logs {member} -c backup")
     if not any(each.window_start for each in archives):
         return "NotArchived", f"the archive is empty or out of reach: {logs}"
     if min(each.lag for each in archives) > parse_duration(backup.every) + _LAG_SECONDS:
         return "Lagging", f"the archive is behind: {logs}"
-    if any(each.gaps for each in archives):
+    if with_gaps:
         return "Gap", f"the archive has a gap: {logs}"
     if all(each.failing_tasks for each in archives):
         return "TaskFails", f"a base backup, proof or pruning fails: {logs}"
@@ -192,7 +195,7 @@ def _member(cluster: Cluster, replica: Replica) -> Json:
 
 
 def _kept_volumes(cluster: Cluster) -> list[Json]:
-    """Return the incarnations that a restore can go back to."""
+    """Return the incarnations that a restore can go back to, the last one first."""
     keep = parse_duration(cluster.spec.storage.keep_old_volumes)
     kept = {
         each.incarnation: each.superseded
@@ -203,8 +206,9 @@ def _kept_volumes(cluster: Cluster) -> list[Json]:
     return [
         {
             "volumes": name,
+            "lastUsed": timestamp(int(since)),
             "until": timestamp(int(since + keep)),
             "command": restore_command(cluster, {"volumes": name}),
         }
-        for name, since in sorted(kept.items())
+        for name, since in sorted(kept.items(), key=lambda each: (-each[1], each[0]))
     ]

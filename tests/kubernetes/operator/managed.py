@@ -78,9 +78,9 @@ class Managed:
         )
 
     def type(self, text):
-        """Run the first kubectl command in a text of the operator."""
+        """Run the first kubectl command in a text of the operator, and return its output."""
         command = text[text.index("kubectl ") :].partition(" To ")[0]
-        self.namespace.rig.run(*shlex.split(command))
+        return self.namespace.rig.run(*shlex.split(command)).stdout
 
     @property
     def status(self):

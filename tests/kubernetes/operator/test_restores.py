@@ -79,10 +79,12 @@ def test_a_lost_quorum_a_deleted_resource_and_a_lost_namespace(
     )
     print(main.kubectl("get", "zetcd"), json.dumps(status["recoveryChoices"], indent=1))
     assert [each["way"] for each in status["recoveryChoices"]] == [
-        f"continue from {survivor}",
         "restore prod",
+        f"continue from {survivor}",
     ]
-    restored(main, lambda: main.type(status["recoveryChoices"][0]["command"]))
+    from_archive, from_survivor = status["recoveryChoices"]
+    assert "revision 1 to " in main.type(from_archive["check"])
+    restored(main, lambda: main.type(from_survivor["command"]))
     client.await_writes()
 
     with main.witness.pods_may_stop():

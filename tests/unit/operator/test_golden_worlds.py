@@ -52,7 +52,7 @@ def lost_quorum(run):
     run.settle("QuorumLost")
     for choice in run.status["recoveryChoices"]:
         run.lines += [f"  {key}: {text}" for key, text in choice.items()]
-    run.type_command(run.status["recoveryChoices"][1]["command"])
+    run.type_command(run.status["recoveryChoices"][2]["command"])
 
 
 def resource_deleted(run):

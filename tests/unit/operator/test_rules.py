@@ -362,6 +362,17 @@ def test_a_restore_happens_once_and_can_be_undone(run):
     assert run.model.write() is before
 
 
+def test_the_kept_volumes_are_listed_from_the_last_to_the_first(run):
+    used = []
+    for number in range(4):
+        used.insert(0, run.status["volumes"])
+        run.edit(restore=Restore(f"again-{number}"))
+        run.settle()
+    kept = run.status["keptVolumes"]
+    assert [each["volumes"] for each in kept] == used != sorted(used)
+    assert kept[0]["lastUsed"] > kept[1]["lastUsed"]
+
+
 def test_a_restore_that_fails_stops_no_member_and_no_repair(run):
     run.edit(restore=Restore("typo", at=Point(mark=BAD_MARK)))
     assert actions_until(run, "Stuck", (a.DeletePod, a.EvictPod)) == []
@@ -403,12 +414,15 @@ def lose_quorum(run):
 
 def test_a_lost_quorum_touches_nothing_and_names_what_each_way_loses(run):
     assert lose_quorum(run) == actions_within(run, DAY) == []
-    survivor, archive = run.status["recoveryChoices"]
+    archive, survivor = run.status["recoveryChoices"]
     assert f"main-0 is at revision {run.model.served.writes + 1}" in survivor["loses"]
+    assert "revisions are used again" in survivor["loses"]
     assert "the last 10s" in archive["loses"]
+    assert f"cluster {run.model.served.cluster_id:x}: " in archive["check"]
+    assert archive["check"].endswith("exec main-0 -c backup -- zetcd backup list s3://bucket/prod")
 
 
-@pytest.mark.parametrize(("choice", "first"), [(0, "main-0"), (1, "main-3")])
+@pytest.mark.parametrize(("choice", "first"), [(0, "main-3"), (1, "main-0")])
 def test_each_recovery_choice_works(run, choice, first):
     lose_quorum(run)
     run.type_command(run.status["recoveryChoices"][choice]["command"])
@@ -495,3 +509,11 @@ def test_trouble_with_the_archive_is_reported_and_changes_nothing(run, archive, 
     assert actions_until(run) == []
     assert reason(run, "BackedUp") == why
     assert ("logs main-0 -c backup" in run.status.get("next", "")) == (why != "BackedUp")
+
+
+def test_the_advice_on_a_gap_names_the_member_that_has_found_it(run):
+    world = run.model.observe()
+    finder = world.answers["main-2"]
+    answers = world.answers | {"main-2": replace(finder, archive=replace(finder.archive, gaps=1))}
+    status = decide(replace(world, answers=answers)).status
+    assert status["next"] == "the archive has a gap: kubectl -n prod logs main-2 -c backup"

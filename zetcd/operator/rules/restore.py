@@ -76,7 +76,7 @@ def _switch(cluster: Cluster, order: Restore, text: str) -> Step:
     )
     if cluster.record.founded and cluster.replicas:
         revision = max(each.answer.revision for each in cluster.replicas)
-        reached = f" at revision {revision}" if revision else ""
+        reached = f" at revision {revision} or later" if revision else ""
         text += f". The present data stays{reached} on the volumes {cluster.record.incarnation}"
     return step(State.RESTORING, text, switch)
 

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import shlex
+
 from zetcd.errors import ExitCode
 from zetcd.health.verdict import MemberState, quorum_of
 from zetcd.health.words import printable
 from zetcd.operator.actions import State, Step, remark, step
 from zetcd.operator.cluster import Cluster, Replica, leader_of
+from zetcd.operator.names import place_in_pod
 from zetcd.operator.rules.advice import restore_command, trouble_of
 from zetcd.operator.rules.diagnosis import never_comes_up
-from zetcd.operator.spec import Json
+from zetcd.operator.spec import Backup, Json
 
 
 def survivors(cluster: Cluster) -> list[Replica]:
@@ -58,27 +61,46 @@ def recovery_choices(cluster: Cluster) -> list[Json]:
     ]
     if down and len(down) + _running_count(cluster) >= quorum_of(_voter_count(cluster)):
         choices.append({"way": f"bring back the nodes of {', '.join(down)}", "loses": "nothing"})
-    for each in survivors(cluster):
-        if each.claim is None or each.claim.is_lost:
-            continue
-        known = f"revision {each.answer.revision}" if each.answer.verdict else "an unknown revision"
-        loses = (
-            f"writes that only the lost members had; {each.name} is at {known}. There is no undo"
-        )
-        command = restore_command(cluster, {"survivor": each.name})
-        choices.append({"way": f"continue from {each.name}", "loses": loses, "command": command})
-    if backup := cluster.spec.backup:
-        loses = (
-            f"writes that were not archived: the last {backup.every} if the archive was current, "
-            "and all open watches. The remaining volumes are kept"
-        )
-        command = restore_command(cluster, {})
-        choices.append({"way": f"restore {backup.to}", "loses": loses, "command": command})
+    usable = [each for each in survivors(cluster) if each.claim and not each.claim.is_lost]
+    # The archive comes first: it may have more than any survivor, and its restore can be undone.
+    if cluster.spec.backup:
+        choices.append(_from_archive(cluster, cluster.spec.backup, usable))
+    choices += [_from_survivor(cluster, each) for each in usable]
     if not choices:
         command = cluster.names.kubectl(f"delete zetcd {cluster.world.name}")
         way = "delete the resource and create it again, with a restore if there is a snapshot"
         choices.append({"way": way, "loses": "all writes since that snapshot", "command": command})
     return choices
+
+
+def _from_archive(cluster: Cluster, backup: Backup, usable: list[Replica]) -> Json:
+    loses = (
+        f"writes that were not archived: the last {backup.every} if the archive was current, "
+        "and all open watches. The remaining volumes are kept"
+    )
+    choice = {
+        "way": f"restore {backup.to}",
+        "loses": loses,
+        "command": restore_command(cluster, {}),
+    }
+    if running := [each.name for each in usable if each.answers]:
+        place = shlex.quote(place_in_pod(backup.to, backup.claim))
+        command = cluster.names.kubectl(f"exec {running[0]} -c backup -- zetcd backup list {place}")
+        choice["check"] = (
+            f"see how far it reaches for cluster {cluster.record.cluster_id}: {command}"
+        )
+    return choice
+
+
+def _from_survivor(cluster: Cluster, survivor: Replica) -> Json:
+    name, answer = survivor.name, survivor.answer
+    known = f"revision {answer.revision}" if answer.verdict else "an unknown revision"
+    loses = (
+        f"writes that only the lost members had; {name} is at {known}. Their revisions are used again, "
+        "so restart all clients that watch or cache. There is no undo"
+    )
+    command = restore_command(cluster, {"survivor": name})
+    return {"way": f"continue from {name}", "loses": loses, "command": command}
 
 
 def member_down(cluster: Cluster) -> Step | None:
