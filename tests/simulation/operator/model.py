@@ -203,7 +203,8 @@ class Model:
 
     def _run_job(self, pod: Pod, order, disk: Disk) -> None:
         code, old = 0, disk.history
-        if order.restore.source.survivor and (old is None or disk.is_recovering or disk.failure):
+        is_member = old is not None and disk.member_id in old.members
+        if order.restore.source.survivor and (not is_member or disk.is_recovering or disk.failure):
             code = 7
         elif order.restore.source.survivor:
             own = old.members[disk.member_id]

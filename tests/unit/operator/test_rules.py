@@ -431,6 +431,12 @@ def test_each_recovery_choice_works(run, choice, first):
     check_reached(run)
 
 
+def test_a_member_that_was_removed_is_no_survivor(run):
+    faults.fail(run, "main-0", 10, "it was removed")
+    lose_quorum(run)
+    assert [each["way"] for each in run.status["recoveryChoices"]] == ["restore s3://bucket/prod"]
+
+
 def test_a_survivor_is_not_forced_if_the_quorum_is_back_nor_later(run):
     run.edit(restore=Restore("late", Source(survivor="main-0")))
     assert {type(each) for each in actions_until(run)} == {a.Save}

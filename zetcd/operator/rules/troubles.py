@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from typing import Final
 
 from zetcd.errors import ExitCode
 from zetcd.health.verdict import MemberState, quorum_of
@@ -14,6 +15,9 @@ from zetcd.operator.rules.advice import restore_command, trouble_of
 from zetcd.operator.rules.diagnosis import never_comes_up
 from zetcd.operator.spec import Backup, Json
 
+#: A member that has ended so is damaged, or belongs to the cluster no more.
+_NO_SURVIVOR: Final = (ExitCode.CORRUPTION, ExitCode.REMOVED)
+
 
 def survivors(cluster: Cluster) -> list[Replica]:
     """Return the voters whose data is within reach, the one with the longest log first."""
@@ -22,7 +26,7 @@ def survivors(cluster: Cluster) -> list[Replica]:
         for each in cluster.replicas
         if each.claim and each.claim.member_id and not each.is_node_down
         if each.answers or not each.claim.is_lost
-        if not (each.pod and each.pod.exit_code == ExitCode.CORRUPTION and not each.answers)
+        if not (each.pod and each.pod.exit_code in _NO_SURVIVOR and not each.answers)
         if not (
             each.health and (each.health.is_learner or each.health.state is MemberState.RECOVERING)
         )
