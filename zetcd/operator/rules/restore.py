@@ -25,7 +25,7 @@ from zetcd.operator.actions import (
 from zetcd.operator.cluster import Cluster, leader_of
 from zetcd.operator.rules.advice import if_unreachable
 from zetcd.operator.rules.pods import founder_id, stop_all
-from zetcd.operator.rules.troubles import survivors
+from zetcd.operator.rules.troubles import usable_survivors
 from zetcd.operator.spec import Restore, Source, digest_of
 from zetcd.operator.world import Pod
 
@@ -167,7 +167,7 @@ def _choose_survivor(cluster: Cluster, order: Restore) -> Step:
         # The id is used up, or the order would be carried out at some later election.
         text = f"restore {order.id} is skipped: the cluster has a quorum"
         return step(State.RESTORING, text, _done(cluster, order))
-    names = [each.name for each in survivors(cluster) if each.claim and not each.claim.is_lost]
+    names = [each.name for each in usable_survivors(cluster)]
     if name not in names:
         text = f"{name} has no usable data; the survivors are: {', '.join(names) or 'none'}"
         return remark(State.STUCK, f"restore {order.id}: {text}")

@@ -15,7 +15,7 @@ from zetcd.operator.rules.advice import restore_command, trouble_of
 from zetcd.operator.rules.diagnosis import never_comes_up
 from zetcd.operator.spec import Backup, Json
 
-#: A member that has ended so is damaged, or belongs to the cluster no more.
+#: The exit codes of members that are damaged or removed.
 _NO_SURVIVOR: Final = (ExitCode.CORRUPTION, ExitCode.REMOVED)
 
 
@@ -32,6 +32,11 @@ def survivors(cluster: Cluster) -> list[Replica]:
         )
     ]
     return sorted(found, key=lambda each: -each.answer.raft_index)
+
+
+def usable_survivors(cluster: Cluster) -> list[Replica]:
+    """Return the survivors that the cluster can continue from: their claims are not being deleted."""
+    return [each for each in survivors(cluster) if each.claim and not each.claim.is_lost]
 
 
 def _running_count(cluster: Cluster) -> int:
@@ -65,7 +70,7 @@ def recovery_choices(cluster: Cluster) -> list[Json]:
     ]
     if down and len(down) + _running_count(cluster) >= quorum_of(_voter_count(cluster)):
         choices.append({"way": f"bring back the nodes of {', '.join(down)}", "loses": "nothing"})
-    usable = [each for each in survivors(cluster) if each.claim and not each.claim.is_lost]
+    usable = usable_survivors(cluster)
     # The archive comes first: it may have more than any survivor, and its restore can be undone.
     if cluster.spec.backup:
         choices.append(_from_archive(cluster, cluster.spec.backup, usable))
