@@ -17,7 +17,9 @@ import shlex
 import shutil
 import sys
 import sysconfig
+import tempfile
 from collections.abc import Iterator, Sequence
+from functools import cached_property
 from importlib.resources import files
 from pathlib import Path
 from typing import Any, Final
@@ -27,8 +29,6 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 #: Sources of the etcd API, from the root of the repository.
 PROTO_FOLDER: Final = Path("zetcd/gateway/etcd/proto")
-#: Where modules are compiled, from the root of the repository.
-COMPILE_FOLDER: Final = Path("build/compile")
 #: The extension for libzmq, from the root of the repository.
 EXTENSION_SOURCE: Final = "zetcd/runtime/sockets/_libzmq.c"
 _MACHINES: Final = ("x86_64", "aarch64")
@@ -43,6 +43,11 @@ _C_FLAGS: Final = "-fwrapv -g0 -DNDEBUG -fvisibility=hidden"
 
 class CustomBuildHook(BuildHookInterface[Any]):
     """Runs protoc and the compilers before the files of the wheel are collected."""
+
+    @cached_property
+    def _scratch(self) -> tempfile.TemporaryDirectory[str]:
+        """Return where modules are compiled; each build has its own, as several may run in one checkout."""
+        return tempfile.TemporaryDirectory(prefix="zetcd-compile-")
 
     def dependencies(self) -> list[str]:
         """Return what compiling needs; mypyc reads the types of the packages that zetcd imports."""
@@ -59,7 +64,7 @@ class CustomBuildHook(BuildHookInterface[Any]):
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         """Generate the modules and their type stubs, and take them into the wheel."""
         root = Path(self.root)
-        generate(root, root)
+        generate(root)
         build_data["artifacts"].append(f"/{PROTO_FOLDER}/*_pb2.py*")
         if version == "editable":
             return
@@ -74,8 +79,7 @@ class CustomBuildHook(BuildHookInterface[Any]):
     def _compile(self, root: Path, build_data: dict[str, Any]) -> str:
         """Add machine code to the wheel; return why that failed, empty = it succeeded."""
         sources = chosen(root, self.config["compile"], self.config["compile-except"])
-        target, machine = root / COMPILE_FOLDER, _machine()
-        shutil.rmtree(target, ignore_errors=True)
+        target, machine = Path(self._scratch.name), _machine()
         _say("compiling the busiest modules, which takes some minutes; ZETCD_COMPILE=0 skips it")
         try:
             tagging = {"tag": _use_zig(machine, target)} if machine else {"infer_tag": True}
@@ -89,7 +93,7 @@ class CustomBuildHook(BuildHookInterface[Any]):
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
         """Remove what is in the wheel now: 150 MB of C and objects."""
-        shutil.rmtree(Path(self.root) / COMPILE_FOLDER, ignore_errors=True)
+        self._scratch.cleanup()
 
 
 def obstacle() -> str:
@@ -147,7 +151,19 @@ def _say(text: str) -> None:
             terminal.write(b"\n" + line.encode())
 
 
-def generate(root: Path, target: Path) -> None:
+def generate(root: Path) -> None:
+    """Write the modules beside their sources, each by a rename: a zetcd of this checkout may be importing them."""
+    with tempfile.TemporaryDirectory(prefix="zetcd-protoc-") as scratch:
+        _run_protoc(root, Path(scratch))
+        for made in Path(scratch, PROTO_FOLDER).iterdir():
+            module, content = root / PROTO_FOLDER / made.name, made.read_bytes()
+            if not module.exists() or module.read_bytes() != content:
+                draft = module.with_name(f".{made.name}.{os.getpid()}")
+                draft.write_bytes(content)
+                draft.replace(module)
+
+
+def _run_protoc(root: Path, target: Path) -> None:
     """Write the modules of the sources below ``root`` to the same folder below ``target``.
 
     Raises:
@@ -232,4 +248,4 @@ def compile_modules(root: Path, target: Path, sources: Sequence[str]) -> list[Pa
 
 
 if __name__ == "__main__":
-    generate(Path(__file__).parent, Path(__file__).parent)
+    generate(Path(__file__).parent)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import fnmatch
 import importlib
 import os
 import pkgutil
+import re
 import shutil
 import subprocess
 import sys
@@ -18,7 +20,7 @@ import msgspec
 import pytest
 
 import zetcd
-from hatch_build import chosen
+from hatch_build import PROTO_FOLDER, chosen, generate
 from zetcd.compiled import is_compiled
 from zetcd.runtime.sockets.calls import EXTENSION
 
@@ -81,11 +83,18 @@ def test_the_modules_are_what_the_environment_says_that_they_are() -> None:
     assert (EXTENSION is not None) == (is_compiled() and os.environ.get("ZETCD_EXTENSION") != "0")
 
 
-def build_wheel(folder: Path, **environment: str) -> subprocess.CompletedProcess[str]:
-    """Build a copy of the sources as pip does, without a terminal."""
+@pytest.fixture
+def checkout(tmp_path: Path) -> Path:
+    """A copy of what a wheel is made of."""
+    folder = tmp_path / "checkout"
     shutil.copytree(ROOT / "zetcd", folder / "zetcd", ignore=shutil.ignore_patterns("__pycache__"))
     for name in ("pyproject.toml", "hatch_build.py", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, folder)
+    return folder
+
+
+def build_wheel(folder: Path, **environment: str) -> subprocess.CompletedProcess[str]:
+    """Build as pip does, without a terminal."""
     return subprocess.run(
         [sys.executable, "-c", "import hatchling.build as b; b.build_wheel('dist')"],
         cwd=folder,
@@ -97,20 +106,54 @@ def build_wheel(folder: Path, **environment: str) -> subprocess.CompletedProcess
     )
 
 
-def test_without_a_compiler_the_wheel_has_the_sources_and_says_why(tmp_path: Path) -> None:
-    built = build_wheel(tmp_path, CC="no-such-cc")
+def test_without_a_compiler_the_wheel_has_the_sources_and_says_why(checkout: Path) -> None:
+    built = build_wheel(checkout, CC="no-such-cc")
     assert built.returncode == 0, built.stderr
     assert "not compiled" in built.stderr
     assert "the C compiler no-such-cc is missing" in built.stderr
-    (wheel,) = tmp_path.glob("dist/*-py3-none-any.whl")
+    (wheel,) = checkout.glob("dist/*-py3-none-any.whl")
     with zipfile.ZipFile(wheel) as archive:
         assert "zetcd/gateway/etcd/proto/rpc_pb2.py" in archive.namelist()
 
 
-def test_a_wheel_that_must_be_compiled_is_not_built_without_a_compiler(tmp_path: Path) -> None:
-    built = build_wheel(tmp_path, CC="no-such-cc", ZETCD_COMPILE="1")
+def test_a_wheel_that_must_be_compiled_is_not_built_without_a_compiler(checkout: Path) -> None:
+    built = build_wheel(checkout, CC="no-such-cc", ZETCD_COMPILE="1")
     assert "ZETCD_COMPILE is 1, but the C compiler no-such-cc is missing" in built.stderr
-    assert not list(tmp_path.glob("dist/*"))
+    assert not list(checkout.glob("dist/*"))
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not shutil.which("cc"), reason="needs a C compiler")
+def test_a_build_is_not_disturbed_by_another_in_the_same_checkout(checkout: Path) -> None:
+    project = checkout / "pyproject.toml"
+    few = 'compile = ["zetcd/varint.py", "zetcd/gateway/leader_absence.py"]'
+    project.write_text(
+        re.sub(r"^compile = \[.*?^\]", few, project.read_text(), flags=re.MULTILINE | re.DOTALL)
+    )
+    compiler = checkout / "slow-cc"
+    compiler.write_text(
+        "#!/bin/sh -e\n"
+        f"if mkdir other; then ZETCD_COMPILE=0 '{sys.executable}' -m hatchling build -t wheel -d other; fi\n"
+        'exec cc "$@"\n'
+    )
+    compiler.chmod(0o755)
+    built = build_wheel(checkout, CC=str(compiler), ZETCD_COMPILE="1")
+    assert built.returncode == 0, built.stderr
+    assert list(checkout.glob("other/*-py3-none-any.whl"))
+    (wheel,) = checkout.glob("dist/*.whl")
+    with zipfile.ZipFile(wheel) as archive:
+        assert fnmatch.filter(archive.namelist(), "zetcd/varint.*.so")
+
+
+def test_a_module_of_the_api_is_replaced_whole_and_only_if_it_differs(checkout: Path) -> None:
+    current, outdated = (checkout / PROTO_FOLDER / f"{each}_pb2.py" for each in ("kv", "rpc"))
+    wanted, written = outdated.read_text(), current.stat().st_mtime_ns
+    outdated.write_text("outdated")
+    with outdated.open() as importer:
+        generate(checkout)
+        assert importer.read() == "outdated"
+    assert outdated.read_text() == wanted
+    assert current.stat().st_mtime_ns == written
 
 
 def test_a_pattern_that_matches_nothing_is_refused(tmp_path: Path) -> None:
