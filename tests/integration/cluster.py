@@ -15,6 +15,7 @@ from typing import Self
 
 import psutil
 
+from tests.logs import whole_lines
 from tests.ports import free_ports
 from zetcd.client import Client
 from zetcd.config import Config, load_config
@@ -166,9 +167,7 @@ initial-cluster = "{initial_cluster}"
     # --- questions ----------------------------------------------------------------------------
 
     def log(self) -> str:
-        """Return the whole lines of the log; a process may be in the middle of the last one."""
-        written = self.log_path.read_bytes() if self.log_path.exists() else b""
-        return written[: written.rfind(b"\n") + 1].decode()
+        return whole_lines(self.log_path)
 
     def log_tail(self) -> str:
         return self.log()[-_LOG_TAIL_MAX:]

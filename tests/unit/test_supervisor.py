@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import signal
 import socket
@@ -15,6 +14,7 @@ from pathlib import Path
 import psutil
 import pytest
 
+from tests.logs import json_lines
 from tests.ports import free_ports
 from zetcd.config import Config, load_config
 from zetcd.errors import ExitCode
@@ -109,7 +109,7 @@ listen-client-urls = ["http://127.0.0.1:{etcd}"]
         self.process.send_signal(number)
 
     def events(self) -> list[dict[str, object]]:
-        return [json.loads(line) for line in self.log_file.read_text().splitlines()]
+        return json_lines(self.log_file)
 
     def stopped(self) -> list[str]:
         return (self.data_dir / "stopped").read_text().split()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import signal
 import subprocess
 import sys
@@ -14,6 +13,7 @@ from typing import Self
 import psutil
 
 from tests.integration.cluster import PATIENCE_SECONDS, has_ended, wait_until
+from tests.logs import json_lines
 from tests.ports import free_ports
 
 ROOT = Path(__file__).parents[3]
@@ -46,7 +46,7 @@ class Member:
 
     def lines(self) -> list[dict[str, object]]:
         """Return the log; every line must be JSON of zap's shape."""
-        lines = [json.loads(line) for line in self._log_path.read_text().splitlines()]
+        lines = json_lines(self._log_path)
         assert all(list(line)[:4] == ["level", "ts", "caller", "msg"] for line in lines)
         return lines
 

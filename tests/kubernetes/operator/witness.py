@@ -9,6 +9,7 @@ from datetime import datetime
 from threading import Event, Thread
 
 from tests.kubernetes.rig.namespace import is_ready
+from tests.logs import json_lines
 
 #: In which the operator must reach the spec.
 _STEPS_MAX = 40
@@ -55,8 +56,8 @@ class Witness:
 
     def events(self):
         """Return version, type and object of every change, in the order of the store."""
-        lines = [e for file in self._files.values() for e in file.read_text().split("\n")[:-1]]
-        found = [each for each in map(json.loads, lines) if each["type"] != "ERROR"]
+        lines = [each for file in self._files.values() for each in json_lines(file)]
+        found = [each for each in lines if each["type"] != "ERROR"]
         events = [
             (int(e["object"]["metadata"]["resourceVersion"]), e["type"], e["object"]) for e in found
         ]

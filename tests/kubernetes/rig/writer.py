@@ -8,6 +8,7 @@ import sys
 from typing import NamedTuple
 
 from tests.kubernetes.rig.waiting import until
+from tests.logs import json_lines
 
 
 class Write(NamedTuple):
@@ -32,7 +33,7 @@ class Writer:
 
     @property
     def acknowledged(self):
-        return [Write(*json.loads(line)) for line in self._output.read_text().split("\n")[:-1]]
+        return [Write(*line) for line in json_lines(self._output)]
 
     def await_writes(self, count=5):
         """Wait until this many more writes are acknowledged."""

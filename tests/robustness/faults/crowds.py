@@ -14,6 +14,7 @@ from typing import Final
 import msgspec
 import psutil
 
+from tests.logs import whole_lines
 from tests.robustness.arena import ArenaSetting
 from tests.robustness.changes import changes_of
 from tests.robustness.checkers.watch_guarantees import check_is_complete, check_watch
@@ -219,9 +220,7 @@ def _lines(output: Path) -> int:
 
 
 def _read(output: Path) -> list[_Line]:
-    text = output.read_bytes()
-    whole = text[: text.rfind(b"\n") + 1]
-    return [msgspec.json.decode(line, type=_Line) for line in whole.splitlines()]
+    return [msgspec.json.decode(line, type=_Line) for line in whole_lines(output).splitlines()]
 
 
 def _ends(output: Path) -> int:

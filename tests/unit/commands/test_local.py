@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from rich.console import Console
 
 from tests.bounded import run_bounded
+from tests.logs import whole_lines
 from tests.ports import free_base_port
 from zetcd.commands.local import LocalOptions, prepare
 from zetcd.commands.local_view import LiveView, PlainView, WriteRates, cluster_table
@@ -104,7 +105,7 @@ class LocalProcess:
         wait_until(lambda: "cluster is healthy" in self.log(), "the cluster is healthy")
 
     def log(self) -> str:
-        return self.log_file.read_text()
+        return whole_lines(self.log_file)
 
     def pids(self) -> list[int]:
         assert self.process is not None
