@@ -149,20 +149,22 @@ def _archives(cluster: Cluster) -> list[Archive]:
     return [each.answer.archive for each in cluster.replicas if each.answer.archive]
 
 
+def _archiver_logs(cluster: Cluster, member: str) -> str:
+    return cluster.names.kubectl(f"logs {member} -c backup")
+
+
 def _archive_problem(cluster: Cluster) -> Problem:
     backup, archives = cluster.spec.backup, _archives(cluster)
     assert backup is not None
-    # Only the archiver that has found a gap has logged it.
-    with_gaps = [e.name for e in cluster.replicas if e.answer.archive and e.answer.archive.gaps]
     first = next((each.name for each in cluster.replicas), "POD")
-    member = with_gaps[0] if with_gaps else cluster.leader or first
-    logs = cluster.names.kubectl(f"logs {member} -c backup")
+    logs = _archiver_logs(cluster, cluster.leader or first)
     if not any(each.window_start for each in archives):
         return "NotArchived", f"the archive is empty or out of reach: {logs}"
     if min(each.lag for each in archives) > parse_duration(backup.every) + _LAG_SECONDS:
         return "Lagging", f"the archive is behind: {logs}"
-    if with_gaps:
-        return "Gap", f"the archive has a gap: {logs}"
+    # Only the archiver that has found a gap has logged it.
+    if finders := [e.name for e in cluster.replicas if e.answer.archive and e.answer.archive.gaps]:
+        return "Gap", f"the archive has a gap: {_archiver_logs(cluster, finders[0])}"
     if all(each.failing_tasks for each in archives):
         return "TaskFails", f"a base backup, proof or pruning fails: {logs}"
     if backup.can_prove and not any(each.proved for each in archives):

@@ -422,6 +422,13 @@ def test_a_lost_quorum_touches_nothing_and_names_what_each_way_loses(run):
     assert archive["check"].endswith("exec main-0 -c backup -- zetcd backup list s3://bucket/prod")
 
 
+def test_the_check_of_the_archive_names_the_cluster_that_only_the_survivor_knows(run):
+    lose_quorum(run)
+    world = run.model.observe()
+    status = decide(replace(world, record=replace(world.record, cluster_id=""))).status
+    assert f"cluster {run.model.served.cluster_id:x}: " in status["recoveryChoices"][0]["check"]
+
+
 @pytest.mark.parametrize(("choice", "first"), [(0, "main-3"), (1, "main-0")])
 def test_each_recovery_choice_works(run, choice, first):
     lose_quorum(run)
@@ -517,9 +524,17 @@ def test_trouble_with_the_archive_is_reported_and_changes_nothing(run, archive, 
     assert ("logs main-0 -c backup" in run.status.get("next", "")) == (why != "BackedUp")
 
 
-def test_the_advice_on_a_gap_names_the_member_that_has_found_it(run):
+@pytest.mark.parametrize(
+    ("lag", "advice"),
+    [
+        (0, "the archive has a gap: kubectl -n prod logs main-2 -c backup"),
+        (61, "the archive is behind: kubectl -n prod logs main-0 -c backup"),
+    ],
+)
+def test_only_the_advice_on_a_gap_names_the_member_that_has_found_it(run, lag, advice):
+    run.model.archive = Archive(lag=lag, proved=1, window_start=1)
     world = run.model.observe()
     finder = world.answers["main-2"]
     answers = world.answers | {"main-2": replace(finder, archive=replace(finder.archive, gaps=1))}
     status = decide(replace(world, answers=answers)).status
-    assert status["next"] == "the archive has a gap: kubectl -n prod logs main-2 -c backup"
+    assert status["next"] == advice

@@ -95,9 +95,9 @@ def _from_archive(cluster: Cluster, backup: Backup, usable: list[Replica]) -> Js
     if running := [each.name for each in usable if each.answers]:
         place = shlex.quote(place_in_pod(backup.to, backup.claim))
         command = cluster.names.kubectl(f"exec {running[0]} -c backup -- zetcd backup list {place}")
-        choice["check"] = (
-            f"see how far it reaches for cluster {cluster.record.cluster_id}: {command}"
-        )
+        cluster_id = cluster.record.cluster_id or (cluster.verdict and cluster.verdict.cluster_id)
+        whose = f" for cluster {cluster_id}" if cluster_id else ""
+        choice["check"] = f"see how far it reaches{whose}: {command}"
     return choice
 
 
