@@ -225,7 +225,7 @@ def compile_modules(root: Path, target: Path, sources: Sequence[str]) -> list[Pa
         gateways = [each for each in sources if each.startswith("zetcd/gateway/")]
         others = [each for each in sources if each not in gateways]
         extensions = mypycify(
-            list(sources),
+            [f"--cache-dir={target / 'types'}", *sources],
             opt_level=_OPTIMISATION,
             debug_level="0",
             # Two halves of about the same size, for two cores.

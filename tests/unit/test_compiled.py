@@ -140,6 +140,7 @@ def test_a_build_is_not_disturbed_by_another_in_the_same_checkout(checkout: Path
     built = build_wheel(checkout, CC=str(compiler), ZETCD_COMPILE="1")
     assert built.returncode == 0, built.stderr
     assert list(checkout.glob("other/*-py3-none-any.whl"))
+    assert not (checkout / ".mypy_cache").exists()
     (wheel,) = checkout.glob("dist/*.whl")
     with zipfile.ZipFile(wheel) as archive:
         assert fnmatch.filter(archive.namelist(), "zetcd/varint.*.so")
