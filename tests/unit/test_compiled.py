@@ -123,6 +123,7 @@ def test_a_wheel_that_must_be_compiled_is_not_built_without_a_compiler(checkout:
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(600)
 @pytest.mark.skipif(not shutil.which("cc"), reason="needs a C compiler")
 def test_a_build_is_not_disturbed_by_another_in_the_same_checkout(checkout: Path) -> None:
     project = checkout / "pyproject.toml"
