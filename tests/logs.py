@@ -9,7 +9,7 @@ from typing import Any
 
 def whole_lines(path: Path) -> str:
     """Return the file without its unfinished line: Linux shows a write to readers page by page."""
-    written = path.read_bytes() if path.exists() else b""
+    written = path.read_bytes()
     return written[: written.rfind(b"\n") + 1].decode()
 
 

@@ -167,7 +167,7 @@ initial-cluster = "{initial_cluster}"
     # --- questions ----------------------------------------------------------------------------
 
     def log(self) -> str:
-        return whole_lines(self.log_path)
+        return whole_lines(self.log_path) if self.log_path.exists() else ""
 
     def log_tail(self) -> str:
         return self.log()[-_LOG_TAIL_MAX:]

@@ -28,11 +28,15 @@ TIMEOUT_SECONDS = 30
 Line = dict[str, Any]
 
 
+def lines_of(log: Path) -> list[Line]:
+    return json_lines(log) if log.exists() else []
+
+
 def line_with(log: Path, **wanted: object) -> Line:
     """Return the newest line that has these fields, once there is one."""
 
     def found() -> list[Line]:
-        return [each for each in json_lines(log) if wanted.items() <= each.items()]
+        return [each for each in lines_of(log) if wanted.items() <= each.items()]
 
     wait_until(lambda: bool(found()), f"a line with {wanted}")
     return found()[-1]
@@ -153,7 +157,7 @@ def test_a_directory_that_is_not_there_yet(tmp_path: Path) -> None:
             line_with(directory / "audit.jsonl", key="later")
             client.put(b"last")
         assert node.stop() == 0
-        assert json_lines(directory / "audit.jsonl")[-1]["key"] == "last"
+        assert lines_of(directory / "audit.jsonl")[-1]["key"] == "last"
 
 
 def test_a_required_log_refuses_changes_until_it_can_be_written(tmp_path: Path) -> None:
@@ -206,7 +210,7 @@ def test_requests_do_not_wait_for_the_disk_of_the_log(node: Node) -> None:
         os.kill(writer, signal.SIGSTOP)
         for number in range(10):
             client.put(b"/al/hung/%d" % number)
-        assert not [each for each in json_lines(log) if each.get("key") == "/al/hung/9"]
+        assert not [each for each in lines_of(log) if each.get("key") == "/al/hung/9"]
         node.wait_actor_back("audit-0", writer)
         assert line_with(log, key="/al/hung/0")["result"] == "ok"
         assert line_with(log, key="/al/hung/9")["result"] == "ok"
