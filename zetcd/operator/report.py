@@ -197,7 +197,7 @@ def _member(cluster: Cluster, replica: Replica) -> Json:
 
 
 def _kept_volumes(cluster: Cluster) -> list[Json]:
-    """Return the incarnations that a restore can go back to, the last one first."""
+    """Return the incarnations that a restore can go back to, the most recently used first."""
     keep = parse_duration(cluster.spec.storage.keep_old_volumes)
     kept = {
         each.incarnation: each.superseded
