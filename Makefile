@@ -79,7 +79,7 @@ test-all: ## run everything that CI runs
 
 .PHONY: test-long
 test-long: ## run what is too long for CI, before a release: planted bugs, every fault, search, lives, fuzzing, S3, built clients, Kubernetes
-	@for target in mutants robustness search life fuzz test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
+	@for target in mutants robustness search life test-load fuzz test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
 
 .PHONY: wheel
 wheel: $(RELEASE)/.stamp ## build dist/*.whl with the busiest modules compiled: for production, and what `make bench` measures
@@ -184,6 +184,10 @@ mutants: $(VENV)/.dev-stamp ## plant known bugs in copies of the code: simulator
 robustness: $(VENV)/.dev-stamp ## inject faults into real clusters and check every promise (ROW=3 ROUNDS=5 MATCH=text JSON=1 KEEP=1)
 	@exec $(BIN)/python -m tests.robustness $(if $(ROW),--row $(ROW)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 	  $(if $(SEED),--seed $(SEED)) $(if $(MATCH),--match "$(MATCH)") $(if $(JSON),--json) $(if $(KEEP),--keep)
+
+.PHONY: test-load
+test-load: $(VENV)/.dev-stamp ## run the same bursts and a rolling restart on etcd and on zetcd, and compare waits and memory (MATCH=leases)
+	@exec $(BIN)/python -m tests.differential.load $(if $(MATCH),--match "$(MATCH)")
 
 .PHONY: life
 life: $(VENV)/.dev-stamp ## run real clusters through random tasks and accidents (SEED=n replays one, COUNT=n from there, STEPS=20)

@@ -64,6 +64,7 @@ PROGRAMS: Final[dict[str, Program]] = {
     "loadgen": Program("bench/peers/loadgen"),
     "etcdctl": Program("bench/peers/etcd", "go.etcd.io/etcd/etcdctl/v3"),
     "goclient": Program("tests/clients/go"),
+    "stories": Program("tests/differential/load/driver"),
 }
 
 

@@ -1,0 +1,21 @@
+"""The stories under load. Each is a function of the same name in ``driver``."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class Story(NamedTuple):
+    name: str
+    #: Its size in CI, and in `make test-load`. The driver says what is counted.
+    short: int
+    full: int
+    members: int = 1
+
+
+STORIES = (
+    Story("connections", short=300, full=5_000),
+    Story("expiring-leases", short=500, full=50_000),
+    # Stories of watches.
+    # Stories of lists.
+)
