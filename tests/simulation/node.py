@@ -567,6 +567,8 @@ class SimulatedNode:
         self.disk.observer = self._observe_disk
         self._is_removal_unseen = False
         self._store_file.lose_power()
+        # Another disk is another mount, also if the machine was not started again: see `trust.witness`.
+        self._boot += 1
 
     def give_up(self, reason: ZetcdError) -> None:
         """End for good, as only a member may that has lost a part of its disk."""
