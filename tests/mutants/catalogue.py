@@ -7,6 +7,7 @@ from typing import Final
 from tests.mutants.consensus import CONSENSUS
 from tests.mutants.durability import DURABILITY
 from tests.mutants.histories import HISTORIES
+from tests.mutants.locks import LOCKS
 from tests.mutants.lost_disks import LOST_DISKS
 from tests.mutants.mutant import Mutant
 from tests.mutants.operator_rules import OPERATOR
@@ -18,6 +19,7 @@ MUTANTS: Final[tuple[Mutant, ...]] = (
     *CONSENSUS,
     *DURABILITY,
     *HISTORIES,
+    *LOCKS,
     *LOST_DISKS,
     *OPERATOR,
     *READS,

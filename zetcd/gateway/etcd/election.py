@@ -7,12 +7,11 @@ from typing import cast
 
 from zetcd.errors import ElectionNoLeader, ElectionNotLeader, LeaderFieldMissing
 from zetcd.gateway.etcd.lock import (
-    enqueue,
+    acquire,
     is_created_at,
     oldest_request,
     prefix_end,
-    session,
-    wait_until_first,
+    replace_value,
 )
 from zetcd.gateway.etcd.proto import v3election_pb2 as pb
 from zetcd.gateway.etcd.recipes import Await, Emit, Outcome, RecipeContext, Step, Steps
@@ -23,7 +22,6 @@ from zetcd.messages.kv import (
     Event,
     EventType,
     KeyValue,
-    PutRequest,
     RangeResponse,
     ResponseHeader,
     TxnRequest,
@@ -34,33 +32,21 @@ from zetcd.messages.watch import WatchCreateRequest, WatchFilter
 
 def campaign(request: pb.CampaignRequest, responses: Responses, context: RecipeContext) -> Steps:
     """Wait to become the leader of ``name``, with a value."""
-    lease = yield from session(request.lease)
-    place = yield from enqueue(request.name, request.value, lease, context)
-    header = place.header
-    leader = pb.LeaderKey(name=request.name, key=place.key, rev=place.revision, lease=lease)
-    if place.existing is not None and place.existing.value != request.value:
-        header = yield from _proclaim(leader, request.value)
-    if not place.is_first:
-        yield from wait_until_first(request.name + b"/", place.revision)
-    answer = pb.CampaignResponse(header=responses.header_message(header), leader=leader)
+    place = yield from acquire(request.name, request.value, request.lease, context)
+    leader = pb.LeaderKey(name=request.name, key=place.key, rev=place.revision, lease=place.lease)
+    answer = pb.CampaignResponse(header=responses.header_message(place.header), leader=leader)
     return answer.SerializeToString()
-
-
-def _proclaim(leader: pb.LeaderKey, value: bytes) -> Generator[Step, Outcome, ResponseHeader]:
-    put = PutRequest(leader.key, value, leader.lease)
-    txn = TxnRequest((is_created_at(leader.key, leader.rev),), (put,))
-    response = cast(TxnResponse, (yield txn))
-    if not response.succeeded:
-        raise ElectionNotLeader
-    return response.header
 
 
 def proclaim(request: pb.ProclaimRequest, responses: Responses, _context: RecipeContext) -> Steps:
     """Change the leader's value."""
     if not request.HasField("leader"):
         raise LeaderFieldMissing
-    header = yield from _proclaim(request.leader, request.value)
-    answer = pb.ProclaimResponse(header=responses.header_message(header))
+    leader = request.leader
+    response = yield from replace_value(leader.key, leader.rev, request.value, leader.lease)
+    if not response.succeeded:
+        raise ElectionNotLeader
+    answer = pb.ProclaimResponse(header=responses.header_message(response.header))
     return answer.SerializeToString()
 
 

@@ -3,14 +3,24 @@
 A client that wants the lock puts a key below the lock's name that ends in its lease; the oldest key, by
 create revision, owns the lock. Everybody else waits for the next older key to go, so that one end of
 a lock wakes one waiter.
+
+Calls with one lease share one key, at whichever members they run, and none knows of the others.
+
+Invariants
+    - A call that is abandoned removes the key only while an older key exists. Until then no call can
+      have returned it as the owner's (`leave_queue`).
+    - A call returns a key only after it has seen that key first in the queue. If another call has
+      removed it meanwhile, this one queues again.
+    - Only the client renews a lease that it brought.
 """
 
 from __future__ import annotations
 
 from collections.abc import Generator
+from contextlib import suppress
 from typing import Final, NamedTuple, cast
 
-from zetcd.errors import MutexSessionExpired
+from zetcd.errors import Compacted, LeaseNotFound, MutexSessionExpired
 from zetcd.gateway.etcd.proto import v3lock_pb2
 from zetcd.gateway.etcd.recipes import Await, Outcome, RecipeContext, Step, Steps
 from zetcd.gateway.etcd.responses import Responses
@@ -21,9 +31,6 @@ from zetcd.messages.kv import (
     CompareTarget,
     DeleteRangeRequest,
     DeleteRangeResponse,
-    Event,
-    EventType,
-    KeyValue,
     PutRequest,
     RangeRequest,
     RangeResponse,
@@ -33,7 +40,7 @@ from zetcd.messages.kv import (
     TxnRequest,
     TxnResponse,
 )
-from zetcd.messages.lease import LeaseGrantRequest, LeaseGrantResponse
+from zetcd.messages.lease import LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest
 from zetcd.messages.watch import WatchCreateRequest, WatchFilter
 from zetcd.scalars import LeaseID, Revision
 
@@ -45,11 +52,11 @@ class Place(NamedTuple):
     """A key in the queue of a name."""
 
     key: bytes
+    lease: LeaseID
     #: Create revision: its age.
     revision: Revision
+    value: bytes
     header: ResponseHeader
-    #: What the key held before, if it was there already.
-    existing: KeyValue | None
     #: Nobody is older.
     is_first: bool
 
@@ -75,50 +82,96 @@ def is_created_at(key: bytes, revision: Revision) -> Compare:
     return Compare(CompareResult.EQUAL, CompareTarget.CREATE, key, revision)
 
 
-def session(lease: LeaseID) -> Generator[Step, Outcome, LeaseID]:
-    """Return the client's lease, or a new one."""
-    if lease:
-        return lease
-    granted = cast(LeaseGrantResponse, (yield LeaseGrantRequest(SESSION_TTL_SECONDS)))
-    return granted.id
+def leave_queue(prefix: bytes, key: bytes, revision: Revision) -> TxnRequest:
+    """Return the request that deletes the key created at ``revision``, unless it is the first."""
+    none_is_older = Compare(
+        CompareResult.GREATER, CompareTarget.CREATE, prefix, revision - 1, prefix_end(prefix)
+    )
+    unless_first = TxnRequest((none_is_older,), (), (DeleteRangeRequest(key),))
+    return TxnRequest((is_created_at(key, revision),), (unless_first,))
 
 
-def enqueue(
-    name: bytes, value: bytes, lease: LeaseID, context: RecipeContext
+def replace_value(
+    key: bytes, revision: Revision, value: bytes, lease: LeaseID
+) -> Generator[Step, Outcome, TxnResponse]:
+    """Put ``value`` if the key is still the one created at ``revision``."""
+    txn = TxnRequest((is_created_at(key, revision),), (PutRequest(key, value, lease),))
+    return cast(TxnResponse, (yield txn))
+
+
+def acquire(
+    name: bytes, value: bytes | None, lease: LeaseID, context: RecipeContext
 ) -> Generator[Step, Outcome, Place]:
-    """Put a key below ``name``, unless it is there; its lease is kept alive from now on."""
+    """Wait until the key of ``lease`` is the first below ``name``; ``value`` None: any value will do.
+
+    Raises:
+        MutexSessionExpired: the lease ended while the call waited.
+    """
     prefix = name + b"/"
+    if not lease:
+        lease = cast(LeaseGrantResponse, (yield LeaseGrantRequest(SESSION_TTL_SECONDS))).id
+        # The client does not know this lease, so it can neither renew it nor share its key.
+        context.own_lease, context.undo = lease, LeaseRevokeRequest(lease)
+    place = yield from _enqueue(prefix, value or b"", lease)
+    while True:
+        if not context.own_lease:
+            context.undo = leave_queue(prefix, place.key, place.revision)
+        header = yield from _wait_for_turn(prefix, place, value)
+        if header is not None:
+            return place._replace(header=header)
+        try:
+            place = yield from _enqueue(prefix, value or b"", lease)
+        except LeaseNotFound:
+            context.undo = None
+            raise MutexSessionExpired from None
+
+
+def _enqueue(prefix: bytes, value: bytes, lease: LeaseID) -> Generator[Step, Outcome, Place]:
+    """Put the key of ``lease`` below ``prefix``, unless it is there."""
     key = prefix + b"%x" % lease
-    context.lease = lease
-    # Whether it has been put is not known before the answer; taking it back never hurts.
-    context.undo = DeleteRangeRequest(key)
     txn = TxnRequest(
         (is_created_at(key, 0),),
         (PutRequest(key, value, lease), oldest_request(prefix)),
         (RangeRequest(key), oldest_request(prefix)),
     )
     response = cast(TxnResponse, (yield txn))
-    oldest = cast(RangeResponse, response.responses[1]).kvs
-    existing = None
     revision = response.header.revision
     if not response.succeeded:
         existing = cast(RangeResponse, response.responses[0]).kvs[0]
-        revision = existing.create_revision
+        revision, value = existing.create_revision, existing.value
+    oldest = cast(RangeResponse, response.responses[1]).kvs
     is_first = not oldest or oldest[0].create_revision == revision
-    return Place(key, revision, response.header, existing, is_first)
+    return Place(key, lease, revision, value, response.header, is_first)
 
 
-def wait_until_first(prefix: bytes, revision: Revision) -> Generator[Step, Outcome, None]:
+def _wait_for_turn(
+    prefix: bytes, place: Place, value: bytes | None
+) -> Generator[Step, Outcome, ResponseHeader | None]:
+    """Return a header at which the key is the first and has ``value``; None: the key is gone."""
+    header = place.header
+    if value is not None and value != place.value:
+        replaced = yield from replace_value(place.key, place.revision, value, place.lease)
+        if not replaced.succeeded:
+            return None
+        header = replaced.header
+    if place.is_first:
+        return header
+    yield from _wait_for_older(prefix, place.revision)
+    own = cast(RangeResponse, (yield RangeRequest(place.key)))
+    return own.header if own.kvs and own.kvs[0].create_revision == place.revision else None
+
+
+def _wait_for_older(prefix: bytes, revision: Revision) -> Generator[Step, Outcome, None]:
     """Wait until every key that is older than ``revision`` is gone."""
+    youngest_before = RangeRequest(
+        prefix,
+        prefix_end(prefix),
+        limit=1,
+        sort_order=SortOrder.DESCEND,
+        sort_target=SortTarget.CREATE,
+        max_create_revision=revision - 1,
+    )
     while True:
-        youngest_before = RangeRequest(
-            prefix,
-            prefix_end(prefix),
-            limit=1,
-            sort_order=SortOrder.DESCEND,
-            sort_target=SortTarget.CREATE,
-            max_create_revision=revision - 1,
-        )
         response = cast(RangeResponse, (yield youngest_before))
         if not response.kvs:
             return
@@ -128,24 +181,15 @@ def wait_until_first(prefix: bytes, revision: Revision) -> Generator[Step, Outco
             start_revision=response.header.revision,
             filters=(WatchFilter.NOPUT,),
         )
-        events: tuple[Event, ...] = ()
-        while not any(each.type is EventType.DELETE for each in events):
-            events = cast(tuple[Event, ...], (yield Await(watch)))
+        # Any event is the key's deletion. If a compaction hides it, the next read shows it.
+        with suppress(Compacted):
+            yield Await(watch)
 
 
 def lock(request: v3lock_pb2.LockRequest, responses: Responses, context: RecipeContext) -> Steps:
     """Take the lock ``name``: wait as long as it takes."""
-    lease = yield from session(request.lease)
-    place = yield from enqueue(request.name, b"", lease, context)
-    header = place.header
-    if not place.is_first:
-        yield from wait_until_first(request.name + b"/", place.revision)
-        # The lease may have ended while we waited: then somebody else may own the lock.
-        own = cast(RangeResponse, (yield RangeRequest(place.key)))
-        if not own.kvs:
-            raise MutexSessionExpired
-        header = own.header
-    answer = v3lock_pb2.LockResponse(header=responses.header_message(header), key=place.key)
+    place = yield from acquire(request.name, None, request.lease, context)
+    answer = v3lock_pb2.LockResponse(header=responses.header_message(place.header), key=place.key)
     return answer.SerializeToString()
 
 

@@ -10,11 +10,13 @@ A recipe is a generator: it yields what it needs next and is sent what came of i
 Invariants
     - A recipe waits for one thing at a time.
     - When its call ends before the recipe does (cancelled, failed), ``undo`` is proposed, once.
+      If a write of the recipe is under way then, the recipe first gets its outcome, and may change ``undo``.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from heapq import heappop, heappush
@@ -74,8 +76,8 @@ class RecipeContext:
 
     #: Proposed if the call ends early.
     undo: Message | None = None
-    #: Kept alive while the recipe runs; 0: none.
-    lease: LeaseID = 0
+    #: A lease that the recipe has granted, and that is kept alive while it runs; 0: none.
+    own_lease: LeaseID = 0
 
 
 @dataclass(slots=True)
@@ -96,6 +98,8 @@ class _Run:
     session_id: int = 0
     awaits: Await | None = None
     is_emitting: bool = False
+    #: Its call is over, and it waits for the outcome of its last write.
+    is_abandoned: bool = False
     #: Lease renewed last, and when it is again.
     renewed: LeaseID = 0
     renew_at: float = field(default=float("inf"))
@@ -148,7 +152,12 @@ class Recipes:
     def close(self, token: int) -> None:
         """Stop a recipe whose call is over."""
         run = self._runs.pop(token, None)
-        if run is not None:
+        if run is None:
+            return
+        pending = self._replies.find(run.request_id) if run.request_id else None
+        if pending is not None and pending.is_proposed:
+            run.is_abandoned = True
+        else:
             self._stop(run)
 
     # --- one step after the other -----------------------------------------------------------------
@@ -156,6 +165,12 @@ class Recipes:
     def _resume(self, run: _Run, outcome: Outcome, error: ZetcdError | None = None) -> None:
         """Let the recipe go on until it has to wait."""
         run.request_id, run.awaits, run.is_emitting = 0, None, False
+        if run.is_abandoned:
+            if error is None:
+                with suppress(StopIteration, ZetcdError):
+                    run.steps.send(outcome)
+            self._stop(run)
+            return
         try:
             step = run.steps.send(outcome) if error is None else run.steps.throw(error)
         except StopIteration as end:
@@ -166,8 +181,8 @@ class Recipes:
             self._outbox.finish(run.token, status_of(failure))
             self._stop(run)
             return
-        if run.context.lease != run.renewed:
-            run.renewed = run.context.lease
+        if run.context.own_lease != run.renewed:
+            run.renewed = run.context.own_lease
             self._renew_at(run, 0.0)
         if isinstance(step, Await):
             run.awaits = step
@@ -219,7 +234,7 @@ class Recipes:
     def call_of(self, request_id: int) -> int:
         """Return the token of the call that a request belongs to; 0 = of none."""
         run = self._by_request.get(request_id)
-        return 0 if run is None else run.token
+        return 0 if run is None or run.is_abandoned else run.token
 
     def call_of_session(self, session_id: int) -> int:
         """Return the token of the call that watches in this session; 0 = none does."""

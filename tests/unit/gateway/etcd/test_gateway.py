@@ -56,8 +56,6 @@ def test_waiting_locks_count_towards_the_requests_of_a_gateway():
     for lease in range(1, 8):
         stream = stage.begin(peer, CAMPAIGN, v3election_pb2.CampaignRequest(name=b"e", lease=lease))
         stage.finish()
-        for question in stage.questions():
-            stage.answer_questions(question, LeaseKeepAliveResponse(HEADER, lease, 60))
     assert stage.gateway.facts()["recipes"] == 5
     assert peer.status(stream)[0] == Code.RESOURCE_EXHAUSTED
 

@@ -1,0 +1,45 @@
+"""Planted bugs: locks and elections over etcd's API."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from tests.mutants.mutant import Edit, Mutant, NamedTests
+
+_LOCK: Final = "zetcd/gateway/etcd/lock.py"
+_TESTS: Final = NamedTests(
+    ("tests/unit/gateway/etcd/test_lock.py",),
+    "takes two calls with one lease, or a client that waits",
+)
+
+LOCKS: Final = (
+    Mutant(
+        "abandoned lock call deletes the owner's key",
+        "a call that is given up deletes its key, although another call has returned it",
+        (Edit(_LOCK, "(unless_first,))", "(DeleteRangeRequest(key),))"),),
+        _TESTS,
+    ),
+    Mutant(
+        "waiter trusts its place",
+        "a waiter becomes the owner when the older keys are gone, although its own is gone too",
+        (
+            Edit(
+                _LOCK, " if own.kvs and own.kvs[0].create_revision == place.revision else None", ""
+            ),
+        ),
+        _TESTS,
+    ),
+    Mutant(
+        "server renews a waiter's lease",
+        "the lease of a client that has frozen while it waits never expires",
+        (
+            Edit(
+                "zetcd/gateway/etcd/lock.py",
+                "            context.undo = leave_queue(prefix, place.key, place.revision)\n",
+                "            context.undo = leave_queue(prefix, place.key, place.revision)\n"
+                "            context.own_lease = lease\n",
+            ),
+        ),
+        _TESTS,
+    ),
+)
