@@ -1,5 +1,7 @@
 """Members that use what 0.2.0 added: users, limits, keys with a time to live, encrypted disks, archives.
 
+Since 0.3.0 their logs also have writes that must never be executed: a fenced one, and one above its budget.
+
 As a program it runs them and prints their data directories and archives. `record.py` runs it with the modules of
 a released version, so it may use only names that this version has.
 """
@@ -14,6 +16,7 @@ import sys
 import tarfile
 import tempfile
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -27,15 +30,21 @@ from tests.compatibility.directories import (
     stop_all,
     write_changes,
 )
+from tests.compatibility.session import answered
 from tests.integration.cluster import Cluster, Node, wait_until
+from zetcd import __version__
 from zetcd.client import Client
+from zetcd.errors import LimitReached
+from zetcd.messages.client import ClientHello, FrameType, pack_frame
+from zetcd.messages.codec import encode
+from zetcd.messages.kv import PutRequest
 from zetcd.messages.limits import LimitListRequest, LimitListResponse
 
 #: Beside the data directory: the keys of an encrypted disk, the archive, and the key of an encrypted one.
 DISK_KEYS, ARCHIVE, ARCHIVE_KEY = "disk.keys", "archive", "archive.key"
 PASSWORDS: Final = {"root": "password of root", "app": "password of app"}
-#: Those that a limit has in 0.2.0; later versions append more.
-_LIMIT_FIELDS: Final = 8
+#: Those that a limit has in each release; later versions append more.
+_LIMIT_FIELDS: Final = {"0.2.0": 8, "0.3.0": 11}
 _SET_UP: Final = """
 role add app
 role grant-permission app readwrite app/ --prefix
@@ -65,8 +74,8 @@ def logged_in(node: Node, user: str = "root") -> Client:
     return Client(node.endpoint, timeout=30.0, user=user, password=PASSWORDS[user])
 
 
-def everything_of(node: Node) -> dict[str, Any]:
-    """Return the keys and leases of a member, and its users, roles and limits."""
+def everything_of(node: Node, release: str) -> dict[str, Any]:
+    """Return the keys and leases of a member, and its users, roles and limits, as ``release`` shows them."""
     with logged_in(node) as client:
         found = contents_of(client) | {
             "users": {name: client.user_get(name).roles for name in client.user_list().users},
@@ -74,13 +83,42 @@ def everything_of(node: Node) -> dict[str, Any]:
             "limits": client.call(LimitListRequest(), LimitListResponse).limits,
         }
     with logged_in(node, "app") as client:
-        found["keys of app"] = client.get_prefix(b"app/").count
+        found["keys of app"] = client.get_prefix(b"app/", count_only=True).count
     plain: dict[str, Any] = json.loads(json.dumps(msgspec.to_builtins(found)))
-    plain["limits"] = [[limit[:_LIMIT_FIELDS], *used] for limit, *used in plain["limits"]]
+    plain["limits"] = [[limit[: _LIMIT_FIELDS[release]], *used] for limit, *used in plain["limits"]]
     return plain
 
 
+def _write_fenced(node: Node) -> None:
+    """Fence the first writes of a session, then send one of them."""
+    from zetcd.messages.fence import FenceRequest  # noqa: PLC0415 - 0.2.0 lacks it
+
+    sent = [pack_frame(FrameType.HELLO, 0, encode(ClientHello(features=("fence",))))]
+    answers: Any = answered(node.endpoint, sent)
+    secret = next(answers)[1][-1]
+    sent.append(pack_frame(FrameType.REQ, 3, encode(FenceRequest(secret, 2)), 9_000))
+    sent.append(pack_frame(FrameType.REQ, 2, encode(PutRequest(b"fenced", b"1")), 9_000))
+    _, refused = answers
+    assert "fenced" in str(refused), refused
+
+
+def _write_above_budget(node: Node) -> None:
+    limit = ["limit", "set", "user", "app", "--request-keys", "5", "--connections", "20"]
+    run("zetcdctl", "--endpoints", node.endpoint, "--user", f"root:{PASSWORDS['root']}", *limit)
+    with logged_in(node, "app") as client:
+        for number in range(8):
+            client.put(b"app/many/%d" % number, b"")
+        with suppress(LimitReached):
+            client.delete_prefix(b"app/many/")
+        assert client.get_prefix(b"app/many/", count_only=True).count == 8
+
+
 def _write(node: Node) -> None:
+    has_budgets = __version__ != "0.2.0"
+    if has_budgets:
+        with Client(node.endpoint, timeout=30.0) as client:
+            wait_until(lambda: client.status() and client.has_fence, "the version is published")
+        _write_fenced(node)
     with Client(node.endpoint, timeout=30.0) as client:
         for user, password in PASSWORDS.items():
             client.user_add(user, password)
@@ -97,6 +135,8 @@ def _write(node: Node) -> None:
             return any(node.data_dir.glob("member/snap/*.checkpoint"))
 
         wait_until(has_checkpoint, "a checkpoint")
+        if has_budgets:
+            _write_above_budget(node)
         write_changes(client, 8_000)
 
 
@@ -111,7 +151,7 @@ def make(directory: Path, end: Callable[[Cluster], None], *, is_encrypted: bool)
     with cluster_in(directory) as cluster:
         (node,) = cluster.nodes
         _write(node)
-        found = everything_of(node)
+        found = everything_of(node, __version__)
         archive = ["backup", "run", node.config_path, "--to", directory / ARCHIVE, "--once"]
         run("zetcd", *archive, *recipients)
         end(cluster)

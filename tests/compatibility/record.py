@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final
 
 #: The commit of each release.
-RELEASES: Final = {"0.1.0": "0a9f755", "0.2.0": "0011828"}
+RELEASES: Final = {"0.1.0": "0a9f755", "0.2.0": "0011828", "0.3.0": "09eadafa"}
 #: That of the first release.
 REVISION: Final = RELEASES["0.1.0"]
 FOLDER: Final = Path(__file__).parents[1] / "testdata" / "released"
@@ -23,12 +23,13 @@ FOLDER: Final = Path(__file__).parents[1] / "testdata" / "released"
 RECORDED: Final = {
     "0.1.0": ("session", "directories", "restored", "surface"),
     "0.2.0": ("session", "directories", "features", "surface"),
+    "0.3.0": ("session", "directories", "features", "surface", "operator_record"),
 }
 
 
 def recorded(release: str, name: str) -> Path:
     """Return the file with what the module ``name`` printed under ``release``."""
-    suffix = "json" if name in ("session", "surface") else "tar.xz"
+    suffix = "json" if name in ("session", "surface", "operator_record") else "tar.xz"
     return FOLDER / f"{name}-{RELEASES[release]}.{suffix}"
 
 

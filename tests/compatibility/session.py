@@ -106,6 +106,13 @@ zetcd backup get & app/ --prefix --json
 zetcd backup log & app/1 --json
 zetcd backup get & app/1 --to-revision 100000
 """.strip().splitlines()
+#: What 0.3.0 added.
+COMMANDS_SINCE_0_3: Final = """
+zetcdctl -w json children app/
+zetcdctl -w json history app/1
+zetcdctl limit set user app --request-keys 5 --response-bytes 1000 --connections 2
+zetcdctl member replace absent
+""".strip().splitlines()
 
 
 def program(endpoint: str) -> Iterator[object]:
@@ -206,7 +213,7 @@ def run(line: str, node: Node) -> list[object]:
         text=True,
         timeout=60,
     )
-    if line in COMMANDS_SINCE_0_2 and done.stdout.startswith(("{\n", "[\n")):
+    if line in COMMANDS_SINCE_0_2 + COMMANDS_SINCE_0_3 and done.stdout.startswith(("{\n", "[\n")):
         return [done.returncode, [json.loads(done.stdout)]]
     lines: list[object] = [
         json.loads(each) if each.startswith(("{", "[")) and each.endswith(("}", "]")) else each
@@ -232,6 +239,8 @@ def session(directory: Path, *connections: list[bytes]) -> Answers:
             (node.directory / "archive").mkdir()
             node.start_serving()
             found |= {f"later {line}": run(line, node) for line in COMMANDS_SINCE_0_2}
+        if __version__ not in ("0.1.0", "0.2.0"):
+            found |= {f"later {line}": run(line, node) for line in COMMANDS_SINCE_0_3}
     return json.loads(json.dumps(msgspec.to_builtins(found)))  # type: ignore[no-any-return]
 
 

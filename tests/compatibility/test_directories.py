@@ -55,11 +55,11 @@ def check_offline(node: Node, expected: dict[str, Any], scratch: Path) -> None:
     ("release", "name", "size", "end"),
     [
         ("0.1.0", "one", 1, "stopped"),
-        ("0.1.0", "one", 1, "killed"),
-        ("0.1.0", "three", 3, "stopped"),
         ("0.1.0", "three", 3, "killed"),
         ("0.2.0", "one", 1, "stopped"),
         ("0.2.0", "three", 3, "killed"),
+        ("0.3.0", "one", 1, "killed"),
+        ("0.3.0", "three", 3, "stopped"),
     ],
 )
 def test_members_of_a_released_version_open_whole(

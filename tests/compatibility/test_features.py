@@ -1,4 +1,4 @@
-"""Users, limits, encrypted disks and archives that 0.2.0 stored are whole for today's programs."""
+"""Users, limits, encrypted disks and archives that a release stored are whole for today's programs."""
 
 from __future__ import annotations
 
@@ -24,7 +24,6 @@ from tests.integration.cluster import Cluster, Node, wait_until
 from zetcd.errors import LimitReached, PermissionDenied
 
 pytestmark = pytest.mark.integration
-FEATURES = recorded("0.2.0", "features")
 
 
 @contextmanager
@@ -52,12 +51,15 @@ def archive_options(directory: Path, monkeypatch: pytest.MonkeyPatch) -> list[st
     return ["--identity", directory / ARCHIVE_KEY]
 
 
+@pytest.mark.parametrize("release", ["0.2.0", "0.3.0"])
 @pytest.mark.parametrize("end", ["stopped", "killed"])
 @pytest.mark.parametrize("kind", ["users", "encrypted"])
-def test_a_member_opens_whole_and_its_rules_hold(kind: str, end: str, tmp_path: Path) -> None:
-    expected = unpack(FEATURES, f"{kind}-{end}", tmp_path)
+def test_a_member_opens_whole_and_its_rules_hold(
+    release: str, kind: str, end: str, tmp_path: Path
+) -> None:
+    expected = unpack(recorded(release, "features"), f"{kind}-{end}", tmp_path)
     with started(cluster_in(tmp_path / f"{kind}-{end}")) as node:
-        assert everything_of(node) == expected
+        assert everything_of(node, release) == expected
         with logged_in(node, "app") as client:
             with pytest.raises(PermissionDenied):
                 client.get(b"last")
@@ -67,11 +69,12 @@ def test_a_member_opens_whole_and_its_rules_hold(kind: str, end: str, tmp_path: 
     run("zetcd", "check", "--from", "oldest", node.config_path)
 
 
+@pytest.mark.parametrize("release", ["0.2.0", "0.3.0"])
 @pytest.mark.parametrize("kind", ["users", "encrypted"])
 def test_an_archive_is_restored_whole(
-    kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    release: str, kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    expected = unpack(FEATURES, f"{kind}-killed", tmp_path)
+    expected = unpack(recorded(release, "features"), f"{kind}-killed", tmp_path)
     directory = tmp_path / f"{kind}-killed"
     options = archive_options(directory, monkeypatch)
     run("zetcd", "backup", "verify", directory / ARCHIVE, *options)
@@ -83,11 +86,12 @@ def test_an_archive_is_restored_whole(
     options += ["--initial-advertise-peer-urls", node.peer_url]
     run("zetcd", "backup", "restore", "--from", directory / ARCHIVE, *options)
     with started(cluster):
-        assert everything_of(node) | {"members": []} == expected | {"members": []}
+        assert everything_of(node, release) | {"members": []} == expected | {"members": []}
 
 
-def test_an_archive_is_continued_after_the_upgrade(tmp_path: Path) -> None:
-    expected = unpack(FEATURES, "users-stopped", tmp_path)
+@pytest.mark.parametrize("release", ["0.2.0", "0.3.0"])
+def test_an_archive_is_continued_after_the_upgrade(release: str, tmp_path: Path) -> None:
+    expected = unpack(recorded(release, "features"), "users-stopped", tmp_path)
     archive = tmp_path / "users-stopped" / ARCHIVE
     with started(cluster_in(tmp_path / "users-stopped")) as node:
         with logged_in(node) as client:

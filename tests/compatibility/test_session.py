@@ -71,14 +71,14 @@ def answers_of(release: str) -> dict[str, Any]:
 
 @pytest.fixture(scope="module")
 def today(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
-    """One session for all releases. A second connection sends the frames that 0.2.0 encodes differently."""
-    first, second = (
-        [bytes.fromhex(name.split()[1]) for name in answers_of(each) if name.startswith("frame ")]
-        for each in RELEASES
-    )
-    hello, *requests = second
-    later = [hello, *(each for each in requests if each not in first)]
-    return session(tmp_path_factory.mktemp("session"), first, later)
+    """One session for all releases. For each later one, a connection sends the frames that it encodes differently."""
+    connections: list[list[bytes]] = []
+    for release in RELEASES:
+        names = [name for name in answers_of(release) if name.startswith("frame ")]
+        hello, *requests = (bytes.fromhex(name.split()[1]) for name in names)
+        new = [each for each in requests if not any(each in sent for sent in connections)]
+        connections.append([hello, *new])
+    return session(tmp_path_factory.mktemp("session"), *connections)
 
 
 @pytest.mark.integration
