@@ -19,7 +19,7 @@ from zetcd.client.connection import SessionState
 from zetcd.client.options import ClientOptions, merged
 from zetcd.client.requests import Request, Response
 from zetcd.client.session import ClientSession
-from zetcd.client.transport import transport_for
+from zetcd.client.transport import close_when_collected, transport_for
 from zetcd.client.watch_stream import WatchStream
 from zetcd.scalars import LeaseID, NodeID
 
@@ -60,6 +60,7 @@ class AsyncClientBase(ABC):
         )
         self._session = ClientSession(self._options, random.Random())  # noqa: S311 - jitter
         self._transport = transport_for(self._options, self._session.frames_owed)
+        close_when_collected(self, self._transport, self._session)
         #: Of the lease sessions that use this client.
         self._lease_clocks: WeakValueDictionary[LeaseID, LeaseClock] = WeakValueDictionary()
 

@@ -8,17 +8,22 @@ Invariants
 
 from __future__ import annotations
 
+import os
 import socket as sockets
 import struct
+import warnings
+import weakref
 from collections.abc import Callable
 from typing import Final, Protocol, TypeAlias
 
 import zmq
 
+from zetcd.client.connection import SessionState
 from zetcd.client.curve import Keyring
 from zetcd.client.endpoint_names import EndpointNames, has_name
 from zetcd.client.options import ClientOptions, is_web
 from zetcd.client.ports import WrongPorts
+from zetcd.client.session import ClientSession
 from zetcd.errors import InvalidArgument, NotConnected, RetryClass
 from zetcd.messages.client import ErrorBody, FrameType, pack_frame
 from zetcd.messages.codec import encode
@@ -87,6 +92,24 @@ def transport_for(options: ClientOptions, frames_owed: Callable[[], int]) -> Lin
     from zetcd.client.grpc.transport import GrpcTransport  # noqa: PLC0415 - costs time to load
 
     return GrpcTransport(options)
+
+
+def close_when_collected(client: object, link: Link, session: ClientSession) -> None:
+    """Close ``link`` with a `ResourceWarning` if ``client`` is garbage before it was closed.
+
+    Until then this keeps the link alive. The collector would end its context before its sockets, and wait for ever.
+    """
+    name, owner = type(client).__name__, os.getpid()
+
+    def close() -> None:
+        # After a fork, the sockets are the parent's.
+        if session.state is not SessionState.CLOSED and os.getpid() == owner:
+            link.close()
+            message = f"unclosed zetcd {name}: call close(), or use it in a with statement"
+            warnings.warn(message, ResourceWarning, stacklevel=1)
+
+    # At exit another thread may still use the client.
+    weakref.finalize(client, close).atexit = False
 
 
 def not_connected(detail: str) -> bytes:
