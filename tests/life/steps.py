@@ -15,6 +15,7 @@ from tests.life.world import Member, World, initial_cluster
 from tests.peer_security import member_certificate, replace_certificate
 from zetcd.client import Client
 from zetcd.errors import ExitCode
+from zetcd.offline.lone_member import BUMP_REVISION
 
 # --- tasks ------------------------------------------------------------------------------------------
 
@@ -126,7 +127,7 @@ def force(world: World, writers: Writers) -> None:
         world.members = [survivor]
         world.run("zetcdutl", "force-new-cluster", "--data-dir", survivor.data_dir)
         world.start(survivor)
-        revision = _revision(world)
+        revision = _revision(world) - BUMP_REVISION
         assert revision >= seen, f"{survivor.name} had revision {seen}, and has {revision}"
         writers.record.go_back(revision)
     _grow_to_three(world, writers)

@@ -40,6 +40,12 @@ _SEARCH: Final = NamedTests(
 
 HISTORIES: Final = (
     Mutant(
+        "forced cluster repeats revisions",
+        "a survivor continues at its own revision, although clients have seen later ones",
+        (Edit("zetcd/offline/lone_member.py", '_bump_batch(bump) if bump else b""', 'b""'),),
+        NamedTests(("tests/unit/offline/test_lone_member.py",), "takes a person's command"),
+    ),
+    Mutant(
         "old members commit behind a removal",
         "a write is acknowledged that one of the two remaining members lacks, and that one leads alone",
         _OLD_MEMBERS_COMMIT,

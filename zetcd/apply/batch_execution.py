@@ -78,6 +78,7 @@ from zetcd.messages.kv import (
     RangeRequest,
     RequestOp,
     ResponseHeader,
+    RevisionBumpRequest,
     TxnRequest,
     TxnResponse,
 )
@@ -99,7 +100,7 @@ from zetcd.messages.limits import (
 from zetcd.messages.node import Proposal
 from zetcd.mvcc.backend import Table, WriteTransaction
 from zetcd.mvcc.budget import Meter
-from zetcd.mvcc.compaction import schedule_compaction
+from zetcd.mvcc.compaction import bump_revision, schedule_compaction
 from zetcd.mvcc.compares import Compares
 from zetcd.mvcc.cost import check_cost, check_revocation
 from zetcd.mvcc.lease_key import pack_lease
@@ -382,6 +383,11 @@ class BatchExecution:
             self.compact_revision = request.revision
         return encode(CompactionResponse(self._header()))
 
+    def _revision_bump(self, proposal: Proposal) -> bytes:
+        bump_revision(self._state, cast(RevisionBumpRequest, proposal).amount)
+        self._output.compactions.append(self._state.compact_revision)
+        return NIL
+
     def _lease_grant(self, proposal: Proposal) -> bytes:
         request = cast(LeaseGrantRequest, proposal)
         lease = self._grant(request.id, request.ttl)
@@ -551,6 +557,7 @@ _HANDLERS: Final[dict[type[Message], Callable[[BatchExecution, Proposal], bytes]
     LeaseGrantRequest: BatchExecution._lease_grant,
     LeaseRevokeRequest: BatchExecution._lease_revoke,
     LeaseExpireRequest: BatchExecution._lease_expire,
+    RevisionBumpRequest: BatchExecution._revision_bump,
     LeaseCheckpointRequest: BatchExecution._lease_checkpoint,
     PublishRequest: BatchExecution._publish,
     AlarmRequest: BatchExecution._alarm,

@@ -22,7 +22,7 @@ from zetcd.lease import Lessor, LessorOptions
 from zetcd.messages.cluster import Member
 from zetcd.messages.raft import FOUNDING_TERM, LogEntry
 from zetcd.mvcc.backend import BackendSize, ReadTransaction, Table, WriteTable, WriteTransaction
-from zetcd.mvcc.compaction import schedule_compaction
+from zetcd.mvcc.compaction import bump_revision, schedule_compaction
 from zetcd.mvcc.state import StoreState, load_state, save_state
 from zetcd.offline.restore import restored_index
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -211,18 +211,17 @@ class ArchiveReplay:
             for key in [key for key, _ in table.scan(b"", None)]:
                 table.delete(key)
 
-    def found(self, identity: Identity, founders: tuple[Member, ...], bump_revision: int) -> None:
+    def found(self, identity: Identity, founders: tuple[Member, ...], bump: int) -> None:
         """Make the store that of a new cluster's member, right behind the entries that found it.
 
         Args:
             identity: of the member.
             founders: of the cluster.
-            bump_revision: added to the revision, at which the history is then compacted; 0 = leave it.
+            bump: added to the revision, at which the history is then compacted; 0 = leave it.
         """
         state = self.state
-        if bump_revision:
-            state.current_revision += bump_revision
-            schedule_compaction(state, state.current_revision)
+        if bump:
+            bump_revision(state, bump)
         state.consistent_index, state.applied_term = restored_index(founders), FOUNDING_TERM
         with self.backend.write() as transaction:
             refound(transaction, identity, founders)

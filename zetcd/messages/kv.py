@@ -219,5 +219,11 @@ class CompactionResponse(Message, frozen=True, tag=68):
     header: ResponseHeader
 
 
+class RevisionBumpRequest(Message, frozen=True, tag=59):
+    """Raises the revision and compacts there; written into the log of a forced cluster, never by a client."""
+
+    amount: int
+
+
 RequestOp = RangeRequest | PutRequest | DeleteRangeRequest | TxnRequest
 ResponseOp = RangeResponse | PutResponse | DeleteRangeResponse | TxnResponse

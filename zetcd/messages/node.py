@@ -24,6 +24,7 @@ from zetcd.messages.kv import (
     PutRequest,
     PutTTLRequest,
     RangeRequest,
+    RevisionBumpRequest,
     TxnRequest,
 )
 from zetcd.messages.lease import (
@@ -189,6 +190,7 @@ Proposal = (
     | LimitSetRequest
     | ExtendedLimitSetRequest
     | BudgetLimitSetRequest
+    | RevisionBumpRequest
 )
 
 

@@ -77,6 +77,12 @@ def schedule_compaction(state: StoreState, revision: Revision) -> None:
     state.compact_revision = revision
 
 
+def bump_revision(state: StoreState, amount: int) -> None:
+    """Skip ``amount`` revisions, and compact behind them, so that watchers of those are told."""
+    state.current_revision += amount
+    schedule_compaction(state, state.current_revision)
+
+
 def is_compacting(state: StoreState) -> bool:
     """Return whether history is still to be removed."""
     return state.compact_finished_revision < state.compact_revision

@@ -1,9 +1,12 @@
 """Makes a stopped member the only one of its cluster, in place (``--force-new-cluster``).
 
 One batch at the end of the log removes the others, as if this member had been elected and had committed it. So the
-member keeps its id, its cluster, its keys, revisions and leases, and no file is replaced. A loss of power leaves
-the batch whole or torn, and a torn one is cut at the next start: the member is alone, or its log is as before.
-Its new history id is stored first, so in the second case the others ignore it until this is run again.
+member keeps its id, its cluster, its keys and leases, and no file is replaced. The batch also raises the revision:
+clients may have seen later ones than this member has.
+
+A loss of power leaves the batch whole or torn, and a torn one is cut at the next start: the member is alone, or
+its log is as before. Its new history id is stored first, so in the second case the others ignore it until this is
+run again.
 
 If the store is ahead of the log, as after the death of all processes beside a slow disk, a checkpoint is made of the
 store first, and the log goes on from there.
@@ -24,6 +27,9 @@ from zetcd.config.loading import holds_log
 from zetcd.config.urls import PEER_SCHEMES, parse_url
 from zetcd.errors import DataDirMismatch, ForceRefused
 from zetcd.messages.cluster import Member
+from zetcd.messages.codec import encode
+from zetcd.messages.kv import RevisionBumpRequest
+from zetcd.messages.node import ActorRole, Origin, ProposalBatch
 from zetcd.messages.raft import ConfState, SnapshotMetadata
 from zetcd.mvcc.state import load_state
 from zetcd.offline.check.log_check import LogContent
@@ -46,6 +52,10 @@ from zetcd.wal.segment import parse_segment_name
 _MAP_BYTES: Final = 1 << 40
 #: A member that runs accepts a connection within this time.
 _ANSWER_SECONDS: Final = 2.0
+#: More revisions than a survivor can lack: a day of 10,000 writes a second.
+BUMP_REVISION: Final = 1_000_000_000
+#: Far below 2**53, up to which clients in JavaScript count exactly.
+BUMP_REVISION_MAX: Final = 10**15
 
 
 class LoneMember(NamedTuple):
@@ -70,8 +80,10 @@ class _End(NamedTuple):
     snapshot: SnapshotMetadata | None
 
 
-def make_lone(paths: MemberPaths) -> LoneMember:
+def make_lone(paths: MemberPaths, bump: int = BUMP_REVISION) -> LoneMember:
     """Remove all other members from the cluster of a stopped member; the next start takes it from there.
+
+    If there were others, the revision is raised by ``bump`` and compacted there; 0 leaves it.
 
     Raises:
         DataDirMismatch: it runs, was removed, or there is nothing of a member that may be believed.
@@ -96,7 +108,7 @@ def make_lone(paths: MemberPaths) -> LoneMember:
             )
         _refuse_majority(end.conf, member_id, members)
         with as_owner_of(_segment(paths)):
-            _write(paths.wal_dir, log, end)
+            _write(paths.wal_dir, log, end, bump)
         gone = others(end.conf, member_id)
         removed = tuple(members.get(each, Member(each)) for each in gone)
         return LoneMember(log.cluster_id, member_id, removed)
@@ -175,7 +187,13 @@ def _segment(paths: MemberPaths) -> Path:
     )
 
 
-def _write(wal_dir: Path, log: LogContent, end: _End) -> None:
+def _bump_batch(amount: int) -> bytes:
+    """Return the data of the entry that raises the revision; no member waits for its result."""
+    nobody = Origin(0, ActorRole.APPLY, 0, 0)
+    return encode(ProposalBatch(nobody, 0, (RevisionBumpRequest(amount),), is_internal=True))
+
+
+def _write(wal_dir: Path, log: LogContent, end: _End, bump: int) -> None:
     """Begin a new history, and add what removes the others in one batch."""
     options = LogOptions(cluster_id=log.cluster_id, member_id=log.member_id)
     with closing(open_log(OSFileSystem(), str(wal_dir), options)) as storage:
@@ -186,6 +204,7 @@ def _write(wal_dir: Path, log: LogContent, end: _End) -> None:
             term=newest + 1,
             last_index=end.last_index,
             snapshot=end.snapshot,
+            proposal=_bump_batch(bump) if bump else b"",
         )
         history = forced_history(storage, log.member_id, end.last_index, newest + 1)
         storage.append([replace(append, history=history)])

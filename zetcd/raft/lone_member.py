@@ -43,6 +43,7 @@ def alone(
     term: Term,
     last_index: Index,
     snapshot: SnapshotMetadata | None = None,
+    proposal: bytes = b"",
 ) -> StorageAppend:
     """Return what a member's log needs so that this member is the only one.
 
@@ -52,15 +53,18 @@ def alone(
         term: one that no member has reached.
         last_index: where the log ends.
         snapshot: what takes the place of the log up to there; None = the log stays.
+        proposal: the data of an entry that comes before the changes; empty = none.
     """
     assert node_id in conf.voters or node_id in conf.learners, "it is no member"
     changes = [ConfChange(ConfChangeType.REMOVE_NODE, each) for each in others(conf, node_id)]
     if node_id in conf.learners:
         # First, because the last voter cannot be removed.
         changes.insert(0, ConfChange(ConfChangeType.ADD_NODE, node_id))
+    contents = [(EntryType.NORMAL, proposal)] if proposal else []
+    contents += [(EntryType.CONF_CHANGE, encode(change)) for change in changes]
     entries = tuple(
-        LogEntry(EntryType.CONF_CHANGE, term, index, encode(change))
-        for index, change in enumerate(changes, last_index + 1)
+        LogEntry(kind, term, index, data)
+        for index, (kind, data) in enumerate(contents, last_index + 1)
     )
     state = HardState(term=term, vote=node_id, commit=last_index + len(entries))
     return StorageAppend(entries=entries, hard_state=state, snapshot=snapshot)

@@ -22,7 +22,7 @@ from zetcd.messages.raft import HistoryOrigin
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.etcd_source import has_log, log_beside, missing_members, missing_writes
 from zetcd.offline.history import dismiss
-from zetcd.offline.lone_member import make_lone
+from zetcd.offline.lone_member import BUMP_REVISION, BUMP_REVISION_MAX, make_lone
 from zetcd.offline.restore import restore
 from zetcd.offline.stopped import defragment, export
 from zetcd.utl.command_line import as_click_wants
@@ -251,12 +251,19 @@ def defrag(data_dir: Path, wal_dir: Path | None) -> None:
 @root.command("force-new-cluster")
 @click.option("--data-dir", type=_DIRECTORY, required=True)
 @click.option("--wal-dir", type=_DIRECTORY, help="Of the log, if that is elsewhere.")
-def force_new_cluster(data_dir: Path, wal_dir: Path | None) -> None:
+@click.option(
+    "--bump-revision",
+    type=click.IntRange(0, BUMP_REVISION_MAX),
+    default=BUMP_REVISION,
+    show_default=True,
+    help="Raise the revision by this much and compact there. With 0, the revisions of lost writes are used again.",
+)
+def force_new_cluster(data_dir: Path, wal_dir: Path | None, bump_revision: int) -> None:
     """Make a stopped member the only one of its cluster, when the majority is lost for good.
 
-    It keeps its keys, revisions, leases and files. Start it as before, then add new members.
+    It keeps its keys, leases and files. Start it as before, then add new members.
     """
-    made = make_lone(MemberPaths.of_data_dir(data_dir, wal_dir))
+    made = make_lone(MemberPaths.of_data_dir(data_dir, wal_dir), bump_revision)
     member = f"Member {made.member_id:x}"
     if not made.removed:
         sys.stdout.write(
@@ -268,6 +275,11 @@ def force_new_cluster(data_dir: Path, wal_dir: Path | None) -> None:
         f"{', '.join(made.removed_names())}\n"
         "Start it as before, then add new members: zetcdctl member add\n"
     )
+    if bump_revision:
+        _say(
+            f"its revision will be {bump_revision} higher, and earlier ones compacted: "
+            "watchers are told so, and list again"
+        )
 
 
 @root.command("dismiss-history")

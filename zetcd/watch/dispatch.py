@@ -29,7 +29,8 @@ def enqueue(hub: Hub, batch: EventBatch) -> None:
     hub.raft_term = max(hub.raft_term, batch.raft_term)
     fresh = [item for item in batch.revisions if item.revision > hub.queue_revision]
     expected = range(hub.queue_revision + 1, batch.current_revision + 1)
-    is_complete = [item.revision for item in fresh] == list(expected)
+    # The lengths first: a forced cluster skips a billion revisions.
+    is_complete = len(fresh) == len(expected) and [it.revision for it in fresh] == list(expected)
     size = sum(map(revision_bytes, fresh))
     # A large revision is read from the store, in slices.
     is_complete = is_complete and all(len(it.events) <= hub.options.events_max for it in fresh)

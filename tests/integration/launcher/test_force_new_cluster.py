@@ -14,6 +14,7 @@ from tests.integration.launcher.members import READY, Member, cluster_arguments
 from tests.integration.launcher.test_cluster import client_of
 from zetcd.gateway.etcd.proto import kv_pb2 as kv
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.offline.lone_member import BUMP_REVISION
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -32,6 +33,14 @@ def everything(url: str) -> list[kv.KeyValue]:
     with client_of(url) as client:
         request = pb.RangeRequest(key=b"a", range_end=b"z")
         return list(client.call("KV.Range", request, pb.RangeResponse).kvs)
+
+
+def watch_from(url: str, revision: int) -> pb.WatchResponse:
+    """Return what a watcher is told after "created"."""
+    request = pb.WatchRequest(create_request={"key": b"since", "start_revision": revision})
+    with client_of(url) as client:
+        stream = client.stream("Watch.Watch", iter([request]), pb.WatchResponse)
+        return next(each for each in stream if not each.created)
 
 
 def names(url: str) -> list[str]:
@@ -71,7 +80,8 @@ def test_a_survivor_goes_on_alone_and_takes_in_new_members(tmp_path: Path) -> No
         survivor.wait_for(DONE)
         survivor.wait_for(READY)
         assert everything(urls[0]) == before
-        assert put(urls[0], b"since") == revision + 1
+        assert put(urls[0], b"since") == revision + BUMP_REVISION + 1
+        assert watch_from(urls[0], revision + 5).compact_revision == revision + BUMP_REVISION
         assert names(urls[0]) == ["infra0"]
 
         # Who was lost and comes back is told that it is a member no more, and stops.

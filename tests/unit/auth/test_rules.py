@@ -23,6 +23,7 @@ from zetcd.runtime.memory_backend import MemoryBackend
 #: Requests that no client makes.
 INTERNAL: Final = {
     cluster.PublishRequest,
+    kv.RevisionBumpRequest,
     lease.LeaseExpireRequest,
     lease.LeaseCheckpointRequest,
 }

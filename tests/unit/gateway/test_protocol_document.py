@@ -35,6 +35,7 @@ INTERNAL: Final = {
     "StoredUse",
     "User",
     "PublishRequest",
+    "RevisionBumpRequest",
     "LeaseExpireRequest",
     "LeaseCheckpoint",
     "LeaseCheckpointRequest",

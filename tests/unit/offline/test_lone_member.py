@@ -10,17 +10,20 @@ from pathlib import Path
 import pytest
 
 from tests.unit.offline.check.member_files import CLUSTER_ID, MEMBER_ID, MemberFiles, entry
+from zetcd.apply import Applier, ApplierOptions, Identity, initialise
 from zetcd.errors import DataDirMismatch, ExitCode, ForceRefused, NothingToRestore, WalCorruption
+from zetcd.lease import Lessor
 from zetcd.messages.cluster import Member
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.raft import ConfState, Life, LogEntry
 from zetcd.offline.check import CheckOptions, CheckResult, check_member
 from zetcd.offline.check.log_check import LogContent, read_log
-from zetcd.offline.lone_member import LoneMember, make_lone
+from zetcd.offline.lone_member import BUMP_REVISION, LoneMember, make_lone
 from zetcd.raft.lone_member import conf_after
 from zetcd.raft.membership import bootstrap_entries
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.runtime_directory import DataDirectory
+from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.utl.main import run
 
 #: Nobody answers at port 1.
@@ -76,6 +79,23 @@ def test_it_is_alone_with_everything_that_it_had(tmp_path: Path, applied: int) -
     before = files.segments()[-1].read_bytes()
     assert make_lone(files.paths) == LoneMember(CLUSTER_ID, MEMBER_ID, ())
     assert files.segments()[-1].read_bytes() == before
+
+
+@pytest.mark.parametrize(
+    ("flags", "bump"),
+    [([], BUMP_REVISION), (["--bump-revision=7"], 7), (["--bump-revision=0"], 0)],
+)
+def test_the_revision_is_raised_and_compacted_unless_told_not_to(tmp_path, flags, bump):
+    files = files_of(tmp_path, log_of(*MEMBERS))
+    assert run(["force-new-cluster", f"--data-dir={files.paths.data_dir}", *flags]) == ExitCode.OK
+    backend = MemoryBackend()
+    initialise(backend, Identity(CLUSTER_ID, MEMBER_ID), ())
+    applier = Applier(backend, Lessor(), ApplierOptions(MEMBER_ID))
+    with closing(whole(files)) as content:
+        for batch in content.entries(1, content.index.last_index + 1):
+            applier.apply_entries(batch, 0.0)
+    assert applier.state.current_revision == 17 + bump
+    assert max(applier.state.compact_revision, 0) == (17 + bump if bump else 0)
 
 
 def test_a_loss_of_power_leaves_it_as_it_was_or_alone(tmp_path: Path) -> None:

@@ -416,7 +416,7 @@ def test_a_lost_quorum_touches_nothing_and_names_what_each_way_loses(run):
     assert lose_quorum(run) == actions_within(run, DAY) == []
     archive, survivor = run.status["recoveryChoices"]
     assert f"main-0 is at revision {run.model.served.writes + 1}" in survivor["loses"]
-    assert "revisions are used again" in survivor["loses"]
+    assert "open watches and the history of keys" in survivor["loses"]
     assert "the last 10s" in archive["loses"]
     assert f"cluster {run.model.served.cluster_id:x}: " in archive["check"]
     assert archive["check"].endswith("exec main-0 -c backup -- zetcd backup list s3://bucket/prod")

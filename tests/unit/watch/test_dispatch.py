@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.unit.watch.stage import Stage, events_of
 from zetcd.messages.node import EventBatch
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit
@@ -60,6 +62,17 @@ def test_an_installed_snapshot_is_a_gap() -> None:
     (response,) = stage.settle()
     assert [event.kv.value for event in response.events] == [b"1", b"2"]
     assert response.header.raft_term == 4
+
+
+@pytest.mark.parametrize("start", [0, 25], ids=["from now", "from a lost revision"])
+def test_a_bumped_revision_cancels_the_watchers_below_it(start: int) -> None:
+    stage = Stage()
+    stage.say(WatchCreateRequest(1, b"a", start_revision=start))
+    stage.settle()
+    stage.store.current_revision = stage.store.compact_revision = 10**15
+    stage.hub.step(stage.store.batch())
+    (response,) = stage.settle()
+    assert (response.canceled, response.compact_revision) == (True, 10**15)
 
 
 def test_victims_batches_are_bounded() -> None:

@@ -16,7 +16,7 @@ from zetcd.config import Config
 from zetcd.config.loading import holds_log
 from zetcd.errors import InvalidArgument
 from zetcd.offline.check.member_lock import MemberPaths
-from zetcd.offline.lone_member import make_lone
+from zetcd.offline.lone_member import BUMP_REVISION, make_lone
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.etcd_files import refuse_data_of_etcd
 
@@ -48,7 +48,7 @@ def force_new_cluster(config: Config) -> None:
     if made.removed:
         log.warning(
             "forced a new cluster: this member is the only one now, and has kept its data",
-            **{"removed-members": made.removed_names()},
+            **{"removed-members": made.removed_names(), "revision-raised-by": BUMP_REVISION},
             mend="take the flag away, and add new members: member add",
         )
     files = OSFileSystem()

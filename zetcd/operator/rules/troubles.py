@@ -105,8 +105,9 @@ def _from_survivor(cluster: Cluster, survivor: Replica) -> Json:
     name, answer = survivor.name, survivor.answer
     known = f"revision {answer.revision}" if answer.verdict else "an unknown revision"
     loses = (
-        f"writes that only the lost members had; {name} is at {known}. Their revisions are used again, "
-        "so restart all clients that watch or cache. There is no undo"
+        f"writes that only the lost members had; {name} is at {known}. Also open watches and the history of keys. "
+        "Members before 0.4.0 use the lost revisions again: then restart all clients that watch or cache. "
+        "There is no undo"
     )
     command = restore_command(cluster, {"survivor": name})
     return {"way": f"continue from {name}", "loses": loses, "command": command}
