@@ -24,6 +24,7 @@ LIMITS: Final = ("low", "high")
 #: What differs on purpose, word by word, and why it breaks nobody.
 CORRECTED: Final[dict[str, str]] = {
     "supervisor.start-seconds-max.default was 60.0, is 300.0": "a large store is copied from its checkpoint",
+    "supervisor.drain-seconds.default was 1.5, is 5.0": "accepted writes are finished on a slow disk too",
     "gateway.txn-depth-max.default was 16, is 32": "deeper transactions are taken, as etcd takes them",
     **{
         f"zetcd.commands.backup.commands.{name}.parameters.key is gone": "only the code's name for KEY changed"

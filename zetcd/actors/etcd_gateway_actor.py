@@ -37,7 +37,7 @@ from zetcd.gateway.transport.grpc.options import UNLIMITED_STREAMS
 from zetcd.gateway.transport.grpc_server import GrpcServer
 from zetcd.gateway.transport.http import HTTP_TOKENS, HttpEvent, HttpOptions
 from zetcd.gateway.transport.http_server import HttpServer
-from zetcd.messages.node import Figure
+from zetcd.messages.node import Figure, Shutdown
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.version import API_VERSION
 
@@ -106,11 +106,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         try:
             self.take_turn()
             await self._ended
-            self._renewal.cancel()
-            if self._opening is not None:
-                self._opening.cancel()
-            # A client that connects now is told at once that nobody listens.
-            self._listeners.close()
+            self._stop_listening()
             await self._http_server.stop(_FAREWELL_SECONDS)
             await self._server.stop(_FAREWELL_SECONDS)
         finally:
@@ -134,6 +130,20 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._renewal = loop.create_task(self._listening.renew_forever())
         self._renewal.add_done_callback(self._listening_ended)
 
+    def shut_down(self, request: Shutdown, now: float) -> None:
+        """Stop listening first: a client that is sent away must not come back here."""
+        self._stop_listening()
+        super().shut_down(request, now)
+
+    def _stop_listening(self) -> None:
+        """Let a client that connects be told at once that nobody listens."""
+        self._renewal.cancel()
+        if self._opening is not None:
+            self._opening.cancel()
+        for listener in (*self._server.release_listeners(), *self._http_server.release_listeners()):
+            listener.close()
+        self._listeners.close()
+
     def _listening_ended(self, task: asyncio.Task[None]) -> None:
         """A failure there is a defect like any other."""
         failure = None if task.cancelled() else task.exception()
@@ -142,6 +152,8 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
 
     def admit_clients(self) -> None:
         """Open the listeners to clients, which takes more than this turn."""
+        if self.is_draining:
+            return
         self._opening = self._loop.create_task(self._admit_clients())
         self._opening.add_done_callback(self._listening_ended)
 

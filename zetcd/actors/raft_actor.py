@@ -137,7 +137,7 @@ _PEER_RAFT: Final = UnionDecoder(PeerMessage)
 _PEER_CONTROL: Final = UnionDecoder(PeerControl)
 
 #: Part of the drain time in which leadership must have moved, or the member stops without that.
-_TRANSFER_SHARE: Final = 0.6
+_TRANSFER_SHARE: Final = 0.8
 
 
 def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
@@ -189,7 +189,7 @@ class RaftActor(Actor):
         #: The living incarnation of apply has said where it stands.
         self._is_apply_synced = False
         self._info = LeaderInfo(0, 0, Role.FOLLOWER)
-        self._proposals = Proposals(self.mailbox, self.clock, config.raft.append_bytes_max)
+        self._proposals = Proposals(self.mailbox, self.clock, config)
         self._liveness = LivenessCheck(self.mailbox, config)
         self._tick_seconds = config.raft_tick_seconds()
         self._next_tick = self.clock.now() + self._tick_seconds
@@ -199,7 +199,7 @@ class RaftActor(Actor):
         self._changes = MemberChanges(config, self._peers, links, self._route)
         self._reads = Reads(setting, links, self._route, self._figures)
         self._feed = ApplyFeed(self.mailbox, self._tick_seconds)
-        self._stop_at = 0.0
+        self._stop_at = self._no_successor_at = 0.0
         self._release = RaftLogRelease(lambda release: self.mailbox.send(WAL, release))
         #: Where peers fetch this member's checkpoints; empty = its snapshot actor is not there.
         self._snapshot_urls: tuple[str, ...] = ()
@@ -250,8 +250,14 @@ class RaftActor(Actor):
         self._tell_senders(self._peers.advance(now))
         if self._core is not None:
             self._advance_core(self._core, now)
-        if self.is_draining and (self._info.role is not Role.LEADER or now >= self._stop_at):
+        if self.is_draining and (self._has_handed_over(now) or now >= self._stop_at):
             self.stop()
+
+    def _has_handed_over(self, now: float) -> bool:
+        """Whether another member has led for so long that no follower sends proposals here any more."""
+        if self._info.role is Role.LEADER or not self._info.leader:
+            self._no_successor_at = now
+        return now >= self._no_successor_at + 2 * self._config.heartbeat_interval / 1000
 
     def _advance_core(self, core: RawNode, now: float) -> None:
         if now >= self._next_tick:
@@ -587,20 +593,22 @@ class RaftActor(Actor):
 
     def _transfer(self, core: RawNode, target: NodeID) -> None:
         # Once it has begun, the core refuses proposals.
-        self._proposals.hand_over(core)
+        self._proposals.hand_over(core, self.clock.now())
         core.transfer_leader(target)
 
     def shut_down(self, request: Shutdown, now: float) -> None:
         """Hand leadership over, if there is anyone to take it, and stop."""
         self.is_draining = self._changes.is_stopping = True
-        self._stop_at = now
+        self._stop_at = self._no_successor_at = now
         core = self._core
         if (
             core is not None
             and self._info.role is Role.LEADER
             and any(not peer.is_learner for peer in core.status().progress)
         ):
-            self._stop_at = now + request.drain_seconds * _TRANSFER_SHARE
+            # The core gives a transfer up after one election timeout.
+            seconds = self._config.election_timeout / 1000
+            self._stop_at = now + min(seconds, request.drain_seconds * _TRANSFER_SHARE)
             self._transfer(core, 0)
 
     def _on_status(self, sender: Address, request: RaftStatusRequest) -> None:

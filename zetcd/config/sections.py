@@ -261,8 +261,8 @@ class SupervisorConfig:
     restart_pause_seconds: float = setting(0.05, "s", low=0, high=60)
     #: Longest pause before a restart.
     restart_pause_seconds_max: float = setting(2.0, "s", low=0, high=600)
-    #: Time from SIGTERM until the processes that still run are killed.
-    drain_seconds: float = setting(1.5, "s", low=0, high=600)
+    #: Time from SIGTERM until the processes that still run are killed. Calls that were accepted have nearly half of it.
+    drain_seconds: float = setting(5.0, "s", low=0, high=600)
     #: Time for which a starting actor may do no work, or processor time that it may use, before the member stops.
     start_seconds_max: float = setting(
         300.0, "s; recovery reads the whole log, or copies a checkpoint", low=0.5, high=86_400

@@ -100,6 +100,7 @@ class _Batch:
     pendings: list[Pending]
     #: Term in which it was proposed.
     term: Term
+    proposed_at: float
     #: Everybody in it has timed out by then.
     expires: float
     #: Whether it counts towards ``batches_inflight_max``.
@@ -134,6 +135,7 @@ class ProposalQueue:
         self._batch_requests_max = options.limits.batch_requests_max
         self._batch_bytes_max = options.limits.batch_bytes_max
         self._batches_inflight_max = options.limits.batches_inflight_max
+        self._relay_seconds = options.election_timeout_seconds
         self._waiting: deque[tuple[Pending, int]] = deque()
         self._waiting_bytes = 0
         self._batches: dict[int, _Batch] = {}
@@ -178,7 +180,7 @@ class ProposalQueue:
         while self._waiting and self._slots_used < self._batches_inflight_max:
             pendings, has_callers = self._take_batch()
             if pendings:
-                proposals.append(self._propose(pendings, has_callers=has_callers))
+                proposals.append(self._propose(pendings, now, has_callers=has_callers))
         return proposals
 
     def _is_held(self, now: float) -> bool:
@@ -230,7 +232,7 @@ class ProposalQueue:
                 size_total += size
         return pendings, has_callers
 
-    def _propose(self, pendings: list[Pending], *, has_callers: bool) -> Propose:
+    def _propose(self, pendings: list[Pending], now: float, *, has_callers: bool) -> Propose:
         self._last_batch_id += 1
         batch_id = self._last_batch_id
         # Encoded anew from the decoded requests rather than spliced from the clients' bytes: it
@@ -266,7 +268,7 @@ class ProposalQueue:
             data = self._encryption_keys.encrypt(data, LOG)
         expires = max([pending.deadline for pending in pendings])
         holds_slot = not is_physical_compaction(pendings[0])
-        self._batches[batch_id] = _Batch(pendings, self._term, expires, holds_slot)
+        self._batches[batch_id] = _Batch(pendings, self._term, now, expires, holds_slot)
         self._slots_used += holds_slot
         self.batches_count += 1
         self.requests_count += len(pendings)
@@ -364,12 +366,28 @@ class ProposalQueue:
         return any(batch.term < term for batch in self._batches.values())
 
     def fail_older_than(
-        self, term: Term, error: ZetcdError, is_at_work: Callable[[Pending], bool]
-    ) -> None:
-        """Give up what was proposed before ``term``, unless its result is still to come; its outcome is unknown."""
+        self, term: Term, error: ZetcdError, is_at_work: Callable[[Pending], bool], now: float
+    ) -> float:
+        """Give up what was proposed before ``term``, unless its result is still to come; its outcome is unknown.
+
+        A leader that hands over relays what it did not append. So a batch has one election timeout in any case.
+
+        Returns:
+            When the first of those times ends; infinity = no batch is so young.
+        """
+        first = float("inf")
         for batch_id, batch in list(self._batches.items()):
-            if batch.term < term and not is_at_work(batch.pendings[0]):
+            if batch.term >= term or is_at_work(batch.pendings[0]):
+                continue
+            lost_at = batch.proposed_at + self._relay_seconds
+            if lost_at <= now:
                 self._fail(batch_id, error)
+                continue
+            batch.expires = min(batch.expires, lost_at)
+            for pending in batch.pendings:
+                pending.deadline = min(pending.deadline, lost_at)
+            first = min(first, lost_at)
+        return first
 
     def fail_proposed(self, error: ZetcdError) -> None:
         """Give up everything that was proposed; its outcome is unknown. What still waits stays."""

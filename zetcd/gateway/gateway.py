@@ -57,6 +57,10 @@ class Gateway:
         """End a session of which watch could not be told something: the order of its requests is lost."""
         raise NotImplementedError
 
+    def drain(self, now: float, seconds: float) -> None:
+        """Send clients to other members: this one stops within ``seconds``."""
+        self.service.drain()
+
     @property
     def is_idle(self) -> bool:
         """Whether every request has its answer."""

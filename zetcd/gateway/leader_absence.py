@@ -11,12 +11,13 @@ _ELECTION_TIMEOUTS: Final = 3
 class LeaderAbsence:
     """Says once in each absence of a leader that it has lasted too long."""
 
-    __slots__ = ("_has_leader", "_patience_seconds", "due_at")
+    __slots__ = ("_has_leader", "_patience_seconds", "_successor_until", "due_at")
 
     def __init__(self, election_timeout_seconds: float) -> None:
         """Start without knowing whether there is a leader."""
         self._patience_seconds = _ELECTION_TIMEOUTS * election_timeout_seconds
         self._has_leader = True
+        self._successor_until = 0.0
         #: When `is_due` will say so, in monotonic seconds.
         self.due_at = float("inf")
 
@@ -29,7 +30,16 @@ class LeaderAbsence:
         """Note whether this member knows a leader."""
         if has_leader != self._has_leader:
             self._has_leader = has_leader
+            self._successor_until = 0.0
             self.due_at = float("inf") if has_leader else now + self._patience_seconds
+
+    def expect_successor(self, now: float) -> None:
+        """Note that an election has ended the leader's term, as when it hands over."""
+        self._successor_until = now + self._patience_seconds / _ELECTION_TIMEOUTS
+
+    def is_handover(self, now: float) -> bool:
+        """Whether the next leader is expected so soon that a call that wants one waits for it."""
+        return now < self._successor_until
 
     def is_due(self, now: float) -> bool:
         """Say whether streams that want a leader must end now."""

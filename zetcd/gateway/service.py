@@ -287,11 +287,13 @@ class Service:
             elif type(pending.request) is AuthenticateRequest:
                 self._authenticate(pending)
             elif type(pending.request) is _Barrier:
-                self._to.proposals.fail_older_than(
+                lost_at = self._to.proposals.fail_older_than(
                     pending.request.term,
                     TimeoutDueToLeaderFail("the leader changed before the proposal was committed"),
                     self._timeouts.is_compacting,
+                    now,
                 )
+                self._timeouts.due_at = min(self._timeouts.due_at, lost_at)
             else:
                 self._routing.answer_members(pending)
 
@@ -307,6 +309,8 @@ class Service:
         """Note who leads; what went to an earlier leader may be lost."""
         before, self._to.info = self._to.info, info
         self.leader_absence.note(now, has_leader=bool(info.leader))
+        if before.leader and not info.leader and info.term > before.term:
+            self.leader_absence.expect_successor(now)
         self.admission.can_confirm = bool(info.leader) and not info.is_learner
         if before.leader and info.leader != before.leader:
             self._timeouts.leader_lost_at = now
@@ -333,6 +337,10 @@ class Service:
     def drain(self) -> None:
         """Take nothing new; what was taken is still answered."""
         self.is_draining = True
+        self.stop_awaiting_leader()
+
+    def stop_awaiting_leader(self) -> None:
+        """Let no write wait for a leader any more: the member stops."""
         self._to.proposals.drain()
 
     @property

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from zetcd.messages.node import Role
     from zetcd.messages.raft import (
         EntryType,
+        ForwardProposal,
         Greeting,
         HistoryState,
         InstallSnapshot,
@@ -85,6 +86,13 @@ class RawNode:
             None if taken (which does not promise that they will commit), else why not.
         """
         return proposal.propose(self._raft, proposals)
+
+    def step_forwarded(self, message: ForwardProposal) -> Refusal | None:
+        """Like `step`; return why the proposals were not appended, if they may be offered again."""
+        dropped = self._raft.dropped
+        dropped.clear()
+        step(self._raft, message)
+        return dropped.popitem()[0] if dropped else None
 
     def read_index(self, context: int) -> None:
         """Ask for an index that makes a read linearizable once it is applied (Raft §8).

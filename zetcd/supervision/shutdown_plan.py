@@ -1,7 +1,7 @@
 """The order in which the actors of a node stop, and when waiting ends; pure.
 
-    stage 1  gateways       answer what they accepted, and accept nothing new
-    stage 2  raft           hands leadership over, so that nobody waits for an election
+    stage 1  gateways       send clients to other members, and answer what they accepted
+    stage 2  raft           hands leadership over, so that nobody waits for an election, and relays late proposals
     stage 3  apply, watch   finish what was committed; apply closes LMDB
     stage 4  wal            syncs and closes the log
     stage 5  peer-tls       carried to other members what all of these said
@@ -32,8 +32,8 @@ _STAGES: Final = (
     (ActorRole.PEER_TLS, ActorRole.PASSWORD, ActorRole.AUDIT),
 )
 #: Part of the drain time that has passed when the stage, finished or not, gives way to the next.
-#: Raft has the most: a leadership transfer needs two round trips and the new leader's disk.
-_STAGE_ENDS: Final = (0.25, 0.65, 0.85, 0.95, 0.95)
+#: Gateways have the most: a write that they give up has an unknown outcome.
+_STAGE_ENDS: Final = (0.5, 0.75, 0.85, 0.95, 0.95)
 
 
 class ShutdownRequest(NamedTuple):

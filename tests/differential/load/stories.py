@@ -16,6 +16,7 @@ class Story(NamedTuple):
 STORIES = (
     Story("connections", short=300, full=5_000),
     Story("expiring-leases", short=500, full=50_000),
+    Story("rolling-restart", short=8, full=100, members=3),
     # Stories of watches.
     # Stories of lists.
 )

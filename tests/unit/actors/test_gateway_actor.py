@@ -273,6 +273,7 @@ def test_a_shutdown_says_goodbye_and_reports(node: Node) -> None:
     node.start()
     node.send(SUPERVISOR, Shutdown(1.0))
     node.turn()
+    node.turn(0.1)
     assert not node.actor.is_running
     node.turn()
     assert node.sent(SUPERVISOR, Drained)
@@ -287,7 +288,7 @@ def test_a_shutdown_waits_for_answers_but_not_for_ever(node: Node) -> None:
     node.send(SUPERVISOR, Shutdown(1.0))
     node.turn(0.1)
     assert node.actor.is_running
-    node.turn(0.5)
+    node.turn(1.0)
     assert not node.actor.is_running
 
 

@@ -309,6 +309,7 @@ def test_a_leader_that_stops_hands_leadership_over_first(cluster: MemoryCluster)
     cluster.settle()
     successor = cluster.wait_for_leader(but=leader)
     assert successor.info.term == term + 1
+    cluster.advance(0.3)
     assert not leader.raft.is_running
     assert leader.supervisor.of(Drained)
 

@@ -353,6 +353,7 @@ def test_what_a_new_leader_does_not_have_is_given_up_once_its_log_is_applied(sta
     kept = stage.request(PutRequest(b"b"))
     stage.turn()
     [kept_proposal] = stage.proposals()
+    stage.turn(stage.options.election_timeout_seconds)
     stage.step_node(LeaderInfo(TERM + 1, OTHER, Role.FOLLOWER))
     stage.turn()
     stage.confirm_reads()
@@ -367,6 +368,26 @@ def test_what_a_new_leader_does_not_have_is_given_up_once_its_log_is_applied(sta
     assert error.text == TimeoutDueToLeaderFail.text
     assert error.retry == RetryClass.AMBIGUOUS
     assert lost_proposal.batch_id != kept_proposal.batch_id
+
+
+def test_what_a_former_leader_may_still_relay_has_one_election_timeout(stage: Stage) -> None:
+    lost = stage.request(PutRequest(b"a"))
+    stage.turn()
+    late = stage.request(PutRequest(b"b"))
+    stage.turn()
+    _, relayed = stage.proposals()
+    stage.step_node(LeaderInfo(TERM + 1, OTHER, Role.FOLLOWER))
+    stage.turn()
+    stage.confirm_reads()
+    stage.turn()
+    stage.reach()
+    stage.turn(0.9)
+    stage.commit(relayed)
+    stage.turn(0.1)
+    assert isinstance(stage.answer(late), PutResponse)
+    error = stage.error(lost)
+    assert (error.text, error.retry) == (TimeoutDueToLeaderFail.text, RetryClass.AMBIGUOUS)
+    assert not stage.proposals()
 
 
 def test_proposals_lost_with_an_old_leader_do_not_hold_up_new_ones() -> None:

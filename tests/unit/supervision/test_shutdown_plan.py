@@ -56,10 +56,10 @@ def test_what_carries_the_words_of_others_and_what_nobody_needs_stop_last() -> N
 def test_a_stage_that_does_not_end_gives_way() -> None:
     plan = ShutdownPlan(ALL, 10.0, 2.0)
     assert asked(plan, 10.0) == GATEWAYS
-    assert plan.next_timer() == pytest.approx(10.5)
-    assert asked(plan, 10.5) == (RAFT,)
-    assert plan.next_timer() == pytest.approx(11.3)
-    assert asked(plan, 11.3) == (APPLY, WATCH)
+    assert plan.next_timer() == pytest.approx(11.0)
+    assert asked(plan, 11.0) == (RAFT,)
+    assert plan.next_timer() == pytest.approx(11.5)
+    assert asked(plan, 11.5) == (APPLY, WATCH)
     assert asked(plan, 11.7) == (WAL,)
     assert plan.to_kill(11.8) == ()
     assert plan.next_timer() == pytest.approx(11.9)
@@ -70,12 +70,12 @@ def test_an_actor_that_had_its_time_delays_no_later_stage() -> None:
     """What does not stop costs the log none of the time to be synced and closed."""
     plan = ShutdownPlan(ALL, 10.0, 2.0)
     assert asked(plan, 10.0) == GATEWAYS
-    assert asked(plan, 10.5) == (RAFT,)
+    assert asked(plan, 11.0) == (RAFT,)
     for stage, following in (((RAFT,), (APPLY, WATCH)), ((APPLY, WATCH), (WAL,))):
         for each in stage:
-            assert asked(plan, 10.6) == ()
+            assert asked(plan, 11.1) == ()
             plan.exited(each)
-        assert asked(plan, 10.6) == following
+        assert asked(plan, 11.1) == following
     plan.exited(WAL)
     assert plan.to_kill(11.8) == ()
     assert plan.to_kill(11.9) == GATEWAYS
@@ -85,7 +85,7 @@ def test_raft_is_told_how_long_it_has() -> None:
     plan = ShutdownPlan([RAFT], 10.0, 2.0)
     (request,) = plan.advance(10.0)
     assert request.actor == RAFT
-    assert request.drain_seconds == pytest.approx(1.3)
+    assert request.drain_seconds == pytest.approx(1.5)
 
 
 def test_stages_without_a_process_are_passed_over() -> None:

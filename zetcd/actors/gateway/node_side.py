@@ -107,7 +107,9 @@ _STORE_RETRY_SECONDS: Final = 0.05
 #: Between two samples of the revision, which give the changes of keys their times.
 _REVISION_SECONDS: Final = 2.0
 #: Share of the time given for draining that requests may still use.
-_DRAIN_SHARE: Final = 0.5
+_DRAIN_SHARE: Final = 0.9
+#: How often a gateway that drains checks whether its clients have left.
+_DRAIN_CHECK_SECONDS: Final = 0.01
 #: One message of watch may hold thousands of responses, or megabytes.
 _MESSAGES_AT_ONCE: Final = 4
 #: Responses of watch after which a turn takes no further message, and the bytes that count as one.
@@ -334,16 +336,20 @@ class GatewayActor(Actor, Generic[G]):
         """Return the seconds until the core or this actor has something to do."""
         wake_at = min(self._core.wake_at(), self._open_store_at)
         if self.is_draining:
-            wake_at = min(wake_at, self._stop_at)
+            wake_at = min(wake_at, self._stop_at, now + _DRAIN_CHECK_SECONDS)
         return max(0.0, wake_at - now)
 
     # --- its end, and how it is -------------------------------------------------------------------
 
     def shut_down(self, request: Shutdown, now: float) -> None:
-        """Take nothing new, answer what was taken, say goodbye to every client."""
+        """Send clients to other members, answer what was taken, then end what is still open."""
         self.is_draining = True
-        self._stop_at = now + request.drain_seconds * _DRAIN_SHARE
-        self._core.service.drain()
+        seconds = request.drain_seconds * _DRAIN_SHARE
+        if not self._core.service.has_leader:
+            # Little can be answered, so little is waited for.
+            seconds /= 10
+        self._stop_at = now + seconds
+        self._core.drain(now, seconds)
 
     def report(self, now: float) -> None:
         """Also notice keys of tokens that were withdrawn, even if no client sends a token."""

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from zetcd.actors.raft.deferred import Deferred
 from zetcd.actors.raft.gathering import Gathering
 from zetcd.actors.raft.setting import error_number
+from zetcd.config import Config
 from zetcd.messages.node import Propose, ProposeRefused
 from zetcd.messages.raft import ForwardProposal
 from zetcd.raft.raw_node import RawNode
@@ -16,10 +18,12 @@ from zetcd.runtime.mailbox import Address, Mailbox
 class Proposals:
     """What was proposed since the last round. It waits until the end of the turn, or as `Gathering` says."""
 
-    def __init__(self, mailbox: Mailbox, clock: Clock, group_bytes_max: int) -> None:
-        """Start empty; ``group_bytes_max`` is about what one call of the core may hold."""
+    def __init__(self, mailbox: Mailbox, clock: Clock, config: Config) -> None:
+        """Start empty."""
         self._mailbox = mailbox
-        self._group_bytes_max = group_bytes_max
+        #: About what one call of the core may hold.
+        self._group_bytes_max = config.raft.append_bytes_max
+        self.deferred = Deferred(config.request_timeout_seconds())
         self.gathering = Gathering(clock)
         #: Those of this node with their senders, and those of followers; each in order.
         self._own: list[tuple[Address, Propose]] = []
@@ -44,27 +48,30 @@ class Proposals:
     def advance(self, core: RawNode, now: float) -> None:
         """Begin a round if it is due; one that fills a message to a peer is."""
         gathering, count = self.gathering, len(self._own) + len(self._forwarded)
+        if self.deferred.messages:
+            self.deferred.advance(core, now)
         if not core.is_leader:
             if count:
-                self.hand_over(core)
+                self.hand_over(core, now)
             return
+        self.deferred.led_at = now
         gathering.committed(core.committed, count, now)
         if count and (gathering.is_due(count, now) or self._bytes >= self._group_bytes_max):
-            self.hand_over(core)
+            self.hand_over(core, now)
             gathering.began(count, core.last_index, now)
 
     def wake_at(self) -> float:
         """Return when `advance` has something to do, infinity = never without input."""
         return self.gathering.leave_at if self._own or self._forwarded else float("inf")
 
-    def hand_over(self, core: RawNode) -> None:
+    def hand_over(self, core: RawNode, now: float) -> None:
         """Hand everything to the core, in as few calls as possible.
 
         What one call takes, a follower forwards in one frame: it must fit (`peer-frame-bytes-max`
         holds ``append-bytes-max`` and one more batch).
         """
         for message in self._forwarded:
-            core.step(message)
+            self.deferred.offer(core, message, now)
         self._forwarded.clear()
         proposals, self._own, self._bytes = self._own, [], 0
         group: list[tuple[Address, Propose]] = []

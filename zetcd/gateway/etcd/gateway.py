@@ -344,6 +344,9 @@ class EtcdGateway(Gateway):
         """Submit a request that the gateway has made for a call; it has the limits of any other."""
         self._submit(request_id, request, asker, credentials, len(encode(request)))
 
+    def _lacks_leader(self) -> bool:
+        return not (self._info.leader or self.service.leader_absence.is_handover(self._now))
+
     def _refuse_without_leader(self, head: Head, request: Message | None = None) -> None:
         """Refuse what this member cannot serve now.
 
@@ -351,7 +354,7 @@ class EtcdGateway(Gateway):
             NoLeader: the client asked for a member with a leader.
             NotSupportedForLearner: as in etcd, a learner answers its status and local reads only.
         """
-        if not self._info.leader and head.get(_HAS_LEADER) == "true":
+        if self._lacks_leader() and head.get(_HAS_LEADER) == "true":
             raise NoLeader
         if self._info.is_learner and not (
             request is None
@@ -416,7 +419,7 @@ class EtcdGateway(Gateway):
             error = Stopped()
         elif self._info.is_learner:
             error = NotSupportedForLearner()
-        elif needs_leader and not self._info.leader:
+        elif needs_leader and self._lacks_leader():
             error = NoLeader()
         if error is not None:
             self._calls.finish(token, status_of(error))
@@ -581,13 +584,25 @@ class EtcdGateway(Gateway):
         for token in self._watch.tokens():
             self._watch.end(token, status_of(RequestTooManyRequests()))
 
+    def drain(self, now: float, seconds: float) -> None:
+        """Send GOAWAY. Calls that were on their way are still served: etcd's clients do not repeat a write."""
+        self.service.stop_awaiting_leader()
+        self.transport.drain(now, seconds)
+        self.http.drain(now, seconds)
+        # They would never let the gateway be idle.
+        for token in self._keep_alives.tokens():
+            self._end_stream(token, Stopped())
+
     @property
     def is_idle(self) -> bool:
-        """Whether every request has its answer."""
-        return self._replies.pending_count == 0
+        """Whether every call has its answer, and no further one can come."""
+        if self._replies.pending_count or self._outbox.has_jobs:
+            return False
+        return self.transport.is_drained
 
     def say_goodbye(self) -> None:
         """End every stream: the member stops."""
+        self.service.drain()
         for token in (*self._watch.tokens(), *self._keep_alives.tokens()):
             self._end_stream(token, Stopped())
 

@@ -85,6 +85,8 @@ _FAREWELL_SECONDS: Final = 30.0
 _FAREWELLS_MAX: Final = 1_024
 #: What a client is told to wait when the member stops; with jitter of its own.
 RECONNECT_AFTER_STOP_MS: Final = 500
+#: Time without requests before that GOAWAY: a write that crosses it has an unknown outcome until its fence.
+_QUIET_SECONDS: Final = 0.05
 #: Frames of a session that wait while it is decided whether it may watch something.
 _HELD_FRAMES_MAX: Final = 4096
 #: The longest name of a client that is remembered.
@@ -143,6 +145,8 @@ class NativeGateway(Gateway):
         #: Sessions whose watchers were not authorized since permissions have changed; they get no event before.
         self._unauthorized: dict[int, Session] = {}
         self._liveness_at = now
+        #: While the member stops: when a request was last refused, or waited.
+        self._busy_at = 0.0
         #: Figures for status.
         self.frames_count = 0
         self.dismissed_count = 0
@@ -315,6 +319,7 @@ class NativeGateway(Gateway):
         try:
             self.service.submit(pending)
         except ZetcdError as error:
+            self._busy_at = now
             self._replies.fail(pending, begun_nothing(error))
         except Exception as error:
             self._replies.fail(pending, self._options.defects.contain("a request", error))
@@ -386,7 +391,8 @@ class NativeGateway(Gateway):
             ZetcdError: it is refused, and its stream, if there was one, has ended.
         """
         needs_leader = type(request) is WatchCreateRequest and request.need_leader
-        if needs_leader and not self.service.has_leader:
+        is_handover = self.service.leader_absence.is_handover(self._replies.now)
+        if needs_leader and not self.service.has_leader and not is_handover:
             self._watch.end_stream(session, stream_id)
             raise NoLeader
         self._watch.request(session, stream_id, request)
@@ -543,10 +549,17 @@ class NativeGateway(Gateway):
             for session in self._watch.watch_restarted():
                 self._dismiss(session, "watch restarted in the middle of a revision")
 
+    def drain(self, now: float, seconds: float) -> None:
+        """Refuse new requests; clients repeat them at another member."""
+        super().drain(now, seconds)
+        self._busy_at = now
+
     @property
     def is_idle(self) -> bool:
-        """Whether every request has its answer."""
-        return self._replies.pending_count == 0 and not self._replies.unsent_bytes()
+        """Whether every request has its answer, and no client seems about to send one."""
+        if self._replies.pending_count or self._replies.unsent_bytes():
+            return False
+        return not self._sessions or self._replies.now >= self._busy_at + _QUIET_SECONDS
 
     def say_goodbye(self) -> None:
         """End every session: the member stops."""
@@ -561,6 +574,8 @@ class NativeGateway(Gateway):
         if now >= self._liveness_at:
             self._check_liveness(now)
         service, watch = self.service, self._watch
+        if service.is_draining and self._replies.pending_count:
+            self._busy_at = now
         if service.leader_absence.is_due(now):
             self._end_leaderless_streams()
         if service.guard.has_changed:

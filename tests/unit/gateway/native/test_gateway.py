@@ -432,6 +432,8 @@ def test_a_stopping_member_answers_what_it_took_and_takes_nothing_new() -> None:
     assert stage.gateway.facts()["pending"] == 1
     stage.settle()
     assert isinstance(stage.answer(put), PutResponse)
+    assert not stage.gateway.is_idle, "GOAWAY would cross the client's next write"
+    stage.turn(0.1)
     assert stage.gateway.is_idle
     stage.gateway.say_goodbye()
     stage.turn()

@@ -26,7 +26,7 @@ ACK_HOLD_SECONDS: Final = 0.05
 #: Answers that wait at most; a client has one or two PINGs on their way.
 _ACKS_MAX: Final = 8
 #: How long the answer to the farewell's PING may take before new calls are ignored anyway.
-_FAREWELL_SECONDS: Final = 1.0
+_FAREWELL_SECONDS: Final = 0.5
 
 
 def receive_ping(connection: Connection, opaque: bytes, *, is_ack: bool) -> None:
@@ -145,7 +145,11 @@ def start_farewell(connection: Connection, now: float, until: float) -> None:
     Two GOAWAYs, as RFC 9113 §6.8 advises: the first names no last stream, since calls may be on
     their way; after one round trip the second one does.
     """
-    if connection.is_closed or connection.is_draining:
+    if connection.is_closed:
+        return
+    if connection.is_draining:
+        connection.drain_until = min(connection.drain_until, until)
+        set_timer(connection, until, now)
         return
     connection.is_draining = True
     connection.drain_until = until

@@ -79,6 +79,7 @@ class Transport:
         self._shared = Shared(self.options, paths)
         self._connections: dict[int, Connection] = {}
         self._last_number = 0
+        self._is_draining = False
         #: Octets of all connections, for ``etcd_network_client_grpc_*_bytes_total``.
         self.received_bytes = 0
         self.sent_bytes = 0
@@ -95,7 +96,7 @@ class Transport:
 
         ``common_name`` is that of the client's certificate, if that says who it is.
         """
-        if len(self._connections) >= self.options.connections_max:
+        if self._is_draining or len(self._connections) >= self.options.connections_max:
             return None
         self._last_number += 1
         connection = Connection(self._last_number, self._shared, now, common_name)
@@ -159,9 +160,21 @@ class Transport:
 
     def drain(self, now: float, grace_seconds: float) -> None:
         """Say farewell to every client; what is still open after the grace is cut."""
+        self._is_draining = True
         for connection in list(self._connections.values()):
             start_farewell(connection, now, now + grace_seconds)
             self._touch(connection)
+
+    @property
+    def is_drained(self) -> bool:
+        """After `drain`: whether no call can begin, no request is half received and no answer half sent."""
+        for connection in self._connections.values():
+            if not connection.is_last_call_over:
+                return False
+            for stream in connection.streams.values():
+                if stream.has_trailers or stream.part_left or not stream.is_announced:
+                    return False
+        return True
 
     def disconnect(self, number: int, reason: str) -> None:
         """Close one connection with a GOAWAY that says why."""

@@ -1,0 +1,47 @@
+"""A rolling restart fails no call of a native client; tests/differential has the same for etcd's client."""
+
+from __future__ import annotations
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.integration.cluster import Cluster
+from zetcd.client import Client
+
+pytestmark = pytest.mark.integration
+
+
+def write_until(is_over: threading.Event, endpoints: list[str], key: bytes) -> int:
+    """Put a key again and again; its version and a watch show that each put happened once."""
+    with Client(endpoints, timeout=60) as client:
+        watch = client.watch(key)
+        count = 0
+        while not is_over.wait(0.005):
+            client.put(key, b"")
+            count += 1
+            assert client.get(key).kvs[0].version == count
+        versions = []
+        while len(versions) < count:
+            versions += [event.kv.version for event in watch.next(60).events]
+        assert versions == list(range(1, count + 1))
+        return count
+
+
+def test_no_call_fails_while_the_leader_and_then_a_follower_restart(tmp_path):
+    is_over = threading.Event()
+    with Cluster(tmp_path) as cluster, ThreadPoolExecutor(3) as pool:
+        writers = [
+            pool.submit(write_until, is_over, cluster.endpoints_from(node), node.name.encode())
+            for node in cluster.nodes
+        ]
+        try:
+            former = cluster.leader()
+            assert former.stop() == 0
+            former.start_serving()
+            follower = next(node for node in cluster.followers() if node is not former)
+            assert follower.stop() == 0
+        finally:
+            is_over.set()
+        assert all(writer.result() for writer in writers)

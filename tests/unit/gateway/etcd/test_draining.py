@@ -1,0 +1,51 @@
+"""A member that stops, or whose leader does, fails no call of etcd's clients."""
+
+from __future__ import annotations
+
+from tests.unit.gateway.etcd.stage import EtcdStage
+from tests.unit.gateway.stage import NODE, TERM
+from tests.unit.gateway.transport.grpc.peer import data, header_block, headers, message
+from zetcd.errors import Code
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.http2.frames import LOW_31_BITS, PING, pack_ping
+from zetcd.messages.node import LeaderInfo, Role
+
+PUT = message(pb.PutRequest(key=b"k").SerializeToString())
+
+
+def begin_put(peer, stream, *metadata):
+    peer.send(headers(stream, header_block("/etcdserverpb.KV/Put", *metadata)))
+
+
+def test_calls_that_cross_the_goaway_are_served_before_the_gateway_ends():
+    stage = EtcdStage()
+    peer = stage.peer()
+    stage.gateway.drain(stage.now, 2.0)
+    stage.turn()
+    assert peer.goaway()[0] == LOW_31_BITS
+    assert not stage.gateway.is_idle
+    begin_put(peer, 1)
+    (ping,) = [frame for frame in peer.frames if frame.kind == PING]
+    peer.send(pack_ping(ping.payload, is_ack=True))
+    stage.turn()
+    assert peer.goaway()[0] == 1
+    assert not stage.gateway.is_idle, "the request is half received"
+    peer.send(data(1, PUT, is_last=True))
+    stage.finish()
+    assert peer.status(1)[0] == Code.OK
+    assert stage.gateway.is_idle
+    assert stage.gateway.transport.connect(stage.now) is None
+
+
+def test_a_call_that_requires_a_leader_waits_for_the_end_of_a_handover():
+    stage = EtcdStage()
+    peer = stage.peer()
+    stage.step_node(LeaderInfo(TERM + 1, 0, Role.FOLLOWER))
+    for stream, seconds in ((1, 0.0), (3, stage.options.election_timeout_seconds)):
+        begin_put(peer, stream, (b"hasleader", b"true"))
+        peer.send(data(stream, PUT, is_last=True))
+        stage.turn(seconds)
+    stage.step_node(LeaderInfo(TERM + 1, NODE + 1, Role.FOLLOWER))
+    stage.finish()
+    assert peer.status(1)[0] == Code.OK
+    assert peer.status(3)[0] == Code.UNAVAILABLE

@@ -1,0 +1,63 @@
+"""Keeps the proposals of followers that the leader cannot append now.
+
+A follower cannot be told of a refusal, so its clients would time out. The proposals wait here while a limit is reached
+or leadership is handed over. Then they are appended, or relayed to the new leader.
+
+Invariants
+    - A proposal is appended or relayed at most once. For the cluster it is as if the network had delayed it.
+    - Only a member that has just led relays, so no proposal runs in circles.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Final
+
+from zetcd.messages.raft import ForwardProposal
+from zetcd.raft.raw_node import RawNode
+from zetcd.raft.ready import Refusal
+
+#: Far more than followers send: each of their gateways waits for results after a few batches.
+DEFERRED_BYTES_MAX: Final = 128 * 1024 * 1024
+#: What a message costs beside its proposals.
+_MESSAGE_BYTES: Final = 256
+
+
+class Deferred:
+    """Forwarded proposals, in the order in which they came."""
+
+    def __init__(self, seconds_max: float) -> None:
+        """Start empty; after ``seconds_max`` no client waits for a proposal any more."""
+        self._seconds_max = seconds_max
+        #: Each with the time at which it is dropped, and its bytes.
+        self.messages: deque[tuple[ForwardProposal, float, int]] = deque()
+        self._bytes = 0
+        #: When this member was last seen to lead.
+        self.led_at = float("-inf")
+
+    def offer(self, core: RawNode, message: ForwardProposal, now: float) -> None:
+        """Hand a message to the core, or keep it."""
+        if not self.messages and self._is_settled(core, message, now):
+            return
+        size = _MESSAGE_BYTES + sum([len(data) for _, data in message.proposals])
+        if self._bytes + size <= DEFERRED_BYTES_MAX:
+            self.messages.append((message, now + self._seconds_max, size))
+            self._bytes += size
+
+    def advance(self, core: RawNode, now: float) -> None:
+        """Hand over as many as the core takes."""
+        while self.messages:
+            message, expires, size = self.messages[0]
+            if now < expires and not self._is_settled(core, message, now):
+                return
+            self.messages.popleft()
+            self._bytes -= size
+
+    def _is_settled(self, core: RawNode, message: ForwardProposal, now: float) -> bool:
+        """Offer a message once; False: nothing has happened, and that may change."""
+        refusal = core.step_forwarded(message)
+        if refusal is None:
+            return True
+        if core.is_leader:
+            return refusal is not Refusal.TRANSFERRING and not refusal.is_too_many_requests
+        return now >= self.led_at + self._seconds_max or core.propose(message.proposals) is None
