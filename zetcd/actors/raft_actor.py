@@ -31,6 +31,7 @@ from zetcd.actors.raft.peers import Peers
 from zetcd.actors.raft.proposals import Proposals
 from zetcd.actors.raft.reads import Reads
 from zetcd.actors.raft.setting import error_number, raft_options
+from zetcd.actors.raft.standing import with_standing, with_store_kept
 from zetcd.actors.raft.versions import PeerVersions
 from zetcd.actors.run import ActorSetting
 from zetcd.config import Config
@@ -188,7 +189,7 @@ class RaftActor(Actor):
         self._apply_state: ApplyState | None = None
         #: The living incarnation of apply has said where it stands.
         self._is_apply_synced = False
-        self._info = LeaderInfo(0, 0, Role.FOLLOWER)
+        self._info = LeaderInfo(0, 0, Role.FOLLOWER, serves_from=None)
         self._proposals = Proposals(self.mailbox, self.clock, config)
         self._liveness = LivenessCheck(self.mailbox, config)
         self._tick_seconds = config.raft_tick_seconds()
@@ -289,14 +290,17 @@ class RaftActor(Actor):
         self._history_log.check(core, now)
         self._new_log.tell(core, self._info, now)
 
-    def _report_health(self, core: RawNode, now: float) -> None:
-        is_recovering = core.new_log() is not None
-        if is_recovering != self._info.is_recovering:
-            self._info = msgspec.structs.replace(self._info, is_recovering=is_recovering)
-            self._health.changed()
+    def _tell_standing(self, info: LeaderInfo) -> None:
+        """Tell the gateways and the other members if what this member may serve has changed."""
+        if info != self._info:
+            self._info = info
+            self._health.changed(info)
             # Without a leader, `NewLogNotice` tells them.
-            for gateway in gateway_addresses(self._config) if self._info.leader else ():
-                self.mailbox.send(gateway, self._info)
+            for gateway in gateway_addresses(self._config) if info.leader else ():
+                self.mailbox.send(gateway, info)
+
+    def _report_health(self, core: RawNode, now: float) -> None:
+        self._tell_standing(with_standing(self._info, core))
         view = self._health.tick(core, now)
         if view is not None:
             self.mailbox.send(SUPERVISOR, view)
@@ -391,6 +395,8 @@ class RaftActor(Actor):
             self._proposals.forget(APPLY)
             self._reads.lessor_restarted()
             self._versions.send()
+            if self._core is not None:
+                self._tell_standing(with_store_kept(self._info, self._core))
         elif neighbour == SUPERVISOR:
             self._peers.supervisor_started()
         elif neighbour == WATCH:
@@ -429,6 +435,7 @@ class RaftActor(Actor):
         self._peers.core_started(self._core)
         self._reads.core_started(self._core)
         self._release.core_started(self._core)
+        self._tell_standing(with_standing(self._info, self._core))
         # Free the tail: the core holds it now.
         self._wal_state = None
         self._next_tick = self.clock.now() + self._tick_seconds
@@ -441,7 +448,7 @@ class RaftActor(Actor):
         )
 
     def _on_member_table(self, table: MemberTable) -> None:
-        self._health.changed()
+        self._health.changed(self._info)
         self._figures.set_members(tuple(member.id for member in table.members))
         self._tell_senders(self._peers.update(table, self.clock.now()))
 
@@ -565,11 +572,12 @@ class RaftActor(Actor):
 
     def _announce_leader(self, state: SoftState) -> None:
         before = self._info
-        is_recovering = self._core is not None and self._core.new_log() is not None
-        self._info = LeaderInfo(
-            state.term, state.leader, state.role, state.is_learner, is_recovering=is_recovering
+        assert self._core is not None
+        info = LeaderInfo(
+            state.term, state.leader, state.role, state.is_learner, serves_from=before.serves_from
         )
-        self._health.changed()
+        self._info = with_standing(info, self._core)
+        self._health.changed(self._info)
         self._reads.leader_changed(self._info)
         self._figures.led(before, self._info)
         self._feed.hand_over()

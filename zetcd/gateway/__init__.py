@@ -46,6 +46,7 @@ Files
     overviews         asks the supervisor for overviews
     quota             refuses what a full store cannot take
     fencing           secrets of sessions, ids of their writes
+    gate              holds what the member may not answer yet; confirms refusals
     timeouts          ends requests whose time is up
     leader_absence    ends streams that want a leader
     reads             the steps of each kind of read  read_queue        whose step is next

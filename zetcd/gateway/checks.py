@@ -49,7 +49,6 @@ from zetcd.mvcc.validation import (
     check_txn,
     is_read_only,
     is_serializable,
-    newest_revision,
 )
 from zetcd.version import LOG_VERSION_BUDGETS, LOG_VERSION_FENCES
 
@@ -222,6 +221,5 @@ __all__ = [
     "check_txn",
     "is_read_only",
     "is_serializable",
-    "newest_revision",
     "txn_cost_bytes",
 ]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from zetcd.gateway.auth.admission import Admission
 from zetcd.gateway.auth.logins import Logins
 from zetcd.gateway.batching import ProposalQueue
+from zetcd.gateway.gate import Gate
 from zetcd.gateway.leader_questions import LeaderQuestions
 from zetcd.gateway.maintenance import Maintenance
 from zetcd.gateway.member_changes import MemberChanges
@@ -49,11 +50,11 @@ class Destinations:
         replies: Replies,
         admission: Admission,
         rounds: ReadRounds,
-        *,
-        awaits_leader: bool,
+        gate: Gate,
     ) -> None:
-        """Start without a leader, members and a store; for ``awaits_leader`` see `ProposalQueue`."""
-        self.awaits_leader = awaits_leader
+        """Start without a leader, members and a store."""
+        self.awaits_leader = awaits_leader = gate.awaits_leader
+        self.gate = gate
         self.admission = admission
         self.rounds = rounds
         ask_again = admission.ask_again
@@ -61,11 +62,13 @@ class Destinations:
             options, replies, ask_again, rounds.wait, awaits_leader=awaits_leader
         )
         self.questions = LeaderQuestions(replies, ask_again, rounds.add)
-        self.reads = ReadServer(options, replies, admission.guard, admission.limits.budgets.of_read)
+        self.reads = ReadServer(
+            options, replies, gate, admission.guard, admission.limits.budgets.of_read
+        )
         self.quota = Quota(options, self.reads)
         self.maintenance = Maintenance(options, replies, self.reads)
         self.overviews = Overviews(replies, admission.guard, self.header)
-        self.changes = MemberChanges(options, replies)
+        self.changes = MemberChanges(options, replies, gate)
         self.logins = Logins(
             admission.identity,
             replies,

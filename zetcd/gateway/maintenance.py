@@ -47,10 +47,9 @@ from zetcd.messages.node import (
     TransferLeader,
 )
 from zetcd.mvcc.backend import BackendSize
-from zetcd.scalars import Term
+from zetcd.scalars import Index, Term
 from zetcd.version import STORAGE_VERSION
 
-NO_VOTE: Final = "this member has a new log, and no vote until a leader admits it"
 #: A question to raft without an answer is asked again.
 STATUS_RESEND_SECONDS: Final = 0.5
 #: Long work may rest during this share of the time that its client waits, and for so many seconds at most.
@@ -210,14 +209,15 @@ class Maintenance:
         for pending in given_up.values():
             self._replies.fail(pending, DefragmentFailed("apply restarted meanwhile"))
 
-    def read_snapshot(self, pending: Pending) -> SnapshotRead:
+    def read_snapshot(self, pending: Pending, needed_index: Index) -> SnapshotRead:
         """Ask snapshot; the first part takes as long as the file does."""
         request = cast(SnapshotReadRequest, pending.request)
         pending.deadline = float("inf")
         self._last_snapshot_read_id += 1
         self._snapshot_reads[self._last_snapshot_read_id] = pending
+        rest_seconds = _rest_seconds(pending)
         return SnapshotRead(
-            self._last_snapshot_read_id, request.id, request.offset, _rest_seconds(pending)
+            self._last_snapshot_read_id, request.id, request.offset, rest_seconds, needed_index
         )
 
     def snapshot_part(self, part: SnapshotPart, term: Term) -> None:

@@ -24,9 +24,11 @@ from zetcd.errors import (
     NoLeader,
     NotLeader,
     RequestTooManyRequests,
+    RetryClass,
     UnknownOutcome,
     error_of,
 )
+from zetcd.gateway.gate import Gate
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies, begun_nothing
 from zetcd.messages.base import Message
@@ -75,8 +77,9 @@ class _Change:
 class MemberChanges:
     """The membership changes that the clients of one gateway ask for."""
 
-    def __init__(self, options: GatewayOptions, replies: Replies) -> None:
-        """Start empty."""
+    def __init__(self, options: GatewayOptions, replies: Replies, gate: Gate) -> None:
+        """Start empty; ``gate`` confirms refusals."""
+        self._gate = gate
         self._options = options
         self._replies = replies
         self._origin = options.origin
@@ -144,7 +147,12 @@ class MemberChanges:
             change.ask_at = now + RETRY_SECONDS
             return
         self._changes.remove(change)
-        self._replies.fail(change.pending, begun_nothing(error_of(refusal.error, refusal.detail)))
+        error = begun_nothing(error_of(refusal.error, refusal.detail))
+        if error.retry is RetryClass.NEVER and not change.pending.is_confirmed:
+            # A leader that was deposed may have old members.
+            self._gate.repeat_confirmed(change.pending, error, self.add)
+        else:
+            self._replies.fail(change.pending, error)
 
     def changed(self, changed: MemberChanged, term: Term) -> None:
         """Consume apply's word that a change is done."""

@@ -66,6 +66,7 @@ class Pending:
         "client_deadline",
         "credentials",
         "deadline",
+        "is_confirmed",
         "is_open",
         "is_proposed",
         "leader_answer",
@@ -112,6 +113,8 @@ class Pending:
         #: Of its write id in the log (`zetcd.gateway.fencing`); empty = it cannot be fenced.
         self.write_id_start = b""
         self.is_open = True
+        #: It is answered only from state that has everything that was committed when it came.
+        self.is_confirmed = False
         #: It may be in the log, whatever becomes of its answer.
         self.is_proposed = False
         #: Bytes of its answer that have been sent or collected in parts, or that stay encoded (`long_lists`).

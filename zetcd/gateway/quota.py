@@ -11,6 +11,7 @@ from typing import Final
 
 from zetcd.errors import NoSpace
 from zetcd.gateway.options import GatewayOptions
+from zetcd.gateway.pending import Pending
 from zetcd.gateway.read_server import ReadServer
 from zetcd.messages.cluster import AlarmAction, AlarmMember, AlarmRequest, AlarmType
 from zetcd.mvcc.backend import BackendSize
@@ -43,22 +44,30 @@ class Quota:
         self._next_alarm_at = float("-inf")
         self._refused_bytes = 0
 
-    def check(self, cost_bytes: int, now: float) -> None:
+    def check(self, cost_bytes: int, pending: Pending) -> None:
         """Let a request pass that may add ``cost_bytes`` to the store.
 
         Raises:
-            NoSpace: there is no room for it.
+            NoSpace: there is no room for it. Only a confirmed refusal raises the alarm: a member that
+                is behind may not have applied the compaction that made room.
         """
         if not cost_bytes or not self._size.refusal(cost_bytes, self._quota_bytes):
             return
         # What was seen last may be long ago, and compaction may have made room since; or free pages were not counted.
+        now = pending.started
         if not self._is_exact or now >= self.look_at - SIZE_INTERVAL_SECONDS + SIZE_DOUBT_SECONDS:
             self.look(now, exact_from=0)
         refusal = self._size.refusal(cost_bytes, self._quota_bytes)
-        if refusal:
+        if not refusal:
+            return
+        if pending.is_confirmed:
             self._refused_bytes = cost_bytes
             self.alarm_at = self._next_alarm_at
-            raise NoSpace(refusal)
+        raise NoSpace(refusal)
+
+    def store_advanced(self) -> None:
+        """Have the size looked up before the next refusal: apply has reached a confirmed index."""
+        self._is_exact = False
 
     def look(self, now: float, exact_from: int | None = None) -> None:
         """Look up the size of the store, if there is one; None: exact if it may be near the quota."""

@@ -5,6 +5,8 @@ that must be applied first. Each turn opens one view of the store for all of the
 of answer, and `read_queue` decides whose step is next.
 
 Invariants
+    - No step reads a store that the rule forbids (`zetcd.health.serving`), such as one that is rebuilt and has
+      not reached the read's index again. Only the probe of liveness does.
     - No view outlives a turn: its pages could not be reused meanwhile. What is not finished goes on
       in the next turn at the revision it began with.
     - A turn reads about `TURN_COST_MAX`, then the rest waits: reads never starve writes.
@@ -25,11 +27,13 @@ from zetcd.apply.alarms import load_alarms
 from zetcd.errors import Compacted, PermissionDenied, RequestTooManyRequests, ZetcdError
 from zetcd.gateway.auth import user_answers
 from zetcd.gateway.auth.guard import Guard
+from zetcd.gateway.gate import Gate
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import INSIDE, Pending, Replies, TakesEncodedRanges
 from zetcd.gateway.read_queue import Answer, ReadQueue
 from zetcd.gateway.reads import children, history, lease_page, ranges, records
 from zetcd.gateway.reads.turn import Slices, Turn
+from zetcd.health.serving import Need
 from zetcd.messages.auth import Caller
 from zetcd.messages.browse import ChildrenRequest, HistoryRequest, LeasePageRequest
 from zetcd.messages.cluster import (
@@ -84,10 +88,17 @@ class ReadServer:
     """The reads of one gateway that may be answered, or wait for apply; see the module."""
 
     def __init__(
-        self, options: GatewayOptions, replies: Replies, guard: Guard, budget_of: BudgetOf
+        self,
+        options: GatewayOptions,
+        replies: Replies,
+        gate: Gate,
+        guard: Guard,
+        budget_of: BudgetOf,
     ) -> None:
         """Start idle and without a store; ``guard`` authorizes who reads."""
         self._backend: Backend | None = None
+        self._gate = gate
+        self._standing = gate.standing
         self._guard = guard
         self._budget_of = budget_of
         self._defects = options.defects
@@ -102,6 +113,9 @@ class ReadServer:
         self._ready: deque[Pending] = deque()
         self._queue = ReadQueue(limits.read_memory_bytes_max)
         self._waits: list[_Wait] = []
+        self._probes: list[Pending] = []
+        #: The `Standing.needed_index` that apply was asked for.
+        self._asked_index: Index = 0
         #: Figures for status.
         self.served_count = 0
         self.ranges_count = 0
@@ -109,6 +123,7 @@ class ReadServer:
     def set_backend(self, backend: Backend | None) -> None:
         """Read from this store from now on; None: there is none, reads wait."""
         self._backend = backend
+        self._standing.note_store(None if backend is None else self.applied_index())
         self._blocks = KeyBlocks()
         self._turn.list_counts = ListCounts()
         self._turn.recent = RecentKeys()
@@ -117,8 +132,12 @@ class ReadServer:
     # --- what may be read -------------------------------------------------------------------------
 
     def add(self, pending: Pending) -> None:
-        """Serve a read from whatever state the store is in."""
+        """Serve a read that needs no index of its own."""
         self._ready.append(pending)
+
+    def add_probe(self, pending: Pending) -> None:
+        """Read one key from whatever state the store is in: the answer says only that it can be read."""
+        self._probes = [*(each for each in self._probes if each.is_open), pending]
 
     def wait_for(self, index: Index, pendings: list[Pending]) -> None:
         """Serve reads once ``index`` is applied."""
@@ -131,6 +150,7 @@ class ReadServer:
 
     def reached(self, index: Index) -> list[Pending]:
         """Note that ``index`` is applied; returns who waited for this message itself."""
+        self._standing.note_applied(index)
         waiting, told = [], []
         for wait in self._waits:
             if wait.index > index:
@@ -149,10 +169,15 @@ class ReadServer:
             if not wait.is_asked:
                 wait.is_asked = True
                 asks.append(ApplyWait(wait.index))
+        needed_index = self._standing.needed_index
+        if 0 <= self._standing.store_index < needed_index != self._asked_index:
+            self._asked_index = needed_index
+            asks.append(ApplyWait(needed_index))
         return asks
 
     def apply_restarted(self) -> None:
         """Ask again: a new apply knows nothing of what its predecessor was asked."""
+        self._asked_index = 0
         for wait in self._waits:
             wait.is_asked = False
 
@@ -173,7 +198,15 @@ class ReadServer:
             turn.term, turn.transaction = term, transaction
             turn.view = View(transaction, blocks=self._blocks)
             self._is_guarded = self._guard.look(transaction)
-            self._release(turn.view.state.consistent_index)
+            while self._probes:
+                self._start(self._probes.pop(), now)
+            index = turn.view.state.consistent_index
+            self._standing.note_store(index)
+            if index < self._standing.needed_index or not self._gate.is_clear:
+                self._gate.changed()
+                if self._is_forbidden():
+                    return
+            self._release(index)
             # Half of the turn for answers already begun, so that neither kind starves the other.
             cost = self._go_on(now, TURN_COST_MAX // 2)
             while self._ready and cost < TURN_COST_MAX:
@@ -181,6 +214,9 @@ class ReadServer:
                 if pending.is_open:
                     cost += self._start(pending, now)
             self._go_on(now, TURN_COST_MAX - cost)
+
+    def _is_forbidden(self) -> bool:
+        return not self._gate.is_clear and self._standing.obstacle(Need.READING) is not None
 
     def _release(self, consistent_index: Index) -> None:
         """Let reads go on whose index the store already has."""
@@ -196,8 +232,8 @@ class ReadServer:
         """Answer a read of one key, and queue any other; returns the cost."""
         request = pending.request
         try:
-            if self._is_guarded and not self._may_read(pending, now):
-                return _READ_COST
+            if self._is_guarded:
+                self._authorize(pending, now)
             self.served_count += 1
             if type(request) is RangeRequest:
                 self.ranges_count += 1
@@ -211,25 +247,20 @@ class ReadServer:
         self._queue.add(answer)
         return 1
 
-    def _fail(self, pending: Pending, error: Exception) -> None:
-        """End a read that is refused, or in which a defect has shown."""
+    def _fail(self, pending: Pending, error: Exception, *, has_sent: bool = False) -> None:
+        """End a read that is refused, unless that must be confirmed first, or in which a defect has shown."""
         if not isinstance(error, ZetcdError):
-            error = self._defects.contain("a read", error)
-        self._replies.fail(pending, error)
-
-    def _may_read(self, pending: Pending, now: float) -> bool:
-        """Whether the client may read this in this turn; if not, it is told so."""
-        if pending.credentials is INSIDE:
-            return True
-        guard = self._guard
-        try:
-            if pending.caller is None:
-                pending.caller = guard.caller_of(pending.credentials, now)
-            guard.judge_read(pending.caller, pending.request, self._turn.transaction)
-        except ZetcdError as error:
+            self._replies.fail(pending, self._defects.contain("a read", error))
+        elif has_sent or not self._gate.defers(pending, error, self.add):
             self._replies.fail(pending, error)
-            return False
-        return True
+
+    def _authorize(self, pending: Pending, now: float) -> None:
+        """Raise unless the client may read this in this turn."""
+        if pending.credentials is INSIDE:
+            return
+        if pending.caller is None:
+            pending.caller = self._guard.caller_of(pending.credentials, now)
+        self._guard.judge_read(pending.caller, pending.request, self._turn.transaction)
 
     def _get(self, pending: Pending, request: RangeRequest) -> int:
         """Answer a read of one key; by far the most frequent one."""
@@ -260,24 +291,23 @@ class ReadServer:
 
     def _end_or_repeat(self, answer: Answer, error: Exception) -> None:
         """End a read that has raised, unless only a compaction has overtaken it."""
+        self._queue.hold(answer, 0)
         if (
             isinstance(error, Compacted)
             and not answer.has_sent
             and answer.starts_count < _STARTS_MAX
         ):
             answer.slices = None
-            self._queue.hold(answer, 0)
             self._queue.add(answer)
         else:
-            self._fail(answer.pending, error)
+            self._fail(answer.pending, error, has_sent=answer.has_sent)
 
     def _step(self, answer: Answer, now: float) -> int:
         """Send or read one slice of an answer; it joins the queue again if more follows."""
         pending = answer.pending
         if self._is_guarded and answer.auth_revision != self._guard.revision:
             answer.auth_revision = self._guard.revision
-            if not self._may_read(pending, now):
-                return 0
+            self._authorize(pending, now)
             if type(pending.request) is ChildrenRequest:
                 # It lists what the caller could read when it began.
                 answer.slices = None
@@ -425,5 +455,9 @@ class ReadServer:
     def wake_at(self) -> float:
         """Return when `serve` has something to do, infinity = never without input."""
         if self._backend is None:
+            return float("inf")
+        if self._probes:
+            return 0.0
+        if self._is_forbidden():
             return float("inf")
         return 0.0 if self._ready else self._queue.wake_at()

@@ -14,8 +14,10 @@ from collections.abc import Mapping
 from enum import Enum
 from typing import Final, NamedTuple, get_args
 
+from zetcd.health.serving import Need
 from zetcd.messages import auth, browse, cluster, fence, kv, lease, limits
 from zetcd.messages.base import Message
+from zetcd.mvcc.validation import is_read_only, is_serializable
 
 
 class Route(Enum):
@@ -153,3 +155,36 @@ KINDS: Final[Mapping[type[Message], RequestKind]] = {
 def kinds_with(*rules: Route | Authorized | Counted | Audited) -> frozenset[type[Message]]:
     """Return the requests whose row has one of these rules."""
     return frozenset([kind for kind, row in KINDS.items() if any(rule in row for rule in rules)])
+
+
+_STATUS: Final = (cluster.StatusRequest, cluster.HealthRequest, browse.OverviewRequest)
+_FORWARDED: Final = kinds_with(Authorized.LATER)
+_LOCAL: Final = kinds_with(Route.STORE, Route.MAINTENANCE)
+
+
+def is_status(request: Message) -> bool:
+    """Return whether a request asks a member about itself, and whom it takes for the members."""
+    if isinstance(request, cluster.MemberListRequest):
+        return not request.linearizable
+    return isinstance(request, _STATUS)
+
+
+def need_of(request: Message) -> Need:
+    """Return what the answer to a request rests on."""
+    if is_status(request):
+        return Need.STATUS
+    if isinstance(request, kv.TxnRequest) and is_read_only(request):
+        return Need.LOCAL if is_serializable(request) else Need.CURRENT
+    if type(request) in _FORWARDED:
+        return Need.FORWARDING
+    if isinstance(request, cluster.AlarmRequest) and request.action is cluster.AlarmAction.GET:
+        # `endpoint health` lists the alarms, and must not pass at a member without a vote.
+        return Need.CURRENT_AT_VOTER
+    is_local = type(request) in _LOCAL and not isinstance(request, lease.LeaseLeasesRequest)
+    return Need.LOCAL if is_local and getattr(request, "serializable", True) else Need.CURRENT
+
+
+def is_served_by_etcd_learner(request: Message) -> bool:
+    """Return whether a learner of etcd serves a request; the native protocol allows all that are local."""
+    is_known = isinstance(request, (*_STATUS, cluster.SnapshotReadRequest))
+    return is_known or bool(getattr(request, "serializable", False))

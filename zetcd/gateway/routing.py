@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable
+from functools import partial
 from typing import Final, cast, get_args
 
 from msgspec.structs import replace
@@ -11,14 +12,13 @@ from msgspec.structs import replace
 from zetcd.auth import has_budget, is_extended
 from zetcd.errors import (
     CannotEncrypt,
-    NotSupportedForLearner,
     Unhealthy,
 )
 from zetcd.gateway import checks
 from zetcd.gateway.destinations import Destinations
 from zetcd.gateway.fencing import fence_of
+from zetcd.gateway.gate import Step
 from zetcd.gateway.lease_ids import LeaseIDs
-from zetcd.gateway.maintenance import NO_VOTE
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
 from zetcd.gateway.reads.pages import check_page
@@ -30,7 +30,7 @@ from zetcd.messages.auth import (
     UserChangePasswordRequest,
 )
 from zetcd.messages.base import Message
-from zetcd.messages.browse import ChildrenRequest, OverviewRequest, PageRequest
+from zetcd.messages.browse import OverviewRequest, PageRequest
 from zetcd.messages.cluster import (
     AlarmAction,
     AlarmRequest,
@@ -55,14 +55,17 @@ from zetcd.messages.lease import (
     LeaseLeasesRequest,
 )
 from zetcd.messages.limits import BudgetLimitSetRequest, ExtendedLimitSetRequest, LimitSetRequest
-from zetcd.scalars import Revision
 
 #: Signs tokens.
 _TOKEN_KEY_BYTES: Final = 32
 
 
 class Routing:
-    """The first step of every request. Each handler raises why its request is refused."""
+    """The first step of every request. Each handler raises why its request is refused.
+
+    After a refusal that rests on local state, `Gate` calls the handler again. So a handler changes its
+    request only in ways that can be repeated.
+    """
 
     def __init__(self, options: GatewayOptions, replies: Replies, to: Destinations) -> None:
         """Hand requests to ``to``."""
@@ -82,7 +85,7 @@ class Routing:
             Route.CONFIRMED: self._linearizable,
             Route.LESSOR: self._question,
             Route.MEMBER_TABLE: self._member_list,
-            Route.MEMBER_CHANGE: self._change_member,
+            Route.MEMBER_CHANGE: self._to.changes.add,
             Route.LOGIN: self._linearizable,
             Route.FENCE: self._fence,
         }
@@ -92,8 +95,7 @@ class Routing:
             TxnRequest: self._txn,
             RangeRequest: self._range,
             LeaseGrantRequest: self._lease_grant,
-            # etcd answers it without asking anybody.
-            LeaseLeasesRequest: self._local if self._to.awaits_leader else self._linearizable,
+            LeaseLeasesRequest: self._list_leases,
             AlarmRequest: self._alarm,
             StatusRequest: self._to.maintenance.status,
             HealthRequest: self._to.maintenance.status,
@@ -111,12 +113,12 @@ class Routing:
         request = cast(PutRequest, pending.request)
         checks.check_put(request)
         cost_bytes = checks.PUT_COST_BYTES + len(request.key) + len(request.value)
-        self._to.quota.check(cost_bytes, pending.started)
+        self._to.quota.check(cost_bytes, pending)
         self._propose(pending)
 
     def _put_ttl(self, pending: Pending) -> None:
         request = cast(PutTTLRequest, pending.request)
-        self._to.quota.check(checks.check_put_ttl(request), pending.started)
+        self._to.quota.check(checks.check_put_ttl(request), pending)
         ttl = max(request.ttl, self._options.lease_ttl_seconds_min)
         pending.request = replace(request, ttl=ttl, id=request.id or self._lease_ids.take())
         self._propose(pending)
@@ -129,11 +131,9 @@ class Routing:
         request = cast(TxnRequest, pending.request)
         checks.check_txn(request, self._options.txn_ops_max, self._options.limits.txn_depth_max)
         if not checks.is_read_only(request):
-            self._to.quota.check(checks.txn_cost_bytes(request), pending.started)
+            self._to.quota.check(checks.txn_cost_bytes(request), pending)
             self._propose(pending)
-        elif checks.is_serializable(request) and not self._is_ahead(
-            checks.newest_revision(request)
-        ):
+        elif checks.is_serializable(request):
             self._to.reads.add(pending)
         else:
             self._linearizable(pending)
@@ -141,28 +141,31 @@ class Routing:
     def _lease_grant(self, pending: Pending) -> None:
         request = cast(LeaseGrantRequest, pending.request)
         checks.check_lease_grant(request)
-        self._to.quota.check(checks.LEASE_COST_BYTES, pending.started)
+        self._to.quota.check(checks.LEASE_COST_BYTES, pending)
         ttl = max(request.ttl, self._options.lease_ttl_seconds_min)
         if request.id == 0 or ttl != request.ttl:
             pending.request = LeaseGrantRequest(ttl, request.id or self._lease_ids.take())
         self._propose(pending)
 
     def _limit_set(self, pending: Pending) -> None:
-        limit = cast(LimitSetRequest, pending.request).limit
+        asked = cast(LimitSetRequest, pending.request)
+        limit, members = asked.limit, self._to.members
         # Version 2 of the log also has the better rule for the first count: see `Use.skips_compacted`.
-        is_upgraded = bool(self._to.members.members) and not self._to.members.outdated
+        is_upgraded = bool(members.members) and not members.outdated
+        request: Message = asked
         if has_budget(limit):
-            pending.request = BudgetLimitSetRequest(limit)
-            checks.check_versions(pending.request, self._to.members)
+            request = BudgetLimitSetRequest(limit)
         elif is_extended(limit) or (is_upgraded and (limit.keys or limit.stored_bytes)):
-            pending.request = ExtendedLimitSetRequest(limit)
+            request = ExtendedLimitSetRequest(limit)
+        checks.check_versions(request, members)
+        pending.request = request
         self._propose(pending)
 
     def _fence(self, pending: Pending) -> None:
         """Propose a fence. An error that is not SAFE makes the client give its guarantee up."""
         fence_of(cast(FenceRequest, pending.request))
         members = self._to.members
-        if self._to.info.is_learner or not members.versions:
+        if not members.versions:
             raise Unhealthy("this member cannot propose a fence; ask another one")
         checks.check_versions(pending.request, members)
         if members.write_refusal:
@@ -171,8 +174,6 @@ class Routing:
         self._to.proposals.add(pending)
 
     def _propose(self, pending: Pending) -> None:
-        if self._to.info.is_learner:
-            raise NotSupportedForLearner
         if self._to.members.outdated:
             checks.check_versions(pending.request, self._to.members)
         if self._to.members.write_refusal:
@@ -185,7 +186,7 @@ class Routing:
     def _range(self, pending: Pending) -> None:
         request = cast(RangeRequest, pending.request)
         checks.check_range(request)
-        if request.serializable and not self._is_ahead(request.revision):
+        if request.serializable:
             self._to.reads.add(pending)
         else:
             self._linearizable(pending)
@@ -193,34 +194,33 @@ class Routing:
     def _page(self, pending: Pending) -> None:
         request = cast(PageRequest, pending.request)
         check_page(request)
-        revision = request.revision if isinstance(request, ChildrenRequest) else 0
-        if request.serializable and not self._is_ahead(revision):
+        if request.serializable:
             self._to.reads.add(pending)
         else:
             self._linearizable(pending)
 
-    def _is_ahead(self, revision: Revision) -> bool:
-        """Whether a read wants a revision that this member may merely not have heard of yet.
-
-        A client that learned of the revision from another member must not be told that it lies in
-        the future (etcd's transactional memory reads so). Without a leader nobody can say.
-        """
-        if revision <= 0 or not self._to.info.leader or self._to.info.is_learner:
-            return False
-        return revision > self._to.reads.current_revision()
-
     def _linearizable(self, pending: Pending) -> None:
-        if self._to.info.is_learner:
-            raise NotSupportedForLearner
+        pending.is_confirmed = True
         self._to.rounds.add(pending)
 
     def _local(self, pending: Pending) -> None:
         checks.check_request(pending.request)
-        if self._identity.is_enabled and self._to.info.leader and not self._to.info.is_learner:
-            # A refusal must rest upon all that was committed.
-            self._linearizable(pending)
+        self._to.reads.add(pending)
+
+    def _list_leases(self, pending: Pending) -> None:
+        if self._to.awaits_leader:
+            # etcd answers it without asking anybody.
+            self._current_if_possible(pending, self._local)
         else:
-            self._to.reads.add(pending)
+            self._linearizable(pending)
+
+    def _current_if_possible(self, pending: Pending, step: Step) -> None:
+        """Continue with all that is committed now; without a quorum, with what this member has."""
+        deadline = pending.started + self._options.election_timeout_seconds
+        gate = self._to.gate
+        gate.confirm(
+            pending.started, deadline, lambda _: gate.run(step, pending), awaits_leader=False
+        )
 
     def _change_users(self, pending: Pending) -> None:
         """Propose a change of users and roles; what only the gateway may say is said here."""
@@ -233,15 +233,13 @@ class Routing:
         elif type(request) is UserAddRequest or (
             type(request) is UserChangePasswordRequest and request.password
         ):
-            self._to.logins.hash(pending, self._propose)
+            self._to.logins.hash(pending, partial(self._to.gate.run, self._propose))
             self._to.to_apply.extend(self._to.logins.take())
             return
         self._propose(pending)
 
     def _question(self, pending: Pending) -> None:
         checks.check_request(pending.request)
-        if self._to.info.is_learner:
-            raise NotSupportedForLearner
         self._to.questions.add(pending)
 
     def _member_list(self, pending: Pending) -> None:
@@ -255,17 +253,9 @@ class Routing:
         header = ResponseHeader(0, self._to.info.term)
         self._replies.answer(pending, MemberListResponse(header, self._to.members.members))
 
-    def _change_member(self, pending: Pending) -> None:
-        if self._to.info.is_learner:
-            raise NotSupportedForLearner
-        self._to.changes.add(pending)
-
     def _alarm(self, pending: Pending) -> None:
         request = cast(AlarmRequest, pending.request)
         if request.action is AlarmAction.GET:
-            if self._to.info.is_recovering and self._to.info.leader:
-                # `endpoint health` lists the alarms, and must not pass at a member without a vote.
-                raise Unhealthy(NO_VOTE)
             self._linearizable(pending)
         else:
             checks.check_alarm(request)
@@ -283,4 +273,11 @@ class Routing:
         self._to.to_apply.append(self._to.maintenance.defragment(pending))
 
     def _read_snapshot(self, pending: Pending) -> None:
-        self._to.to_apply.append(self._to.maintenance.read_snapshot(pending))
+        if cast(SnapshotReadRequest, pending.request).id:
+            self._ask_for_snapshot(pending)
+        else:
+            self._current_if_possible(pending, self._ask_for_snapshot)
+
+    def _ask_for_snapshot(self, pending: Pending) -> None:
+        needed_index = self._to.gate.standing.needed_index
+        self._to.to_apply.append(self._to.maintenance.read_snapshot(pending, needed_index))

@@ -1,6 +1,7 @@
 """What becomes of a request, whatever protocol it came in: the gateway's core.
 
-`Routing` checks a request, which then takes the route that `request_kinds` names:
+`Gate` lets a request pass if this member may answer it. `Routing` checks it, and it then takes the route that
+`request_kinds` names:
 
     mutation        → `ProposalQueue` → raft → log → apply → its result
     read            → `ReadRounds` (unless serializable) → `ReadServer` → answered from the store
@@ -25,22 +26,24 @@ from zetcd.errors import (
     InvariantViolation,
     NoLeader,
     RequestTooManyRequests,
-    Stopped,
     TimeoutDueToLeaderFail,
+    TimeoutWaitAppliedIndex,
+    Unhealthy,
     UnknownOutcome,
     ZetcdError,
 )
 from zetcd.gateway import checks
 from zetcd.gateway.auth.admission import Admission
-from zetcd.gateway.auth.guard import Doubt
 from zetcd.gateway.destinations import Destinations, ToApply, ToRaft
+from zetcd.gateway.gate import Confirmation, Gate
 from zetcd.gateway.leader_absence import LeaderAbsence
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.pending import INSIDE, Pending, Replies, begun_nothing
+from zetcd.gateway.pending import INSIDE, Pending, Replies
 from zetcd.gateway.read_rounds import ReadRounds
-from zetcd.gateway.request_kinds import Route, kinds_with
+from zetcd.gateway.request_kinds import Route, is_served_by_etcd_learner, kinds_with, need_of
 from zetcd.gateway.routing import Routing
 from zetcd.gateway.timeouts import Timeouts
+from zetcd.health.serving import Need, Obstacle
 from zetcd.messages.auth import (
     AuthenticateRequest,
 )
@@ -48,6 +51,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.cluster import (
     AlarmType,
 )
+from zetcd.messages.fence import FenceRequest
 from zetcd.messages.kv import (
     RangeRequest,
     ResponseHeader,
@@ -91,7 +95,7 @@ class _Barrier(Message, frozen=True):
     term: int
 
 
-_NEED_APPLY: Final = kinds_with(Route.MEMBER_TABLE, Route.LOGIN) | {_Barrier, Doubt}
+_NEED_APPLY: Final = kinds_with(Route.MEMBER_TABLE, Route.LOGIN) | {_Barrier, Confirmation}
 
 
 class Service:
@@ -108,20 +112,26 @@ class Service:
         self.failures = options.failures
         self.encryption_keys = options.encryption_keys
         rounds = ReadRounds(options.limits.read_retry_interval)
-        self.admission = Admission(options, replies, rounds, self.submit, self._begin)
+        self.gate = Gate(
+            replies,
+            rounds,
+            options.defects,
+            timeout_seconds=options.request_timeout_seconds,
+            awaits_leader=awaits_leader,
+        )
+        self.standing = self.gate.standing
+        self.admission = Admission(options, replies, self.gate, self.submit, self._begin)
         self.identity = self.admission.identity
         self.guard = self.admission.guard
         self.limits = self.admission.limits
-        self._to = Destinations(
-            options, replies, self.admission, rounds, awaits_leader=awaits_leader
-        )
+        self._to = Destinations(options, replies, self.admission, rounds, self.gate)
         self._routing = Routing(options, replies, self._to)
         self._timeouts = Timeouts(replies, self._to)
         self.leader_absence = LeaderAbsence(options.election_timeout_seconds)
         #: apply works on a long entry.
         self.is_apply_busy = False
-        #: Nothing new is taken: the member stops.
-        self.is_draining = False
+        #: The store was replaced, and could not be read since.
+        self._was_unreadable = True
 
     # --- requests -------------------------------------------------------------------------------
 
@@ -131,38 +141,52 @@ class Service:
         Raises:
             ZetcdError: it is refused, and nothing was done.
         """
-        if self.is_draining:
-            raise begun_nothing(Stopped("the member is stopping"))
         if pending.body_bytes > self._options.request_bytes_max:
             checks.check_size(pending.body_bytes, self._options.request_bytes_max)
+        self._timeouts.note(pending)
+        if not self.gate.is_clear:
+            self.gate.admit_request(self._need_of(pending.request), pending, self._take)
+            return
+        try:
+            self._take(pending)
+        except ZetcdError as error:
+            if not self.gate.defers(pending, error, self._take):
+                raise
+
+    def _need_of(self, request: Message) -> Need:
+        need = need_of(request)
+        if not self.is_learner:
+            return need
+        if type(request) is FenceRequest:
+            # The error for a learner would make the client give its guarantee up.
+            raise Unhealthy("this member cannot propose a fence; ask another one")
+        is_narrowed = self._to.awaits_leader and need in (Need.STATUS, Need.LOCAL)
+        return Need.CURRENT if is_narrowed and not is_served_by_etcd_learner(request) else need
+
+    def _take(self, pending: Pending) -> None:
+        """Take a request that this member may answer; raises why it is refused."""
         if self.audit is not None and self.audit.backlog.is_blocked:
             self.audit.admit(pending.request)
         if self.limits.is_active and not self.limits.admit(pending):
             # It is refused a little later.
             self._to.rounds.turned_away()
-            self._timeouts.note(pending)
-            return
-        if self.identity.is_enabled and self.guard.must_ask(pending.request):
+        elif self.identity.is_enabled and self.guard.must_ask(pending.request):
             self.admission.admit(pending)
+        elif self.limits.is_active:
+            # If the step is repeated, the request must not count towards a limit again.
+            self.gate.run(self._begin, pending)
         else:
             self._routing.handlers[type(pending.request)](pending)
-        self._timeouts.note(pending)
 
     def _begin(self, pending: Pending) -> None:
         """Take the way that the kind of a request takes; raises why it is refused."""
         self._routing.handlers[type(pending.request)](pending)
 
     def submit_inside(self, pending: Pending) -> None:
-        """Take a read of the gateway itself, which a learner serves too (etcd: health checks).
-
-        Raises:
-            ZetcdError: it is refused.
-        """
-        if self.is_draining:
-            raise begun_nothing(Stopped("the member is stopping"))
+        """Take the read of a probe, which has asked the rule itself."""
         pending.credentials = INSIDE
         if cast(RangeRequest, pending.request).serializable:
-            self._to.reads.add(pending)
+            self._to.reads.add_probe(pending)
         else:
             self._to.rounds.add(pending)
         self._timeouts.note(pending)
@@ -194,9 +218,7 @@ class Service:
         elif type(message) is LeaderInfo:
             self._on_leader_info(message, now)
         elif type(message) is MemberTable:
-            self._to.members = message
-            has_budgets = message.log_version >= LOG_VERSION_BUDGETS
-            self._to.proposals.budget_of = self.limits.budgets.of_write if has_budgets else None
+            self._on_members(message)
         elif type(message) is MemberChanged:
             self._to.changes.changed(message, self._to.info.term)
         elif type(message) is ChangeMemberRefused:
@@ -206,7 +228,7 @@ class Service:
         elif type(message) is OverviewAnswer:
             self._to.overviews.answered(message)
         elif type(message) is PasswordChecked:
-            self._to.logins.checked(message)
+            self._on_password_checked(message)
         elif type(message) is PasswordHashed:
             self._to.logins.hashed(message)
         elif type(message) is AuditWritten:
@@ -217,8 +239,29 @@ class Service:
         elif type(message) is AuthChanged:
             self.guard.look_again()
             self.limits.look_again()
+            self._note_store()
         else:
             raise InvariantViolation(f"a gateway got {type(message).__name__}")
+
+    def _on_members(self, table: MemberTable) -> None:
+        self._to.members = table
+        has_budgets = table.log_version >= LOG_VERSION_BUDGETS
+        self._to.proposals.budget_of = self.limits.budgets.of_write if has_budgets else None
+        self.standing.is_listed_as_voter = any(
+            each.id == self._options.node_id and not each.is_learner for each in table.members
+        )
+        self.gate.changed()
+
+    def _on_password_checked(self, checked: PasswordChecked) -> None:
+        if self.standing.obstacle(Need.READING) is not None:
+            # The store was replaced meanwhile, and may have an old password.
+            checked = PasswordChecked(checked.request_id, error=TimeoutWaitAppliedIndex.number)
+        self._to.logins.checked(checked)
+
+    def _note_store(self) -> None:
+        """Remember how far the store is, so that one that replaces it is not served before it is as far."""
+        self.standing.note_applied(self._to.reads.applied_index())
+        self.gate.changed()
 
     def not_sent(self, message: ToRaft | ToApply, now: float) -> None:
         """Answer for an actor that could not be sent ``message``; all else is asked again anyway."""
@@ -281,9 +324,14 @@ class Service:
 
     def _on_apply_reached(self, message: ApplyReached, now: float) -> None:
         """Let everything that waited for this index go on."""
-        for pending in self._to.reads.reached(message.index):
-            if type(pending.request) is Doubt:
-                self.guard.decide(pending.request, now)
+        waited = self._to.reads.reached(message.index)
+        if not self.gate.is_clear:
+            self.gate.changed()
+        if waited:
+            self._to.quota.store_advanced()
+        for pending in waited:
+            if type(pending.request) is Confirmation:
+                self.gate.end(pending, is_confirmed=True)
             elif type(pending.request) is AuthenticateRequest:
                 self._authenticate(pending)
             elif type(pending.request) is _Barrier:
@@ -311,7 +359,8 @@ class Service:
         self.leader_absence.note(now, has_leader=bool(info.leader))
         if before.leader and not info.leader and info.term > before.term:
             self.leader_absence.expect_successor(now)
-        self.admission.can_confirm = bool(info.leader) and not info.is_learner
+        self.standing.note_raft(info)
+        self.gate.changed()
         if before.leader and info.leader != before.leader:
             self._timeouts.leader_lost_at = now
         if info.term != before.term:
@@ -320,6 +369,8 @@ class Service:
         self._to.changes.has_leader = bool(info.leader)
         if not info.leader:
             return
+        if not self.standing.has_caught_up:
+            self.gate.confirm(now, float("inf"), self._on_first_index, awaits_leader=False)
         self._to.rounds.ask_again(now)
         self._to.questions.ask_again(now)
         self._to.maintenance.leader_changed(info)
@@ -328,20 +379,34 @@ class Service:
             barrier = Pending(None, 0, _Barrier(info.term), started=now, deadline=float("inf"))
             self._to.rounds.add(barrier)
 
+    def _on_first_index(self, is_confirmed: bool) -> None:
+        """Note the first catch-up of a new log, which may have to wait much longer for its vote."""
+        if is_confirmed:
+            self.standing.has_caught_up = True
+            self.gate.changed()
+
     def set_backend(self, backend: Backend | None) -> None:
         """Read from this store from now on; None: there is none, reads wait."""
         self._to.reads.set_backend(backend)
+        self.gate.changed()
+        self._was_unreadable = True
         self.guard.set_backend(backend)
         self.limits.set_backend(backend)
 
     def drain(self) -> None:
         """Take nothing new; what was taken is still answered."""
-        self.is_draining = True
+        self.standing.is_stopping = True
+        self.gate.changed()
         self.stop_awaiting_leader()
 
     def stop_awaiting_leader(self) -> None:
         """Let no write wait for a leader any more: the member stops."""
         self._to.proposals.drain()
+
+    @property
+    def is_draining(self) -> bool:
+        """Whether the member stops, and takes nothing new."""
+        return self.standing.is_stopping
 
     @property
     def has_leader(self) -> bool:
@@ -351,7 +416,7 @@ class Service:
     @property
     def is_learner(self) -> bool:
         """Whether this member has no vote."""
-        return self._to.info.is_learner
+        return self.standing.obstacle(Need.VOTE) is Obstacle.LEARNER
 
     def alarms(self) -> tuple[AlarmType, ...]:
         """Return the alarms that are on, as far as this member has applied."""
@@ -377,6 +442,7 @@ class Service:
     def note_time(self) -> None:
         """Remember the present revision, so that a history can say when a key was changed."""
         self._to.reads.note_time(int(self._options.wall_seconds()), has_leader=self.has_leader)
+        self._note_store()
 
     def header(self) -> ResponseHeader:
         """Return where this member stands now; for answers that read nothing else."""
@@ -388,6 +454,11 @@ class Service:
         """Do a bounded amount of reading, and collect everything that must be sent."""
         if now >= self._timeouts.due_at:
             self._timeouts.expire(now)
+        if self._was_unreadable and self.standing.obstacle(Need.READING) is None:
+            # No watcher was authorized again meanwhile.
+            self._was_unreadable, self.guard.has_changed = False, True
+        if now >= self.gate.due_at:
+            self.gate.advance(now)
         self.limits.answer(now)
         if now >= self._to.quota.look_at:
             self._to.quota.look(now)
@@ -425,6 +496,7 @@ class Service:
         """Return when `advance` has something to do, even without input."""
         return min(
             self._timeouts.due_at,
+            self.gate.due_at,
             self._to.proposals.wake_at(),
             self._to.rounds.wake_at(),
             self._to.questions.wake_at(),

@@ -19,6 +19,7 @@ from zetcd.gateway.batching import is_physical_compaction
 from zetcd.gateway.destinations import Destinations
 from zetcd.gateway.pending import Pending, Replies, begun_nothing
 from zetcd.gateway.request_kinds import Route, kinds_with
+from zetcd.health.serving import Need
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import MemberAddRequest, MoveLeaderRequest
 from zetcd.messages.kv import CompactionRequest, TxnRequest
@@ -87,7 +88,11 @@ class Timeouts:
                 return Unhealthy()
             if _is_for_log(pending.request):
                 return WaitedForLeader()
-        if waits_for_apply:
+        standing = self._to.gate.standing
+        obstacle = None if pending.is_proposed else standing.obstacle(Need.READING)
+        if obstacle is not None:
+            error = TimeoutWaitAppliedIndex(standing.explain(obstacle))
+        elif waits_for_apply:
             error = TimeoutWaitAppliedIndex()
         elif self.leader_lost_at >= pending.started:
             error = TimeoutDueToLeaderFail()

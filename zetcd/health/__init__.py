@@ -12,6 +12,7 @@ Invariants
     - No step advises to delete data, and none advises a change of the members that costs the quorum.
 
 Files
+    `serving` is the rule for whether a member may answer; the gateways and probes ask it too.
     `verdict` has the result, which is also the JSON. `roster` finds the state of each member, `findings` what
     is wrong and what to do, `judgement` the conclusion. `text` writes a verdict for people, in `words`. `replacement`
     finds the next step of replacing a member. `recent` keeps the last minutes of a counter.

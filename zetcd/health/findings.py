@@ -6,10 +6,12 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from zetcd.health.replacement import refusal_to_replace
-from zetcd.health.roster import Roster, foreign_of
+from zetcd.health.roster import Roster, foreign_of, obstacle_of
+from zetcd.health.serving import Need
 from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step
 from zetcd.health.words import argument, counted, label, listed, printable, timestamp
 from zetcd.messages.cluster import AlarmType
+from zetcd.messages.health import MemberReport
 
 #: A leader that has committed nothing for this time, though entries wait, counts as stalled.
 STALLED_SECONDS: Final = 5
@@ -31,6 +33,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
     """Return every finding, the most severe first; ``now`` is in seconds since 1970."""
     found = [
         *_histories(roster),
+        *_contradictions(roster),
         *_leadership(roster),
         *_alarms(roster),
         *(each for member in roster.members for each in _of_member(member, roster)),
@@ -72,6 +75,21 @@ def _histories(roster: Roster) -> Iterator[Finding]:
             f"{printable(roster.own.name)} has {own}. Clients may read other data there."
         )
         yield Finding("foreign-history", severity, text, steps, tuple(ids))
+
+
+def _contradictions(roster: Roster) -> Iterator[Finding]:
+    for member in roster.members:
+        report = roster.reports.get(member.id)
+        if report is not None and report.contradiction:
+            name = label(member)
+            text = f"{name} serves no data: {printable(report.contradiction)}."
+            steps = (
+                Step(
+                    f"Keep the data directory of {name}: it may have the only copy of some writes."
+                ),
+                Step(f"The log of {name} says what to do:", _READ_LOG),
+            )
+            yield Finding("member-contradicts", Severity.CRITICAL, text, steps, (member.id,))
 
 
 def _leadership(roster: Roster) -> Iterator[Finding]:
@@ -157,7 +175,7 @@ def _of_member(member: MemberHealth, roster: Roster) -> Iterator[Finding]:
     elif member.is_learner:
         yield _learner(member, roster)
     elif member.state is not MemberState.OK:
-        yield _not_counting(member)
+        yield _not_counting(member, roster.reports.get(member.id))
 
 
 def _absent(member: MemberHealth, roster: Roster) -> Finding:
@@ -193,13 +211,17 @@ def _learner(member: MemberHealth, roster: Roster) -> Finding:
     return Finding("learner", severity, text, (step,), (member.id,))
 
 
-def _not_counting(member: MemberHealth) -> Finding:
+def _not_counting(member: MemberHealth, report: MemberReport | None) -> Finding:
     name = label(member)
     texts = {
         MemberState.RECOVERING: f"{name} has a new log: it has no vote until a leader admits it.",
         MemberState.BEHIND: f"{name} is {counted(member.lag or 0, 'entry', 'entries')} behind.",
         MemberState.SLOW: f"{name} does not keep up with writing or applying the log.",
     }
+    if obstacle_of(report, Need.READING) is not None:
+        texts[MemberState.BEHIND] = (
+            f"{name} replays its log, and serves no data until that is done."
+        )
     steps = (
         Step("Wait, and stop no other member meanwhile."),
         Step(f"If this lasts, read the log of {name}:", _READ_LOG),

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from zetcd.health.serving import Need, Obstacle, Standing
 from zetcd.health.verdict import Certificate, MemberHealth, MemberState, quorum_of
 from zetcd.health.words import timestamp
 from zetcd.messages.cluster import AlarmMember
@@ -87,6 +88,11 @@ def foreign_of(reports: Iterable[MemberReport]) -> dict[int, str]:
     return {member: history for report in reports for member, history in report.foreign}
 
 
+def obstacle_of(report: MemberReport | None, need: Need) -> Obstacle | None:
+    """Return why a member may not answer, by its own report; None: it may, or has not reported."""
+    return None if report is None else Standing.of_report(report).obstacle(need)
+
+
 def _by_leader(lead: MemberReport) -> list[Follower]:
     return [Follower(lead.id, is_fit=lead.is_fit), *lead.followers]
 
@@ -129,10 +135,12 @@ def _member(
 
 
 def _state(seen: Follower, report: MemberReport | None, *, has_started: bool) -> MemberState:
+    if obstacle_of(report, Need.READING) is Obstacle.CONTRADICTED:
+        return MemberState.FOREIGN
     if not seen.is_heard:
         return MemberState.MISSING if has_started else MemberState.UNSTARTED
-    if seen.is_recovering or (report is not None and report.is_recovering):
+    if seen.is_recovering or obstacle_of(report, Need.VOTE) is not None:
         return MemberState.RECOVERING
-    if seen.is_behind:
+    if seen.is_behind or obstacle_of(report, Need.READING) is not None:
         return MemberState.BEHIND
     return MemberState.OK if seen.is_fit else MemberState.SLOW

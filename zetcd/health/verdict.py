@@ -48,6 +48,7 @@ class MemberState(StrEnum):
     """How a member is; the first of these that applies."""
 
     #: What runs under its id belongs to another history: another founding, restore or import.
+    #: Or its log contradicts the cluster's.
     FOREIGN = "foreign"
     #: It was added, and has never run.
     UNSTARTED = "unstarted"
@@ -55,7 +56,7 @@ class MemberState(StrEnum):
     MISSING = "missing"
     #: Its log is new and has no vote yet.
     RECOVERING = "recovering"
-    #: It lacks entries that were committed some seconds ago.
+    #: It lacks entries that were committed some seconds ago, or replays its log and serves no data yet.
     BEHIND = "behind"
     #: Its disk or its apply does not keep up.
     SLOW = "slow"

@@ -77,6 +77,9 @@ class MemberReport(Message, frozen=True):
     history: int = 0
     #: The members of other histories that it has heard lately, each with a description of that history.
     foreign: tuple[tuple[NodeID, str], ...] = ()
+    #: Both as in `LeaderInfo`.
+    serves_from: Index | None = 0
+    contradiction: str = ""
 
 
 class ClusterView(Message, frozen=True, tag=254):

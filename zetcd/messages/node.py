@@ -143,6 +143,8 @@ class SnapshotRead(Message, frozen=True, tag=233):
     offset: int
     #: For so long the work may rest between its slices.
     rest_seconds: float = 0.0
+    #: A new snapshot is made only of a store that has this index.
+    needed_index: Index = 0
 
 
 class SnapshotPart(Message, frozen=True, tag=234):
@@ -305,8 +307,12 @@ class LeaderInfo(Message, frozen=True, tag=181):
     is_learner: bool = False
     #: Without a leader: the members that this one waits for, by name. Gateways are told while that lasts.
     missing: tuple[str, ...] = ()
-    #: Its log is new and has no vote yet. Gateways are told when that changes.
+    #: Its log is new and has no vote yet. Gateways are told when that changes, or what follows.
     is_recovering: bool = False
+    #: The store must have this index before it is served; None = the log has not caught up, or raft starts.
+    serves_from: Index | None = 0
+    #: Why the log must not be served at all; empty = it may.
+    contradiction: str = ""
 
 
 class TransferLeader(Message, frozen=True, tag=182):

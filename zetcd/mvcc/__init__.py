@@ -60,7 +60,6 @@ from zetcd.mvcc.validation import (
     check_txn,
     is_read_only,
     is_serializable,
-    newest_revision,
 )
 from zetcd.mvcc.view import View
 
@@ -89,7 +88,6 @@ __all__ = [
     "is_read_only",
     "is_serializable",
     "load_state",
-    "newest_revision",
     "previous",
     "read_history",
     "save_state",

@@ -30,7 +30,7 @@ from zetcd.messages.kv import (
     TxnRequest,
 )
 from zetcd.mvcc.interval import IntervalSet
-from zetcd.scalars import LeaseID, Revision
+from zetcd.scalars import LeaseID
 
 #: Lease ids, revisions and limits are 64-bit signed numbers, as etcd's; MessagePack carries larger
 #: ones, and some of Python's functions refuse those in their own way.
@@ -147,24 +147,13 @@ def is_read_only(request: TxnRequest) -> bool:
 
 
 def is_serializable(request: TxnRequest) -> bool:
-    """Return whether a read-only transaction may be answered from local state without a quorum."""
-    return all(
-        isinstance(operation, RangeRequest) and operation.serializable
-        for branch in (request.success, request.failure)
-        for operation in branch
-    )
+    """Return whether a transaction may be answered from local state without a quorum.
 
-
-def newest_revision(request: TxnRequest) -> Revision:
-    """Return the newest revision that a range of a read-only transaction asks for; 0 = the current one."""
-    return max(
-        (
-            operation.revision
-            for branch in (request.success, request.failure)
-            for operation in branch
-            if isinstance(operation, RangeRequest)
-        ),
-        default=0,
+    Only a range can ask for that, so one with nothing but compares is linearizable (unlike in etcd).
+    """
+    operations = request.success + request.failure
+    return bool(operations) and all(
+        isinstance(operation, RangeRequest) and operation.serializable for operation in operations
     )
 
 

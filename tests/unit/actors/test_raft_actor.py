@@ -75,7 +75,9 @@ def test_a_neighbour_that_starts_later_is_told_who_leads(cluster: MemoryCluster)
     leader = cluster.start()
     leader.restart_gateway()
     cluster.settle()
-    assert leader.gateway.of(LeaderInfo) == [LeaderInfo(leader.info.term, leader.id, Role.LEADER)]
+    [info] = leader.gateway.of(LeaderInfo)
+    assert (info.term, info.leader, info.role) == (leader.info.term, leader.id, Role.LEADER)
+    assert info.serves_from is not None
 
 
 def test_a_put_is_answered_with_its_revision_on_whichever_node(cluster: MemoryCluster) -> None:

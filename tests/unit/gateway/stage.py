@@ -119,6 +119,8 @@ class Stage:
         self.step_node(MemberTable(MEMBERS))
         if has_leader:
             self.step_node(LeaderInfo(TERM, NODE, Role.LEADER))
+        else:
+            self.step_node(LeaderInfo(0, 0, Role.FOLLOWER))
         self.turn()
 
     def new_gateway(self):
@@ -230,6 +232,11 @@ class Stage:
             for due in output.results:
                 self.step_node(due.results)
 
+    def advance_to(self, index: int) -> None:
+        """Apply empty entries up to ``index``."""
+        while self.index < index:
+            self.commit(Propose(0, b""))
+
     def confirm_reads(self, error: int = 0) -> int:
         """Answer every read round with what is applied; returns how many there were."""
         reads = self.taken(ReadIndex)
@@ -243,6 +250,19 @@ class Stage:
         for wait in self.to_apply:
             self.step_node(ApplyReached(max(wait.index, self.index)))
         self.to_apply = []
+
+    def confirm(self) -> None:
+        """Let a read round pass, as a refusal needs one; nothing is committed."""
+        self.turn()
+        self.turn(GATHER_SECONDS)
+        self.confirm_reads()
+        self.turn()
+        self.reach()
+        self.turn()
+
+    def become_learner(self) -> None:
+        self.step_node(MemberTable((Member(NODE, "node0", is_learner=True), *MEMBERS[1:])))
+        self.step_node(LeaderInfo(TERM, NODE + 1, Role.FOLLOWER, is_learner=True))
 
     def settle(self) -> None:
         """Let the node answer until nothing is left to do."""

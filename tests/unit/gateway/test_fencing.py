@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.gateway.auth.test_guard import ENABLE, SCENE, GuardedStage
-from tests.unit.gateway.stage import ALICE, BOB, MEMBERS, NODE, TERM, Stage
+from tests.unit.gateway.stage import ALICE, BOB, MEMBERS, NODE, Stage
 from zetcd.apply import Applier, ApplierOptions
 from zetcd.errors import Fenced, InvalidArgument, NotCapable, RateLimited, RetryClass, UserEmpty
 from zetcd.lease import Lessor
@@ -13,7 +13,7 @@ from zetcd.messages.client import FENCE, ClientHello, FrameType, pack_frame
 from zetcd.messages.fence import FenceRequest, FenceResponse
 from zetcd.messages.kv import PutRequest, PutResponse, RangeRequest
 from zetcd.messages.limits import Limit, LimitSetRequest
-from zetcd.messages.node import LeaderInfo, MemberTable, MemberVersion, Role
+from zetcd.messages.node import MemberTable, MemberVersion
 
 ASKING = ClientHello(features=(FENCE,))
 PUT = PutRequest(b"a", b"old")
@@ -125,8 +125,8 @@ def test_a_roll_back_ends_the_sessions_that_count_on_the_fence(stage):
 
 
 def test_a_learner_lets_the_client_ask_elsewhere(stage):
+    stage.become_learner()
     secret = stage.hello(ALICE, ASKING).fence_secret
-    stage.step_node(LeaderInfo(TERM, NODE + 1, Role.FOLLOWER, is_learner=True))
     assert stage.do(FenceRequest(secret, 1)).retry == RetryClass.SAFE
 
 

@@ -79,7 +79,7 @@ def test_status_is_asked_again_after_a_restart_of_raft(stage: Stage) -> None:
 @pytest.mark.parametrize("target", [LEARNER, 404, 0])
 def test_leadership_moves_only_to_a_voter(stage: Stage, target: int) -> None:
     request_id = stage.request(MoveLeaderRequest(target))
-    stage.turn()
+    stage.confirm()
     assert stage.error(request_id).text == BadLeaderTransferee.text
     assert not stage.to_raft
 
@@ -140,8 +140,9 @@ def test_a_defragmentation_is_applys_matter_and_may_take_as_long_as_it_takes(sta
 
 
 def test_parts_of_a_snapshot_are_the_snapshot_actors_matter(stage: Stage) -> None:
-    first, second, lost = (
-        stage.request(SnapshotReadRequest()),
+    first = stage.request(SnapshotReadRequest())
+    stage.confirm()
+    second, lost = (
         stage.request(SnapshotReadRequest(7, 100)),
         stage.request(SnapshotReadRequest(7, 200)),
     )

@@ -109,6 +109,9 @@ def test_other_changes_are_answered_with_the_members(
 def test_the_leaders_reason_reaches_the_client(stage: Stage) -> None:
     request_id = stage.request(MemberAddRequest(URLS))
     refuse(stage, asked(stage), PeerURLExist.number, "whose")
+    # The leader may have been deposed: it is asked again after a read round.
+    stage.confirm()
+    refuse(stage, asked(stage), PeerURLExist.number, "whose")
     stage.turn()
     error = stage.error(request_id)
     assert (error.number, error.detail) == (PeerURLExist.number, "whose")
@@ -211,8 +214,8 @@ def test_nobody_has_the_id_0(stage: Stage) -> None:
 
 
 def test_a_learner_changes_nothing(stage: Stage) -> None:
-    stage.step_node(LeaderInfo(TERM, NODE + 1, Role.FOLLOWER, is_learner=True))
-    error = stage.error(stage.request_and_turn(MemberAddRequest(URLS)))
+    stage.become_learner()
+    error = stage.do(MemberAddRequest(URLS))
     assert error.number == NotSupportedForLearner.number
 
 

@@ -42,7 +42,7 @@ def test_a_full_store_refuses_what_would_grow_it() -> None:
         TxnRequest((), (RangeRequest(b"a"),), (PutRequest(b"b"),)),
     ):
         request_id = full.request(request)
-        full.turn()
+        full.confirm()
         assert full.error(request_id).number == NoSpace.number
     full.proposals()
     for accepted in (DeleteRangeRequest(b"a"), CompactionRequest(2), LeaseRevokeRequest(1)):
@@ -62,7 +62,7 @@ def test_a_store_whose_file_cannot_grow_raises_the_alarm_without_a_quota(tmp_pat
     stage.hello()
     stage.turn(1.0)
     refused = stage.request(PutRequest(b"a"))
-    stage.turn()
+    stage.confirm()
     error = stage.error(refused)
     assert error.number == NoSpace.number
     assert "address space" in error.detail
@@ -111,7 +111,7 @@ def test_an_alarm_is_not_raised_if_there_is_room_again_when_it_is_due() -> None:
     stage = almost_full()
     stage.turn(1.0)
     stage.request(PutRequest(b"b"))
-    stage.turn()
+    stage.confirm()
     stage.commit()
     stage.do(AlarmRequest(AlarmAction.DEACTIVATE, NODE, AlarmType.NOSPACE))
     # Refused again, so soon that the next alarm is not due yet.
@@ -129,19 +129,20 @@ def test_a_full_store_raises_the_alarm_until_it_is_on_and_until_somebody_ends_it
     stage = almost_full()
     stage.turn(1.0)
     stage.request(PutRequest(b"b"))
-    assert stage.gateway.wake_at() <= stage.now
     for _ in range(3):
         stage.request(PutRequest(b"b"))
-        stage.turn()
+        stage.confirm()
     (proposal,) = stage.proposals()
     batch = decoder_of(ProposalBatch).decode(proposal.data)
     assert batch.requests == (AlarmRequest(AlarmAction.ACTIVATE, NODE, AlarmType.NOSPACE),)
     # It is lost: the next one who is refused brings it on.
     stage.request(PutRequest(b"b"))
+    stage.confirm()
     stage.turn(1.0)
     stage.commit()
     assert stage.applier.alarms.active
     stage.request(PutRequest(b"b"))
+    stage.confirm()
     stage.turn(1.0)
     assert not stage.proposals()
     # Room alone does not end the alarm, and it speaks for every member.

@@ -491,6 +491,7 @@ def test_a_new_apply_is_asked_again(stage: Stage) -> None:
     stage.restart(ActorRole.APPLY)
     stage.turn()
     assert [wait.index for wait in stage.to_apply] == [5]
+    stage.advance_to(5)
     stage.reach()
     stage.turn()
     assert isinstance(stage.answer(read), RangeResponse)
@@ -558,11 +559,9 @@ def test_serializable_reads_need_no_leader() -> None:
     stage.hello()
     read = stage.request(RangeRequest(b"a", serializable=True))
     txn = stage.request(TxnRequest((), (RangeRequest(b"a", serializable=True),)))
-    empty = stage.request(TxnRequest())
     stage.turn()
     assert isinstance(stage.answer(read), RangeResponse)
     assert isinstance(stage.answer(txn), TxnResponse)
-    assert isinstance(stage.answer(empty), TxnResponse)
     assert not stage.to_raft
 
 
@@ -587,12 +586,12 @@ def test_a_serializable_read_of_a_revision_not_heard_of_yet_asks_the_leader(stag
     assert stage.error(future).number == FutureRev.number
 
 
-def test_a_serializable_read_of_the_future_needs_no_leader() -> None:
+def test_without_a_leader_nobody_can_say_that_a_revision_lies_in_the_future() -> None:
     stage = Stage(has_leader=False)
     stage.hello()
-    read = stage.request(RangeRequest(b"a", revision=99, serializable=True))
-    stage.turn()
-    assert stage.error(read).number == FutureRev.number
+    error = stage.error(stage.request_and_turn(RangeRequest(b"a", revision=9, serializable=True)))
+    assert error.retry == RetryClass.SAFE
+    assert FutureRev.text in error.detail
 
 
 def test_a_read_only_transaction_is_not_proposed(stage: Stage) -> None:

@@ -183,7 +183,7 @@ def test_what_excludes_each_other_may_write_the_same_key(request_: TxnRequest) -
 def test_read_only_and_serializable() -> None:
     linearizable, local = RangeRequest(b"a"), RangeRequest(b"a", serializable=True)
     assert is_read_only(txn())
-    assert is_serializable(txn())
+    assert not is_serializable(txn())
     assert is_read_only(txn(linearizable, failure=(local,)))
     assert not is_serializable(txn(linearizable, failure=(local,)))
     assert is_serializable(txn(local, failure=(local,)))

@@ -230,6 +230,9 @@ class GatewayActor(Actor, Generic[G]):
             self._close_store()
             self._open_store(now)
             return
+        if type(message) is LeaderInfo:
+            self._on_leader_info(message, now)
+            return
         self._core.step_node(message, now)
         if type(message) is WatchDelivery:
             size = sum([len(body) for _, body in message.bodies])
@@ -237,6 +240,13 @@ class GatewayActor(Actor, Generic[G]):
             self._taken_bytes += size
         elif type(message) is MemberTable:
             self._on_members(message, now)
+
+    def _on_leader_info(self, info: LeaderInfo, now: float) -> None:
+        was_contradicted = self._core.service.standing.info.contradiction
+        self._core.step_node(info, now)
+        if info.contradiction and not was_contradicted:
+            # Its watchers would wait for ever; their clients resume at another member.
+            self._core.say_goodbye()
 
     def _on_members(self, table: MemberTable, now: float) -> None:
         keys = self._core.service.encryption_keys

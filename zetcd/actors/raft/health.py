@@ -15,7 +15,7 @@ from zetcd.config import Config
 from zetcd.health.recent import Recent
 from zetcd.messages.codec import encode
 from zetcd.messages.health import ClusterView, Follower, MemberReport, NodeCondition
-from zetcd.messages.node import PeerIntroduction, Role
+from zetcd.messages.node import LeaderInfo, PeerIntroduction, Role
 from zetcd.raft.raw_node import RawNode
 from zetcd.raft.status import Status
 from zetcd.runtime.peers.links import KIND_CONTROL, PeerLinks
@@ -42,6 +42,7 @@ class HealthExchange:
         self._peers = peers
         self._links = links
         self._condition = NodeCondition()
+        self._info = LeaderInfo(0, 0, Role.FOLLOWER)
         #: The newest report of each member, and when it came.
         self._reports: dict[NodeID, tuple[MemberReport, float]] = {}
         self._next_report = 0.0
@@ -62,8 +63,9 @@ class HealthExchange:
         if any(each.id == report.id for each in self._peers.table.members()):
             self._reports[report.id] = (report, now)
 
-    def changed(self) -> None:
-        """Report at the next tick: the leader or the members have changed."""
+    def changed(self, info: LeaderInfo) -> None:
+        """Report at the next tick: the leader, the members or what this member may serve have changed."""
+        self._info = info
         self._next_report = 0.0
 
     def tick(self, core: RawNode, now: float) -> ClusterView | None:
@@ -145,6 +147,8 @@ class HealthExchange:
             stalled_seconds=int(now - self._progress[1]),
             history=core.history.history.id,
             foreign=tuple(sorted(foreign.items())),
+            serves_from=self._info.serves_from,
+            contradiction=self._info.contradiction,
         )
 
     def _note(self, status: Status, now: float) -> None:

@@ -13,15 +13,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from zetcd.errors import UserEmpty, ZetcdError
+from zetcd.errors import LimitReached, UserEmpty, ZetcdError
 from zetcd.gateway import checks
 from zetcd.gateway.auth.budgets import Budgets
-from zetcd.gateway.auth.guard import Doubt, Guard, Verdict
+from zetcd.gateway.auth.guard import Guard, Verdict
 from zetcd.gateway.auth.identity import Authenticator
 from zetcd.gateway.auth.limits import Limits
+from zetcd.gateway.gate import Gate, unconfirmed
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials, Pending, Replies, begun_nothing
-from zetcd.gateway.read_rounds import ReadRounds
 from zetcd.messages.auth import Caller, UserAddRequest
 from zetcd.messages.base import Message
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, TxnRequest
@@ -35,7 +35,7 @@ class Admission:
         self,
         options: GatewayOptions,
         replies: Replies,
-        rounds: ReadRounds,
+        gate: Gate,
         submit: Callable[[Pending], None],
         go_on: Callable[[Pending], None],
     ) -> None:
@@ -44,23 +44,21 @@ class Admission:
         Args:
             options: of the gateway.
             replies: take refusals.
-            rounds: confirm what is committed, for refusals that are not certain yet.
+            gate: confirms refusals that are not certain yet.
             submit: takes a request from the beginning.
             go_on: takes a request whose caller is known.
         """
         self._options = options
         self._replies = replies
-        self._rounds = rounds
+        self._gate = gate
         self._submit = submit
         self._go_on = go_on
         self.identity = Authenticator(options.tokens, options.wall_seconds)
-        self.guard = Guard(self.identity, self._confirm)
+        self.guard = Guard(self.identity, gate)
         self.limits = Limits(self.identity, self.guard, replies, Budgets(options.limits))
         options.failures.user_of = self.identity.user_of
         if options.audit is not None:
             options.audit.user_of = self.identity.user_of
-        #: Whether a leader can say what is committed.
-        self.can_confirm = False
 
     def admit(self, pending: Pending) -> None:
         """Let a request go on, or refuse it: now, or when a refusal is certain."""
@@ -110,43 +108,53 @@ class Admission:
         refusal = None
         if isinstance(verdict, Caller):
             refusal = self.limits.refusal_of_watch(verdict.user, asked[0], now, asked[1])
-        then(verdict if refusal is None else refusal)
+        if isinstance(refusal, LimitReached):
+            again = partial(self._limit_watch_again, (asked, now, verdict), refusal, then)
+            self._gate.confirm_refusal(now, again)
+        else:
+            then(verdict if refusal is None else refusal)
+
+    def _limit_watch_again(
+        self,
+        asked: tuple[tuple[WatchCreateRequest, int], float, Caller | ZetcdError],
+        refusal: ZetcdError,
+        then: Verdict,
+        is_confirmed: bool,
+    ) -> None:
+        """Decide by confirmed limits: they may have been raised."""
+        (request, connection), now, caller = asked
+        if is_confirmed and isinstance(caller, Caller):
+            then(self.limits.refusal_of_watch(caller.user, request, now, connection) or caller)
+        else:
+            then(unconfirmed(refusal))
 
     def ask_again(self, pending: Pending) -> None:
         """Take a request again for which apply wanted a user; this gateway may not have heard yet that it does."""
-        try:
-            self.guard.look_again()
-            # Of a new user only the hash is left: asked for again, it would be that of no password.
-            request = pending.request
-            is_hashed = type(request) is UserAddRequest and request.password_hash
-            if is_hashed or not self.identity.is_enabled:
-                raise UserEmpty
-            pending.is_proposed = False
-            self._submit(pending)
-        except ZetcdError as error:
-            self._replies.fail(pending, begun_nothing(error))
+        pending.is_proposed = False
+        self._gate.run(self._submit_again, pending)
 
-    def _confirm(self, doubt: Doubt, now: float) -> bool:
-        """Have a doubt decided after the next read round; False: there is none."""
-        if not self.can_confirm:
-            return False
-        self._rounds.add(Pending(None, 0, doubt, started=now, deadline=float("inf")))
-        return True
+    def _submit_again(self, pending: Pending) -> None:
+        self.guard.look_again()
+        # Of a new user only the hash is left: asked for again, it would be that of no password.
+        request = pending.request
+        is_hashed = type(request) is UserAddRequest and request.password_hash
+        if is_hashed or not self.identity.is_enabled:
+            raise UserEmpty
+        self._submit(pending)
 
     def _judged(self, pending: Pending, verdict: Caller | ZetcdError) -> None:
         """Let a request go on, or refuse it."""
         if not pending.is_open:
             return
-        try:
-            if isinstance(verdict, ZetcdError):
-                self._check_alone(pending.request)
-                raise verdict  # noqa: TRY301
+        if isinstance(verdict, Caller):
             pending.caller = verdict
-            self._go_on(pending)
+            self._gate.run(self._go_on, pending)
+            return
+        try:
+            self._check_alone(pending.request)
         except ZetcdError as error:
-            self._replies.fail(pending, begun_nothing(error))
-        except Exception as error:
-            self._replies.fail(pending, self._options.defects.contain("a request", error))
+            verdict = error
+        self._replies.fail(pending, begun_nothing(verdict))
 
     def _check_alone(self, request: Message) -> None:
         """Refuse what is wrong for every caller: etcd looks at that first."""

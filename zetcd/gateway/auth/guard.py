@@ -13,14 +13,17 @@ it is certain once everything is applied that was committed when the request cam
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Final
 
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.auth import Rights
 from zetcd.errors import InvalidAuthToken, Timeout, UserEmpty, ZetcdError
 from zetcd.gateway.auth.identity import ANONYMOUS, Authenticator
+from zetcd.gateway.gate import Gate, unconfirmed
 from zetcd.gateway.pending import Credentials, begun_nothing
-from zetcd.gateway.request_kinds import Authorized, kinds_with
+from zetcd.gateway.request_kinds import Authorized, is_status, kinds_with
+from zetcd.health.serving import Need
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
 from zetcd.mvcc.backend import Backend, ReadTransaction
@@ -33,27 +36,6 @@ _JUDGED_WHEN_READ: Final = kinds_with(Authorized.WHEN_READ)
 _JUDGED_LATER: Final = kinds_with(Authorized.LATER)
 
 
-class Asker:
-    """Is told a verdict. A class, because mypyc keeps nothing else of what messages say of their fields."""
-
-    def __init__(self, then: Verdict) -> None:
-        """Tell ``then``."""
-        self.then = then
-
-
-class Doubt(Message, frozen=True):
-    """A refusal that is not certain yet."""
-
-    credentials: Credentials
-    request: Message
-    asker: Asker
-
-
-#: Has a doubt come back to `Guard.decide` once everything is applied that is committed now. False: nobody can
-#: say what is, so that this member's knowledge must do.
-Confirm = Callable[[Doubt, float], bool]
-
-
 def _no_keys(_lease: LeaseID) -> Iterable[bytes]:
     return ()
 
@@ -61,10 +43,10 @@ def _no_keys(_lease: LeaseID) -> Iterable[bytes]:
 class Guard:
     """The judge of one gateway."""
 
-    def __init__(self, identity: Authenticator, confirm: Confirm) -> None:
+    def __init__(self, identity: Authenticator, gate: Gate) -> None:
         """Start without a store: nobody may do anything."""
         self._identity = identity
-        self._confirm = confirm
+        self._gate = gate
         self._backend: Backend | None = None
         self._rights: Rights | None = None
         #: Auth revision that was seen last, and whether authentication was on.
@@ -127,20 +109,31 @@ class Guard:
         try:
             caller = self._admit(credentials, request, now)
         except ZetcdError as refusal:
-            if not self._confirm(Doubt(credentials, request, Asker(then)), now):
-                then(refusal)
+            decide = partial(self._decide, (credentials, request, now), refusal, then)
+            self._gate.confirm_refusal(now, decide, may_wait=not is_status(request))
         else:
             then(caller)
 
-    def decide(self, doubt: Doubt, now: float) -> None:
-        """Judge again, by all that was committed when the request came."""
+    def _decide(
+        self,
+        asked: tuple[Credentials, Message, float],
+        refusal: ZetcdError,
+        then: Verdict,
+        is_confirmed: bool,
+    ) -> None:
+        """Authorize a refused request again, by all that was committed when it came."""
+        credentials, request, now = asked
         verdict: Caller | ZetcdError
-        try:
-            self.look_again()
-            verdict = self._admit(doubt.credentials, doubt.request, now)
-        except ZetcdError as refusal:
-            verdict = refusal
-        doubt.asker.then(verdict)
+        if is_confirmed:
+            try:
+                self.look_again()
+                verdict = self._admit(credentials, request, now)
+            except ZetcdError as error:
+                verdict = error
+        else:
+            # Without a quorum a member still says who may ask it about itself.
+            verdict = refusal if is_status(request) else unconfirmed(refusal)
+        then(verdict)
 
     def caller_of(self, credentials: Credentials, now: float) -> Caller:
         """Return who makes a request.
@@ -199,9 +192,8 @@ class Guard:
 
         A caller that began while authentication was off is identified by its credentials.
         """
-        if self._backend is None:
-            # Looked at again once there is a store.
-            self.has_changed = True
+        if self._gate.standing.obstacle(Need.READING) is not None:
+            # An old store may lack a permission. `Service` has everybody authorized again afterwards.
             return None
         try:
             if caller is ANONYMOUS:

@@ -16,12 +16,12 @@ from zetcd.errors import NoLeader, ZetcdError
 from zetcd.gateway.etcd.console import Console
 from zetcd.gateway.etcd.debug import PPROF_PATHS, VARS, pprof_answer, this_process
 from zetcd.gateway.etcd.replies import EtcdReplies
-from zetcd.gateway.maintenance import NO_VOTE
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.transport.http import Answer, HttpRequest, HttpTransport, Request, Surface
 from zetcd.gateway.transport.http.access import is_console_file
 from zetcd.gateway.transport.http.writing import JSON, NO_SNIFF, TEXT, text_error
 from zetcd.health import Verdict, Writes
+from zetcd.health.serving import Need, Obstacle, Standing
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.kv import RangeRequest, RangeResponse
@@ -38,17 +38,12 @@ Probe = Generator[RangeRequest, ZetcdError | None, Answer]
 _Reading = Generator[RangeRequest, ZetcdError | None, str]
 
 
-class Standing(Protocol):
-    """What a member knows of itself without asking anybody."""
+class Probed(Protocol):
+    """The member, as the endpoints see it."""
 
     @property
-    def has_leader(self) -> bool:
-        """Whether a leader is known."""
-        ...
-
-    @property
-    def missing(self) -> tuple[str, ...]:
-        """The names of the members that this one waits for while it knows no leader."""
+    def standing(self) -> Standing:
+        """What decides whether it may answer."""
         ...
 
     @property
@@ -57,18 +52,8 @@ class Standing(Protocol):
         ...
 
     @property
-    def is_learner(self) -> bool:
-        """Whether this member has no vote."""
-        ...
-
-    @property
     def is_apply_busy(self) -> bool:
         """Whether apply works on a long entry."""
-        ...
-
-    @property
-    def is_recovering(self) -> bool:
-        """Whether this member's log is new and has no vote yet."""
         ...
 
     def alarms(self) -> tuple[AlarmType, ...]:
@@ -112,37 +97,36 @@ class HealthFigures:
 # --- the checks of livez and readyz: the reason why not, or empty -----------------------------------
 
 
-def _read(standing: Standing, *, serializable: bool) -> _Reading:
-    if not serializable and not standing.has_leader:
-        # A probe asks about the present state, so do not wait for a leader.
-        missing = ", ".join(standing.missing)
-        return f"{NoLeader.text} (waits for {missing})" if missing else NoLeader.text
+def _obstacle(member: Probed, need: Need) -> _Reading:
+    yield from ()
+    obstacle = member.standing.obstacle(need)
+    return "" if obstacle is None else member.standing.explain(obstacle)
+
+
+def _read(member: Probed, need: Need) -> _Reading:
+    """Read a key. A probe asks about the present, so it does not wait for an obstacle to go."""
+    if reason := (yield from _obstacle(member, need)):
+        return reason
     # All members execute the same long entry: a probe that waited for it would have them all restarted.
-    serializable = serializable or standing.is_apply_busy
+    serializable = need is not Need.QUORUM_NOW or member.is_apply_busy
     error = yield RangeRequest(_PROBE_KEY, limit=1, keys_only=True, serializable=serializable)
     return "" if error is None else error.text
 
 
-def _is_uncorrupted(standing: Standing) -> _Reading:
+def _is_uncorrupted(member: Probed) -> _Reading:
     yield from ()
-    return "alarm activated: CORRUPT" if AlarmType.CORRUPT in standing.alarms() else ""
+    return "alarm activated: CORRUPT" if AlarmType.CORRUPT in member.alarms() else ""
 
 
-def _is_voter(standing: Standing) -> _Reading:
-    yield from ()
-    if standing.is_learner:
-        return "not supported for learner"
-    return NO_VOTE if standing.is_recovering else ""
-
-
-_Check = Callable[[Standing], _Reading]
+_Check = Callable[[Probed], _Reading]
 _CHECKS: Final[Mapping[str, Mapping[str, _Check]]] = {
-    "livez": {"serializable_read": lambda member: _read(member, serializable=True)},
+    # A member that catches up is alive: a restart would only make it begin again.
+    "livez": {"serializable_read": lambda member: _read(member, Need.STATUS)},
     "readyz": {
         "data_corruption": _is_uncorrupted,
-        "serializable_read": lambda member: _read(member, serializable=True),
-        "linearizable_read": lambda member: _read(member, serializable=False),
-        "non_learner": _is_voter,
+        "serializable_read": lambda member: _read(member, Need.LOCAL),
+        "linearizable_read": lambda member: _read(member, Need.QUORUM_NOW),
+        "non_learner": lambda member: _obstacle(member, Need.VOTE),
     },
 }
 
@@ -173,13 +157,13 @@ def _wrong_method() -> Answer:
 
 
 def check_answer(
-    request: Request, kind: str, names: tuple[str, ...], standing: Standing, figures: HealthFigures
+    request: Request, kind: str, names: tuple[str, ...], member: Probed, figures: HealthFigures
 ) -> Probe:
     """Run checks one after the other, and say how they came out."""
     lines: list[str] = []
     is_good = True
     for name in names:
-        reason = yield from _CHECKS[kind][name](standing)
+        reason = yield from _CHECKS[kind][name](member)
         figures.note(kind, name, is_good=not reason)
         lines.append(f"[-]{name} failed: {reason}\n" if reason else f"[+]{name} ok\n")
         is_good = is_good and not reason
@@ -190,9 +174,9 @@ def check_answer(
     return Answer(200, TEXT, f"{told}ok\n".encode(), NO_SNIFF)
 
 
-def health_answer(request: Request, standing: Standing, figures: HealthFigures) -> Probe:
+def health_answer(request: Request, member: Probed, figures: HealthFigures) -> Probe:
     """Say whether this member serves: no alarm, a leader, a read that comes back."""
-    reason = yield from _health_problem(request, standing)
+    reason = yield from _health_problem(request, member)
     body = msgspec.json.encode({"health": "false" if reason else "true", "reason": reason})
     if reason:
         figures.failures += 1
@@ -201,17 +185,19 @@ def health_answer(request: Request, standing: Standing, figures: HealthFigures) 
     return Answer(200, TEXT, body)
 
 
-def _health_problem(request: Request, standing: Standing) -> _Reading:
+def _health_problem(request: Request, member: Probed) -> _Reading:
     excluded = request.query_values("exclude")
-    for alarm in standing.alarms():
+    for alarm in member.alarms():
         if alarm.name not in excluded:
             return f"ALARM {alarm.name}"
-    serializable = request.query_values("serializable")[:1] == ("true",)
-    if not serializable and not standing.has_leader:
+    # Older manifests of kubeadm use it as the probe of liveness.
+    is_liveness = request.query_values("serializable")[:1] == ("true",)
+    need = Need.STATUS if is_liveness else Need.QUORUM_NOW
+    if member.standing.obstacle(need) is Obstacle.NO_LEADER:
         return "RAFT NO LEADER"
-    if not serializable and standing.is_recovering and not standing.is_learner:
+    if not is_liveness and member.standing.obstacle(Need.VOTE) is Obstacle.NO_VOTE:
         return "RAFT NO VOTE"
-    reason = yield from _read(standing, serializable=serializable)
+    reason = yield from _read(member, need)
     return f"RANGE ERROR:{reason}" if reason else ""
 
 
@@ -228,7 +214,7 @@ class Endpoints:
         self,
         http: HttpTransport,
         replies: EtcdReplies,
-        standing: Standing,
+        member: Probed,
         *,
         server_version: str,
         storage_version: str,
@@ -237,7 +223,7 @@ class Endpoints:
         self._http = http
         self._console = Console(http.options.console)
         self._replies = replies
-        self._standing = standing
+        self._member = member
         self._server_version = server_version
         self._storage_version = storage_version
         #: Probes that wait for a read, by the id of that.
@@ -257,7 +243,7 @@ class Endpoints:
         elif request.path == _METRICS:
             self._scrape(asked.token, self._metrics)
         elif request.path == VARS:
-            self._scrape(asked.token, lambda node: self._standing.variables(node.figures))
+            self._scrape(asked.token, lambda node: self._member.variables(node.figures))
         elif request.path == _VERDICT:
             self._scrape(asked.token, _verdict_answer)
         elif request.path in PPROF_PATHS:
@@ -268,7 +254,7 @@ class Endpoints:
             self._go_on(asked.token, self._probe(request), None)
 
     def _version(self) -> Answer:
-        cluster = CLUSTER_VERSION if self._standing.has_cluster_version else "not_decided"
+        cluster = CLUSTER_VERSION if self._member.has_cluster_version else "not_decided"
         versions = {
             "etcdserver": self._server_version,
             "etcdcluster": cluster,
@@ -279,12 +265,12 @@ class Endpoints:
     def _probe(self, request: Request) -> Probe:
         kind, _, name = request.path.removeprefix("/").partition("/")
         if kind == "health":
-            return health_answer(request, self._standing, self.figures)
+            return health_answer(request, self._member, self.figures)
         names = (name,) if name else tuple(_CHECKS[kind])
         if not name:
             excluded = request.query_values("exclude")
             names = tuple(each for each in names if each not in excluded)
-        return check_answer(request, kind, names, self._standing, self.figures)
+        return check_answer(request, kind, names, self._member, self.figures)
 
     def _go_on(self, token: int, probe: Probe, error: ZetcdError | None) -> None:
         """Let a probe go on until it reads or is done."""
@@ -299,7 +285,7 @@ class Endpoints:
         request_id = self._replies.inner_id()
         self._waiting[request_id] = (token, probe)
         self._request_ids[token] = request_id
-        self._standing.read(request_id, request, self)
+        self._member.read(request_id, request, self)
 
     def leader_lost(self) -> None:
         """Give up the reads that need a leader: that there is none is the answer."""
@@ -329,10 +315,10 @@ class Endpoints:
     # --- figures ------------------------------------------------------------------------------------
 
     def _scrape(self, token: int, become: Callable[[NodeFigures], Answer]) -> None:
-        self._scrapes[token] = (self._standing.ask_figures(token), become)
+        self._scrapes[token] = (self._member.ask_figures(token), become)
 
     def _metrics(self, node: NodeFigures) -> Answer:
-        text = exposition((*node.figures, *self._standing.own_figures()))
+        text = exposition((*node.figures, *self._member.own_figures()))
         return Answer(200, CONTENT_TYPE, text)
 
     def node_figures(self, message: NodeFigures) -> None:

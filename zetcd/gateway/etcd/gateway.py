@@ -80,10 +80,10 @@ from zetcd.gateway.transport.http import (
     HttpTransport,
 )
 from zetcd.gateway.transport.http import Answer as HttpAnswer
+from zetcd.health.serving import Standing
 from zetcd.messages.auth import Caller, RoleListRequest
 from zetcd.messages.base import Message
-from zetcd.messages.browse import OverviewRequest
-from zetcd.messages.cluster import AlarmType, HealthRequest, StatusRequest
+from zetcd.messages.cluster import AlarmType
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import RangeRequest
 from zetcd.messages.node import (
@@ -324,8 +324,8 @@ class EtcdGateway(Gateway):
             request = self._read_large_txn(call.message)
         else:
             request = unary.read(call.message)
-        if not self._info.leader or self._info.is_learner:
-            self._refuse_without_leader(call.head, request)
+        if not self._info.leader:
+            self._refuse_without_leader(call.head)
         self._check_room(self._replies.pending_count)
         self._submit(call.token, request, unary.asker, call.head, len(call.message), call.deadline)
 
@@ -347,21 +347,10 @@ class EtcdGateway(Gateway):
     def _lacks_leader(self) -> bool:
         return not (self._info.leader or self.service.leader_absence.is_handover(self._now))
 
-    def _refuse_without_leader(self, head: Head, request: Message | None = None) -> None:
-        """Refuse what this member cannot serve now.
-
-        Raises:
-            NoLeader: the client asked for a member with a leader.
-            NotSupportedForLearner: as in etcd, a learner answers its status and local reads only.
-        """
+    def _refuse_without_leader(self, head: Head) -> None:
+        """Raise `NoLeader` if there is none, and the client asked for a member with one."""
         if self._lacks_leader() and head.get(_HAS_LEADER) == "true":
             raise NoLeader
-        if self._info.is_learner and not (
-            request is None
-            or type(request) in (StatusRequest, HealthRequest, OverviewRequest)
-            or getattr(request, "serializable", False)
-        ):
-            raise NotSupportedForLearner
 
     def _submit(  # noqa: PLR0917 - called for every request
         self,
@@ -462,34 +451,19 @@ class EtcdGateway(Gateway):
     # --- how this member stands, for the endpoints ------------------------------------------------
 
     @property
-    def has_leader(self) -> bool:
-        """Whether a leader is known."""
-        return self._info.leader != 0
-
-    @property
-    def missing(self) -> tuple[str, ...]:
-        """The names of the members that this one waits for while it knows no leader."""
-        return self._info.missing
+    def standing(self) -> Standing:
+        """What decides whether this member may answer."""
+        return self.service.standing
 
     @property
     def has_cluster_version(self) -> bool:
         """Whether the cluster has agreed on its version: it did when it first had a leader."""
-        return self.has_leader or self.service.has_applied()
-
-    @property
-    def is_learner(self) -> bool:
-        """Whether this member has no vote."""
-        return self._info.is_learner
+        return self.service.has_leader or self.service.has_applied()
 
     @property
     def is_apply_busy(self) -> bool:
         """Whether apply works on a long entry."""
         return self.service.is_apply_busy
-
-    @property
-    def is_recovering(self) -> bool:
-        """Whether this member's log is new and has no vote yet."""
-        return self._info.is_recovering
 
     def alarms(self) -> tuple[AlarmType, ...]:
         """Return the alarms that are on."""
@@ -501,10 +475,7 @@ class EtcdGateway(Gateway):
         now = self._now
         pending = Pending(asker, request_id, request, started=now, deadline=now + timeout)
         self._replies.open(pending)
-        try:
-            self.service.submit_inside(pending)
-        except ZetcdError as error:
-            self._replies.fail(pending, begun_nothing(error))
+        self.service.submit_inside(pending)
 
     def ask_figures(self, request_id: int) -> float:
         """Ask the supervisor for the figures of the whole node."""

@@ -13,6 +13,7 @@ from zetcd.auth.tokens import make_token
 from zetcd.errors import (
     InvalidAuthToken,
     PermissionDenied,
+    Unhealthy,
     UserEmpty,
     ZetcdError,
 )
@@ -186,12 +187,12 @@ def test_apply_refuses_a_write_whose_right_ends_on_its_way() -> None:
     assert stage.error(request_id).number == PermissionDenied.number
 
 
-def test_without_a_leader_what_is_known_here_must_do() -> None:
+def test_without_a_leader_a_refusal_is_not_final() -> None:
     stage = GuardedStage(*SCENE, GRANT, ENABLE)
     stage.step_node(LeaderInfo(TERM + 1, 0, Role.FOLLOWER))
-    request_id = stage.request(MemberRemoveRequest(7))
-    stage.turn()
-    assert stage.error(request_id).number == PermissionDenied.number
+    error = stage.error(stage.request_and_turn(MemberRemoveRequest(7)))
+    assert error.number == Unhealthy.number
+    assert PermissionDenied.text in error.detail
 
 
 def test_a_gateway_that_has_not_heard_that_users_count_asks_again() -> None:

@@ -364,10 +364,12 @@ def test_watches(stage: Stage) -> None:
     limit(stage, Limit(prefix=b"/a/", watches=2))
     for stream_id, key in ((1001, b"/a/1"), (1002, b"/a/2"), (1003, b"/b/1"), (1004, b"/a/3")):
         watch(stage, stream_id, key)
+    stage.confirm()
     [(stream_id, detail)] = refused_streams(stage)
     assert stream_id == 1004
     assert "2 of 2 watches below /a/ are open" in detail
     watch(stage, 1005, b"/a/4", BOB)
+    stage.confirm()
     assert refused_streams(stage, BOB)
     # Whoever goes makes room.
     stage.frame(ALICE, pack_frame(FrameType.GOAWAY, 0))

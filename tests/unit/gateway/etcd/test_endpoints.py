@@ -17,6 +17,7 @@ from zetcd.gateway.etcd.replies import EtcdReplies
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.transport.grpc import Transport
 from zetcd.gateway.transport.http import Answer, HttpOptions, HttpRequest, HttpTransport, Surface
+from zetcd.health.serving import Standing
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.kv import RangeRequest, RangeResponse, ResponseHeader
 from zetcd.messages.node import Figure, LeaderInfo, NodeFigures, Role
@@ -39,6 +40,16 @@ class Member:
     replies: EtcdReplies = field(default_factory=lambda: EtcdReplies(Transport([])))
     reads: list[Pending] = field(default_factory=list)
     scrapes: list[int] = field(default_factory=list)
+
+    @property
+    def standing(self) -> Standing:
+        standing = Standing()
+        standing.note_store(0)
+        leader = int(self.has_leader)
+        standing.note_raft(
+            LeaderInfo(1, leader, Role.FOLLOWER, self.is_learner, self.missing, self.is_recovering)
+        )
+        return standing
 
     def alarms(self) -> tuple[AlarmType, ...]:
         return self.on

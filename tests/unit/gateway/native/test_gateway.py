@@ -33,7 +33,7 @@ from zetcd.messages.client import (
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutRequest, PutResponse, RangeRequest, TxnRequest
 from zetcd.messages.lease import LeaseGrantRequest, LeaseGrantResponse
-from zetcd.messages.node import LeaderInfo, ProposeRefused, Role
+from zetcd.messages.node import ProposeRefused
 
 
 def session_error(stage: Stage, routing_id: bytes = ALICE) -> ErrorBody:
@@ -445,11 +445,11 @@ def test_a_stopping_member_answers_what_it_took_and_takes_nothing_new() -> None:
 
 def test_a_learner_refuses_what_needs_the_leader() -> None:
     stage = Stage(has_leader=False)
-    stage.step_node(LeaderInfo(5, 1, Role.FOLLOWER, is_learner=True))
+    stage.become_learner()
     stage.hello()
     for request in (PutRequest(b"a"), RangeRequest(b"a")):
         request_id = stage.request(request)
-        stage.turn()
+        stage.confirm()
         assert is_error(stage.error(request_id), NotSupportedForLearner)
     assert not isinstance(stage.do(RangeRequest(b"a", serializable=True)), ErrorBody)
 

@@ -1,0 +1,237 @@
+"""Applies the rule of `zetcd.health.serving` in a gateway: lets a request pass, holds it, or refuses it.
+
+It also confirms refusals. This member's store may be old, so a refusal that rests on it is no answer yet:
+
+    refused ──► read round ──► apply reaches its index ──► the same step again, whose result is final
+                    └─► no leader, or no time left ──► `Unhealthy`: the client asks again, perhaps elsewhere
+
+Invariant: whoever waits here is called back exactly once, at its deadline at the latest.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final, cast
+
+from zetcd.defects import Defects
+from zetcd.errors import (
+    AuthOldRevision,
+    BadLeaderTransferee,
+    FutureRev,
+    InvalidAuthToken,
+    LimitReached,
+    NoSpace,
+    NotCapable,
+    PermissionDenied,
+    Unhealthy,
+    UserEmpty,
+    UserNotFound,
+    ZetcdError,
+)
+from zetcd.gateway.pending import Pending, Replies, begun_nothing
+from zetcd.gateway.read_rounds import ReadRounds
+from zetcd.health.serving import Need, Obstacle, Standing
+from zetcd.messages.base import Message
+
+#: Refusals that rest on the local store or member table, and that a client may take as final.
+#: `Compacted` is not among them: no later entry brings a revision back.
+RESTS_ON_STATE: Final[frozenset[type[ZetcdError]]] = frozenset(
+    {
+        AuthOldRevision,
+        BadLeaderTransferee,
+        FutureRev,
+        InvalidAuthToken,
+        LimitReached,
+        NoSpace,
+        NotCapable,
+        PermissionDenied,
+        UserEmpty,
+        UserNotFound,
+    }
+)
+#: A request waits here longer than its own deadline, so that `Timeouts` ends it with etcd's error.
+_AFTER_DEADLINE_SECONDS: Final = 1.0
+#: Deadlines are checked at most this often: each check visits everybody who waits.
+_GRAIN_SECONDS: Final = 0.02
+
+#: Continues a request; raises why it is refused.
+Step = Callable[[Pending], None]
+#: Takes None if the member may answer, else the refusal.
+Admitted = Callable[[ZetcdError | None], None]
+#: Takes whether everything is applied here that was committed when it began to wait.
+Confirmed = Callable[[bool], None]
+
+
+class Confirmation(Message, frozen=True):
+    """The request of a `Pending` that `Gate.confirm` has put into a read round."""
+
+
+class _Held:
+    """Somebody who waits for an obstacle to go."""
+
+    def __init__(self, need: Need, started: float, deadline: float, then: Admitted) -> None:
+        self.need = need
+        self.started = started
+        self.deadline = deadline
+        self.then = then
+
+
+def unconfirmed(refusal: ZetcdError) -> ZetcdError:
+    """Return what a client gets in place of a refusal that no quorum has confirmed."""
+    return Unhealthy(f"no quorum confirms this member's refusal: {refusal}")
+
+
+class Gate:
+    """Those at one gateway who wait until the member may answer, or until a refusal is confirmed."""
+
+    def __init__(
+        self,
+        replies: Replies,
+        rounds: ReadRounds,
+        defects: Defects,
+        *,
+        timeout_seconds: float,
+        awaits_leader: bool,
+    ) -> None:
+        """Start closed; with ``awaits_leader``, requests wait for an election instead of being refused."""
+        self._replies = replies
+        self._rounds = rounds
+        self._defects = defects
+        self._patience_seconds = timeout_seconds + _AFTER_DEADLINE_SECONDS
+        self.awaits_leader = awaits_leader
+        self.standing = Standing()
+        #: No request meets an obstacle: the only check that a request usually costs.
+        self.is_clear = False
+        #: When `advance` has something to do.
+        self.due_at = float("inf")
+        self._held: list[_Held] = []
+        #: Confirmations that are under way, and whether each waits for an election.
+        self._tickets: dict[Pending, bool] = {}
+
+    def changed(self) -> None:
+        """Note that `standing` has changed."""
+        self.is_clear = self.standing.obstacle(Need.CURRENT_AT_VOTER) is None
+        if self._held or self._tickets:
+            self.due_at = 0.0
+
+    # --- the rule ---------------------------------------------------------------------------------
+
+    def admit(self, need: Need, now: float, then: Admitted) -> None:
+        """Tell ``then`` whether the member may answer: at once, unless an obstacle may go soon."""
+        self._decide(_Held(need, now, now + self._patience_seconds, then), now)
+
+    def admit_request(self, need: Need, pending: Pending, step: Step) -> None:
+        """Continue a request with ``step`` once the member may answer it, or refuse it."""
+        self.admit(need, pending.started, partial(self._continue, pending, step))
+
+    def _decide(self, held: _Held, now: float) -> None:
+        obstacle = self.standing.obstacle(held.need)
+        if obstacle is None:
+            held.then(None)
+        elif obstacle is Obstacle.LEARNER:
+            # It may have been promoted.
+            then = partial(self._decide_for_learner, held)
+            self.confirm(held.started, held.deadline, then, awaits_leader=self.awaits_leader)
+        elif now < held.deadline and self._is_worth_waiting(obstacle):
+            self._held.append(held)
+            self.due_at = min(self.due_at, held.deadline)
+        else:
+            held.then(begun_nothing(self.standing.refusal(obstacle)))
+
+    def _decide_for_learner(self, held: _Held, is_confirmed: bool) -> None:
+        if self.standing.obstacle(held.need) is not Obstacle.LEARNER:
+            self._decide(held, held.started)
+            return
+        refusal = self.standing.refusal(Obstacle.LEARNER)
+        held.then(refusal if is_confirmed else unconfirmed(refusal))
+
+    def _is_worth_waiting(self, obstacle: Obstacle) -> bool:
+        info = self.standing.info
+        if obstacle is Obstacle.NOT_CAUGHT_UP:
+            # A log that is not new only waits for raft to start.
+            return bool(info.leader) or self.awaits_leader or not info.is_recovering
+        if obstacle is Obstacle.NO_VOTE:
+            return self.awaits_leader and not info.leader
+        return obstacle is Obstacle.BEHIND
+
+    # --- confirmation -----------------------------------------------------------------------------
+
+    def confirm(self, now: float, deadline: float, then: Confirmed, *, awaits_leader: bool) -> None:
+        """Call ``then`` once everything is applied here that is committed now, or when that is given up.
+
+        It is given up at ``deadline`` and, unless ``awaits_leader``, as soon as no leader is known.
+        """
+        if not self._can_confirm(awaits_leader):
+            then(False)
+            return
+        ticket = Pending(then, 0, Confirmation(), started=now, deadline=deadline)
+        self._tickets[ticket] = awaits_leader
+        self._rounds.add(ticket)
+        self.due_at = min(self.due_at, deadline)
+
+    def confirm_refusal(self, now: float, then: Confirmed, *, may_wait: bool = True) -> None:
+        """As `confirm`, for as long as a request may take; without ``may_wait``, never for an election."""
+        awaits_leader = self.awaits_leader and may_wait
+        self.confirm(now, now + self._patience_seconds, then, awaits_leader=awaits_leader)
+
+    def _can_confirm(self, awaits_leader: bool) -> bool:
+        info = self.standing.info
+        return not info.contradiction and (awaits_leader or bool(info.leader))
+
+    def end(self, ticket: Pending, *, is_confirmed: bool) -> None:
+        """End a confirmation, unless it has ended."""
+        if ticket.is_open:
+            ticket.is_open = False
+            del self._tickets[ticket]
+            cast(Confirmed, ticket.owner)(is_confirmed)
+
+    def defers(self, pending: Pending, refusal: ZetcdError, step: Step) -> bool:
+        """Take over a request whose refusal is not certain, to repeat ``step``; False: the refusal stands."""
+        if pending.is_confirmed or type(refusal) not in RESTS_ON_STATE:
+            return False
+        self.repeat_confirmed(pending, refusal, step)
+        return True
+
+    def repeat_confirmed(self, pending: Pending, refusal: ZetcdError, step: Step) -> None:
+        """Repeat the step that has refused a request, once the state is confirmed."""
+        self.confirm_refusal(pending.started, partial(self._repeat, pending, refusal, step))
+
+    def _repeat(
+        self, pending: Pending, refusal: ZetcdError, step: Step, is_confirmed: bool
+    ) -> None:
+        pending.is_confirmed = is_confirmed
+        self._continue(pending, step, None if is_confirmed else unconfirmed(refusal))
+
+    def _continue(self, pending: Pending, step: Step, refusal: ZetcdError | None) -> None:
+        if refusal is None:
+            self.run(step, pending)
+        else:
+            self._replies.fail(pending, refusal)
+
+    def run(self, step: Step, pending: Pending) -> None:
+        """Continue a request that has waited; what ``step`` raises is its answer, once that is certain."""
+        if not pending.is_open:
+            return
+        try:
+            step(pending)
+        except ZetcdError as error:
+            if not self.defers(pending, error, step):
+                self._replies.fail(pending, begun_nothing(error))
+        except Exception as error:
+            self._replies.fail(pending, self._defects.contain("a request", error))
+
+    # --- once per turn ----------------------------------------------------------------------------
+
+    def advance(self, now: float) -> None:
+        """Call back those whose obstacle has gone, and those who wait in vain."""
+        self.due_at = float("inf")
+        waiting, self._held = self._held, []
+        for held in waiting:
+            self._decide(held, now)
+        for ticket, awaits_leader in list(self._tickets.items()):
+            if now >= ticket.deadline or not self._can_confirm(awaits_leader):
+                self.end(ticket, is_confirmed=False)
+            else:
+                self.due_at = min(self.due_at, ticket.deadline)
+        self.due_at = max(self.due_at, now + _GRAIN_SECONDS)

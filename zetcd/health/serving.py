@@ -1,0 +1,183 @@
+"""The one rule for "may this member answer?"; pure.
+
+Gateways, snapshots, new watches, the probes and the verdict all ask `Standing.obstacle`. An answer has a `Need`,
+and each need lists the obstacles that forbid it. A member without a quorum still serves what it had: only an
+answer that asks for a quorum waits for one.
+
+Invariants
+    - No data comes from a store below `Standing.needed_index`, and that index never falls. It is at least the
+      index of every read that was let through, so a read keeps its index until its last step.
+    - No data comes from a new log before its first catch-up.
+    - What a member says of itself needs nothing.
+
+    >>> from zetcd.messages.node import LeaderInfo, Role
+    >>> member = Standing()
+    >>> member.note_raft(LeaderInfo(3, 0, Role.FOLLOWER, serves_from=40))
+    >>> member.note_store(25)
+    >>> member.obstacle(Need.LOCAL), member.obstacle(Need.STATUS)
+    (<Obstacle.BEHIND: 4>, None)
+    >>> member.note_applied(40)
+    >>> member.obstacle(Need.LOCAL), member.obstacle(Need.QUORUM_NOW)
+    (None, <Obstacle.NO_LEADER: 7>)
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import Enum
+from typing import Final
+
+from zetcd.errors import NoLeader, NotSupportedForLearner, Stopped, Unhealthy, ZetcdError
+from zetcd.messages.health import MemberReport
+from zetcd.messages.node import LeaderInfo, Role
+from zetcd.scalars import Index
+
+NO_VOTE: Final = "this member has a new log, and no vote until a leader admits it"
+_NO_STORE: Final = -1
+
+
+class Obstacle(Enum):
+    """Why a member may not answer."""
+
+    STOPPING = 1
+    #: Its log contradicts what the cluster has committed, or another log has taken its place.
+    CONTRADICTED = 2
+    #: Its log is new and has never had the cluster's data, or raft has not said yet whether it is.
+    NOT_CAUGHT_UP = 3
+    #: Its store is closed, or replays what the member has had before.
+    BEHIND = 4
+    LEARNER = 5
+    #: Its log is new, and the leader has not admitted it.
+    NO_VOTE = 6
+    NO_LEADER = 7
+
+
+class Need(Enum):
+    """What an answer rests on."""
+
+    #: What the member says of itself: status, verdict, liveness.
+    STATUS = 1
+    #: Writes and questions about leases: the log or the leader decides, not this member's store.
+    FORWARDING = 2
+    #: A request that the member's own store answers or authorizes, however old that is.
+    LOCAL = 3
+    #: Linearizable reads, watches and administration; as in etcd, a learner serves none.
+    CURRENT = 4
+    #: The same, for a call by which tools check a member's health.
+    CURRENT_AT_VOTER = 5
+    #: Each step of a read that was taken; a member that stops finishes those.
+    READING = 6
+    #: A probe that reads with a quorum, and does not wait for an election.
+    QUORUM_NOW = 7
+    #: The member takes part in quorums.
+    VOTE = 8
+
+
+_OF_STORE: Final = (Obstacle.CONTRADICTED, Obstacle.NOT_CAUGHT_UP, Obstacle.BEHIND)
+#: The rule. The first obstacle that holds is the one that is named.
+_OBSTACLES: Final[Mapping[Need, tuple[Obstacle, ...]]] = {
+    Need.STATUS: (Obstacle.STOPPING,),
+    Need.FORWARDING: (Obstacle.STOPPING, Obstacle.CONTRADICTED, Obstacle.LEARNER),
+    Need.LOCAL: (Obstacle.STOPPING, *_OF_STORE),
+    Need.CURRENT: (Obstacle.STOPPING, *_OF_STORE, Obstacle.LEARNER),
+    Need.CURRENT_AT_VOTER: (Obstacle.STOPPING, *_OF_STORE, Obstacle.LEARNER, Obstacle.NO_VOTE),
+    Need.READING: _OF_STORE,
+    Need.QUORUM_NOW: (Obstacle.STOPPING, Obstacle.CONTRADICTED, Obstacle.NO_LEADER, *_OF_STORE),
+    Need.VOTE: (Obstacle.CONTRADICTED, Obstacle.LEARNER, Obstacle.NO_VOTE),
+}
+
+
+class Standing:
+    """What a member knows of itself without asking anybody."""
+
+    def __init__(self) -> None:
+        """Start before raft has spoken, and without a store."""
+        self.info = LeaderInfo(0, 0, Role.FOLLOWER, serves_from=None)
+        self.is_stopping = False
+        #: The applied member table lists it as a voter; raft may hear of a promotion later.
+        self.is_listed_as_voter = False
+        #: Its log has had the cluster's data, and `needed_index` covers that.
+        self.has_caught_up = False
+        #: The store must have this index before it is read.
+        self.needed_index: Index = 0
+        self.store_index: Index = _NO_STORE
+
+    @staticmethod
+    def of_report(report: MemberReport) -> Standing:
+        """Return the standing that a member has reported."""
+        standing = Standing()
+        standing.note_raft(
+            LeaderInfo(
+                report.term,
+                report.leader,
+                Role.FOLLOWER,
+                is_recovering=report.is_recovering,
+                serves_from=report.serves_from,
+                contradiction=report.contradiction,
+            )
+        )
+        standing.note_store(report.applied)
+        return standing
+
+    def note_raft(self, info: LeaderInfo) -> None:
+        """Take what raft says; a raft that starts again takes nothing back."""
+        self.info = info
+        if info.serves_from is not None:
+            self.has_caught_up = True
+            self.needed_index = max(self.needed_index, info.serves_from)
+
+    def note_store(self, index: Index | None) -> None:
+        """Take the index of the store that is open now; None: there is none."""
+        self.store_index = _NO_STORE if index is None else index
+        self.needed_index = max(self.needed_index, self.store_index)
+
+    def note_applied(self, index: Index) -> None:
+        """Take apply's word that it has reached ``index``."""
+        self.needed_index = max(self.needed_index, index)
+        if self.store_index != _NO_STORE:
+            self.store_index = max(self.store_index, index)
+
+    def obstacle(self, need: Need) -> Obstacle | None:
+        """Return why an answer with this need is not allowed now; None: it is."""
+        for each in _OBSTACLES[need]:
+            if self._holds(each):
+                return each
+        return None
+
+    def _holds(self, obstacle: Obstacle) -> bool:
+        if obstacle is Obstacle.BEHIND:
+            return self.store_index < self.needed_index
+        if obstacle is Obstacle.NOT_CAUGHT_UP:
+            return not self.has_caught_up
+        if obstacle is Obstacle.CONTRADICTED:
+            return bool(self.info.contradiction)
+        if obstacle is Obstacle.LEARNER:
+            return self.info.is_learner and not self.is_listed_as_voter
+        if obstacle is Obstacle.NO_VOTE:
+            return self.info.is_recovering
+        return self.is_stopping if obstacle is Obstacle.STOPPING else not self.info.leader
+
+    def explain(self, obstacle: Obstacle) -> str:
+        """Return an obstacle in words."""
+        if obstacle is Obstacle.BEHIND and self.store_index == _NO_STORE:
+            return "the store is not open"
+        missing = ", ".join(self.info.missing)
+        return {
+            Obstacle.STOPPING: "the member is stopping",
+            Obstacle.CONTRADICTED: f"this member serves no data: {self.info.contradiction}",
+            Obstacle.NOT_CAUGHT_UP: "this member has not caught up with its cluster yet",
+            Obstacle.BEHIND: (
+                f"this member replays its log: it has applied {self.store_index} "
+                f"of {self.needed_index} entries"
+            ),
+            Obstacle.LEARNER: "not supported for learner",
+            Obstacle.NO_VOTE: NO_VOTE,
+            Obstacle.NO_LEADER: NoLeader.text + (f" (waits for {missing})" if missing else ""),
+        }[obstacle]
+
+    def refusal(self, obstacle: Obstacle) -> ZetcdError:
+        """Return the error for an obstacle. Only a learner's is final; after the others, clients ask again."""
+        if obstacle is Obstacle.LEARNER:
+            return NotSupportedForLearner()
+        kind = Stopped if obstacle is Obstacle.STOPPING else Unhealthy
+        return kind(self.explain(obstacle))
