@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from functools import partial
 
-from tools import settings, synchronous
+from tools import commands, settings, synchronous
 from tools.protocol import files
 
 MADE = {
+    commands.FILE: commands.text,
     settings.FILE: settings.text,
     **{synchronous.CLIENT / f"{n}.py": partial(synchronous.made, n) for n in synchronous.MADE},
     **files.MADE,

@@ -1,7 +1,7 @@
 """Publishes a run: keeps its small files in git, and writes its tables and plot into the documents.
 
 ``<!-- bench: begin -->`` and ``<!-- bench: end -->`` stand in docs/performance.md, which has all tables, and in
-README.md, which has the workloads and the plot of the sweep.
+README.md, which has the plot of the sweep and four of its workloads.
 The text between them comes from the summaries in ``bench/results``.
 """
 
@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Sequence
+from itertools import takewhile
 from pathlib import Path
 
 import msgspec
@@ -27,8 +28,13 @@ _PLOT = "slow-disk.svg"
 _DOUBTED = "\\*"
 _DELAYED = "In a line with `+5ms`, each fdatasync of all members takes 5 ms longer."
 _WHOSE = {"leader": "the leader's", "follower": "one follower's", "all": "every member's"}
-#: The workloads of the headline: one that zetcd loses, and one that it wins, for writes, reads and Kubernetes.
-HEADLINE = ("put-1", "put-100", "get-100", "kubernetes-20")
+#: The workloads of the headline, in plain words: two that zetcd loses, and two that it wins.
+HEADLINE = {
+    "put-1": "one client puts",
+    "put-1+5ms": "one client puts, and each sync takes 5 ms longer",
+    "put-100": "100 clients put",
+    "get-100": "100 clients get",
+}
 
 
 class Summary(msgspec.Struct, frozen=True):
@@ -141,21 +147,48 @@ def replaced(text: str, figures: str, name: str) -> str:
 
 
 def headline_of(parts: dict[str, Summary], plot: str) -> str:
-    """Return the workloads of the sweep and its plot; ``plot`` is its address, if there is one.
+    """Return the plot of the sweep, its result in words, and a few of its workloads; all are of one run.
 
-    If the sweep has no workloads, a few of the short selection stand in, with their own caption.
+    ``plot`` is the address of the plot, if there is one.
     """
-    sweep, blocks = parts.get("sweep"), []
-    if sweep is not None and sweep.workloads:
-        table = _workloads("Throughput and slow disks", "sweep", sweep, sweep.workloads)
-        return "\n\n".join([*table, _DELAYED, *_picture(plot)])
-    if "short" in parts:
-        table = parts["short"].workloads
-        rows = [row for row in table[2:] if row.split()[1].removesuffix(_DOUBTED) in HEADLINE]
-        blocks += _workloads("Throughput", "short", parts["short"], table[:2] + rows)
-    if sweep is not None and plot:
-        blocks += [f"**Slow disks.** {sweep.caption}", *_picture(plot)]
-    return "\n\n".join(blocks)
+    sweep = parts.get("sweep")
+    if sweep is None:
+        return ""
+    blocks = [*_picture(plot), _slow_leader(sweep.sweep), _headline_table(sweep.workloads)]
+    return "\n\n".join(filter(None, [*blocks, f"Measured on {sweep.caption.removesuffix(':')}."]))
+
+
+def _cells(row: str) -> list[str]:
+    return [each.strip() for each in row.strip("|").split("|")]
+
+
+def _slow_leader(tables: Sequence[str]) -> str:
+    """Return what both systems did at the longest delay of the leader's disk."""
+    if not tables or _WHOSE["leader"] not in tables[0]:
+        return ""
+    rows = [_cells(row) for row in takewhile(bool, tables[2:])]
+    both = [row for row in rows if len(row) == 9 and NOTHING not in row]
+    if not both:
+        return ""
+    delay, theirs, _, _, _, ours, share, _, _ = both[-1]
+    return (
+        f"With {delay} ms added to each sync of the leader's disk, zetcd serves {ours} puts a second, "
+        f"{share} of its healthy rate. etcd serves {theirs.removesuffix('.0')}."
+    )
+
+
+def _headline_table(workloads: Sequence[str]) -> str:
+    found = {cells[0].removesuffix(_DOUBTED): cells for cells in map(_cells, workloads[2:])}
+    rows = [
+        f"| {words} | {' | '.join(found[name][1:4])} |"
+        for name, words in HEADLINE.items()
+        if name in found
+    ]
+    head = [
+        "| Calls a second over gRPC | etcd | zetcd | Ratio, with its range |",
+        "| --- | --: | --: | --: |",
+    ]
+    return "\n".join(head + rows) if rows else ""
 
 
 def figures_of(parts: dict[str, Summary], plot: str) -> str:

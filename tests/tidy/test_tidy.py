@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tools import settings, synchronous
+from tools import commands, settings, synchronous
 from tools.protocol import files
 from zetcd.config import Config
 from zetcd.errors import BY_NUMBER
@@ -345,10 +345,11 @@ def test_the_generated_files_of_the_protocol_are_current(path: Path, rewrite: bo
     assert path.read_text() == text, "python -m tools writes it again"
 
 
-def test_the_reference_of_the_settings_is_current(rewrite: bool) -> None:
+@pytest.mark.parametrize("page", [settings, commands], ids=["settings", "commands"])
+def test_the_reference_is_current(page, rewrite: bool) -> None:
     if rewrite:
-        settings.FILE.write_text(settings.text())
-    assert settings.FILE.read_text() == settings.text(), "python -m tools writes it again"
+        page.FILE.write_text(page.text())
+    assert page.FILE.read_text() == page.text(), "python -m tools writes it again"
 
 
 def test_the_reference_has_every_setting_that_a_member_prints() -> None:

@@ -64,28 +64,17 @@ def test_the_table_and_the_picture_of_the_headline_are_of_one_run() -> None:
     parts = {"short": summary_of(session()), "sweep": summary_of(sweep)}
     text = headline_of(parts, "images/slow-disk.svg")
     marks = (
-        "2025-06-07",
-        "| put-1 | - | 800 |",
-        "| put-1+5ms | - | 150 |",
         "(images/slow-disk.svg)",
+        "With 100 ms added to each sync of the leader's disk, zetcd serves 1,900 puts a second, 95% of",
+        "etcd serves 100.",
+        "| one client puts | - | 800 |",
+        "| one client puts, and each sync takes 5 ms longer | - | 150 |",
+        "2025-06-07",
     )
     assert sorted(marks, key=text.index) == list(marks)
     assert "2026-01-02" not in text
     assert "+0ms" not in text
     assert "0.90x for put-1 on zetcd (gRPC)" in figures_of(parts, "")
-
-
-def test_a_sweep_without_workloads_has_those_of_the_short_selection_above_it() -> None:
-    made = session()
-    made.measurements.append(measurement("zetcd", 0, 70, workload="watch-100"))
-    earlier = session()
-    earlier.started, earlier.measurements = "2025-06-07", []
-    parts = {"short": summary_of(made), "sweep": summary_of(earlier)}
-    text = headline_of(parts, "images/slow-disk.svg")
-    marks = ("2026-01-02", "| put-100 |", "2025-06-07", "(images/slow-disk.svg)")
-    assert sorted(marks, key=text.index) == list(marks), "each has the caption of its own run"
-    assert "| put-100 | 550 | 1,250 | 3.50x [2.00 to 5.00] | - | - |" in text
-    assert "watch-100" not in text
 
 
 def test_a_directory_without_results_is_refused(tmp_path: Path) -> None:
