@@ -17,8 +17,10 @@ _HEAD: Final = """# Commands
 
 <!-- `python -m tools` writes this page from the commands' help. -->
 
-`zetcd` runs members and keeps backups. `zetcdutl` works on snapshot files and on the files of a stopped member, as etcdutl does.
-The client has a page of its own, [zetcdctl.md](zetcdctl.md), and so have the flags of [`zetcd etcd`](etcd-flags.md) and the [exit codes](troubleshooting.md#exit-codes).
+`zetcd` runs members and keeps backups.
+`zetcdutl` works on snapshot files and on the files of a stopped member, as etcdutl does.
+Other pages have the client [`zetcdctl`](zetcdctl.md), the flags of [`zetcd etcd`](etcd-flags.md),
+and the [exit codes](troubleshooting.md#exit-codes).
 """
 #: Its flags are etcd's, and have their own page.
 _WITHOUT_OPTIONS: Final = "zetcd etcd"
