@@ -14,14 +14,14 @@ from typing import NamedTuple
 
 DOCS = Path(__file__).parents[2] / "docs"
 #: Page and chapter, in the order of typing. ``None`` stands for the page's chapters that are not named here.
-#: tests/integration/test_backup.py types the other chapters of backups.md.
+#: tests/integration/test_backup.py types the chapters of backups.md.
 ORDER = (
     ("operations.md", "Install"),
     ("security.md", "TLS"),
     ("operations.md", "Start"),
     ("security.md", None),
     ("monitoring.md", None),
-    ("backups.md", "Snapshots"),
+    ("snapshots.md", None),
     ("operations.md", None),
     ("upgrade.md", None),
     ("troubleshooting.md", None),

@@ -49,7 +49,7 @@ def test_make_run_takes_other_ports() -> None:
 
 def test_the_manual_has_commands_for_each_part_of_an_operators_life() -> None:
     parts = [
-        "Install", "TLS", "Start", "Snapshots", "Add a member", "Replace a member",
+        "Install", "TLS", "Start", "Save snapshots", "Add a member", "Replace a member",
         "Upgrade", "Roll back", "Lost quorum", "A full store",
     ]  # fmt: skip
     assert [each for each in operators_chapters() if each in parts] == parts
