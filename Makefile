@@ -44,42 +44,25 @@ LOWEST := build/lowest
 LOWEST_TESTS := tests/fuzz tests/unit/{keys,telemetry,commands/etcd,runtime/tls} \
   tests/unit/runtime/test_{client_socket,jwt_keys,native_keys}.py tests/unit/actors/test_password_actor.py \
   tests/unit/backup/stores/test_cloud.py::test_objects_are_written_once tests/integration/test_dependencies.py
+NEWEST := build/newest
+NEWEST_PYTHON := 3.14
+# What a new Python changes: the dependencies, the event loop, fork, threads and the collector.
+NEWEST_TESTS := $(LOWEST_TESTS) tests/unit/client tests/unit/test_supervisor.py \
+  tests/integration/test_single_node.py::test_the_api_end_to_end
 # bench and tests of this repository on the compiled zetcd: -P keeps the sources in the current directory out.
 COMPILED := PYTHONSAFEPATH=1 PYTHONPATH="$(CURDIR)/$(RELEASE):$(CURDIR)"
 PREFER_COMPILED = $(MAKE) --no-print-directory $(RELEASE)/.stamp || { rm -rf $(RELEASE); echo "zetcd: measuring the sources"; }
 CODE   := hatch_build.py zetcd tests tools protocol clients examples $(if $(wildcard bench/*.py),bench)
 
 .PHONY: help
-help: ## list the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
+help:
+	@sed -nE -e 's/^##@ (.*)/\n\1/p' -e 's/^([a-z-]+):.*## /  \1\t/p' $(MAKEFILE_LIST) | expand -t 20
+
+##@ Use
 
 .PHONY: run
 run: $(VENV)/.run-stamp ## start a local cluster of three nodes, try it, and show what to type next (BASE_PORT=5000 moves its ports)
 	@exec $(BIN)/zetcd local --nodes $(NODES) $(if $(BASE_PORT),--base-port $(BASE_PORT)) --demo --console edit
-
-.PHONY: test
-test: $(VENV)/.dev-stamp ## run linters, type checks, the tests without clusters, and one story for each feature (JOBS=1 runs them in turn)
-	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m "not extended" $(PYTEST)
-
-.PHONY: test-extended
-test-extended: $(VENV)/.dev-stamp ## run the tests that `make test` leaves out: clusters, simulation, clients, releases, the manual
-	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m extended $(PYTEST)
-
-.PHONY: test-rest
-test-rest: ## run what CI runs after `make test`
-	@$(MAKE) --no-print-directory test-extended
-	$(MAKE) --no-print-directory test-compiled
-	$(MAKE) --no-print-directory test-lowest
-	$(MAKE) --no-print-directory charts
-
-.PHONY: test-all
-test-all: ## run everything that CI runs
-	@$(MAKE) --no-print-directory test
-	$(MAKE) --no-print-directory test-rest
-
-.PHONY: test-long
-test-long: ## run what is too long for CI, before a release: planted bugs, every fault, search, lives, fuzzing, S3, built clients, Kubernetes
-	@for target in mutants robustness search life test-load fuzz test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
 
 .PHONY: wheel
 wheel: $(RELEASE)/.stamp ## build dist/*.whl with the busiest modules compiled: for production, and what `make bench` measures
@@ -106,9 +89,53 @@ image: ## build the images for Kubernetes and for kubeadm, with buildah, podman 
 	$(ENGINE) build $$options --target kubeadm --tag "$(REGISTRY)/etcd:$$api-zetcd.$$version" .
 	echo "zetcd: built $(REGISTRY)/zetcd:$$version and $(REGISTRY)/etcd:$$api-zetcd.$$version"
 
-.PHONY: fresh
-fresh: ## run the README's commands on bare Debians, as root (DEBIAN=trixie PYTEST=tests/unit is the short form)
-	@PYTEST="$(PYTEST)" exec .ci/fresh $(DEBIAN)
+.PHONY: clean
+clean: ## remove what was built and every cache; data directories stay
+	@rm -rf $(VENV) .go-programs build dist *.egg-info .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis .coverage .coverage.*
+	rm -f zetcd/gateway/etcd/proto/*_pb2.py zetcd/gateway/etcd/proto/*_pb2.pyi
+	find zetcd tests bench -name __pycache__ -type d -prune -exec rm -rf {} + 2>/dev/null || true
+
+##@ Change the code
+
+.PHONY: verify
+verify: $(VENV)/.dev-stamp ## gate that changes nothing: lint, format, types, imports, style
+	@$(BIN)/ruff check $(CODE)
+	$(BIN)/ruff format --check $(CODE)
+	$(BIN)/mypy zetcd
+	$(BIN)/mypy clients/python
+	$(BIN)/lint-imports --no-cache
+	$(BIN)/python -m pytest -q tests/tidy/test_tidy.py
+
+.PHONY: fix
+fix: $(VENV)/.dev-stamp ## rewrite what the linters can fix by themselves
+	@$(BIN)/ruff check --fix --exit-zero $(CODE)
+	$(BIN)/ruff format $(CODE)
+
+.PHONY: generate
+generate: $(VENV)/.dev-stamp ## write tables, vectors and the clients' types after a change of protocol/schema.json (needs Go and Cargo)
+	@$(BIN)/python -m tools
+	$(BIN)/python clients/c/tools/messages.py
+	go -C clients/go generate
+	ZETCD_WRITE=1 exec cargo test --quiet --locked --all-features --manifest-path clients/rust/Cargo.toml --test schema
+
+.PHONY: lock
+lock: $(VENV)/.dev-stamp ## pin the dependencies again (needs uv in .venv)
+	@options="--generate-hashes --no-emit-index-url --no-header --universal --python-version 3.11 --quiet"
+	$(BIN)/uv pip compile pyproject.toml --group build $$options --output-file requirements.lock
+	$(BIN)/uv pip compile pyproject.toml --group build --group dev $$options \
+	  --constraints requirements.lock --output-file requirements-dev.lock
+	$(BIN)/uv pip compile pyproject.toml --group build --group bench $$options \
+	  --constraints requirements-dev.lock --output-file requirements-bench.lock
+
+##@ Tests
+
+.PHONY: test
+test: $(VENV)/.dev-stamp ## run linters, type checks, the tests without clusters, and one story for each feature, in about seven minutes (JOBS=1 runs them in turn)
+	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m "not extended" $(PYTEST)
+
+.PHONY: test-extended
+test-extended: $(VENV)/.dev-stamp ## run the tests that `make test` leaves out: clusters, simulation, clients, releases, the manual
+	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m extended $(PYTEST)
 
 .PHONY: test-compiled
 test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## run those tests on the compiled modules that concern them (part of `make test-all`)
@@ -124,40 +151,32 @@ test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## run those tests on the co
 test-lowest: $(LOWEST)/.stamp ## run a selection of the tests with the lowest declared version of every dependency (part of `make test-all`)
 	@PYTHONPATH="$(CURDIR)" exec $(LOWEST)/bin/python -m pytest $(LOWEST_TESTS) $(PYTEST)
 
-.PHONY: clients
-clients: $(VENV)/.dev-stamp ## run clients that others have written: Go, Python, Node.js, Rust, Java (builds some, for minutes)
-	@exec $(BIN)/python -m pytest -m clients -v tests/integration/etcd_api $(PYTEST)
+.PHONY: test-newest
+test-newest: $(NEWEST)/.stamp ## run a selection of the tests on the newest Python (part of `make test-all`; micromamba installs it if need be)
+	@PYTHONPATH="$(CURDIR)" exec $(NEWEST)/bin/python -m pytest -n $(or $(JOBS),3) $(NEWEST_TESTS) $(PYTEST)
 
-.PHONY: test-s3
-test-s3: $(VENV)/.dev-stamp ## run the archive's tests on SeaweedFS, a real S3 server (WEED=path to weed; else micromamba installs it)
-	@weed="$${WEED:-$(CURDIR)/build/seaweedfs/bin/weed}"
-	[ -x "$$weed" ] || micromamba create -y -q -p "$(CURDIR)/build/seaweedfs" -c conda-forge seaweedfs
-	WEED="$$weed" exec $(BIN)/python -m pytest tests/integration/test_backup_s3.py $(PYTEST)
+.PHONY: test-rest
+test-rest: ## run what CI runs after `make test`
+	@$(MAKE) --no-print-directory test-extended
+	$(MAKE) --no-print-directory test-compiled
+	$(MAKE) --no-print-directory test-lowest
+	$(MAKE) --no-print-directory test-newest
+	$(MAKE) --no-print-directory charts
 
-.PHONY: test-kubernetes
-test-kubernetes: $(VENV)/.dev-stamp ## run the stories on a real Kubernetes in namespaces of this machine, as root (MATCH=chart)
-	@exec $(BIN)/python -m pytest -v -m kubernetes tests/kubernetes $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
+.PHONY: test-all
+test-all: ## run everything that CI runs, in about an hour
+	@$(MAKE) --no-print-directory test
+	$(MAKE) --no-print-directory test-rest
 
-.PHONY: charts
-charts: $(VENV)/.dev-stamp ## check the Helm charts and shell scripts (part of `make test-all`; micromamba installs helm and shellcheck)
-	@export PATH="$$PATH:$(CURDIR)/build/helm/bin"
-	{ command -v helm && command -v shellcheck; } >/dev/null ||
-	  micromamba create -y -q -p "$(CURDIR)/build/helm" -c conda-forge kubernetes-helm shellcheck
-	exec $(BIN)/python -m pytest -m charts tests/charts $(PYTEST)
+.PHONY: test-long
+test-long: ## run what is too long for CI, for several hours, before a release: planted bugs, every fault, search, lives, fuzzing, S3, built clients, Kubernetes
+	@for target in mutants robustness search life test-load fuzz test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
 
-.PHONY: verify
-verify: $(VENV)/.dev-stamp ## gate that changes nothing: lint, format, types, imports, style
-	@$(BIN)/ruff check $(CODE)
-	$(BIN)/ruff format --check $(CODE)
-	$(BIN)/mypy zetcd
-	$(BIN)/mypy clients/python
-	$(BIN)/lint-imports --no-cache
-	$(BIN)/python -m pytest -q tests/tidy/test_tidy.py
+.PHONY: fresh
+fresh: ## run the README's commands on bare Debians, as root (DEBIAN=trixie PYTEST=tests/unit is the short form)
+	@PYTEST="$(PYTEST)" exec .ci/fresh $(DEBIAN)
 
-.PHONY: fix
-fix: $(VENV)/.dev-stamp ## rewrite what the linters can fix by themselves
-	@$(BIN)/ruff check --fix --exit-zero $(CODE)
-	$(BIN)/ruff format $(CODE)
+##@ Faults and models
 
 .PHONY: sim
 sim: $(VENV)/.dev-stamp ## run simulated clusters (SEED=n replays one, COUNT=n runs this many from there, MILD=1, FENCE=1, UPGRADE=1, MEETING=1)
@@ -185,13 +204,15 @@ robustness: $(VENV)/.dev-stamp ## inject faults into real clusters and check eve
 	@exec $(BIN)/python -m tests.robustness $(if $(ROW),--row $(ROW)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 	  $(if $(SEED),--seed $(SEED)) $(if $(MATCH),--match "$(MATCH)") $(if $(JSON),--json) $(if $(KEEP),--keep)
 
+.PHONY: life
+life: $(VENV)/.dev-stamp ## run real clusters through random tasks and accidents (SEED=n replays one, COUNT=n from there, STEPS=20)
+	@exec $(BIN)/python -m tests.life --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,20)) $(if $(STEPS),--steps $(STEPS))
+
 .PHONY: test-load
 test-load: $(VENV)/.dev-stamp ## run the same bursts and a rolling restart on etcd and on zetcd, and compare waits and memory (MATCH=leases)
 	@exec $(BIN)/python -m tests.differential.load $(if $(MATCH),--match "$(MATCH)")
 
-.PHONY: life
-life: $(VENV)/.dev-stamp ## run real clusters through random tasks and accidents (SEED=n replays one, COUNT=n from there, STEPS=20)
-	@exec $(BIN)/python -m tests.life --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,20)) $(if $(STEPS),--steps $(STEPS))
+##@ zetcd's own clients, in clients/
 
 .PHONY: protocol
 protocol: $(VENV)/.dev-stamp ## play the protocol's dialogues to every client, or to one (DRIVER="node driver.js" MATCH=watch CLUSTER=1 LOCK=600)
@@ -201,6 +222,24 @@ protocol: $(VENV)/.dev-stamp ## play the protocol's dialogues to every client, o
 test-clients: $(VENV)/.dev-stamp ## run the tests and linters in clients/, and try keys and users (part of `make test-all`; MATCH=rust)
 	@exec $(BIN)/python -m pytest -v tests/integration/native_clients $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
 
+.PHONY: test-install
+test-install: $(VENV)/.dev-stamp ## install each of clients/ into a new project by its README, and run its example (MATCH=rust)
+	@exec $(BIN)/python -m pytest -v -m "built or clients" tests/integration/native_clients $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
+
+##@ Clients and servers of others
+
+.PHONY: clients
+clients: $(VENV)/.dev-stamp ## run clients that others have written: Go, Python, Node.js, Rust, Java (builds some, for minutes)
+	@exec $(BIN)/python -m pytest -m clients -v tests/integration/etcd_api $(PYTEST)
+
+.PHONY: test-s3
+test-s3: $(VENV)/.dev-stamp ## run the archive's tests on SeaweedFS, a real S3 server (WEED=path to weed; else micromamba installs it)
+	@weed="$${WEED:-$(CURDIR)/build/seaweedfs/bin/weed}"
+	[ -x "$$weed" ] || micromamba create -y -q -p "$(CURDIR)/build/seaweedfs" -c conda-forge seaweedfs
+	WEED="$$weed" exec $(BIN)/python -m pytest tests/integration/test_backup_s3.py $(PYTEST)
+
+##@ Console and Kubernetes
+
 .PHONY: test-console
 test-console: $(VENV)/.dev-stamp ## try the console in Chromium, and lint it (part of `make test-all`; needs chromium and Node.js)
 	@exec $(BIN)/python -m pytest tests/console $(PYTEST)
@@ -209,16 +248,18 @@ test-console: $(VENV)/.dev-stamp ## try the console in Chromium, and lint it (pa
 console-pictures: $(VENV)/.dev-stamp ## take pictures of every page of the console into build/, and renew those of the manual
 	@exec $(BIN)/python -m tests.console.pictures
 
-.PHONY: test-install
-test-install: $(VENV)/.dev-stamp ## install each of clients/ into a new project by its README, and run its example (MATCH=rust)
-	@exec $(BIN)/python -m pytest -v -m "built or clients" tests/integration/native_clients $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
+.PHONY: charts
+charts: $(VENV)/.dev-stamp ## check the Helm charts and shell scripts (part of `make test-all`; micromamba installs helm and shellcheck)
+	@export PATH="$$PATH:$(CURDIR)/build/helm/bin"
+	{ command -v helm && command -v shellcheck; } >/dev/null ||
+	  micromamba create -y -q -p "$(CURDIR)/build/helm" -c conda-forge kubernetes-helm shellcheck
+	exec $(BIN)/python -m pytest -m charts tests/charts $(PYTEST)
 
-.PHONY: generate
-generate: $(VENV)/.dev-stamp ## write tables, vectors and the clients' types after a change of protocol/schema.json (needs Go and Cargo)
-	@$(BIN)/python -m tools
-	$(BIN)/python clients/c/tools/messages.py
-	go -C clients/go generate
-	ZETCD_WRITE=1 exec cargo test --quiet --locked --all-features --manifest-path clients/rust/Cargo.toml --test schema
+.PHONY: test-kubernetes
+test-kubernetes: $(VENV)/.dev-stamp ## run the stories on a real Kubernetes in namespaces of this machine, as root (MATCH=chart)
+	@exec $(BIN)/python -m pytest -v -m kubernetes tests/kubernetes $(if $(MATCH),-k "$(MATCH)") $(PYTEST)
+
+##@ Benchmarks
 
 .PHONY: bench
 bench: $(VENV)/.bench-stamp ## measure zetcd beside etcd on this machine, in ten minutes (WORKLOADS="put-100 get-100" ROUNDS=3)
@@ -237,21 +278,6 @@ bench-apiserver: $(VENV)/.bench-stamp ## measure a real kube-apiserver on zetcd 
 	[ -x "$$program" ] || micromamba create -y -q -p "$(CURDIR)/build/apiserver" -c conda-forge kubernetes-server=1.34
 	$(PREFER_COMPILED)
 	$(COMPILED) exec $(BIN)/python -m bench apiserver --program "$$program" $(if $(ROUNDS),--rounds $(ROUNDS))
-
-.PHONY: lock
-lock: $(VENV)/.dev-stamp ## pin the dependencies again (needs uv in .venv)
-	@options="--generate-hashes --no-emit-index-url --no-header --universal --python-version 3.11 --quiet"
-	$(BIN)/uv pip compile pyproject.toml --group build $$options --output-file requirements.lock
-	$(BIN)/uv pip compile pyproject.toml --group build --group dev $$options \
-	  --constraints requirements.lock --output-file requirements-dev.lock
-	$(BIN)/uv pip compile pyproject.toml --group build --group bench $$options \
-	  --constraints requirements-dev.lock --output-file requirements-bench.lock
-
-.PHONY: clean
-clean: ## remove what was built and every cache; data directories stay
-	@rm -rf $(VENV) .go-programs build dist *.egg-info .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis .coverage .coverage.*
-	rm -f zetcd/gateway/etcd/proto/*_pb2.py zetcd/gateway/etcd/proto/*_pb2.pyi
-	find zetcd tests bench -name __pycache__ -type d -prune -exec rm -rf {} + 2>/dev/null || true
 
 # --- set-up: idempotent; a stamp is newer than what it was made from ---------------------------------
 
@@ -279,6 +305,17 @@ $(LOWEST)/.stamp: pyproject.toml requirements-dev.lock | $(VENV)/.run-stamp
 	$$python -m venv --clear $(LOWEST)
 	$(BIN)/python tools/lowest.py > $(LOWEST)/requirements.txt
 	$(LOWEST)/bin/python -m pip --disable-pip-version-check --quiet install --only-binary :all: --requirement $(LOWEST)/requirements.txt
+	touch $@
+
+$(NEWEST)/.stamp: requirements-dev.lock | $(VENV)/.run-stamp
+	@echo "zetcd: installing Python $(NEWEST_PYTHON) and the dependencies into $(NEWEST)"
+	python=python$(NEWEST_PYTHON)
+	if ! $$python -c 'import ensurepip' 2>/dev/null; then
+	  python="$(CURDIR)/build/python/bin/python$(NEWEST_PYTHON)"
+	  [ -x "$$python" ] || micromamba create -y -q -p "$(CURDIR)/build/python" -c conda-forge python=$(NEWEST_PYTHON)
+	fi
+	"$$python" -m venv --clear $(NEWEST)
+	$(NEWEST)/bin/python -m pip --disable-pip-version-check --quiet install --require-hashes --requirement requirements-dev.lock
 	touch $@
 
 $(RELEASE)/.stamp: $(VENV)/.dev-stamp $(shell find zetcd -name '*.c' -o -name '*.py' -not -name '*_pb2.py')

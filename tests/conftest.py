@@ -9,7 +9,7 @@ from hypothesis import HealthCheck, settings
 from xdist.remote import Producer  # type: ignore[import-untyped]
 from xdist.scheduler import LoadScopeScheduling  # type: ignore[import-untyped]
 
-from tests import tiers
+from tests import skips, tiers
 
 # Deadlines would fail on a busy machine and say nothing about the code.
 _SHARED = {"deadline": None, "print_blob": True, "suppress_health_check": [HealthCheck.too_slow]}
@@ -44,6 +44,18 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         if tiers.is_extended(item.nodeid, is_slow=item.get_closest_marker("slow") is not None):
             item.add_marker("extended")
     items.sort(key=lambda item: tiers.position_of(item.nodeid))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport():
+    """Let no test be skipped that CI should run."""
+    return skips.checked((yield))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report():
+    """Let no file be skipped that CI should run."""
+    return skips.checked((yield))
 
 
 class SideBySide(LoadScopeScheduling):  # type: ignore[misc]
