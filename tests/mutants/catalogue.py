@@ -12,6 +12,7 @@ from tests.mutants.lost_disks import LOST_DISKS
 from tests.mutants.mutant import Mutant
 from tests.mutants.operator_rules import OPERATOR
 from tests.mutants.reads import READS
+from tests.mutants.serving import SERVING
 from tests.mutants.snapshots import SNAPSHOTS
 from tests.mutants.state_machine import STATE_MACHINE
 
@@ -23,6 +24,7 @@ MUTANTS: Final[tuple[Mutant, ...]] = (
     *LOST_DISKS,
     *OPERATOR,
     *READS,
+    *SERVING,
     *SNAPSHOTS,
     *STATE_MACHINE,
 )

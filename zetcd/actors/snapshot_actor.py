@@ -47,7 +47,6 @@ from zetcd.messages.node import (
 from zetcd.messages.snapshot import CheckpointMarked, LogSize, SnapshotFetch, SnapshotFrame
 from zetcd.metrics import figure, histogram_figure
 from zetcd.mvcc.backend import Backend
-from zetcd.mvcc.state import load_state
 from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
 from zetcd.runtime.files.gradual_removal import GradualFileSystem
 from zetcd.runtime.files.history_file import read_history
@@ -64,7 +63,6 @@ from zetcd.runtime.peers.snapshot_socket import (
     ZmqSnapshotListener,
 )
 from zetcd.runtime.sockets.inlet import Pollable
-from zetcd.scalars import Index
 
 _Inbox = (
     Hello
@@ -193,7 +191,8 @@ class SnapshotActor(Actor):
         elif isinstance(message, CheckpointMarked):
             self._checkpointer.marked(message)
         elif isinstance(message, SnapshotRead):
-            self._backups.read(sender, message, self._source_at(message.needed_index), now)
+            source = None if self._store is None else self._store.source
+            self._backups.read(sender, message, source, now)
         elif isinstance(message, StoreReplaced):
             self._close_store()
             self._store = self._open_store()
@@ -233,14 +232,6 @@ class SnapshotActor(Actor):
             self._transfer.wake_at(),
         )
         return max(0.0, wake_at - now)
-
-    def _source_at(self, index: Index) -> CheckpointStore | None:
-        """Return the store if it has ``index``; it may have been rebuilt since the gateway asked."""
-        if self._store is None:
-            return None
-        with self._store.backend.read() as transaction:
-            has_index = load_state(transaction).consistent_index >= index
-        return self._store.source if has_index else None
 
     def _close_store(self) -> None:
         if self._store is not None:

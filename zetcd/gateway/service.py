@@ -253,10 +253,13 @@ class Service:
         self.gate.changed()
 
     def _on_password_checked(self, checked: PasswordChecked) -> None:
-        if self.standing.obstacle(Need.READING) is not None:
+        if not self._is_readable():
             # The store was replaced meanwhile, and may have an old password.
             checked = PasswordChecked(checked.request_id, error=TimeoutWaitAppliedIndex.number)
         self._to.logins.checked(checked)
+
+    def _is_readable(self) -> bool:
+        return self.standing.obstacle(Need.READING) is None
 
     def _note_store(self) -> None:
         """Remember how far the store is, so that one that replaces it is not served before it is as far."""
@@ -419,7 +422,9 @@ class Service:
         return self.standing.obstacle(Need.VOTE) is Obstacle.LEARNER
 
     def alarms(self) -> tuple[AlarmType, ...]:
-        """Return the alarms that are on, as far as this member has applied."""
+        """Return the alarms that are on, as far as this member has applied; a replay passes old ones."""
+        if not self._is_readable():
+            return ()
         return tuple(each.alarm for each in self._to.reads.alarms())
 
     @property
@@ -441,7 +446,8 @@ class Service:
 
     def note_time(self) -> None:
         """Remember the present revision, so that a history can say when a key was changed."""
-        self._to.reads.note_time(int(self._options.wall_seconds()), has_leader=self.has_leader)
+        is_current = self.has_leader and self._is_readable()
+        self._to.reads.note_time(int(self._options.wall_seconds()), has_leader=is_current)
         self._note_store()
 
     def header(self) -> ResponseHeader:
@@ -454,7 +460,7 @@ class Service:
         """Do a bounded amount of reading, and collect everything that must be sent."""
         if now >= self._timeouts.due_at:
             self._timeouts.expire(now)
-        if self._was_unreadable and self.standing.obstacle(Need.READING) is None:
+        if self._was_unreadable and self._is_readable():
             # No watcher was authorized again meanwhile.
             self._was_unreadable, self.guard.has_changed = False, True
         if now >= self.gate.due_at:

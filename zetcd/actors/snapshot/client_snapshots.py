@@ -19,9 +19,11 @@ from typing import Final
 import structlog
 
 from zetcd.actors.crowding import Crowding
+from zetcd.actors.snapshot.checkpointer import CheckpointStore
 from zetcd.etcd_snapshot import Export
 from zetcd.keys.encryption import EncryptionKeys
 from zetcd.messages.node import SnapshotPart, SnapshotRead
+from zetcd.mvcc.state import load_state
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.checkpoints import SLICE_BYTES, CheckpointFiles, CheckpointSource
 from zetcd.runtime.files.durable import File
@@ -29,6 +31,7 @@ from zetcd.runtime.files.secret_file import SecretFile
 from zetcd.runtime.files.write_behind import WriteBehind
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.mailbox import Address
+from zetcd.scalars import Index
 from zetcd.snapshot.checkpoint_format import PARTIAL_SUFFIX
 
 #: Bytes of one part: what a gateway holds for a client that reads slowly.
@@ -59,6 +62,11 @@ class _Backup:
     waiting: list[SnapshotRead] = field(default_factory=list)
     #: Of its open files, oldest first.
     writes: list[WriteBehind] = field(default_factory=list)
+
+
+def _index_of(source: CheckpointStore) -> Index:
+    with source.read() as transaction:
+        return load_state(transaction).consistent_index
 
 
 class Backups:
@@ -106,7 +114,7 @@ class Backups:
     # --- requests -----------------------------------------------------------------------------------
 
     def read(
-        self, sender: Address, request: SnapshotRead, source: CheckpointSource | None, now: float
+        self, sender: Address, request: SnapshotRead, source: CheckpointStore | None, now: float
     ) -> None:
         """Answer with a part; the one that a client begins with takes as long as the file does."""
         if not request.snapshot_id:
@@ -123,9 +131,10 @@ class Backups:
             backup.waiting.append(request)
 
     def _begin(
-        self, sender: Address, request: SnapshotRead, source: CheckpointSource | None, now: float
+        self, sender: Address, request: SnapshotRead, source: CheckpointStore | None, now: float
     ) -> None:
-        if source is None:
+        # The store may have been replaced since the gateway asked the rule.
+        if source is None or _index_of(source) < request.needed_index:
             self._refuse(sender, request, "the store is not ready yet")
             return
         if len(self._backups) >= BACKUPS_MAX:

@@ -2,7 +2,7 @@
 
     request ──► `Guard` ──► it may go on    → the way that its kind takes (`Service`)
                         └─► it is refused   → everything that is committed now gets applied first: this
-                                              member may be behind. Then `Guard` judges again, for good
+                                              member may be behind. Then `Guard` authorizes it again (`Gate`)
 
 A gateway may also be the last to hear that authentication is on. It names nobody for a write then, and apply
 refuses it. `ask_again` takes such a request from the beginning.

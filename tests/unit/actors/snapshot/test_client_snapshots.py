@@ -118,6 +118,12 @@ def test_a_snapshot_is_what_the_store_held_when_it_was_asked_for(stage: Stage) -
     assert dict(stage.backups.facts()) == {"backups_made": "1", "backups_open": "0"}
 
 
+def test_no_snapshot_is_made_of_a_store_below_the_index_of_the_request(stage: Stage) -> None:
+    request = SnapshotRead(1, 0, 0, needed_index=10**6)
+    stage.backups.read(GATEWAY, request, stage.source, stage.now)
+    assert stage.settle().failure == "the store is not ready yet"
+
+
 def test_what_nobody_reads_on_is_removed(stage: Stage) -> None:
     stage.read(0, 0)
     part = stage.settle()

@@ -1,0 +1,127 @@
+"""Planted bugs: a member answers, or refuses for good, from state that it has no reason to trust."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from tests.mutants.mutant import Edit, Mutant, NamedTests
+
+_GATE: Final = "zetcd/gateway/gate.py"
+_RULE: Final = "zetcd/health/serving.py"
+_STANDING: Final = "zetcd/actors/raft/standing.py"
+_GATE_TESTS: Final = "tests/unit/gateway/test_gate.py"
+_RAFT_TESTS: Final = "tests/unit/actors/raft/test_standing.py"
+
+
+def _named(file: str, test: str, why: str) -> NamedTests:
+    return NamedTests((f"{file}::{test}",), why)
+
+
+SERVING: Final = (
+    Mutant(
+        "compares without a quorum",
+        "a transaction without a range counts as serializable",
+        (Edit("zetcd/mvcc/validation.py", "return bool(operations) and all(", "return all("),),
+        _named(
+            _GATE_TESTS,
+            "test_a_transaction_with_nothing_but_compares_sees_what_was_acknowledged",
+            "takes a transaction without operations at a follower",
+        ),
+    ),
+    Mutant(
+        "read forgets its index",
+        "a read that was let through is served from a store that is rebuilt",
+        (
+            Edit(
+                "zetcd/gateway/read_server.py",
+                "return not self._gate.is_clear and self._standing.obstacle(Need.READING) is not None",
+                "return False",
+            ),
+        ),
+        _named(
+            _GATE_TESTS,
+            "test_a_read_keeps_its_index_while_the_store_is_rebuilt",
+            "takes a store that is replaced between a read index and its read",
+        ),
+    ),
+    Mutant(
+        "snapshot forgets its index",
+        "a snapshot is made of a store that was rebuilt since it was asked for",
+        (
+            Edit(
+                "zetcd/actors/snapshot/client_snapshots.py",
+                "if source is None or _index_of(source) < request.needed_index:",
+                "if source is None:",
+            ),
+        ),
+        _named(
+            "tests/unit/actors/snapshot/test_client_snapshots.py",
+            "test_no_snapshot_is_made_of_a_store_below_the_index_of_the_request",
+            "takes a store that is replaced between the gateway and the snapshot actor",
+        ),
+    ),
+    Mutant(
+        "empty member serves",
+        "a new log counts as caught up",
+        (Edit(_STANDING, " and (new_log is None or new_log.restored_revision):", ":"),),
+        _named(
+            _RAFT_TESTS,
+            "test_a_founder_serves_only_once_its_log_counts",
+            "takes a local read at a member that has lost its disk",
+        ),
+    ),
+    Mutant(
+        "replay is served",
+        "a member that starts serves its store before that has what the log had",
+        (Edit(_STANDING, "serves_from = core.status().committed", "serves_from = 0"),),
+        _named(
+            _RAFT_TESTS,
+            "test_a_member_that_starts_alone_serves_from_what_it_had",
+            "takes a local read during a replay",
+        ),
+    ),
+    Mutant(
+        "old store authorizes",
+        "a store that is rebuilt, and has no users yet, lets everybody change the members",
+        (
+            Edit(
+                _RULE,
+                "Need.CURRENT: (Obstacle.STOPPING, *_OF_STORE, Obstacle.LEARNER),",
+                "Need.CURRENT: (Obstacle.STOPPING, Obstacle.LEARNER),",
+            ),
+        ),
+        _named(
+            _GATE_TESTS,
+            "test_a_store_from_before_the_users_authorizes_nobody",
+            "takes users, and a store that is rebuilt from before them",
+        ),
+    ),
+    Mutant(
+        "refusal without a quorum",
+        "a refusal that rests on the local member table is final at once",
+        (
+            Edit(
+                _GATE, "        NotCapable,\n        PermissionDenied,", "        PermissionDenied,"
+            ),
+        ),
+        _named(
+            _GATE_TESTS,
+            "test_an_old_member_table_refuses_no_fence",
+            "takes a fence at a member that replays the log from before an upgrade",
+        ),
+    ),
+    Mutant(
+        "alarm of a member that is behind",
+        "a member that has not applied a compaction raises NOSPACE for all",
+        (
+            Edit(
+                "zetcd/gateway/quota.py", "        if pending.is_confirmed:\n", "        if True:\n"
+            ),
+        ),
+        _named(
+            _GATE_TESTS,
+            "test_a_member_that_has_not_applied_a_compaction_raises_no_alarm",
+            "takes a store at its quota",
+        ),
+    ),
+)

@@ -1,0 +1,75 @@
+"""Raft tells the gateways which index a store needs before it is served."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.unit.actors.memory_cluster import MemoryCluster, MemoryNode
+from zetcd.actors.actor import APPLY
+from zetcd.messages.node import LeaderInfo
+from zetcd.runtime.files.memory_files import MemoryFileSystem
+
+
+@pytest.fixture
+def cluster(tmp_path: Path) -> Iterator[MemoryCluster]:
+    cluster = MemoryCluster(tmp_path)
+    yield cluster
+    cluster.close()
+
+
+def serves_from(node: MemoryNode) -> int | None:
+    return node.gateway.of(LeaderInfo)[-1].serves_from
+
+
+def write(node: MemoryNode) -> int:
+    """Write some keys; return the index of the last one."""
+    for number in range(5):
+        node.put(b"k%d" % number)
+    node.cluster.advance(0.5)
+    return node.status().committed
+
+
+def test_a_founder_serves_only_once_its_log_counts(cluster: MemoryCluster) -> None:
+    first = cluster.nodes[0]
+    first.start()
+    cluster.advance(2.0)
+    assert serves_from(first) is None
+    for node in cluster.others(first):
+        node.start()
+    cluster.wait_for_leader()
+    cluster.advance(0.5)
+    assert serves_from(first) is not None
+
+
+def test_a_new_log_serves_from_what_the_cluster_had(cluster: MemoryCluster) -> None:
+    leader = cluster.start()
+    index, lost = write(leader), cluster.others(leader)[0]
+    lost.kill()
+    lost.disk = MemoryFileSystem()
+    lost.start()
+    cluster.advance(3.0)
+    assert serves_from(lost) >= index
+
+
+def test_a_member_that_starts_alone_serves_from_what_it_had(cluster: MemoryCluster) -> None:
+    leader = cluster.start()
+    index = write(leader)
+    # The commit index reaches the disk with the next entry.
+    leader.put(b"last")
+    for node in cluster.nodes:
+        node.kill()
+    leader.start()
+    cluster.advance(0.5)
+    assert index <= serves_from(leader) <= leader.status().applied
+
+
+def test_a_new_apply_must_get_as_far_as_the_old_one(cluster: MemoryCluster) -> None:
+    leader = cluster.start()
+    index = write(leader)
+    leader.kill(APPLY)
+    leader.start(APPLY)
+    cluster.settle()
+    assert serves_from(leader) == index

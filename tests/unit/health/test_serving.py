@@ -1,0 +1,71 @@
+"""The rule for whether a member may answer, and what the verdict makes of it."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from tests.datadriven.health_text import NOW, described, view_of
+from zetcd.errors import RetryClass
+from zetcd.health import MemberState, Status, judge
+from zetcd.health.serving import Need, Obstacle, Standing
+from zetcd.messages.node import LeaderInfo, Role
+
+
+def standing_of(store_index: int | None = 5, **info) -> Standing:
+    standing = Standing()
+    standing.note_raft(replace(LeaderInfo(2, 1, Role.FOLLOWER, serves_from=5), **info))
+    standing.note_store(store_index)
+    return standing
+
+
+@pytest.mark.parametrize(
+    ("standing", "allowed"),
+    [
+        (standing_of(), set(Need)),
+        (standing_of(leader=0), set(Need) - {Need.QUORUM_NOW}),
+        (standing_of(4), {Need.STATUS, Need.FORWARDING, Need.VOTE}),
+        (standing_of(None), {Need.STATUS, Need.FORWARDING, Need.VOTE}),
+        (standing_of(serves_from=None, is_recovering=True), {Need.STATUS, Need.FORWARDING}),
+        (standing_of(is_learner=True), {Need.STATUS, Need.LOCAL, Need.READING, Need.QUORUM_NOW}),
+        (standing_of(contradiction="it has other entries"), {Need.STATUS}),
+    ],
+)
+def test_what_a_member_may_answer(standing: Standing, allowed: set[Need]) -> None:
+    assert {need for need in Need if standing.obstacle(need) is None} == allowed
+
+
+def test_neither_a_new_raft_nor_a_new_store_lowers_the_index() -> None:
+    standing = standing_of(9)
+    standing.note_raft(LeaderInfo(0, 0, Role.FOLLOWER, serves_from=None))
+    assert standing.obstacle(Need.LOCAL) is None
+    standing.note_raft(LeaderInfo(2, 0, Role.FOLLOWER, serves_from=3))
+    standing.note_store(8)
+    assert standing.obstacle(Need.LOCAL) is Obstacle.BEHIND
+
+
+def test_only_the_refusal_of_a_learner_is_final() -> None:
+    final = [each for each in Obstacle if Standing().refusal(each).retry is RetryClass.NEVER]
+    assert final == [Obstacle.LEARNER]
+
+
+@pytest.mark.parametrize(
+    ("reported", "state", "code", "words"),
+    [
+        ({"serves_from": 10**9}, MemberState.BEHIND, "member-behind", "n2 replays its log"),
+        (
+            {"contradiction": "it has other entries"},
+            MemberState.FOREIGN,
+            "member-contradicts",
+            "n2 serves no data: it has other entries.",
+        ),
+    ],
+)
+def test_a_member_that_serves_no_data_does_not_count(reported, state, code, words) -> None:
+    view = view_of(described("n0 leader\nn1\nn2"))
+    reports = [replace(each, **reported) if each.name == "n2" else each for each in view.reports]
+    verdict = judge(replace(view, reports=tuple(reports)), NOW)
+    assert (verdict.status, verdict.members[2].state) == (Status.AT_RISK, state)
+    [finding] = verdict.findings
+    assert finding.code == code
+    assert words in finding.text
