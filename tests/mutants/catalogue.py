@@ -15,6 +15,7 @@ from tests.mutants.reads import READS
 from tests.mutants.serving import SERVING
 from tests.mutants.snapshots import SNAPSHOTS
 from tests.mutants.state_machine import STATE_MACHINE
+from tests.mutants.watches import WATCHES
 
 MUTANTS: Final[tuple[Mutant, ...]] = (
     *CONSENSUS,
@@ -27,4 +28,5 @@ MUTANTS: Final[tuple[Mutant, ...]] = (
     *SERVING,
     *SNAPSHOTS,
     *STATE_MACHINE,
+    *WATCHES,
 )

@@ -1,6 +1,6 @@
 """What stands in the place of a node's gateway: it speaks its language to raft, apply, watch.
 
-Reads and watch streams go through the gateway's own cores (`ReadRounds`, `WatchStream`); batches are made
+Reads and watch streams go through the gateway's own cores (`ReadRounds`, `StreamPosition`); batches are made
 here, so that a client knows which of its requests share one.
 """
 
@@ -16,10 +16,10 @@ from tests.simulation.node import SimulatedNode
 from tests.simulation.store import SimulatedStore
 from tests.simulation.world import World
 from zetcd.actors.actor import APPLY, RAFT, WATCH
-from zetcd.gateway.native.watch_outline import outline_of
-from zetcd.gateway.native.watch_streams import WatchStream
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.read_rounds import ReadRounds
+from zetcd.gateway.watches.body import decode_body
+from zetcd.gateway.watches.position import StreamPosition, Watcher
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, UnaryResponse
 from zetcd.messages.codec import UnionDecoder, decoder_of, encode
@@ -73,7 +73,7 @@ class _Read:
 class WatchSession:
     """One client's session with one stream."""
 
-    stream: WatchStream
+    stream: StreamPosition
     received: Callable[[bytes], None]
     lost: Callable[[], None]
 
@@ -212,7 +212,7 @@ class Gateway:
             watcher.lost()
             return
         self._sessions[session] = watcher
-        watcher.stream.creating.append(create)
+        watcher.stream.unanswered.append(Watcher(create))
         # A watch that is down is told when it is back.
         box.send(WATCH, WatchForward(session, create))
 
@@ -327,5 +327,5 @@ class Gateway:
         for _, body in delivery.bodies:
             watcher = self._sessions.get(delivery.session_id)
             if watcher is not None:
-                watcher.stream.delivered(outline_of(body), len(body))
+                watcher.stream.delivered(decode_body(body), len(body))
                 watcher.received(body)

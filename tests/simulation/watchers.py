@@ -8,7 +8,7 @@ from tests.simulation.gateway import Gateway, WatchSession
 from tests.simulation.invariants.watch_order import WatchOrder
 from tests.simulation.invariants.watch_progress import WatchProgress
 from tests.simulation.world import World
-from zetcd.gateway.native.watch_streams import WatchStream
+from zetcd.gateway.watches.position import StreamPosition
 from zetcd.messages.codec import decoder_of
 from zetcd.messages.watch import (
     WatchCreateRequest,
@@ -96,7 +96,7 @@ class Watcher:
                     self._gateway = self._rng.choice(self._gateways)
                 self._connect()
 
-        stream = WatchStream(_STREAM)
+        stream = StreamPosition(_STREAM)
         stream.credit_messages, stream.credit_bytes = self._gateway.node.credit_initial
         watcher = WatchSession(stream, received, lost)
         self._gateway.watch(session, create, watcher)

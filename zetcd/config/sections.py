@@ -152,8 +152,8 @@ class GatewayConfig:
     pending_requests_max: int = setting(20_000, "requests", low=1, high=1_000_000)
     #: Requests of one session that wait for an answer.
     session_requests_max: int = setting(4096, "requests", low=1, high=1_000_000)
-    #: Watches of one session.
-    session_watches_max: int = setting(10_000, "watches", low=1, high=1_000_000)
+    #: Watches of one native session, or of one stream of the etcd API. etcd's Go client has all its watches in one.
+    session_watches_max: int = setting(500_000, "watches", low=1, high=100_000_000)
     #: Watches of all sessions of one gateway, about 1.5 kB each.
     watches_max: int = setting(1_000_000, "watches", low=1, high=100_000_000)
     #: Bytes of one frame from a client. It must hold a request of ``max-request-bytes``.

@@ -44,6 +44,7 @@ Files
     member_changes    changes of the members          routing           checks and routes each request
     maintenance       status, snapshots, ...          destinations      the parts that routes lead to
     overviews         asks the supervisor for overviews
+    watches           the watch streams of both protocols, and of locks and elections
     quota             refuses what a full store cannot take
     fencing           secrets of sessions, ids of their writes
     gate              holds what the member may not answer yet; confirms refusals

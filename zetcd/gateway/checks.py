@@ -13,10 +13,8 @@ from zetcd.apply.alarms import check_alarm
 from zetcd.errors import (
     InvalidArgument,
     LeaseTTLTooLarge,
-    LimitReached,
     NotCapable,
     RequestTooLarge,
-    ZetcdError,
 )
 from zetcd.membership.versions import older_than
 from zetcd.messages.auth import AuthChange
@@ -69,11 +67,6 @@ def check_size(body_bytes: int, bytes_max: int) -> None:
     """
     if body_bytes > bytes_max:
         raise RequestTooLarge(f"{body_bytes} bytes, at most {bytes_max} are allowed")
-
-
-def too_many_watches(count: int) -> ZetcdError:
-    """Return the refusal of a watch at a gateway that has all it may have."""
-    return LimitReached(f"{count} watches are open at this gateway, which is [gateway] watches-max")
 
 
 def _check_revision(field: str, revision: int) -> None:

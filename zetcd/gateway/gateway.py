@@ -2,22 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from zetcd.gateway.audit.slow_requests import SlowRequests
+from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.service import Service
+from zetcd.gateway.watches.watches import Watches
 from zetcd.messages.base import Message
-from zetcd.messages.node import (
-    ActorRole,
-    Figure,
-    WatchForward,
-    WatchRegister,
-    WatchSessionClosed,
-)
-
-ToWatch = WatchForward | WatchRegister | WatchSessionClosed
-#: After a change of permissions a turn authorizes this many watchers again, and those that have events.
-AUTHORIZED_WATCHERS_MAX: Final = 1_000
+from zetcd.messages.node import ActorRole, Figure
 
 
 class Gateway:
@@ -27,9 +17,12 @@ class Gateway:
     which returns everything to send.
     """
 
-    def __init__(self, service: Service, slow_requests: SlowRequests) -> None:
+    def __init__(
+        self, options: GatewayOptions, service: Service, slow_requests: SlowRequests
+    ) -> None:
         """Serve clients through ``service``."""
         self.service = service
+        self.watches = Watches(service, options)
         self.slow_requests = slow_requests
 
     def step_node(self, message: Message, now: float) -> None:
@@ -39,22 +32,12 @@ class Gateway:
     def neighbour_started(self, neighbour: ActorRole, now: float) -> None:
         """Note a new incarnation: what the old one held, or was about to send, is lost."""
         self.service.neighbour_started(neighbour, now)
+        if neighbour is ActorRole.WATCH:
+            self.watches.watch_restarted()
 
-    def look_at_rights(self, now: float) -> None:
-        """Let nobody have events that he may not read any more: these are newer than what was looked at last."""
-        guard = self.service.guard
-        if self.service.identity.is_enabled:
-            guard.look_again()
-        if guard.has_changed:
-            guard.has_changed = False
-            self.rights_changed(now)
-
-    def rights_changed(self, now: float) -> None:
-        """End the watches of clients that may not go on with them."""
-        raise NotImplementedError
-
-    def watch_overloaded(self, session_id: int) -> None:
-        """End a session of which watch could not be told something: the order of its requests is lost."""
+    @property
+    def waiting_bytes(self) -> int:
+        """Bytes that wait for clients to read them."""
         raise NotImplementedError
 
     def drain(self, now: float, seconds: float) -> None:

@@ -421,6 +421,11 @@ class Service:
         """Whether this member has no vote."""
         return self.standing.obstacle(Need.VOTE) is Obstacle.LEARNER
 
+    @property
+    def waits_for_apply(self) -> bool:
+        """Whether a read index is known that apply has not reached."""
+        return bool(self._to.reads.waiting_for_apply())
+
     def alarms(self) -> tuple[AlarmType, ...]:
         """Return the alarms that are on, as far as this member has applied; a replay passes old ones."""
         if not self._is_readable():

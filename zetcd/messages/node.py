@@ -552,6 +552,8 @@ class WatchForward(Message, frozen=True, tag=191):
 
     session_id: int
     request: WatchRequest | WatchCredit
+    #: The cluster has reached this revision: no answer names a lower one, and "from now" begins after it.
+    revision: Revision = 0
 
 
 class WatchResume(Message, frozen=True):

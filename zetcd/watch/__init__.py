@@ -84,7 +84,8 @@ What etcd does differently
 
 Not implemented
     Permission checks (the gateway makes them, with `watched_range`). Limits on streams and
-    watchers per session, and the end of streams that want a leader (both the gateway's).
+    watchers per session, the read index of a watcher "from now", and the end of streams that want a
+    leader (all the gateway's).
 """
 
 from zetcd.watch.history import History

@@ -66,6 +66,8 @@ class Hub:
         self.queue_revision: Revision = 0
         self.queue_bytes = 0
         self.gateways: dict[int, Gateway] = {}
+        #: Streams that have ended and still have watchers; they have no credit.
+        self.closed: list[Stream] = []
         self.synced = WatcherGroup()
         self.large = LargeRevisions()
         #: Streams with unsynced watchers that can be sent events, next first.
@@ -125,6 +127,7 @@ class Hub:
 
     def ready(self, now: float) -> list[Delivery]:
         """Do one turn's bounded work; return everything to deliver since the last time."""
+        request.remove_closed(self)
         dispatch.check_stale(self, now)
         dispatch.retire_victims(self, now)
         self._wake_streams()
@@ -142,7 +145,9 @@ class Hub:
 
     def next_timer(self, now: float) -> float | None:
         """Return when `ready` has work without further input; None = never."""
-        if self.queue or self.woken or (self.large.transfers and self.large.can_advance()):
+        if self.queue or self.woken or self.closed:
+            return now
+        if self.large.transfers and self.large.can_advance():
             return now
         times: list[float] = []
         if self.runnable:
@@ -301,7 +306,7 @@ class Hub:
         self.synced.check()
         queued = [item.revision for item in self.queue]
         assert queued == list(range(self.revision + 1, self.queue_revision + 1))
-        streams = self._streams()
+        streams = [*self._streams(), *self.closed]
         watchers = [watcher for stream in streams for watcher in stream.watchers.values()]
         synced = [watcher for watcher in watchers if watcher.state is WatcherState.SYNCED]
         assert len(watchers) == self.watchers_total

@@ -49,8 +49,11 @@ def notify(hub: Hub, now: float) -> None:
             set_timer(hub, watcher, now)
     requests, hub.progress_requests = hub.progress_requests, {}
     for stream in requests:
-        # What cannot be said now is not said later: the client asks again.
-        if stream.can_send_events() and stream.is_complete_at(hub.revision):
+        if hub.revision < stream.revision:
+            # The batches are behind what the stream was told; the next ones bring them there.
+            hub.progress_requests[stream] = None
+        # What else cannot be said now is not said later: the client asks again.
+        elif stream.can_send_events() and stream.is_complete_at(hub.revision):
             response = WatchResponse(hub.header(hub.revision), 0, WHOLE_STREAM)
             stream.answer(response, hub.options.delivery_bytes_max)
 
@@ -59,6 +62,8 @@ def _tick(hub: Hub, watcher: Watcher) -> None:
     """Notify one watcher, unless events since the last tick already told it as much."""
     had_events, watcher.had_events = watcher.had_events, False
     if had_events or watcher.state is not WatcherState.SYNCED:
+        return
+    if hub.revision < watcher.stream.revision:
         return
     if watcher.stream.can_send_events() and is_complete_at(watcher, hub.revision):
         response = WatchResponse(hub.header(hub.revision), 0, watcher.watch_id)

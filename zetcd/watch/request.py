@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 NO_WATCHER: Final = -1
 #: Larger ids were not counted by the server but chosen by the client.
 _WATCH_ID_COUNTED_MAX: Final = 1 << 32
+#: Watchers of closed streams that one turn removes.
+REMOVALS_PER_TURN_MAX: Final = 1_024
 
 
 def handle_forward(hub: Hub, gateway: Gateway, message: WatchForward, now: float) -> None:
@@ -37,19 +39,19 @@ def handle_forward(hub: Hub, gateway: Gateway, message: WatchForward, now: float
     request = message.request
     session = gateway.sessions.get(message.session_id)
     stream = None if session is None else session.streams.get(request.stream_id)
+    if stream is None:
+        if not isinstance(request, WatchCreateRequest):
+            return
+        stream = _open(hub, gateway, message.session_id, request.stream_id)
+    stream.revision = max(stream.revision, message.revision)
     if isinstance(request, WatchCloseRequest):
-        if stream is not None:
-            close_stream(hub, stream)
-    elif isinstance(request, WatchCreateRequest):
-        stream = stream or _open(hub, gateway, message.session_id, request.stream_id)
-        if not stream.is_closed:
-            _create(hub, stream, request, now)
-    elif stream is None:
-        return
+        close_stream(hub, stream)
     elif isinstance(request, WatchCredit):
         _grant(hub, stream, request)
     elif stream.is_closed:
         return
+    elif isinstance(request, WatchCreateRequest):
+        _create(hub, stream, request, now)
     elif isinstance(request, WatchCancelRequest):
         _cancel(hub, stream, request.watch_id)
     elif isinstance(request, WatchProgressRequest):
@@ -83,10 +85,29 @@ def close_session(hub: Hub, gateway: Gateway, session_id: int) -> None:
 
 
 def close_stream(hub: Hub, stream: Stream) -> None:
-    """Forget a stream and all its watchers; nothing more is sent on it."""
-    _clear(hub, stream)
+    """Forget a stream; nothing more is sent on it. `remove_closed` removes its watchers."""
+    if stream.transfer is not None:
+        hub.large.end(hub, stream.transfer)
+    _silence(hub, stream)
+    stream.credit_messages = 0
+    if stream.watchers:
+        hub.closed.append(stream)
     del stream.session.streams[stream.stream_id]
     stream.session.gateway.waiting.pop(stream, None)
+
+
+def remove_closed(hub: Hub) -> None:
+    """Remove one turn's share of the watchers of closed streams."""
+    for _ in range(REMOVALS_PER_TURN_MAX):
+        if not hub.closed:
+            return
+        watchers = hub.closed[-1].watchers
+        # The last one: a dictionary finds its first entry slowly after many deletions.
+        watch_id, watcher = watchers.popitem()
+        watchers[watch_id] = watcher
+        hub.remove(watcher)
+        if not watchers:
+            hub.closed.pop()
 
 
 def cancel_compacted(hub: Hub, watcher: Watcher, compact_revision: Revision) -> None:
@@ -110,7 +131,7 @@ def _open(hub: Hub, gateway: Gateway, session_id: int, stream_id: int) -> Stream
 
 
 def _create(hub: Hub, stream: Stream, request: WatchCreateRequest, now: float) -> None:
-    current_revision = hub.store_revision
+    current_revision = max(hub.store_revision, stream.revision)
     header = hub.header(current_revision)
     refusal = _refusal(stream, request)
     if refusal:
@@ -124,8 +145,7 @@ def _create(hub: Hub, stream: Stream, request: WatchCreateRequest, now: float) -
     if stream.is_closed:
         return
     # The store, not the batches seen so far, says what "from now on" means: a client that was
-    # answered
-    # its put must not see it on a watch that it creates afterwards.
+    # answered its put must not see it on a watch that it creates afterwards.
     first = request.start_revision or current_revision + 1
     _add(hub, Watcher(stream, watch_id, request, first), now)
 
@@ -156,7 +176,8 @@ def _cancel(hub: Hub, stream: Stream, watch_id: WatchID) -> None:
     if watcher is None:
         return
     hub.remove(watcher)
-    _answer(hub, stream, WatchResponse(hub.header(hub.revision), 0, watch_id, canceled=True))
+    header = hub.header(max(hub.revision, stream.revision))
+    _answer(hub, stream, WatchResponse(header, 0, watch_id, canceled=True))
 
 
 def _grant(hub: Hub, stream: Stream, credit: WatchCredit) -> None:
@@ -176,7 +197,9 @@ def _answer(hub: Hub, stream: Stream, response: WatchResponse) -> None:
 
 def _give_up(hub: Hub, stream: Stream) -> None:
     """End a stream whose client asks on without reading; the last thing it will read says so."""
-    _clear(hub, stream)
+    for watcher in list(stream.watchers.values()):
+        hub.remove(watcher)
+    _silence(hub, stream)
     stream.is_closed = True
     reason = RequestTooManyRequests.text
     stream.answers.append(
@@ -184,9 +207,7 @@ def _give_up(hub: Hub, stream: Stream) -> None:
     )
 
 
-def _clear(hub: Hub, stream: Stream) -> None:
-    for watcher in list(stream.watchers.values()):
-        hub.remove(watcher)
+def _silence(hub: Hub, stream: Stream) -> None:
     stream.answers.clear()
     hub.runnable.pop(stream, None)
     hub.woken.pop(stream, None)

@@ -102,6 +102,7 @@ class Stream:
         "is_mid_revision",
         "next_sequence",
         "next_watch_id",
+        "revision",
         "session",
         "stream_id",
         "transfer",
@@ -115,6 +116,8 @@ class Stream:
         self.session = session
         self.stream_id = stream_id
         self.next_sequence = 1
+        #: The highest revision that its client was told of, here or by its gateway; no answer names a lower one.
+        self.revision: Revision = 0
         self.credit_messages, self.credit_bytes = credit
         #: The client asked on without reading; it is told so, and nothing it says counts any more.
         self.is_closed = False
@@ -157,6 +160,7 @@ class Stream:
 
     def answer(self, response: WatchResponse, delivery_bytes_max: int) -> None:
         """Send the answer to a request, after those already waiting."""
+        self.revision = max(self.revision, response.header.revision)
         self.answers.append(response)
         self.flush_answers(delivery_bytes_max)
 
@@ -168,6 +172,8 @@ class Stream:
 
     def send(self, watch_id: WatchID, chunk: Chunk, delivery_bytes_max: int) -> None:
         """Send one response with events; the caller has asked `can_send_events`."""
+        if chunk.revision > self.revision:  # noqa: PLR1730 - `max` costs more, for every event
+            self.revision = chunk.revision
         encoded_id = encode(watch_id)
         sequence, head = self.next_sequence, chunk.head
         bodies = [

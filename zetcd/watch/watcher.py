@@ -6,7 +6,8 @@ Must never know who receives its events or how they are encoded.
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import TYPE_CHECKING, NamedTuple
+from itertools import product
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from zetcd.messages.watch import WatchCreateRequest, WatchFilter
 from zetcd.scalars import Revision, WatchID
@@ -57,14 +58,18 @@ class Variant(NamedTuple):
     is_fragmented: bool
 
 
+_VARIANTS: Final = {Variant(*flags): Variant(*flags) for flags in product((False, True), repeat=4)}
+
+
 def variant_of(request: WatchCreateRequest) -> Variant:
-    """Return the variant that a create request asks for."""
-    return Variant(
+    """Return the variant that a create request asks for; all watchers of one variant share the object."""
+    variant = Variant(
         is_put_wanted=WatchFilter.NOPUT not in request.filters,
         is_delete_wanted=WatchFilter.NODELETE not in request.filters,
         prev_kv=request.prev_kv,
         is_fragmented=request.fragment,
     )
+    return _VARIANTS[variant]
 
 
 class WatcherState(IntEnum):

@@ -246,7 +246,7 @@ def test_without_raft_a_put_is_refused_at_once(tmp_path: Path) -> None:
 
 def test_a_new_watch_is_told_of_open_watches(node: Node) -> None:
     node.start()
-    node.request(5, WatchCreateRequest(5, b"a"), FrameType.WATCH)
+    node.request(5, WatchCreateRequest(5, b"a", start_revision=1), FrameType.WATCH)
     node.until(lambda: node.sent(WATCH, WatchForward))
     node.boxes[WATCH] = MemoryMailbox(node.post, WATCH, 2)
     node.received[WATCH].clear()

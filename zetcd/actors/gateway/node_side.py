@@ -31,9 +31,11 @@ from zetcd.actors.slow_request_log import SlowRequestLog, slow_request_seconds
 from zetcd.config import Config
 from zetcd.errors import NotCapable
 from zetcd.gateway.destinations import ToApply, ToRaft
-from zetcd.gateway.gateway import Gateway, ToWatch
+from zetcd.gateway.gateway import Gateway
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials
+from zetcd.gateway.watches.pacing import Pacing
+from zetcd.gateway.watches.watches import ToWatch
 from zetcd.keys.encryption import read_keys
 from zetcd.membership import is_started
 from zetcd.messages.base import Message
@@ -104,6 +106,8 @@ INBOX: Final = UnionDecoder(_Inbox)
 
 #: The store is opened once apply has made it; asked for this often until then.
 _STORE_RETRY_SECONDS: Final = 0.05
+#: While watch is held back, or its pipe is full, this is checked again so often.
+_WATCH_RETRY_SECONDS: Final = 0.005
 #: Between two samples of the revision, which give the changes of keys their times.
 _REVISION_SECONDS: Final = 2.0
 #: Share of the time given for draining that requests may still use.
@@ -195,6 +199,7 @@ class GatewayActor(Actor, Generic[G]):
         #: Bytes of responses that watch has sent and was not told of, and how many it is told of at once.
         self._taken_bytes = 0
         self._taken_bytes_max = config.watch.queue_bytes_max // 8
+        self._pacing = Pacing()
 
     def origin_of(self, request_id: int, credentials: Credentials) -> tuple[str, str]:
         """Return the protocol of an open request and the address of its client; empty = not known."""
@@ -333,20 +338,27 @@ class GatewayActor(Actor, Generic[G]):
         for question in to_apply:
             if not send(addressee_of(question), encode(question)):
                 core.service.not_sent(question, now)
-        if self._taken_bytes >= self._taken_bytes_max and send(
-            WATCH, encode(WatchTaken(self._taken_bytes))
-        ):
-            self._taken_bytes = 0
+        if self._taken_bytes >= self._taken_bytes_max:
+            self._tell_taken(now)
+        # A watch that is down is told all when it is back.
         for request in to_watch:
-            # A watch that is down is told all when it is back; one that is stuck would lose order.
-            if not send(WATCH, encode(request)) and self.mailbox.incarnation_of(WATCH) != 0:
-                core.watch_overloaded(request.session_id)
+            send(WATCH, encode(request))
+        if to_watch or not core.watches.has_room:
+            core.watches.has_room = not self.mailbox.backlog(WATCH)
+
+    def _tell_taken(self, now: float) -> None:
+        """Let watch send more, unless clients must read first."""
+        takes_more = self._pacing.takes_more(self._core.waiting_bytes, now)
+        if takes_more and self.mailbox.send(WATCH, WatchTaken(self._taken_bytes)):
+            self._taken_bytes = 0
 
     def wait_seconds(self, now: float) -> float:
         """Return the seconds until the core or this actor has something to do."""
         wake_at = min(self._core.wake_at(), self._open_store_at)
         if self.is_draining:
             wake_at = min(wake_at, self._stop_at, now + _DRAIN_CHECK_SECONDS)
+        if self._taken_bytes >= self._taken_bytes_max or not self._core.watches.has_room:
+            wake_at = min(wake_at, now + _WATCH_RETRY_SECONDS)
         return max(0.0, wake_at - now)
 
     # --- its end, and how it is -------------------------------------------------------------------

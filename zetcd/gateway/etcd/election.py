@@ -82,6 +82,9 @@ def observe(request: pb.LeaderRequest, responses: Responses, _context: RecipeCon
         header = response.header
         if response.kvs:
             kv = response.kvs[0]
+            # A client that may not have another watcher learns that before its first answer.
+            watch = WatchCreateRequest(STREAM, kv.key, start_revision=header.revision + 1)
+            yield Await(watch, until_created=True)
         else:
             kv, revision = yield from _first_put(prefix, header.revision + 1)
             header = ResponseHeader(revision, header.raft_term)

@@ -21,13 +21,11 @@ from google.protobuf.message import DecodeError
 
 from zetcd.errors import (
     NoLeader,
-    NotSupportedForLearner,
     RequestTooManyRequests,
     Stopped,
     ZetcdError,
 )
 from zetcd.gateway.audit.slow_requests import SlowRequests
-from zetcd.gateway.auth.guard import Verdict
 from zetcd.gateway.auth.identity import ANONYMOUS
 from zetcd.gateway.checks import check_size
 from zetcd.gateway.destinations import ToApply, ToRaft
@@ -55,9 +53,9 @@ from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import malformed, status_of
 from zetcd.gateway.etcd.unary import COUNTED_AS, RECIPES, Unary, unary_methods
 from zetcd.gateway.etcd.watch_calls import WatchCalls
-from zetcd.gateway.gateway import Gateway, ToWatch
+from zetcd.gateway.gateway import Gateway
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.pending import Credentials, Pending, begun_nothing
+from zetcd.gateway.pending import NOTHING, Credentials, Pending, begun_nothing
 from zetcd.gateway.service import Service
 from zetcd.gateway.transport.grpc import (
     Call,
@@ -80,6 +78,7 @@ from zetcd.gateway.transport.http import (
     HttpTransport,
 )
 from zetcd.gateway.transport.http import Answer as HttpAnswer
+from zetcd.gateway.watches.watches import ToWatch
 from zetcd.health.serving import Standing
 from zetcd.messages.auth import Caller, RoleListRequest
 from zetcd.messages.base import Message
@@ -160,7 +159,9 @@ class EtcdGateway(Gateway):
         slow_requests = SlowRequests(options.slow_request_seconds)
         self._replies = EtcdReplies(self._calls, slow_requests, options.audit, options.failures)
         self._outbox = self._replies.outbox
-        super().__init__(Service(options, self._replies, awaits_leader=True), slow_requests)
+        super().__init__(
+            options, Service(options, self._replies, awaits_leader=True), slow_requests
+        )
         self._endpoints = Endpoints(
             self.http,
             self._replies,
@@ -168,21 +169,12 @@ class EtcdGateway(Gateway):
             server_version=options.server_version,
             storage_version=STORAGE_VERSION,
         )
-        self._watch = WatchCalls(
-            self._outbox,
-            self._responses,
-            self._judge,
-            self._refusal_of,
-            incarnation=options.incarnation,
-            watches_max=options.limits.session_watches_max,
-        )
         transport, outbox = self._calls, self._outbox
+        self._watch = WatchCalls(self.watches, transport, outbox, self._responses)
         self._keep_alives = KeepAlives(
             transport, outbox, self._replies, self._responses, self._submit
         )
-        self._recipes = Recipes(
-            transport, outbox, self._replies, self._watch, self._submit_step, judge=self._judge
-        )
+        self._recipes = Recipes(transport, outbox, self._replies, self.watches, self._submit_step)
         self._ranges = RangeAsker(transport, outbox, self._responses, self._submit)
         self._unary = self._unary_by_method(methods)
         self._recipe_starters = {methods[path]: starter for path, starter in RECIPES.items()}
@@ -194,8 +186,6 @@ class EtcdGateway(Gateway):
         self._need_leader: dict[int, None] = {}
         self._info = LeaderInfo(0, 0, Role.FOLLOWER)
         self._now = 0.0
-        #: Token of the stream whose client is just heard; 0 = none.
-        self._speaking = 0
         self._to_supervisor: list[FiguresRequest] = []
         self._zero_figures = zero_call_figures(methods.values())
         #: Figures for status.
@@ -212,13 +202,12 @@ class EtcdGateway(Gateway):
 
     def _connect_parts(self) -> None:
         """Let limits, replies and outbox find calls, and end them."""
-        self._watch.all_watches_max = self._options.limits.watches_max
-        self.service.limits.watches = self._watch.watches
+        self.service.limits.watches = self.watches.users_and_keys
         self.service.limits.is_connected = self._is_connected
         self._replies.call_of = self.call_of
         self._replies.connection_of_call = self._connection_of
         self._replies.on_defect = self._outbox.on_defect = self._fail_call
-        self._outbox.on_overflow = self._end_call
+        self._outbox.on_overflow = self._end_slow_call
 
     def _connection_of(self, token: int) -> int:
         """Return a number for the connection of a call, of either transport; 0 = it has none."""
@@ -259,6 +248,12 @@ class EtcdGateway(Gateway):
         """End a call in which a defect has shown."""
         self._end_call(token, self._options.defects.contain("a call", error))
 
+    def _end_slow_call(self, token: int, error: ZetcdError) -> None:
+        """End a call whose client does not read."""
+        self.service.limits.refused_count += 1
+        self.service.failures.over_limit(token, NOTHING, error, self._now)
+        self._end_call(token, error)
+
     def _end_call(self, token: int, error: ZetcdError) -> None:
         """End a call of any kind from this side, and forget what it had begun."""
         self._on_closed(token)
@@ -279,13 +274,16 @@ class EtcdGateway(Gateway):
                 if self.service.limits.is_active:
                     self._admit_recipe(call)
                 recipe = self._recipe_starters[method](call.message, self._responses)
-                self._recipes.start(call.token, recipe, call.head, call.deadline)
+                if method.server_streams and call.head.get(_HAS_LEADER) == "true":
+                    self._need_leader[call.token] = None
+                connection = self._connection_of(call.token)
+                self._recipes.start(call.token, recipe, call.head, call.deadline, connection)
             else:
                 self._refuse_without_leader(call.head)
                 if method is self._downgrade_method:
                     # Like the list of roles, it is for admins.
                     then = partial(self._answer_locally, call)
-                    self._judge(call.head, RoleListRequest(), then)
+                    self.service.admission.judge(call.head, RoleListRequest(), self._now, then)
                 else:
                     self._answer_locally(call)
         except DecodeError as error:
@@ -386,17 +384,6 @@ class EtcdGateway(Gateway):
             return request_id
         return self._keep_alives.call_of(request_id) or self._recipes.call_of(request_id)
 
-    def _judge(self, credentials: Credentials, request: Message, then: Verdict) -> None:
-        call = self._speaking
-        self.service.admission.judge(
-            credentials, request, self._now, then, call=call, connection=self._connection_of(call)
-        )
-
-    def _refusal_of(
-        self, caller: Caller, credentials: Credentials, request: Message
-    ) -> ZetcdError | None:
-        return self.service.guard.refusal_of(caller, credentials, request, self._now)
-
     def _on_opened(self, event: Opened) -> None:
         """Begin a call whose client streams."""
         self.calls_count += 1
@@ -406,8 +393,6 @@ class EtcdGateway(Gateway):
         error: ZetcdError | None = None
         if self.service.is_draining:
             error = Stopped()
-        elif self._info.is_learner:
-            error = NotSupportedForLearner()
         elif needs_leader and self._lacks_leader():
             error = NoLeader()
         if error is not None:
@@ -416,7 +401,7 @@ class EtcdGateway(Gateway):
         if needs_leader:
             self._need_leader[token] = None
         if event.head.method is self._watch_method:
-            self._watch.open(token, event.head)
+            self._watch.open(token, event.head, self._connection_of(token))
             # A client waits for these before it believes that its stream exists.
             self._calls.send_headers(token)
         else:
@@ -424,9 +409,7 @@ class EtcdGateway(Gateway):
 
     def _on_message(self, event: StreamMessage) -> None:
         # One of the two knows the call, unless it has ended from this side.
-        self._speaking = event.token
         self._watch.message(event.token, event.message)
-        self._speaking = 0
         self._keep_alives.message(event.token, event.message)
 
     def _on_closed(self, token: int) -> None:
@@ -502,8 +485,8 @@ class EtcdGateway(Gateway):
         """Consume one message from inside the node."""
         self._now = self._replies.now = now
         if type(message) is WatchDelivery:
-            self.look_at_rights(now)
-            self._deliver(message)
+            self.watches.deliver(message, now)
+            self.http.guard(is_guarded=self.service.identity.is_enabled)
         elif type(message) is NodeFigures:
             self._endpoints.node_figures(message)
         else:
@@ -512,21 +495,6 @@ class EtcdGateway(Gateway):
             self.service.step(message, now)
             if type(message) is ApplyBusy and message.is_busy:
                 self._endpoints.apply_became_busy()
-
-    def _deliver(self, delivery: WatchDelivery) -> None:
-        try:
-            self._watch.deliver(delivery)
-        except Exception as error:
-            session_id = delivery.session_id
-            token = self._watch.call_of(session_id) or self._recipes.call_of_session(session_id)
-            self._fail_call(token, error)
-
-    def rights_changed(self, now: float) -> None:
-        """Cancel the watchers that clients may not keep, and note whether certificates say who calls."""
-        is_enabled = self.service.identity.is_enabled
-        self.http.guard(is_guarded=is_enabled)
-        if is_enabled:
-            self._watch.rights_changed()
 
     def _on_leader_info(self, info: LeaderInfo) -> None:
         self._info = info
@@ -542,18 +510,17 @@ class EtcdGateway(Gateway):
     def _end_stream(self, token: int, error: ZetcdError) -> None:
         self._watch.end(token, status_of(error))
         self._keep_alives.end(token, status_of(error))
+        self._recipes.end(token, error)
 
     def neighbour_started(self, neighbour: ActorRole, now: float) -> None:
-        """Note a new incarnation; a new watch must be told of every watcher."""
+        """Note a new incarnation."""
         self._now = now
         super().neighbour_started(neighbour, now)
-        if neighbour is ActorRole.WATCH:
-            self._watch.watch_restarted()
 
-    def watch_overloaded(self, session_id: int) -> None:
-        """End every watch: the order of requests is lost."""
-        for token in self._watch.tokens():
-            self._watch.end(token, status_of(RequestTooManyRequests()))
+    @property
+    def waiting_bytes(self) -> int:
+        """Bytes that wait for clients to read them."""
+        return self._outbox.stream_bytes + self.transport.queued_bytes_total
 
     def drain(self, now: float, seconds: float) -> None:
         """Send GOAWAY. Calls that were on their way are still served: etcd's clients do not repeat a write."""
@@ -584,28 +551,29 @@ class EtcdGateway(Gateway):
         self._now = self._replies.now = now
         if self.service.leader_absence.is_due(now):
             self._cut_streams()
-        service, watch = self.service, self._watch
+        service, watches = self.service, self.watches
         if service.guard.has_changed:
-            self.look_at_rights(now)
+            self.http.guard(is_guarded=service.identity.is_enabled)
+        watches.advance(now)
         self._recipes.advance(now)
         self._endpoints.advance(now)
         service.advance(now)
-        watch.end_turn()
+        self._watch.encoder.work = 0
         for token in self._outbox.advance(now):
             self._on_writable(token)
         to_raft, to_apply = service.take_messages()
-        ready = EtcdReady(to_raft, to_apply, watch.to_watch, self._to_supervisor)
-        self._to_supervisor, watch.to_watch = [], []
+        ready = EtcdReady(to_raft, to_apply, watches.take(), self._to_supervisor)
+        self._to_supervisor = []
         return ready
 
     @property
     def has_messages(self) -> bool:
         """Whether `ready` would return something even if it did nothing."""
-        return self.service.has_messages or bool(self._watch.to_watch or self._to_supervisor)
+        return self.service.has_messages or bool(self._to_supervisor)
 
     def wake_at(self) -> float:
         """Return when `ready` has something to do, even without input."""
-        if self._outbox.has_jobs or self._watch.has_unauthorized:
+        if self._outbox.has_jobs or self.watches.has_work:
             return 0.0
         return min(
             self.service.wake_at(),
@@ -641,12 +609,12 @@ class EtcdGateway(Gateway):
             "recipes": self._recipes.count,
             "stalled": self._outbox.waiting_count,
             "streams": self.transport.stream_count,
-            "watchers": self._watch.watchers_count,
-            "watch_responses": self._watch.delivered_count,
+            "watchers": self.watches.watchers_count,
+            "watch_responses": self.watches.delivered_count,
         }
 
     def check(self) -> None:
         """Assert the invariants."""
         self.service.check()
         self._replies.check()
-        self._watch.check()
+        self.watches.check()

@@ -9,6 +9,7 @@ A recipe is a generator: it yields what it needs next and is sent what came of i
 
 Invariants
     - A recipe waits for one thing at a time.
+    - From its first `Await` to its end it is one watcher of its client, for limits and for permissions.
     - When its call ends before the recipe does (cancelled, failed), ``undo`` is proposed, once.
       If a write of the recipe is under way then, the recipe first gets its outcome, and may change ``undo``.
 """
@@ -18,25 +19,26 @@ from __future__ import annotations
 from collections.abc import Callable, Generator
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import partial
 from heapq import heappop, heappush
 from typing import Final, cast
+
+import msgspec
 
 from zetcd.errors import Compacted, WatchCanceled, ZetcdError
 from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.replies import EtcdReplies, Recipient
 from zetcd.gateway.etcd.statuses import status_of
-from zetcd.gateway.etcd.watch_calls import Judge, WatchCalls
-from zetcd.gateway.etcd.watch_responses import WatchBody
 from zetcd.gateway.pending import Credentials, Pending, ProvenUser
-from zetcd.messages.auth import Caller
+from zetcd.gateway.watches.body import NO_EVENTS, WatchBody
+from zetcd.gateway.watches.session import Stream, WatchSession
+from zetcd.gateway.watches.watches import Watches
 from zetcd.messages.base import Message
 from zetcd.messages.codec import decoder_of
 from zetcd.messages.kv import Event, RangeResponse
 from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseKeepAliveResponse
 from zetcd.messages.watch import WatchCreateRequest
-from zetcd.scalars import LeaseID
+from zetcd.scalars import LeaseID, WatchID
 
 _decode_events: Final = decoder_of(tuple[Event, ...]).decode
 #: A lease is renewed after this part of its TTL (etcd: a third).
@@ -53,6 +55,8 @@ class Await:
     """Wait for events."""
 
     request: WatchCreateRequest
+    #: Wait only until the watcher exists, which shows that the client may have it.
+    until_created: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,12 +95,14 @@ class _Run:
     credentials: Credentials
     #: When the caller gives up; None = it has not said.
     deadline: float | None
+    #: The number of its call's connection.
+    connection: int
     #: The user that an earlier step was made for; empty: none.
     user: str = ""
     #: What it waits for.
     request_id: int = 0
-    session_id: int = 0
     awaits: Await | None = None
+    waits: _Waits | None = None
     is_emitting: bool = False
     #: Its call is over, and it waits for the outcome of its last write.
     is_abandoned: bool = False
@@ -105,30 +111,79 @@ class _Run:
     renew_at: float = field(default=float("inf"))
 
 
+class _Waits(WatchSession):
+    """The watcher of one recipe. Each wait has a new stream, so that no response of an earlier one is taken for it."""
+
+    def __init__(self, recipes: Recipes, watches: Watches, run: _Run) -> None:
+        super().__init__(watches.new_session_id(), run.credentials, run.token, run.connection)
+        self._recipes = recipes
+        self._watches = watches
+        self._run = run
+        self._stream_id = 0
+
+    def begin(self, request: WatchCreateRequest) -> None:
+        """Watch ``request`` instead of what was watched before."""
+        watches, old = self._watches, self.streams.get(self._stream_id)
+        self._stream_id += 1
+        request = msgspec.structs.replace(request, stream_id=self._stream_id)
+        if old is not None and old.watchers_count:
+            watches.replace(old, request)
+            return
+        if old is not None:
+            watches.close_stream(old)
+        watches.request(watches.open_stream(self, self._stream_id), request)
+
+    def send(self, stream: Stream, body: WatchBody, encoded: bytes) -> None:
+        """Let the recipe continue, if it waits for this."""
+        run, awaits = self._run, self._run.awaits
+        if awaits is None:
+            return
+        if body.canceled:
+            self._recipes.resume(
+                run, None, Compacted() if body.compact_revision else WatchCanceled()
+            )
+        elif awaits.until_created or body.events != NO_EVENTS:
+            self._recipes.resume(run, _decode_events(body.events))
+
+    def refuse(self, stream: Stream, error: ZetcdError) -> bool:
+        """End the call."""
+        self.fail(error)
+        return True
+
+    def revoke(self, stream: Stream, watch_id: WatchID, error: ZetcdError) -> None:
+        """End the call."""
+        self.fail(error)
+
+    def interrupt(self) -> None:
+        """Watch again from the revision of the request."""
+        (watcher,) = self.streams[self._stream_id].all_watchers()
+        self.begin(watcher.request)
+
+    def fail(self, error: ZetcdError) -> None:
+        """End the call."""
+        self._recipes.end(self.call, error)
+
+
 class Recipes:
-    """All recipes of one gateway; the asker of their requests and the listener of their watches."""
+    """All recipes of one gateway, and the asker of their requests."""
 
     def __init__(
         self,
         transport: CallTransport,
         outbox: Outbox,
         replies: EtcdReplies,
-        watch: WatchCalls,
+        watches: Watches,
         submit: Submit,
-        *,
-        judge: Judge,
     ) -> None:
-        """Start without recipes; ``judge`` as in `WatchCalls`."""
-        self._judge = judge
+        """Start without recipes."""
         self._transport = transport
         self._outbox = outbox
         self._replies = replies
-        self._watch = watch
+        self._watches = watches
         self._submit = submit
         self._renewals = _Renewals()
         self._runs: dict[int, _Run] = {}
         self._by_request: dict[int, _Run] = {}
-        self._by_session: dict[int, _Run] = {}
         #: A heap of when a lease is to be renewed, and for which call; those of ended calls stay until then.
         self._due: list[tuple[float, int]] = []
 
@@ -137,12 +192,14 @@ class Recipes:
         token: int,
         recipe: Callable[[RecipeContext], Steps],
         credentials: Credentials,
-        deadline: float | None = None,
+        deadline: float | None,
+        connection: int,
     ) -> None:
         """Begin a recipe for a call."""
         context = RecipeContext()
-        run = self._runs[token] = _Run(token, recipe(context), context, credentials, deadline)
-        self._resume(run, None)
+        run = _Run(token, recipe(context), context, credentials, deadline, connection)
+        self._runs[token] = run
+        self.resume(run, None)
 
     def deadline_of(self, request_id: int) -> float | None:
         """Return the deadline of the call for which a recipe has made a request."""
@@ -154,15 +211,22 @@ class Recipes:
         run = self._runs.pop(token, None)
         if run is None:
             return
+        self._stop_watching(run)
         pending = self._replies.find(run.request_id) if run.request_id else None
         if pending is not None and pending.is_proposed:
             run.is_abandoned = True
         else:
             self._stop(run)
 
+    def end(self, token: int, error: ZetcdError) -> None:
+        """End a call from this side."""
+        if token in self._runs:
+            self._outbox.finish(token, status_of(error))
+            self.close(token)
+
     # --- one step after the other -----------------------------------------------------------------
 
-    def _resume(self, run: _Run, outcome: Outcome, error: ZetcdError | None = None) -> None:
+    def resume(self, run: _Run, outcome: Outcome, error: ZetcdError | None = None) -> None:
         """Let the recipe go on until it has to wait."""
         run.request_id, run.awaits, run.is_emitting = 0, None, False
         if run.is_abandoned:
@@ -186,12 +250,13 @@ class Recipes:
             self._renew_at(run, 0.0)
         if isinstance(step, Await):
             run.awaits = step
-            self._listen(run)
+            run.waits = run.waits or _Waits(self, self._watches, run)
+            run.waits.begin(step.request)
         elif isinstance(step, Emit):
             self._outbox.send(run.token, step.message)
             run.is_emitting = True
             if not self._outbox.is_full(run.token):
-                self._resume(run, None)
+                self.resume(run, None)
         else:
             run.request_id = self._replies.inner_id()
             self._by_request[run.request_id] = run
@@ -199,6 +264,7 @@ class Recipes:
 
     def _finish(self, run: _Run, message: bytes | None) -> None:
         del self._runs[run.token]
+        self._stop_watching(run)
         run.context.undo = None
         if message is not None and not self._outbox.is_full(run.token):
             self._transport.answer(run.token, message)
@@ -213,13 +279,17 @@ class Recipes:
             pending = self._replies.find(run.request_id)
             if pending is not None and not pending.is_proposed:
                 self._replies.close(pending)
-        if run.session_id:
-            self._unlisten(run)
+        self._stop_watching(run)
         if run.context.undo is not None:
             # The call may have ended because its token has expired.
             credentials = ProvenUser(run.user) if run.user else run.credentials
             self._submit(self._replies.inner_id(), run.context.undo, self, credentials)
             run.context.undo = None
+
+    def _stop_watching(self, run: _Run) -> None:
+        if run.waits is not None:
+            self._watches.close(run.waits)
+            run.waits = None
 
     # --- requests -----------------------------------------------------------------------------------
 
@@ -229,17 +299,12 @@ class Recipes:
         if run is not None:
             if pending.caller is not None:
                 run.user = pending.caller.user
-            self._resume(run, response)
+            self.resume(run, response)
 
     def call_of(self, request_id: int) -> int:
         """Return the token of the call that a request belongs to; 0 = of none."""
         run = self._by_request.get(request_id)
         return 0 if run is None or run.is_abandoned else run.token
-
-    def call_of_session(self, session_id: int) -> int:
-        """Return the token of the call that watches in this session; 0 = none does."""
-        run = self._by_session.get(session_id)
-        return 0 if run is None else run.token
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:
         """Never called: recipes read single keys."""
@@ -249,50 +314,7 @@ class Recipes:
         """Go on with the error."""
         run = self._by_request.pop(pending.request_id, None)
         if run is not None:
-            self._resume(run, None, error)
-
-    # --- watches ------------------------------------------------------------------------------------
-
-    def _listen(self, run: _Run) -> None:
-        """Watch what the recipe waits for, if its client may."""
-        assert run.awaits is not None
-        then = partial(self._listen_or_fail, run, run.awaits)
-        self._judge(run.credentials, run.awaits.request, then)
-
-    def _listen_or_fail(self, run: _Run, awaits: Await, verdict: Caller | ZetcdError) -> None:
-        if run.token not in self._runs or run.awaits is not awaits:
-            return
-        if isinstance(verdict, ZetcdError):
-            self._resume(run, None, verdict)
-            return
-        run.session_id = self._watch.listen(self, awaits.request)
-        self._by_session[run.session_id] = run
-
-    def _unlisten(self, run: _Run) -> None:
-        self._by_session.pop(run.session_id, None)
-        self._watch.unlisten(run.session_id)
-        run.session_id = 0
-
-    def delivered(self, session_id: int, body: WatchBody) -> None:
-        """Go on with the events."""
-        run = self._by_session.get(session_id)
-        if run is None:
-            return
-        events = _decode_events(body.events)
-        if body.canceled:
-            self._unlisten(run)
-            is_compacted = bool(body.compact_revision)
-            self._resume(run, None, Compacted() if is_compacted else WatchCanceled())
-        elif events:
-            self._unlisten(run)
-            self._resume(run, events)
-
-    def broken(self, session_id: int) -> None:
-        """Listen again: to a new watch actor, or by changed rights. The request says from which revision."""
-        run = self._by_session.get(session_id)
-        if run is not None:
-            self._unlisten(run)
-            self._listen(run)
+            self.resume(run, None, error)
 
     # --- room, leases, time -------------------------------------------------------------------------
 
@@ -300,7 +322,7 @@ class Recipes:
         """Note that the client reads again."""
         run = self._runs.get(token)
         if run is not None and run.is_emitting:
-            self._resume(run, None)
+            self.resume(run, None)
 
     def advance(self, now: float) -> None:
         """Renew the leases that are due."""

@@ -9,16 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-import msgspec
-
 from zetcd.gateway.etcd.key_messages import encoded_events
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.responses import Responses
-from zetcd.gateway.native.watch_outline import WatchOutline
 from zetcd.gateway.reads.long_lists import slices_of
+from zetcd.gateway.watches.body import WatchBody
 from zetcd.messages.codec import decoder_of
-from zetcd.messages.kv import Event
-from zetcd.messages.watch import WatchResponse
+from zetcd.messages.kv import Event, ResponseHeader
 from zetcd.varint import varint
 
 #: Bytes of translated events that are kept; what is larger alone is not kept.
@@ -30,17 +27,6 @@ _EVENT_WORK: Final = 5
 _WATCH_ID_TAG: Final = b"\x10"
 _FRAGMENT: Final = b"\x38\x01"
 
-
-class WatchBody(
-    WatchOutline, frozen=True, array_like=True, gc=False, tag=WatchResponse.__struct_config__.tag
-):
-    """A `WatchResponse` whose events are still encoded."""
-
-    events: msgspec.Raw = msgspec.Raw(b"\x90")
-
-
-#: Decodes all of a body but its events.
-decode_body: Final = msgspec.msgpack.Decoder(WatchBody).decode
 _decode_events: Final = decoder_of(tuple[Event, ...]).decode
 _NO_EVENTS: Final = b"\x90"
 
@@ -56,13 +42,13 @@ class WatchResponses:
         #: Work of translating so far, in about microseconds; its reader resets it.
         self.work = 0
 
-    def encode(self, body: WatchBody) -> bytes:
+    def encode(self, header: ResponseHeader, body: WatchBody) -> bytes:
         """Return the WatchResponse of the etcd API."""
-        return self._with_events(body, self._events(bytes(body.events)))
+        return self._with_events(header, body, self._events(bytes(body.events)))
 
-    def encode_in_steps(self, body: WatchBody) -> Iterator[bytes | int]:
+    def encode_in_steps(self, header: ResponseHeader, body: WatchBody) -> Iterator[bytes | int]:
         """Yield the work of each slice of events, then the WatchResponse: a job of the outbox."""
-        pieces = [self._with_events(body, b"")]
+        pieces = [self._with_events(header, body, b"")]
         for each in slices_of(body.events):
             before = self.work
             pieces.append(self._events(each))
@@ -72,8 +58,8 @@ class WatchResponses:
         pieces.clear()
         yield message
 
-    def _with_events(self, body: WatchBody, events: bytes) -> bytes:
-        header = self._responses.header(body.header)
+    def _with_events(self, header: ResponseHeader, body: WatchBody, events: bytes) -> bytes:
+        head = self._responses.header(header)
         watch_id = body.watch_id
         if body.created or body.canceled or watch_id < 0:
             rest = pb.WatchResponse(
@@ -84,9 +70,9 @@ class WatchResponses:
                 cancel_reason=body.cancel_reason,
                 fragment=body.fragment,
             )
-            return header + rest.SerializeToString() + events
+            return head + rest.SerializeToString() + events
         encoded_id = _WATCH_ID_TAG + varint(watch_id) if watch_id else b""
-        return b"".join((header, encoded_id, _FRAGMENT if body.fragment else b"", events))
+        return b"".join((head, encoded_id, _FRAGMENT if body.fragment else b"", events))
 
     def _events(self, raw: bytes) -> bytes:
         """Return the field ``events``."""

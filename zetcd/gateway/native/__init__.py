@@ -6,9 +6,7 @@ Files
     session        what is known of one client
     replies        answers → frames
     large_frames   builds a very large frame over several turns
-    watch_router   frames ↔ the watch actor, also when it restarts
-    watch_outline  the first fields of a watch response
-    watch_streams  where each client's watches stand
+    watch_frames   the frames of watch streams
 
 Not implemented
     REDIRECT frames.

@@ -10,9 +10,6 @@ Invariants
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Iterator
-from functools import partial
 from typing import Final, NamedTuple, cast
 
 from zetcd.errors import (
@@ -20,7 +17,6 @@ from zetcd.errors import (
     InvalidArgument,
     InvalidSortOption,
     NoLeader,
-    NotSupportedForLearner,
     RequestTooManyRequests,
     SessionExpired,
     Stopped,
@@ -33,16 +29,16 @@ from zetcd.errors import (
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.destinations import ToApply, ToRaft
 from zetcd.gateway.fencing import INDEX_PING, new_secret, write_id_start
-from zetcd.gateway.gateway import AUTHORIZED_WATCHERS_MAX, Gateway, ToWatch
+from zetcd.gateway.gateway import Gateway
 from zetcd.gateway.native.lenient import LenientDecoder
 from zetcd.gateway.native.replies import NativeReplies, error_frame, goaway_frame
 from zetcd.gateway.native.session import Session
-from zetcd.gateway.native.watch_router import WatchRouter
+from zetcd.gateway.native.watch_frames import WatchFrames
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, begun_nothing
 from zetcd.gateway.service import Service
+from zetcd.gateway.watches.watches import ToWatch
 from zetcd.keys.curve import KeyOwner
-from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
 from zetcd.messages.client import (
     BUDGETS,
@@ -63,7 +59,6 @@ from zetcd.messages.client import (
 from zetcd.messages.codec import TAGS, decoder_of, encode
 from zetcd.messages.kv import RangeRequest
 from zetcd.messages.node import (
-    ActorRole,
     Figure,
     WatchDelivery,
 )
@@ -87,8 +82,6 @@ _FAREWELLS_MAX: Final = 1_024
 RECONNECT_AFTER_STOP_MS: Final = 500
 #: Time without requests before that GOAWAY: a write that crosses it has an unknown outcome until its fence.
 _QUIET_SECONDS: Final = 0.05
-#: Frames of a session that wait while it is decided whether it may watch something.
-_HELD_FRAMES_MAX: Final = 4096
 #: The longest name of a client that is remembered.
 _CLIENT_CHARACTERS_MAX: Final = 100
 
@@ -132,18 +125,16 @@ class NativeGateway(Gateway):
         self._replies = NativeReplies(
             self._sessions, slow_requests, options.audit, options.failures
         )
-        super().__init__(Service(options, self._replies), slow_requests)
+        super().__init__(options, Service(options, self._replies), slow_requests)
         self._replies.applied_index = self.service.applied_index
-        self._watch = WatchRouter(options, self._replies)
-        self.service.limits.watches = self._watches
-        self.service.limits.is_connected = self._watch.has_session
-        self._last_session = options.incarnation << 32
+        self._watch = WatchFrames(self.watches, self._send_away)
+        self._session_ids: set[int] = set()
+        self.service.limits.watches = self.watches.users_and_keys
+        self.service.limits.is_connected = lambda number: number in self._session_ids
         #: Sessions with frames that their pipe did not take, and when to try again.
         self._blocked: dict[bytes, float] = {}
         #: GOAWAYs that the pipe did not take, and until when to try.
         self._farewells: dict[bytes, tuple[bytes, float]] = {}
-        #: Sessions whose watchers were not authorized since permissions have changed; they get no event before.
-        self._unauthorized: dict[int, Session] = {}
         self._liveness_at = now
         #: While the member stops: when a request was last refused, or waited.
         self._busy_at = 0.0
@@ -190,7 +181,7 @@ class NativeGateway(Gateway):
         if kind == _REQ:
             self._on_request(session, header, frame, now)
         elif kind in (_WATCH, _CREDIT):
-            self._on_stream(session, header, frame, now)
+            self._on_stream(session, header, frame)
         elif kind == _CANCEL:
             self._on_cancel(session, request_id)
         elif kind == _PING:
@@ -226,14 +217,13 @@ class NativeGateway(Gateway):
             self._break(routing_id, error)
             return
         self._drop(routing_id)
-        self._last_session += 1
         client = hello.client[:_CLIENT_CHARACTERS_MAX]
-        session = Session(routing_id, self._last_session, client, now, owner)
+        session = Session(routing_id, self.watches.new_session_id(), client, now, owner)
         session.token = hello.token
         if FENCE in hello.features:
             self._make_secret(session)
         self._sessions[routing_id] = session
-        self._watch.session_opened(session)
+        self._session_ids.add(session.session_id)
         self._farewells.pop(routing_id, None)
         self._replies.send(
             session, pack_frame(FrameType.WELCOME, 0, encode(self._welcome(session, hello)))
@@ -329,126 +319,23 @@ class NativeGateway(Gateway):
         if pending is not None:
             self._replies.close(pending)
 
-    def _on_stream(self, session: Session, header: FrameHeader, frame: bytes, now: float) -> None:
-        """Take a frame of a watch stream, or keep it until what was said before is decided."""
-        if session.held is not None:
-            if len(session.held) >= _HELD_FRAMES_MAX:
-                self._dismiss(session, "too many frames wait for a right to watch")
-            else:
-                session.held.append(frame)
-        elif header.type == _WATCH:
-            self._on_watch(session, header.request_id, frame, now)
-        else:
-            self._on_credit(session, header.request_id, frame)
-
-    def _on_watch(self, session: Session, stream_id: int, frame: bytes, now: float) -> None:
+    def _on_stream(self, session: Session, header: FrameHeader, frame: bytes) -> None:
+        """Take a frame of a watch stream; one that is refused ends the stream."""
+        stream_id, body = header.request_id, memoryview(frame)[HEADER_BYTES:]
         try:
-            if self.service.is_learner:
-                raise NotSupportedForLearner
-            request = _WATCH_REQUEST.decode(memoryview(frame)[HEADER_BYTES:])
-            service = self.service
-            if type(request) is WatchCreateRequest and (
-                service.identity.is_enabled or service.audit is not None or service.limits.is_active
-            ):
-                session.held = deque()
-                then = partial(self._watch_judged, session, stream_id, request)
-                service.admission.judge(session, request, now, then, connection=session.session_id)
+            if header.type == _CREDIT:
+                self._watch.request(session, stream_id, _decode_credit(body))
                 return
-            self._ask_watch(session, stream_id, cast(WatchRequest, request))
+            request = cast(WatchRequest, _WATCH_REQUEST.decode(body))
+            needs_leader = type(request) is WatchCreateRequest and request.need_leader
+            is_handover = self.service.leader_absence.is_handover(self._replies.now)
+            if needs_leader and not self.service.has_leader and not is_handover:
+                raise NoLeader
+            self._watch.request(session, stream_id, request)
         except ZetcdError as error:
-            self._replies.send(session, error_frame(stream_id, error))
+            self._watch.end_stream(session, stream_id, error)
         except DECODE_FAILURES as error:
-            self._watch.end_stream(session, stream_id)
-            self._replies.send(session, error_frame(stream_id, _decode_error(frame, error)))
-
-    def _watch_judged(
-        self,
-        session: Session,
-        stream_id: int,
-        request: WatchCreateRequest,
-        verdict: Caller | ZetcdError,
-    ) -> None:
-        """Let a watcher be created, or end its stream; then go on with the frames behind it."""
-        if not session.is_open:
-            return
-        try:
-            if isinstance(verdict, ZetcdError):
-                self._watch.end_stream(session, stream_id)
-                raise verdict
-            self._authorize_first(session.session_id, session.last_seen)
-            session.caller = verdict
-            self._ask_watch(session, stream_id, request)
-        except ZetcdError as error:
-            self._replies.send(session, error_frame(stream_id, error))
-        frames, session.held = session.held or deque(), None
-        for frame in frames:
-            self._on_stream(session, unpack_header(frame), frame, session.last_seen)
-
-    def _ask_watch(self, session: Session, stream_id: int, request: WatchRequest) -> None:
-        """Pass a request on to watch.
-
-        Raises:
-            ZetcdError: it is refused, and its stream, if there was one, has ended.
-        """
-        needs_leader = type(request) is WatchCreateRequest and request.need_leader
-        is_handover = self.service.leader_absence.is_handover(self._replies.now)
-        if needs_leader and not self.service.has_leader and not is_handover:
-            self._watch.end_stream(session, stream_id)
-            raise NoLeader
-        self._watch.request(session, stream_id, request)
-
-    def _end_leaderless_streams(self) -> None:
-        """End the watch streams that want a leader."""
-        for session in self._sessions.values():
-            for stream in list(session.streams.values()):
-                if any(request.need_leader for request in stream.requests):
-                    self._watch.end_stream(session, stream.stream_id)
-                    self._replies.send(session, error_frame(stream.stream_id, NoLeader()))
-
-    def rights_changed(self, now: float) -> None:
-        """End the watch streams whose client may not go on with all their watchers."""
-        if not self.service.identity.is_enabled:
-            return
-        sessions = self._sessions.values()
-        self._unauthorized = {each.session_id: each for each in sessions if each.streams}
-        self._authorize_some(now)
-
-    def _authorize_some(self, now: float) -> None:
-        count = 0
-        while self._unauthorized and count < AUTHORIZED_WATCHERS_MAX:
-            session = self._unauthorized.popitem()[1]
-            count += 1 + session.watchers_count
-            self._authorize(session, now)
-
-    def _authorize_first(self, session_id: int, now: float) -> None:
-        session = self._unauthorized.pop(session_id, None)
-        if session is not None:
-            self._authorize(session, now)
-
-    def _authorize(self, session: Session, now: float) -> None:
-        for stream in list(session.streams.values()):
-            for request in stream.requests:
-                refusal = self.service.guard.refusal_of(session.caller, session, request, now)
-                if refusal is not None:
-                    self._watch.end_stream(session, stream.stream_id)
-                    self._replies.send(session, error_frame(stream.stream_id, refusal))
-                    break
-
-    def _watches(self) -> Iterator[tuple[str, bytes]]:
-        for session in self._sessions.values():
-            for stream in session.streams.values():
-                for key in stream.watched_keys():
-                    yield session.caller.user, key
-
-    def _on_credit(self, session: Session, stream_id: int, frame: bytes) -> None:
-        try:
-            credit = _decode_credit(memoryview(frame)[HEADER_BYTES:])
-            self._watch.credit(session, stream_id, credit)
-        except ZetcdError as error:
-            self._replies.send(session, error_frame(stream_id, error))
-        except DECODE_FAILURES as error:
-            self._watch.end_stream(session, stream_id)
-            self._replies.send(session, error_frame(stream_id, _decode_error(frame, error)))
+            self._watch.end_stream(session, stream_id, _decode_error(frame, error))
 
     def _on_pong(self, session: Session, ping_id: int) -> None:
         session.pinged_at = float("-inf")
@@ -472,6 +359,7 @@ class NativeGateway(Gateway):
         session.is_open = False
         for pending in list(session.pending.values()):
             self._replies.close(pending)
+        self._session_ids.discard(session.session_id)
         self._watch.session_closed(session)
         self._blocked.pop(routing_id, None)
 
@@ -481,6 +369,10 @@ class NativeGateway(Gateway):
         self.dismissed_count += 1
         frame = goaway_frame(reason, reconnect_after_ms)
         self._replies.frames.append((session.routing_id, frame))
+
+    def _send_away(self, session: Session, reason: str) -> None:
+        """End a session whose watches cannot continue; its client resumes them, perhaps at another member."""
+        self._dismiss(session, reason, RECONNECT_AFTER_STOP_MS)
 
     def send_failed(self, routing_id: bytes, frame: bytes, now: float, *, is_gone: bool) -> None:
         """Note that a frame of `ready` could not be sent; the client is gone, or does not read."""
@@ -496,14 +388,6 @@ class NativeGateway(Gateway):
         elif frame[2] == _GOAWAY and len(self._farewells) < _FAREWELLS_MAX:
             _, until = self._farewells.get(routing_id, (b"", now + _FAREWELL_SECONDS))
             self._farewells[routing_id] = (frame, until)
-
-    def watch_overloaded(self, session_id: int) -> None:
-        """End a session of which watch could not be told something: the order of its requests is lost."""
-        session = next(
-            (each for each in self._sessions.values() if each.session_id == session_id), None
-        )
-        if session is not None:
-            self._dismiss(session, "watch is overloaded")
 
     def set_address(self, routing_id: bytes, address: str) -> None:
         """Note where the client of a new session is."""
@@ -528,9 +412,7 @@ class NativeGateway(Gateway):
         """Consume one message from inside the node."""
         self._replies.now = now
         if type(message) is WatchDelivery:
-            self.look_at_rights(now)
-            self._authorize_first(message.session_id, now)
-            self._watch.deliver(message)
+            self.watches.deliver(message, now)
         else:
             had_fences = self.service.has_fences
             self.service.step(message, now)
@@ -542,12 +424,10 @@ class NativeGateway(Gateway):
         for session in [each for each in self._sessions.values() if each.fence_secret]:
             self._dismiss(session, "a member runs a version without the fence")
 
-    def neighbour_started(self, neighbour: ActorRole, now: float) -> None:
-        """Note a new incarnation; a new watch must be told of every watcher."""
-        super().neighbour_started(neighbour, now)
-        if neighbour is ActorRole.WATCH:
-            for session in self._watch.watch_restarted():
-                self._dismiss(session, "watch restarted in the middle of a revision")
+    @property
+    def waiting_bytes(self) -> int:
+        """Bytes that wait for clients to read them."""
+        return self._watch.waiting_bytes
 
     def drain(self, now: float, seconds: float) -> None:
         """Refuse new requests; clients repeat them at another member."""
@@ -573,23 +453,19 @@ class NativeGateway(Gateway):
         self._replies.now = now
         if now >= self._liveness_at:
             self._check_liveness(now)
-        service, watch = self.service, self._watch
+        service = self.service
         if service.is_draining and self._replies.pending_count:
             self._busy_at = now
         if service.leader_absence.is_due(now):
-            self._end_leaderless_streams()
-        if service.guard.has_changed:
-            self.look_at_rights(now)
-        elif self._unauthorized:
-            self._authorize_some(now)
+            self._watch.end_leaderless()
+        self.watches.advance(now)
         service.advance(now)
+        self._watch.take(self._replies.frames)
         frames = self._replies.take()
         if self._blocked:
             frames = self._with_outboxes(frames, now)
         to_raft, to_apply = service.take_messages()
-        ready = GatewayReady(frames, to_raft, to_apply, watch.to_watch)
-        watch.to_watch = []
-        return ready
+        return GatewayReady(frames, to_raft, to_apply, self.watches.take())
 
     def _with_outboxes(
         self, frames: list[tuple[bytes, bytes]], now: float
@@ -639,7 +515,7 @@ class NativeGateway(Gateway):
 
     def wake_at(self) -> float:
         """Return when `ready` has something to do, even without input."""
-        has_work = self._unauthorized or self._replies.unsent_bytes()
+        has_work = self.watches.has_work or self._watch.can_send or self._replies.unsent_bytes()
         due_at = 0.0 if has_work else self.service.leader_absence.due_at
         wake_at = min(self._liveness_at, due_at, self.service.wake_at())
         if self._blocked:
@@ -659,19 +535,19 @@ class NativeGateway(Gateway):
             "frames": self.frames_count,
             "pending": self._replies.pending_count,
             "sessions": len(self._sessions),
-            "watchers": self._watch.watchers_count,
-            "watch_responses": self._watch.delivered_count,
+            "watchers": self.watches.watchers_count,
+            "watch_responses": self.watches.delivered_count,
         }
 
     def check(self) -> None:
         """Assert the invariants."""
         self.service.check()
+        self.watches.check()
         count = 0
         for routing_id, session in self._sessions.items():
             assert session.is_open
             assert session.routing_id == routing_id
             assert session.outbox_bytes == sum(len(frame) for frame in session.outbox)
-            assert session.watchers_count == sum(s.watchers_count for s in session.streams.values())
             for request_id, pending in session.pending.items():
                 assert pending.is_open
                 assert pending.request_id == request_id

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections import deque
 from typing import Final
 
-from zetcd.gateway.auth.identity import ANONYMOUS
-from zetcd.gateway.native.watch_streams import WatchStream
 from zetcd.gateway.pending import Pending
 from zetcd.keys.curve import KeyOwner
 
@@ -28,10 +26,8 @@ class Session:
 
     __slots__ = (
         "address",
-        "caller",
         "client",
         "fence_secret",
-        "held",
         "is_open",
         "last_seen",
         "outbox",
@@ -44,9 +40,7 @@ class Session:
         "stream_bytes_confirmed",
         "stream_bytes_sent",
         "stream_pings",
-        "streams",
         "token",
-        "watchers_count",
         "write_id_start",
     )
 
@@ -73,17 +67,10 @@ class Session:
         self.write_id_start = b""
         #: Of who has logged in; empty: nobody.
         self.token = ""
-        #: The caller that most recently created a watcher in this session.
-        self.caller = ANONYMOUS
-        #: Frames of watches that wait until it is decided whether a watcher may be; None: all is decided.
-        self.held: deque[bytes] | None = None
         #: Monotonic seconds of the last frame received, and of the last PING without an answer.
         self.last_seen = now
         self.pinged_at = float("-inf")
         self.pending: dict[int, Pending] = {}
-        self.streams: dict[int, WatchStream] = {}
-        #: Watchers of all streams, those being created included.
-        self.watchers_count = 0
         self.outbox: deque[bytes] = deque()
         self.outbox_bytes = 0
         #: Bytes of large answers sent, and how many of them the client has read for certain.

@@ -330,6 +330,10 @@ def test_events_wait_for_the_rights_that_are_older_than_they() -> None:
     stage.frame(ALICE, pack_frame(FrameType.WATCH, 9, encode(WatchCreateRequest(9, b"a"))))
     stage.settle()
     (created,) = [each for each in stage.to_watch if isinstance(each, WatchForward)]
+    body = encode(WatchResponse(ResponseHeader(9, TERM), 1, 1, created=True))
+    stage.step_node(WatchDelivery(created.session_id, ((9, body),)))
+    stage.turn()
+    stage.received()
     stage.change(RoleRevokePermissionRequest("ra", b"a", b"b"))
     # Watch was quicker than the news that rights have changed.
     event = encode(WatchResponse(ResponseHeader(9, TERM), 1, 1))

@@ -349,7 +349,7 @@ def watch(stage: Stage, stream_id: int, key: bytes, routing_id: bytes = ALICE) -
         routing_id,
         pack_frame(FrameType.WATCH, stream_id, encode(WatchCreateRequest(stream_id, key))),
     )
-    stage.turn()
+    stage.settle()
 
 
 def refused_streams(stage: Stage, routing_id: bytes = ALICE) -> list[tuple[int, str]]:

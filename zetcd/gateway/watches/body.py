@@ -1,4 +1,4 @@
-"""Decodes the first fields of a watch response, and skips its events."""
+"""Decodes the first fields of a watch response, and leaves its events encoded."""
 
 from __future__ import annotations
 
@@ -10,11 +10,14 @@ from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.watch import WatchResponse
 from zetcd.scalars import Revision, WatchID
 
+#: The events of a response that has none.
+NO_EVENTS: Final = msgspec.Raw(b"\x90")
 
-class WatchOutline(
+
+class WatchBody(
     msgspec.Struct, frozen=True, array_like=True, gc=False, tag=WatchResponse.__struct_config__.tag
 ):
-    """The first fields of a `WatchResponse`: all but its events, which are skipped unread."""
+    """A `WatchResponse` whose events are still encoded."""
 
     header: ResponseHeader
     sequence: int
@@ -24,7 +27,8 @@ class WatchOutline(
     compact_revision: Revision = 0
     cancel_reason: str = ""
     fragment: bool = False
+    events: msgspec.Raw = NO_EVENTS
 
 
-#: Decodes the outline of an encoded `WatchResponse`.
-outline_of: Final = msgspec.msgpack.Decoder(WatchOutline).decode
+#: Decodes all of a body but its events.
+decode_body: Final = msgspec.msgpack.Decoder(WatchBody).decode

@@ -43,7 +43,7 @@ class WatchStage(Stage):
     def watch(self, request: Message, stream_id: int = STREAM) -> None:
         kind = FrameType.CREDIT if type(request) is WatchCredit else FrameType.WATCH
         self.frame(ALICE, pack_frame(kind, stream_id, encode(request)))
-        self.turn()
+        self.settle()
 
     def forwarded(self) -> list[object]:
         found, self.to_watch = self.to_watch, []
@@ -212,8 +212,8 @@ def test_a_new_watch_is_told_of_every_watcher_and_what_is_unanswered() -> None:
                 WatchResume(create(b"c", start_revision=50), 2, 50),
             ),
         ),
-        create(b"d"),
         WatchCancelRequest(STREAM, 0),
+        create(b"d"),
     ]
 
 
@@ -221,10 +221,8 @@ def test_what_was_not_sent_yet_is_not_sent_twice() -> None:
     stage = WatchStage()
     stage.frame(ALICE, pack_frame(FrameType.WATCH, STREAM, encode(create())))
     stage.restart(ActorRole.WATCH)
-    stage.turn()
-    [register, request] = stage.forwarded()
-    assert isinstance(register, WatchRegister)
-    assert request == create()
+    stage.settle()
+    assert stage.forwarded() == [create()]
 
 
 def test_progress_moves_the_point_of_resumption() -> None:

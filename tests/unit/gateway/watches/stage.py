@@ -1,0 +1,189 @@
+"""A gateway of either protocol with the real hub behind it, and clients that look alike in both."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from random import Random
+from typing import NamedTuple
+
+from tests.unit.gateway.auth.test_guard import KEY, WALL
+from tests.unit.gateway.etcd.stage import EtcdStage
+from tests.unit.gateway.stage import Stage, client_id, options_of
+from tests.unit.gateway.transport.grpc.peer import data, message
+from zetcd.actors.store_history import StoreHistory
+from zetcd.auth.tokens import make_token
+from zetcd.gateway.auth.simple_tokens import SimpleTokens
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.messages.client import ClientHello, FrameType, pack_frame
+from zetcd.messages.codec import encode
+from zetcd.messages.node import ActorRole, AuthChanged, WatchDelivery
+from zetcd.messages.watch import (
+    WatchCancelRequest,
+    WatchCreateRequest,
+    WatchCredit,
+    WatchProgressRequest,
+    WatchResponse,
+)
+from zetcd.watch import Hub, WatchOptions
+
+
+class Seen(NamedTuple):
+    """A response; ``what`` is created, refused, canceled, progress or events."""
+
+    what: str
+    watch_id: int
+    revision: int
+    events: tuple[int, ...]
+
+
+def seen(response) -> Seen:
+    what = "events" if response.events else "progress"
+    if response.created or response.canceled:
+        what = "canceled" if not response.created else "refused" if response.canceled else "created"
+    events = tuple(each.kv.mod_revision for each in response.events)
+    return Seen(what, response.watch_id, response.header.revision, events)
+
+
+class WithHub:
+    """Adds the watch actor's part to a stage."""
+
+    def __init__(self, **limits):
+        tokens = SimpleTokens(300, lambda: WALL, lambda: bytes(8))
+        self.hub = None
+        super().__init__(replace(options_of(**limits), tokens=tokens, wall_seconds=lambda: WALL))
+        self.history = StoreHistory()
+        self.history.backend = self.backend
+        self.hub = Hub(self.history, Random(1), WatchOptions())
+        self.hub.resynchronise()
+        self.history.release()
+        #: The most messages that one turn has sent to watch.
+        self.turn_messages_max = 0
+
+    def restart_watch(self):
+        self.to_watch.clear()
+        self.hub = Hub(self.history, Random(1), WatchOptions())
+        self.restart(ActorRole.WATCH)
+
+    def serve_watch(self) -> bool:
+        """Do a turn of the hub; returns whether it had anything to do."""
+        messages, self.to_watch = self.to_watch, []
+        self.turn_messages_max = max(self.turn_messages_max, len(messages))
+        self.hub.resynchronise()
+        for each in messages:
+            self.hub.step(each)
+        self.hub.set_room(0, 1 << 30)
+        deliveries = self.hub.ready(self.now)
+        self.history.release()
+        for each in deliveries:
+            self.gateway.step_node(WatchDelivery(each.session_id, each.bodies), self.now)
+        return bool(messages or deliveries)
+
+    def run(self, *, has_quorum=True):
+        """Let gateway, watch, and raft and apply work until nothing is left to do at once."""
+        idle = 0
+        while idle < 5:
+            self.turn(0.002)
+            if has_quorum:
+                self.commit()
+                self.confirm_reads()
+                self.reach()
+            is_busy = self.serve_watch() or self.gateway.wake_at() <= self.now
+            idle = 0 if is_busy else idle + 1
+
+    store = EtcdStage.store
+
+    def change_users(self, *changes):
+        self.store(changes)
+        self.step_node(AuthChanged(1))
+
+    def token_of(self, user):
+        revision = self.applier.rights.revision
+        return make_token(KEY, user, issued_at=WALL, auth_revision=revision, nonce=bytes(8))
+
+    @property
+    def watchers_count(self):
+        return self.gateway.facts()["watchers"]
+
+
+class NativeClient:
+    """One session with one stream; it grants credit for all it reads."""
+
+    def __init__(self, stage, token):
+        stage.clients_count += 1
+        self.stage, self.id = stage, client_id(stage.clients_count)
+        stage.hello(self.id, ClientHello(token=token))
+        self.has_ended = False
+        self.is_open = False
+
+    def send(self, *requests):
+        frames = [pack_frame(FrameType.WATCH, 1, encode(each)) for each in requests]
+        if not self.is_open:
+            frames.append(pack_frame(FrameType.CREDIT, 1, encode(WatchCredit(1, 60_000, 1 << 25))))
+        self.is_open = True
+        for frame in frames:
+            self.stage.gateway.step_client(self.id, frame, self.stage.now)
+
+    def read(self):
+        bodies = [body for _, body in self.stage.received(self.id)]
+        self.has_ended |= not all(isinstance(each, WatchResponse) for each in bodies)
+        return [seen(each) for each in bodies if isinstance(each, WatchResponse)]
+
+    def disconnect(self):
+        self.stage.gateway.connection_closed(self.id)
+
+
+class GrpcClient:
+    """One connection with one call."""
+
+    def __init__(self, stage, token):
+        self.stage, self.peer = stage, stage.peer()
+        self.stream = stage.begin(self.peer, "Watch/Watch", token=token, is_last=False)
+        self.read_count = 0
+
+    def send(self, *requests):
+        body = b"".join(message(_translated(each).SerializeToString()) for each in requests)
+        self.peer.send(data(self.stream, body, is_last=False))
+
+    def read(self):
+        responses = self.stage.messages(self.peer, self.stream, pb.WatchResponse)
+        fresh, self.read_count = responses[self.read_count :], len(responses)
+        return [seen(each) for each in fresh]
+
+    @property
+    def has_ended(self):
+        return self.stage.has_ended(self.peer, self.stream)
+
+    def disconnect(self):
+        self.stage.gateway.transport.lost(self.peer.number)
+
+
+def _translated(request):
+    if isinstance(request, WatchCancelRequest):
+        return pb.WatchRequest(cancel_request={"watch_id": request.watch_id})
+    if isinstance(request, WatchProgressRequest):
+        return pb.WatchRequest(progress_request={})
+    fields = {name: getattr(request, name) for name in ("key", "start_revision", "watch_id")}
+    return pb.WatchRequest(create_request=fields)
+
+
+class NativeStage(WithHub, Stage):
+    clients_count = 0
+
+    def client(self, token=""):
+        return NativeClient(self, token)
+
+
+class GrpcStage(WithHub, EtcdStage):
+    def client(self, token=""):
+        return GrpcClient(self, token)
+
+
+def create(key=b"a", **fields):
+    return WatchCreateRequest(1, key, **fields)
+
+
+def cancel(watch_id):
+    return WatchCancelRequest(1, watch_id)
+
+
+PROGRESS = WatchProgressRequest(1)

@@ -1,0 +1,286 @@
+"""The rules that all watch streams share: bursts wait, limits, permissions, and a restart of watch."""
+
+from __future__ import annotations
+
+import pytest
+from structlog.testing import capture_logs
+
+from tests.unit.gateway.auth.test_guard import ENABLE, GRANT, SCENE
+from tests.unit.gateway.stage import TERM
+from tests.unit.gateway.transport.grpc.peer import data, header_block, headers, message
+from tests.unit.gateway.watches.stage import GrpcStage, NativeStage, cancel, create
+from zetcd.errors import Code
+from zetcd.gateway.etcd.proto import v3election_pb2
+from zetcd.gateway.native import watch_frames
+from zetcd.gateway.watches import watches
+from zetcd.gateway.watches.pacing import WAITING_BYTES_MAX, Pacing
+from zetcd.http2.frames import WINDOW_UPDATE
+from zetcd.messages.auth import RoleRevokePermissionRequest
+from zetcd.messages.client import FrameType, pack_frame
+from zetcd.messages.codec import encode
+from zetcd.messages.kv import PutRequest
+from zetcd.messages.limits import Limit, LimitSetRequest
+from zetcd.messages.node import LeaderInfo, Role
+from zetcd.messages.watch import WatchCreateRequest
+from zetcd.watch.request import REMOVALS_PER_TURN_MAX
+
+PUT = PutRequest(b"a")
+REVOKE = RoleRevokePermissionRequest("ra", b"a", b"b")
+OBSERVE = "/v3electionpb.Election/Observe"
+MANY = 2_500
+
+
+@pytest.fixture(params=[NativeStage, GrpcStage])
+def kind(request):
+    return request.param
+
+
+def refused_count(stage):
+    return stage.gateway.service.limits.refused_count
+
+
+# --- bursts -----------------------------------------------------------------------------------------
+
+
+def test_a_burst_is_taken_in_slices_and_in_turn_with_other_clients(kind):
+    stage = kind()
+    crowd, other = stage.client(), stage.client()
+    crowd.send(*[create(b"k", start_revision=9)] * MANY)
+    stage.turn()
+    other.send(create(start_revision=9))
+    stage.turn()
+    stage.serve_watch()
+    stage.turn()
+    assert [each.what for each in other.read()] == ["created"]
+    stage.run()
+    assert [each.watch_id for each in crowd.read()] == list(range(MANY))
+    assert stage.turn_messages_max <= watches.MESSAGES_PER_TURN_MAX
+    crowd.disconnect()
+    stage.turn()
+    stage.serve_watch()
+    assert stage.watchers_count == 1
+    assert stage.hub.watchers_total == 1 + MANY - REMOVALS_PER_TURN_MAX
+    assert stage.hub.next_timer(stage.now) == stage.now
+    stage.hub.check()
+    stage.run()
+    assert stage.hub.watchers_total == 1
+
+
+def test_requests_wait_while_watch_answers_nothing_or_takes_nothing(kind):
+    stage = kind()
+    client = stage.client()
+    client.send(*[create(start_revision=9)] * MANY, *map(cancel, range(MANY)))
+    stage.gateway.watches.has_room = False
+    stage.turn()
+    assert not stage.to_watch
+    assert stage.gateway.wake_at() > stage.now
+    stage.gateway.watches.has_room = True
+    for _ in range(30):
+        stage.turn()
+    assert stage.watchers_count == watches.UNANSWERED_MAX
+    stage.run()
+    assert [each.what for each in client.read()] == ["created"] * MANY + ["canceled"] * MANY
+
+
+def test_a_grpc_client_gets_no_window_while_its_requests_wait():
+    stage = GrpcStage()
+    client = stage.client()
+
+    def updates_count():
+        frames = client.peer.frames
+        return sum(
+            each.kind == WINDOW_UPDATE and each.stream_id == client.stream for each in frames
+        )
+
+    # Small requests: they fill the gateway's queue before they fill a window.
+    client.send(*[create()] * 1_000)
+    stage.run(has_quorum=False)
+    client.send(create(bytes(stage.gateway.transport.options.stream_window_bytes // 2)))
+    stage.run(has_quorum=False)
+    assert updates_count() == 0
+    stage.run()
+    assert (updates_count(), len(client.read())) == (1, 1_001)
+
+
+def test_too_many_waiting_requests_end_only_the_session_with_the_most(kind, monkeypatch):
+    monkeypatch.setattr(watches, "HELD_BYTES_MAX", 100_000)
+    stage = kind()
+    crowd, other = stage.client(), stage.client()
+    with capture_logs() as lines:
+        crowd.send(create(bytes(90_000)))
+        other.send(create(bytes(20_000)))
+        stage.run()
+    assert (crowd.read(), crowd.has_ended) == ([], True)
+    assert (len(other.read()), other.has_ended) == (1, False)
+    assert (refused_count(stage), len(lines)) == (1, 1)
+
+
+def open_streams(stage, client, count):
+    for number in range(1, count + 1):
+        body = encode(WatchCreateRequest(number, b"a", start_revision=2))
+        stage.gateway.step_client(client.id, pack_frame(FrameType.WATCH, number, body), stage.now)
+
+
+def test_responses_wait_for_a_native_client_whose_pipe_is_full():
+    stage = NativeStage()
+    client = stage.client()
+    open_streams(stage, client, MANY)
+    for _ in range(25):
+        ready = stage.gateway.ready(stage.now)
+        stage.to_watch += ready.to_watch
+        stage.serve_watch()
+        for _, frame in ready.frames:
+            stage.gateway.send_failed(client.id, frame, stage.now, is_gone=False)
+    stage.run()
+    assert (len(client.read()), client.has_ended) == (MANY, False)
+
+
+def test_too_many_waiting_events_end_only_the_native_session_with_the_most(monkeypatch):
+    monkeypatch.setattr(watch_frames, "FRAME_BYTES_MAX", 2_000_000)
+    stage = NativeStage()
+    crowd, other = stage.client(), stage.client()
+    open_streams(stage, crowd, 50)
+    other.send(create())
+    stage.run()
+    stage.store([PutRequest(b"a", bytes(90_000))])
+    stage.run()
+    assert len(crowd.read()) < 100
+    assert (len(other.read()), crowd.has_ended, other.has_ended) == (2, True, False)
+    assert refused_count(stage) == 1
+
+
+def test_watch_is_held_back_only_while_clients_read_what_waits():
+    pacing, much = Pacing(), 2 * WAITING_BYTES_MAX
+    assert pacing.takes_more(WAITING_BYTES_MAX, 0.0)
+    for second in range(5):
+        assert not pacing.takes_more(much - second * 2_000_000, second * 0.9)
+    assert pacing.takes_more(much - 8_000_000, 5.0)
+
+
+# --- limits, permissions, restarts ------------------------------------------------------------------
+
+
+def test_a_watcher_too_many_is_refused_logged_and_counted(kind):
+    stage = kind(session_watches_max=2)
+    crowd, other = stage.client(), stage.client()
+    with capture_logs() as lines:
+        crowd.send(create(), create(), create())
+        other.send(create())
+        stage.run()
+    told = ["created", "created"] + (["refused"] if kind is GrpcStage else [])
+    assert [each.what for each in crowd.read()] == told
+    assert crowd.has_ended == (kind is NativeStage)
+    assert [each.what for each in other.read()] == ["created"]
+    assert refused_count(stage) == 1
+    assert "session-watches-max" in lines[0]["detail"]
+
+
+def test_a_watcher_that_loses_its_permission_while_it_is_created_gets_no_event(kind):
+    stage = kind()
+    stage.change_users(*SCENE, GRANT, ENABLE)
+    client = stage.client(stage.token_of("al"))
+    client.send(create(start_revision=2))
+    stage.turn()
+    stage.store([REVOKE, PUT])
+    stage.run()
+    assert [each.what for each in client.read()] == ["created", "canceled"][
+        : 1 + (kind is GrpcStage)
+    ]
+    assert stage.watchers_count == stage.hub.watchers_total == 0
+
+
+def test_watchers_are_authorized_again_in_slices_and_before_their_events():
+    stage = GrpcStage()
+    stage.change_users(*SCENE, GRANT, ENABLE)
+    client = stage.client(stage.token_of("al"))
+    client.send(*[create(b"a1")] * 1_200, create())
+    stage.run()
+    client.read()
+    stage.change_users(REVOKE)
+    stage.turn()
+    assert len(client.read()) == watches.AUTHORIZED_WATCHERS_MAX
+    stage.store([PUT])
+    stage.run()
+    assert {each.what for each in client.read()} == {"canceled"}
+    assert stage.watchers_count == stage.hub.watchers_total == 0
+
+
+def test_a_restart_of_watch_keeps_the_order_of_unanswered_requests(kind):
+    stage = kind()
+    client = stage.client()
+    client.send(create(watch_id=7))
+    stage.run()
+    client.send(
+        cancel(7), create(watch_id=7, start_revision=2), create(start_revision=2), cancel(8)
+    )
+    stage.turn()
+    stage.restart_watch()
+    stage.run()
+    stage.store([PUT])
+    stage.run()
+    assert [each[:2] for each in client.read()] == [
+        ("created", 7),
+        ("canceled", 7),
+        ("created", 7),
+        ("created", 8),
+        ("canceled", 8),
+        ("events", 7),
+    ]
+
+
+# --- Observe ----------------------------------------------------------------------------------------
+
+
+def observe(stage, *metadata):
+    peer = stage.peer()
+    request = v3election_pb2.LeaderRequest(name=b"a").SerializeToString()
+    peer.send(headers(1, header_block(OBSERVE, *metadata)), data(1, message(request), is_last=True))
+    stage.run()
+    return peer
+
+
+def observed(stage, peer):
+    return [each.kv.value for each in stage.messages(peer, 1, v3election_pb2.LeaderResponse)]
+
+
+@pytest.fixture
+def elected():
+    stage = GrpcStage()
+    stage.change_users(*SCENE, GRANT, ENABLE, PutRequest(b"a/1", b"0"))
+    stage.token = (b"token", stage.token_of("al").encode())
+    return stage
+
+
+def test_observe_is_one_watcher_of_its_user_however_often_the_value_changes(elected):
+    elected.change_users(LimitSetRequest(Limit(user="al", watches=1)))
+    first = observe(elected, elected.token)
+    for value in (b"1", b"2"):
+        elected.now += 1
+        second = observe(elected, elected.token)
+        assert (second.status(1)[0], observed(elected, second)) == (Code.RESOURCE_EXHAUSTED, [])
+        elected.store([PutRequest(b"a/1", value)])
+        elected.run()
+    assert observed(elected, first) == [b"0", b"1", b"2"]
+    elected.gateway.transport.lost(first.number)
+    elected.run()
+    assert elected.watchers_count == elected.hub.watchers_total == 0
+
+
+def test_observe_outlives_a_restart_of_watch_but_not_its_permission(elected):
+    peer = observe(elected, elected.token)
+    elected.restart_watch()
+    elected.store([PutRequest(b"a/1", b"1")])
+    elected.run()
+    elected.store([REVOKE, PutRequest(b"a/1", b"secret")])
+    elected.run()
+    assert observed(elected, peer) == [b"0", b"1"]
+    assert peer.status(1)[0] == Code.PERMISSION_DENIED
+
+
+def test_observe_ends_without_a_leader_if_it_has_asked_for_one(elected):
+    needy = observe(elected, elected.token, (b"hasleader", b"true"))
+    patient = observe(elected, elected.token)
+    elected.step_node(LeaderInfo(TERM, 0, Role.FOLLOWER))
+    elected.turn(3.1)
+    assert needy.status(1) == (Code.UNAVAILABLE, "etcdserver: no leader")
+    assert not elected.has_ended(patient, 1)

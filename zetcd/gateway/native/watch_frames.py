@@ -1,0 +1,183 @@
+"""Watch streams in the native protocol: its frames, its clients' credit, and a refusal ends the stream.
+
+All clients share one socket, so none can be kept from sending: its requests wait in their streams instead.
+Its responses wait here, and leave a few at a time while its pipe takes them.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from typing import Final
+
+from zetcd.errors import BadFrame, ClientTooSlow, NoLeader, ZetcdError
+from zetcd.gateway.checks import check_request
+from zetcd.gateway.native.replies import error_frame
+from zetcd.gateway.native.session import OUTBOX_BYTES_MAX, OUTBOX_FRAMES_MAX, Session
+from zetcd.gateway.watches.body import WatchBody
+from zetcd.gateway.watches.pacing import WAITING_BYTES_MAX
+from zetcd.gateway.watches.session import Stream, WatchSession
+from zetcd.gateway.watches.watches import Watches
+from zetcd.messages.client import FrameType, WatchRequest, pack_frame
+from zetcd.messages.watch import WatchCloseRequest, WatchCreateRequest, WatchCredit
+from zetcd.scalars import WatchID
+
+_WATCH: Final = int(FrameType.WATCH)
+#: What one turn sends to a client. If its pipe is full, that fits into its outbox beside its answers.
+_TURN_FRAMES_MAX: Final = OUTBOX_FRAMES_MAX // 2
+_TURN_BYTES_MAX: Final = OUTBOX_BYTES_MAX // 4
+#: Bytes of frames that wait for all clients; beyond it the session with the most ends.
+FRAME_BYTES_MAX: Final = 2 * WAITING_BYTES_MAX
+#: What a frame takes in memory beside its bytes.
+_FRAME_OVERHEAD_BYTES: Final = 48
+
+#: Ends a session, and tells its client the reason.
+Dismiss = Callable[[Session, str], None]
+
+
+class _Client(WatchSession):
+    """The watch streams of one session."""
+
+    def __init__(self, owner: WatchFrames, session: Session) -> None:
+        super().__init__(session.session_id, session, 0, session.session_id)
+        self._owner = owner
+        self.session = session
+        #: Responses and the errors that end streams, in order.
+        self.frames: deque[bytes] = deque()
+        self.frame_bytes = 0
+
+    def send(self, stream: Stream, body: WatchBody, encoded: bytes) -> None:
+        """Put the response into a frame as it is."""
+        self._owner.keep(self, pack_frame(_WATCH, stream.stream_id, encoded))
+
+    def refuse(self, stream: Stream, error: ZetcdError) -> bool:
+        """End the stream."""
+        self._owner.end_stream(self.session, stream.stream_id, error)
+        return True
+
+    def revoke(self, stream: Stream, watch_id: WatchID, error: ZetcdError) -> None:
+        """End the stream."""
+        self.refuse(stream, error)
+
+    def interrupt(self) -> None:
+        """End the session."""
+        self._owner.dismiss(self.session, "watch restarted in the middle of a revision")
+
+    def fail(self, error: ZetcdError) -> None:
+        """End the session."""
+        self._owner.dismiss(self.session, str(error))
+
+
+class WatchFrames:
+    """The watch streams of all sessions of one native gateway."""
+
+    def __init__(self, watches: Watches, dismiss: Dismiss) -> None:
+        """Start without sessions."""
+        self._watches = watches
+        self.dismiss = dismiss
+        #: By session id: those that have sent a frame of a watch stream.
+        self._clients: dict[int, _Client] = {}
+        #: Those for which frames wait.
+        self._sending: dict[_Client, None] = {}
+        self.waiting_bytes = 0
+
+    def _client_of(self, session: Session) -> _Client:
+        client = self._clients.get(session.session_id)
+        if client is None:
+            client = self._clients[session.session_id] = _Client(self, session)
+        return client
+
+    def session_closed(self, session: Session) -> None:
+        """Forget the session's streams, here and in watch."""
+        client = self._clients.pop(session.session_id, None)
+        if client is not None:
+            self._watches.close(client)
+            self._sending.pop(client, None)
+            self.waiting_bytes -= client.frame_bytes
+
+    # --- client → watch ---------------------------------------------------------------------------
+
+    def request(
+        self, session: Session, stream_id: int, request: WatchRequest | WatchCredit
+    ) -> None:
+        """Take a request or credit. A stream opens with its first creation; before that nothing concerns it.
+
+        Raises:
+            ZetcdError: it is wrong; the caller ends the stream.
+        """
+        client, watches = self._client_of(session), self._watches
+        stream = client.streams.get(stream_id)
+        if stream is None and isinstance(request, WatchCredit):
+            return
+        if request.stream_id != stream_id:
+            raise BadFrame(f"stream id {request.stream_id} in a frame of stream {stream_id}")
+        check_request(request)
+        if stream is None:
+            if isinstance(request, WatchCreateRequest):
+                watches.request(watches.open_stream(client, stream_id), request)
+        elif isinstance(request, WatchCredit):
+            watches.grant(stream, request.messages, request.bytes)
+        elif isinstance(request, WatchCloseRequest):
+            watches.close_stream(stream)
+        else:
+            watches.request(stream, request)
+
+    def end_stream(self, session: Session, stream_id: int, error: ZetcdError) -> None:
+        """End a stream, open or not, with ERR."""
+        client = self._client_of(session)
+        stream = client.streams.get(stream_id)
+        if stream is not None:
+            self._watches.close_stream(stream)
+        self.keep(client, error_frame(stream_id, error))
+
+    def end_leaderless(self) -> None:
+        """End the streams that want a leader."""
+        for client in self._clients.values():
+            for stream in [each for each in client.streams.values() if _needs_leader(each)]:
+                self.end_stream(client.session, stream.stream_id, NoLeader())
+
+    # --- watch → client ---------------------------------------------------------------------------
+
+    def keep(self, client: _Client, frame: bytes) -> None:
+        """Let a frame wait for `take`."""
+        size = len(frame) + _FRAME_OVERHEAD_BYTES
+        client.frames.append(frame)
+        client.frame_bytes += size
+        self.waiting_bytes += size
+        self._sending[client] = None
+
+    def take(self, frames: list[tuple[bytes, bytes]]) -> None:
+        """Add this turn's frames, each with its routing id, for the clients whose pipes are not full."""
+        if not self._sending:
+            return
+        for client in list(self._sending):
+            if not client.session.outbox:
+                self._take_of(client, frames)
+        while self.waiting_bytes > FRAME_BYTES_MAX:
+            slowest = max(self._sending, key=lambda each: each.frame_bytes)
+            error = ClientTooSlow(f"more than {FRAME_BYTES_MAX} bytes of events wait")
+            self._watches.note_refusal(slowest, error)
+            slowest.fail(error)
+
+    def _take_of(self, client: _Client, frames: list[tuple[bytes, bytes]]) -> None:
+        waiting, routing_id, size = client.frames, client.session.routing_id, 0
+        for _ in range(min(len(waiting), _TURN_FRAMES_MAX)):
+            frame = waiting.popleft()
+            frames.append((routing_id, frame))
+            size += len(frame) + _FRAME_OVERHEAD_BYTES
+            if size >= _TURN_BYTES_MAX:
+                break
+        client.frame_bytes -= size
+        self.waiting_bytes -= size
+        if not waiting:
+            del self._sending[client]
+
+    @property
+    def can_send(self) -> bool:
+        """Whether `take` would add something."""
+        return bool(self._sending) and not all(each.session.outbox for each in self._sending)
+
+
+def _needs_leader(stream: Stream) -> bool:
+    requests = [*(each.request for each in stream.all_watchers()), *stream.batch, *stream.arrived]
+    return any(isinstance(each, WatchCreateRequest) and each.need_leader for each in requests)

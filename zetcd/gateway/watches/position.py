@@ -1,0 +1,186 @@
+"""Where the watchers of a stream stand, so that a new watch actor can continue there.
+
+Invariants
+    - ``next_revision`` of a watcher, raised by the progress of its stream, is the first one of which the client may
+      not have everything.
+    - The credit here is exactly what the client has granted and not yet used up.
+    - ``unanswered`` is empty or begins with a creation.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from zetcd.gateway.auth.identity import ANONYMOUS
+from zetcd.gateway.watches.body import WatchBody
+from zetcd.messages.auth import Caller
+from zetcd.messages.client import WATCH_CREDIT_INITIAL
+from zetcd.messages.node import WatchForward, WatchRegister, WatchResume
+from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest
+from zetcd.scalars import Revision, WatchID
+
+#: Watch id of a response that concerns the whole stream.
+WHOLE_STREAM: Final = -1
+
+
+class Watcher:
+    """A watcher that watch was asked to create."""
+
+    __slots__ = (
+        "auth_version",
+        "caller",
+        "is_canceling",
+        "is_mid_revision",
+        "is_revoked",
+        "next_revision",
+        "progress_count",
+        "request",
+    )
+
+    def __init__(
+        self, request: WatchCreateRequest, caller: Caller = ANONYMOUS, auth_version: int = 0
+    ) -> None:
+        """Start without a position: the answer to ``request`` brings it."""
+        self.request = request
+        self.caller = caller
+        #: How often permissions had changed when it was last authorized.
+        self.auth_version = auth_version
+        self.next_revision: Revision = 0
+        #: The stream's ``progress_count`` when it was created; later progress concerns it too.
+        self.progress_count = 0
+        #: Some but not all fragments of ``next_revision`` were sent.
+        self.is_mid_revision = False
+        #: Watch was asked to remove it and has not answered.
+        self.is_canceling = False
+        #: Its client was told that it has ended, and gets nothing more of it.
+        self.is_revoked = False
+
+
+class StreamPosition:
+    """What watch was asked on one stream, and what it has answered."""
+
+    __slots__ = (
+        "canceling_count",
+        "credit_bytes",
+        "credit_messages",
+        "progress_count",
+        "progress_revision",
+        "revision",
+        "sequence",
+        "stream_id",
+        "unanswered",
+        "watchers",
+    )
+
+    def __init__(self, stream_id: int) -> None:
+        """Start without watchers, with the initial credit."""
+        self.stream_id = stream_id
+        #: Number of the last response.
+        self.sequence = 0
+        #: The highest revision in a header so far.
+        self.revision: Revision = 0
+        self.credit_messages = WATCH_CREDIT_INITIAL[0]
+        self.credit_bytes = WATCH_CREDIT_INITIAL[1]
+        self.watchers: dict[WatchID, Watcher] = {}
+        #: Creations without an answer, and the cancellations behind them, oldest first.
+        self.unanswered: list[Watcher | WatchCancelRequest] = []
+        self.canceling_count = 0
+        #: Responses about the progress of the whole stream, and the revision of the last one.
+        self.progress_count = 0
+        self.progress_revision: Revision = 0
+
+    def all_watchers(self) -> list[Watcher]:
+        """Return the watchers, those that are being created included."""
+        creating = [each for each in self.unanswered if isinstance(each, Watcher)]
+        return [*self.watchers.values(), *creating]
+
+    def cancel(self, request: WatchCancelRequest) -> bool:
+        """Note a cancellation; False: it concerns no watcher, or one that is being cancelled."""
+        if not self.unanswered:
+            return self._cancel_known(request.watch_id)
+        # Which watcher it means is known when the creations before it are answered.
+        self.unanswered.append(request)
+        return True
+
+    def _cancel_known(self, watch_id: WatchID) -> bool:
+        watcher = self.watchers.get(watch_id)
+        if watcher is None or watcher.is_canceling:
+            return False
+        watcher.is_canceling = True
+        self.canceling_count += 1
+        return True
+
+    def delivered(self, body: WatchBody, body_bytes: int) -> Watcher | None:
+        """Note a response; returns the watcher that it concerns, which has ended if it says ``canceled``."""
+        self.sequence = body.sequence
+        self.credit_messages -= 1
+        self.credit_bytes -= body_bytes
+        revision = body.header.revision
+        if revision > self.revision:  # noqa: PLR1730 - `max` costs more, for every event
+            self.revision = revision
+        if body.created:
+            return self._created(body)
+        if body.canceled:
+            ended = self.watchers.pop(body.watch_id, None)
+            if ended is not None and ended.is_canceling:
+                self.canceling_count -= 1
+            return ended
+        watcher = self.watchers.get(body.watch_id)
+        if watcher is not None:
+            watcher.is_mid_revision = body.fragment
+            if not body.fragment and revision >= watcher.next_revision:
+                watcher.next_revision = revision + 1
+        elif body.watch_id == WHOLE_STREAM:
+            self.progress_count += 1
+            self.progress_revision = revision
+        return watcher
+
+    def _created(self, body: WatchBody) -> Watcher | None:
+        unanswered = self.unanswered
+        if not unanswered:
+            return None
+        watcher = unanswered.pop(0)
+        assert isinstance(watcher, Watcher)
+        if not body.canceled:
+            watcher.next_revision = watcher.request.start_revision or body.header.revision + 1
+            watcher.progress_count = self.progress_count
+            self.watchers[body.watch_id] = watcher
+        while unanswered and isinstance(first := unanswered[0], WatchCancelRequest):
+            del unanswered[0]
+            self._cancel_known(first.watch_id)
+        return watcher
+
+    @property
+    def can_move(self) -> bool:
+        """Whether a new watch actor can continue exactly where the old one stopped."""
+        return not any(watcher.is_mid_revision for watcher in self.watchers.values())
+
+    def resume(self, session_id: int, revision: Revision = 0) -> list[WatchRegister | WatchForward]:
+        """Return what a new watch actor must be told; ``revision`` as in `WatchForward`."""
+        watchers = self.watchers
+        register = WatchRegister(
+            session_id,
+            self.stream_id,
+            self.sequence + 1,
+            self.credit_messages,
+            self.credit_bytes,
+            tuple(
+                WatchResume(watcher.request, watch_id, self._next_revision(watcher))
+                for watch_id, watcher in watchers.items()
+            ),
+        )
+        requests: list[WatchCreateRequest | WatchCancelRequest] = [
+            WatchCancelRequest(self.stream_id, watch_id)
+            for watch_id, watcher in watchers.items()
+            if watcher.is_canceling
+        ]
+        requests += [
+            each.request if isinstance(each, Watcher) else each for each in self.unanswered
+        ]
+        revision = max(revision, self.revision)
+        return [register, *(WatchForward(session_id, each, revision) for each in requests)]
+
+    def _next_revision(self, watcher: Watcher) -> Revision:
+        if watcher.progress_count == self.progress_count:
+            return watcher.next_revision
+        return max(watcher.next_revision, self.progress_revision + 1)

@@ -1,0 +1,465 @@
+"""Passes the requests of watch streams to the watch actor and its responses back; see the package.
+
+Invariants
+    - No client gets a response of a watcher that was not authorized since permissions last changed.
+    - Watch is told the requests of a stream in their order, each once in each of its incarnations.
+    - A stream has at most `UNANSWERED_MAX` requests at watch, which therefore never gives it up.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator
+from functools import partial
+from typing import Final
+
+from zetcd.errors import (
+    LimitReached,
+    RequestTooManyRequests,
+    Stopped,
+    TooManyWatches,
+    Unhealthy,
+    ZetcdError,
+)
+from zetcd.gateway.options import GatewayOptions
+from zetcd.gateway.service import Service
+from zetcd.gateway.watches.body import decode_body
+from zetcd.gateway.watches.position import Watcher
+from zetcd.gateway.watches.read_index import SharedReadIndex
+from zetcd.gateway.watches.session import Held, Request, Stream, WatchSession, bytes_of
+from zetcd.health.serving import Need
+from zetcd.messages.auth import Caller
+from zetcd.messages.node import WatchDelivery, WatchForward, WatchRegister, WatchSessionClosed
+from zetcd.messages.watch import (
+    WatchCancelRequest,
+    WatchCloseRequest,
+    WatchCreateRequest,
+    WatchCredit,
+)
+from zetcd.mvcc.validation import INT64_MAX
+from zetcd.scalars import WatchID
+
+ToWatch = WatchForward | WatchRegister | WatchSessionClosed
+
+#: Requests that one turn takes, a few milliseconds' worth, and those of one stream before it is the next one's turn.
+REQUESTS_PER_TURN_MAX: Final = 128
+_REQUESTS_AT_ONCE: Final = 32
+#: Messages that one turn sends to watch.
+MESSAGES_PER_TURN_MAX: Final = 512
+#: Creations and cancellations of one stream without an answer; further requests wait.
+UNANSWERED_MAX: Final = 1_024
+#: Bytes of the requests that wait in all streams; beyond it the session with the most ends.
+HELD_BYTES_MAX: Final = 256 * 1024 * 1024
+#: After a change of permissions a turn authorizes this many watchers again, and those that have events.
+AUTHORIZED_WATCHERS_MAX: Final = 256
+
+
+class Watches:
+    """The watch streams of one gateway."""
+
+    def __init__(self, service: Service, options: GatewayOptions) -> None:
+        """Start without sessions."""
+        self._service = service
+        self._limits = options.limits
+        self._index = SharedReadIndex(service, options.election_timeout_seconds, self.wake)
+        self._last_session = options.incarnation << 32
+        self._sessions: dict[int, WatchSession] = {}
+        #: Sessions with a stream whose next request can be taken, next first.
+        self._due: dict[WatchSession, None] = {}
+        self._held_bytes = 0
+        self._to_watch: deque[ToWatch] = deque()
+        #: Streams with credit that watch has not been told of.
+        self._granting: dict[Stream, None] = {}
+        #: Counts the changes of permissions.
+        self._auth_version = 0
+        #: Authorizes one watcher with each step; None: all are.
+        self._authorizing: Iterator[None] | None = None
+        self._now = 0.0
+        #: Whether the pipe to watch takes messages; the actor says so before each turn.
+        self.has_room = True
+        self.watchers_count = 0
+        self.delivered_count = 0
+
+    # --- sessions and streams ---------------------------------------------------------------------
+
+    def new_session_id(self) -> int:
+        """Return an id that no session of this node has had."""
+        self._last_session += 1
+        return self._last_session
+
+    def open_stream(self, session: WatchSession, stream_id: int) -> Stream:
+        """Begin a stream; its session is known here from now until `close`."""
+        self._sessions[session.session_id] = session
+        stream = session.streams[stream_id] = Stream(session, stream_id)
+        return stream
+
+    def close_stream(self, stream: Stream) -> None:
+        """End a stream and its watchers; what waits in it is dropped."""
+        if stream.is_open:
+            self._forget(stream)
+            del stream.session.streams[stream.stream_id]
+            if stream.is_known:
+                request = WatchCloseRequest(stream.stream_id)
+                self._to_watch.append(WatchForward(stream.session.session_id, request))
+
+    def close(self, session: WatchSession) -> None:
+        """End all streams of a session."""
+        if self._sessions.pop(session.session_id, None) is None:
+            return
+        for stream in session.streams.values():
+            self._forget(stream)
+        session.streams.clear()
+        self._due.pop(session, None)
+        self._to_watch.append(WatchSessionClosed(session.session_id))
+
+    def _forget(self, stream: Stream) -> None:
+        stream.is_open = False
+        stream.session.due.pop(stream, None)
+        self._granting.pop(stream, None)
+        # A read round may refer to the stream a little longer.
+        stream.watchers, stream.batch, stream.arrived, stream.refusal = {}, [], [], None
+        self._count_watchers(stream, -stream.watchers_count)
+        self._count_held(stream, -stream.held_bytes)
+
+    def _count_watchers(self, stream: Stream, count: int) -> None:
+        stream.watchers_count += count
+        stream.session.watchers_count += count
+        self.watchers_count += count
+
+    def _count_held(self, stream: Stream, size: int) -> None:
+        stream.held_bytes += size
+        stream.session.held_bytes += size
+        self._held_bytes += size
+
+    def users_and_keys(self) -> Iterator[tuple[str, bytes]]:
+        """Yield user and first key of each watcher."""
+        for session in self._sessions.values():
+            for stream in session.streams.values():
+                for watcher in stream.all_watchers():
+                    yield watcher.caller.user, watcher.request.key
+
+    # --- client → watch ---------------------------------------------------------------------------
+
+    def request(self, stream: Stream, request: Held) -> None:
+        """Let a request wait for its turn."""
+        stream.arrived.append(request)
+        self._count_held(stream, bytes_of(request))
+        self.wake(stream)
+        if self._held_bytes > HELD_BYTES_MAX:
+            session = max(self._sessions.values(), key=lambda each: each.held_bytes)
+            error = RequestTooManyRequests(
+                f"more than {HELD_BYTES_MAX} bytes of watch requests wait"
+            )
+            self.note_refusal(session, error)
+            session.fail(error)
+
+    def replace(self, stream: Stream, request: WatchCreateRequest) -> Stream:
+        """Move the only watcher of a stream to a new one with ``request``; it does not count as a new watcher."""
+        (old,) = stream.all_watchers()
+        self.close_stream(stream)
+        stream = self.open_stream(stream.session, request.stream_id)
+        is_guarded = self._service.identity.is_enabled
+        self._begin(stream, Watcher(request, old.caller, -1 if is_guarded else self._auth_version))
+        return stream
+
+    def grant(self, stream: Stream, messages: int, size: int) -> None:
+        """Add credit. It does not wait behind requests, which may be waiting for it."""
+        stream.credit_messages = min(stream.credit_messages + messages, INT64_MAX)
+        stream.credit_bytes = min(stream.credit_bytes + size, INT64_MAX)
+        stream.granted_messages = min(stream.granted_messages + messages, INT64_MAX)
+        stream.granted_bytes = min(stream.granted_bytes + size, INT64_MAX)
+        if stream.is_known:
+            self._granting[stream] = None
+
+    def wake(self, stream: Stream) -> None:
+        """Let a stream continue if what it waited for has happened."""
+        session, refusal = stream.session, stream.refusal
+        if refusal is not None and not stream.unanswered and session.refuse(stream, refusal):
+            stream.refusal, stream.is_undecided = None, False
+        if (stream.batch or stream.arrived) and _can_continue(stream):
+            session.due[stream] = None
+            self._due[session] = None
+
+    def _take_requests(self) -> None:
+        count = 0
+        while self._due and count < REQUESTS_PER_TURN_MAX:
+            session = next(iter(self._due))
+            del self._due[session]
+            count += 1
+            if not session.due:
+                continue
+            stream = next(iter(session.due))
+            try:
+                count += self._take_of(stream)
+            except Exception as error:
+                session.fail(self._service.defects.contain("a watch request", error))
+            session.due.pop(stream, None)
+            if session.due:
+                self._due[session] = None
+            if stream.is_open:
+                self.wake(stream)
+
+    def _take_of(self, stream: Stream) -> int:
+        """Take a few requests of a stream; returns how many."""
+        session, count = stream.session, 0
+        while count < _REQUESTS_AT_ONCE and _can_continue(stream):
+            held = stream.next_request()
+            if held is None:
+                break
+            request = session.decode(held) if isinstance(held, bytes) else held
+            if not stream.is_open:
+                break
+            if _is_from_now(request) and not stream.is_confirmed:
+                self._index.add(stream)
+                break
+            stream.batch.pop()
+            self._count_held(stream, -bytes_of(held))
+            count += 1
+            if request is not None:
+                self._take(stream, request)
+        session.requests_taken(stream)
+        return count
+
+    def _take(self, stream: Stream, request: Request) -> None:
+        if isinstance(request, WatchCreateRequest):
+            self._create(stream, request)
+        elif stream.cancel(request) if isinstance(request, WatchCancelRequest) else stream.is_known:
+            self._forward(stream, request)
+
+    def _create(self, stream: Stream, request: WatchCreateRequest) -> None:
+        stream.is_undecided = True
+        gate = self._service.gate
+        if gate.is_clear:
+            self._admit(stream, request)
+        else:
+            gate.admit(Need.CURRENT, self._now, partial(self._passed_gate, stream, request))
+
+    def _passed_gate(
+        self, stream: Stream, request: WatchCreateRequest, refusal: ZetcdError | None
+    ) -> None:
+        if refusal is not None:
+            self._decided(stream, request, refusal)
+        elif stream.is_open:
+            self._index.note_revision()
+            self._admit(stream, request)
+
+    def _admit(self, stream: Stream, request: WatchCreateRequest) -> None:
+        """Check the limits and the permission of a new watcher."""
+        session = stream.session
+        refusal = self._refusal_by_count(session)
+        if refusal is not None:
+            self.note_refusal(session, refusal)
+            self._decided(stream, request, refusal)
+            return
+        then = partial(self._decided, stream, request)
+        self._service.admission.judge(
+            session.credentials,
+            request,
+            self._now,
+            then,
+            call=session.call,
+            connection=session.connection,
+        )
+
+    def _refusal_by_count(self, session: WatchSession) -> ZetcdError | None:
+        if session.watchers_count >= self._limits.session_watches_max:
+            return TooManyWatches(
+                f"{session.watchers_count} are open, which is [gateway] session-watches-max"
+            )
+        if self.watchers_count >= self._limits.watches_max:
+            return LimitReached(
+                f"{self.watchers_count} watches are open at this gateway, which is [gateway] watches-max"
+            )
+        return None
+
+    def note_refusal(self, session: WatchSession, error: ZetcdError) -> None:
+        """Log and count that a limit has refused a watcher or ended a session."""
+        self._service.limits.refused_count += 1
+        self._service.failures.over_limit(session.call, session.credentials, error, self._now)
+
+    def _decided(
+        self, stream: Stream, request: WatchCreateRequest, verdict: Caller | ZetcdError
+    ) -> None:
+        if not stream.is_open:
+            return
+        if isinstance(verdict, (Stopped, Unhealthy)):
+            # Clients take a refused watcher as final, but resume a session at another member.
+            stream.session.fail(verdict)
+        elif isinstance(verdict, ZetcdError):
+            stream.refusal = verdict
+        else:
+            stream.is_undecided = False
+            self._begin(stream, Watcher(request, verdict, self._auth_version))
+        self.wake(stream)
+
+    def _begin(self, stream: Stream, watcher: Watcher) -> None:
+        stream.unanswered.append(watcher)
+        self._count_watchers(stream, 1)
+        self._forward(stream, watcher.request)
+        stream.is_known = True
+        if stream.granted_messages or stream.granted_bytes:
+            self._granting[stream] = None
+
+    def _forward(self, stream: Stream, request: Request) -> None:
+        revision = max(self._index.revision, stream.revision)
+        self._to_watch.append(WatchForward(stream.session.session_id, request, revision))
+
+    # --- watch → client ---------------------------------------------------------------------------
+
+    def deliver(self, delivery: WatchDelivery, now: float) -> None:
+        """Pass responses on; those of a stream that has ended are dropped."""
+        session = self._sessions.get(delivery.session_id)
+        if session is None:
+            return
+        self._now = now
+        # The events may be newer than the permissions that were last read.
+        if self._service.identity.is_enabled:
+            self._service.guard.look_again()
+        self._follow_permissions()
+        try:
+            self._deliver(session, delivery.bodies)
+        except Exception as error:
+            session.fail(self._service.defects.contain("a watch response", error))
+
+    def _deliver(self, session: WatchSession, bodies: tuple[tuple[int, bytes], ...]) -> None:
+        size = 0
+        for stream_id, encoded in bodies:
+            stream = session.streams.get(stream_id)
+            if stream is None:
+                continue
+            body = decode_body(encoded)
+            size += len(encoded)
+            watcher = stream.delivered(body, len(encoded))
+            if watcher is None:
+                session.send(stream, body, encoded)
+                continue
+            if body.canceled:
+                self._count_watchers(stream, -1)
+            elif watcher.auth_version != self._auth_version and not body.created:
+                self._authorize(stream, body.watch_id, watcher)
+            if not watcher.is_revoked:
+                session.send(stream, body, encoded)
+            if body.created and not body.canceled:
+                # A client can be told that a watcher has ended only once it knows its id.
+                self._authorize(stream, body.watch_id, watcher)
+            if (body.created or body.canceled) and stream.is_open:
+                self.wake(stream)
+        self.delivered_count += len(bodies)
+        session.delivered(len(bodies), size)
+
+    # --- permissions ------------------------------------------------------------------------------
+
+    def _follow_permissions(self) -> None:
+        """Begin to authorize all watchers again if permissions have changed."""
+        guard = self._service.guard
+        if guard.has_changed:
+            guard.has_changed = False
+            if self._service.identity.is_enabled:
+                self._auth_version += 1
+                self._authorizing = self._authorize_all()
+
+    def _authorize_all(self) -> Iterator[None]:
+        for session in list(self._sessions.values()):
+            for stream in list(session.streams.values()):
+                for watch_id in list(stream.watchers):
+                    watcher = stream.watchers.get(watch_id)
+                    if watcher is not None:
+                        self._authorize(stream, watch_id, watcher)
+                    yield None
+
+    def _authorize_some(self, steps: Iterator[None]) -> None:
+        for count, _ in enumerate(steps, 1):
+            if count == AUTHORIZED_WATCHERS_MAX:
+                return
+        self._authorizing = None
+
+    def _authorize(self, stream: Stream, watch_id: WatchID, watcher: Watcher) -> None:
+        """End a watcher that has lost its permission."""
+        if watcher.auth_version == self._auth_version or watcher.is_revoked or not stream.is_open:
+            return
+        watcher.auth_version = self._auth_version
+        session = stream.session
+        refusal = self._service.guard.refusal_of(
+            watcher.caller, session.credentials, watcher.request, self._now
+        )
+        if refusal is None:
+            return
+        watcher.is_revoked = True
+        # Before the requests that wait, one of which may use its id again.
+        cancel = WatchCancelRequest(stream.stream_id, watch_id)
+        stream.batch.append(cancel)
+        self._count_held(stream, bytes_of(cancel))
+        self.wake(stream)
+        session.revoke(stream, watch_id, refusal)
+
+    # --- the node ---------------------------------------------------------------------------------
+
+    def watch_restarted(self) -> None:
+        """Bring every stream to the new watch actor; a client in the middle of a revision must resume by itself."""
+        sessions = list(self._sessions.values())
+        for session in sessions:
+            if not all(stream.can_move for stream in session.streams.values()):
+                session.interrupt()
+        self._to_watch.clear()
+        self._granting.clear()
+        for session in self._sessions.values():
+            for stream in session.streams.values():
+                if stream.is_known:
+                    stream.granted_messages = stream.granted_bytes = 0
+                    self._to_watch.extend(stream.resume(session.session_id, self._index.revision))
+
+    def advance(self, now: float) -> None:
+        """Do one turn's share of authorizing watchers and of taking requests."""
+        self._now = now
+        self._follow_permissions()
+        if self._authorizing is not None:
+            self._authorize_some(self._authorizing)
+        if self._due and self.has_room and len(self._to_watch) < MESSAGES_PER_TURN_MAX:
+            self._take_requests()
+        if self._index.collected:
+            self._index.ask(now)
+
+    def take(self) -> list[ToWatch]:
+        """Return what this turn sends to watch, in order."""
+        waiting = self._to_watch
+        if not (waiting or self._granting) or not self.has_room:
+            return []
+        if len(waiting) < MESSAGES_PER_TURN_MAX:
+            granting, self._granting = self._granting, {}
+            for stream in granting:
+                credit = WatchCredit(
+                    stream.stream_id, stream.granted_messages, stream.granted_bytes
+                )
+                stream.granted_messages = stream.granted_bytes = 0
+                waiting.append(WatchForward(stream.session.session_id, credit))
+        return [waiting.popleft() for _ in range(min(len(waiting), MESSAGES_PER_TURN_MAX))]
+
+    @property
+    def has_work(self) -> bool:
+        """Whether `advance` or `take` has something to do."""
+        if (self._due or self._to_watch or self._granting) and self.has_room:
+            return True
+        return self._authorizing is not None or bool(self._index.collected)
+
+    def check(self) -> None:
+        """Assert the invariants."""
+        sessions = self._sessions.values()
+        assert self.watchers_count == sum(each.watchers_count for each in sessions)
+        assert self._held_bytes == sum(each.held_bytes for each in sessions)
+        for session in sessions:
+            streams = session.streams.values()
+            assert session.watchers_count == sum(len(each.all_watchers()) for each in streams)
+            for stream in streams:
+                assert len(stream.unanswered) + stream.canceling_count <= UNANSWERED_MAX
+                assert stream.held_bytes == sum(map(bytes_of, stream.batch + stream.arrived))
+                is_due = stream in session.due and session in self._due
+                assert is_due or not (stream.held_bytes and _can_continue(stream))
+
+
+def _can_continue(stream: Stream) -> bool:
+    unanswered_count = len(stream.unanswered) + stream.canceling_count
+    return stream.is_open and not stream.is_undecided and unanswered_count < UNANSWERED_MAX
+
+
+def _is_from_now(request: Request | None) -> bool:
+    return isinstance(request, WatchCreateRequest) and request.start_revision == 0
