@@ -80,7 +80,7 @@ def test_watches_are_opened_cancelled_and_dropped_at_once(tmp_path, clients):
                 is_creation = requests is creations
                 told = {(each.created, each.canceled) for each in sessions.exchange(requests)}
                 assert told == {(is_creation, not is_creation)}
-        wait_until(lambda: dict(node.actor("watch-0").facts)["streams"] == "1", "the streams end")
+        wait_until(lambda: node.actor("watch-0").facts.get("streams") == "1", "the streams end")
         writer.stop()
         with Client(cluster.endpoints, timeout=PATIENCE_SECONDS) as client:
             writer.assert_kept(client)

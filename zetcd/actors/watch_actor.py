@@ -152,7 +152,8 @@ class WatchActor(Actor):
         elif type(message) is StoreReplaced:
             self._release_store()
             self._open_store_at = now
-        elif self._history.backend is None:
+        elif self._history.backend is None and type(message) is not WatchRegister:
+            # Registrations need no store, come first on their streams, and may be more than can wait here.
             if len(self._waiting) >= _MESSAGES_WAITING_MAX:
                 raise RequestTooManyRequests("too many requests wait for the store")
             self._waiting.append((sender, message))

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.options import GatewayOptions
+from zetcd.gateway.pending import Replies
 from zetcd.gateway.service import Service
 from zetcd.gateway.watches.watches import Watches
 from zetcd.messages.base import Message
@@ -18,12 +21,22 @@ class Gateway:
     """
 
     def __init__(
-        self, options: GatewayOptions, service: Service, slow_requests: SlowRequests
+        self,
+        options: GatewayOptions,
+        replies: Replies,
+        slow_requests: SlowRequests,
+        *,
+        awaits_leader: bool = False,
     ) -> None:
-        """Serve clients through ``service``."""
-        self.service = service
-        self.watches = Watches(service, options)
+        """Answer clients through ``replies``; for ``awaits_leader`` see `Service`."""
+        self.service: Service = Service(
+            options, replies, awaits_leader=awaits_leader, watches=self._users_and_keys
+        )
+        self.watches: Watches = Watches(self.service, options)
         self.slow_requests = slow_requests
+
+    def _users_and_keys(self) -> Iterable[tuple[str, bytes]]:
+        return self.watches.users_and_keys()
 
     def step_node(self, message: Message, now: float) -> None:
         """Consume one message from inside the node."""

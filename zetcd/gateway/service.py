@@ -34,6 +34,7 @@ from zetcd.errors import (
 )
 from zetcd.gateway import checks
 from zetcd.gateway.auth.admission import Admission
+from zetcd.gateway.auth.limits import OpenWatches
 from zetcd.gateway.destinations import Destinations, ToApply, ToRaft
 from zetcd.gateway.gate import Confirmation, Gate
 from zetcd.gateway.leader_absence import LeaderAbsence
@@ -102,7 +103,12 @@ class Service:
     """The requests of one gateway; see the module."""
 
     def __init__(
-        self, options: GatewayOptions, replies: Replies, *, awaits_leader: bool = False
+        self,
+        options: GatewayOptions,
+        replies: Replies,
+        *,
+        awaits_leader: bool = False,
+        watches: OpenWatches = tuple,
     ) -> None:
         """Start without a leader, members and a store; for ``awaits_leader`` see `ProposalQueue`."""
         self._options = options
@@ -120,7 +126,9 @@ class Service:
             awaits_leader=awaits_leader,
         )
         self.standing = self.gate.standing
-        self.admission = Admission(options, replies, self.gate, self.submit, self._begin)
+        self.admission = Admission(
+            options, replies, self.gate, self.submit, self._begin, watches=watches
+        )
         self.identity = self.admission.identity
         self.guard = self.admission.guard
         self.limits = self.admission.limits

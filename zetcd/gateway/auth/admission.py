@@ -18,7 +18,7 @@ from zetcd.gateway import checks
 from zetcd.gateway.auth.budgets import Budgets
 from zetcd.gateway.auth.guard import Guard, Verdict
 from zetcd.gateway.auth.identity import Authenticator
-from zetcd.gateway.auth.limits import Limits
+from zetcd.gateway.auth.limits import Limits, OpenWatches
 from zetcd.gateway.gate import Gate, unconfirmed
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials, Pending, Replies, begun_nothing
@@ -38,6 +38,8 @@ class Admission:
         gate: Gate,
         submit: Callable[[Pending], None],
         go_on: Callable[[Pending], None],
+        *,
+        watches: OpenWatches,
     ) -> None:
         """Start without a store and a leader.
 
@@ -47,6 +49,7 @@ class Admission:
             gate: confirms refusals that are not certain yet.
             submit: takes a request from the beginning.
             go_on: takes a request whose caller is known.
+            watches: yields those that count towards limits.
         """
         self._options = options
         self._replies = replies
@@ -55,7 +58,7 @@ class Admission:
         self._go_on = go_on
         self.identity = Authenticator(options.tokens, options.wall_seconds)
         self.guard = Guard(self.identity, gate)
-        self.limits = Limits(self.identity, self.guard, replies, Budgets(options.limits))
+        self.limits = Limits(self.identity, self.guard, replies, Budgets(options.limits), watches)
         options.failures.user_of = self.identity.user_of
         if options.audit is not None:
             options.audit.user_of = self.identity.user_of

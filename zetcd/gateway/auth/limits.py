@@ -69,13 +69,9 @@ _NEVER_COUNTED: Final = kinds_with(Counted.LOGIN)
 _RENEWALS: Final = kinds_with(Counted.RENEWAL)
 
 #: Yields user and first key of each watch.
-Watches = Callable[[], Iterable[tuple[str, bytes]]]
+OpenWatches = Callable[[], Iterable[tuple[str, bytes]]]
 #: How much a request takes from a rate.
 _Charge = tuple[Rate, int]
-
-
-def _no_watches() -> Iterable[tuple[str, bytes]]:
-    return ()
 
 
 def _is_never_open(_connection: int) -> bool:
@@ -86,7 +82,12 @@ class Limits:
     """The limits that one gateway keeps; see the module."""
 
     def __init__(
-        self, identity: Authenticator, guard: Guard, replies: Replies, budgets: Budgets
+        self,
+        identity: Authenticator,
+        guard: Guard,
+        replies: Replies,
+        budgets: Budgets,
+        watches: OpenWatches,
     ) -> None:
         """Start without limits, as without a store."""
         self._identity = identity
@@ -102,8 +103,8 @@ class Limits:
         #: A heap: when each leaves, its number, the request and the rate that was used up.
         self._refusals: list[tuple[float, int, Pending, Rate]] = []
         self._refused_bytes = 0
+        self._watches = watches
         #: Set by who knows them.
-        self.watches: Watches = _no_watches
         self.is_connected: Callable[[int], bool] = _is_never_open
         self._count_at = float("-inf")
         #: Figure for /metrics.
@@ -338,7 +339,7 @@ class Limits:
         self._count_at = now + COUNT_SECONDS
         for account in self._accounts():
             account.watches_count = 0
-        for user, key in self.watches():
+        for user, key in self._watches():
             self._count_at += _COUNT_SECONDS_PER_WATCH
             for account in self._concerned(user, (key,)):
                 account.watches_count += 1

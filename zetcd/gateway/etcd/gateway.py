@@ -56,7 +56,6 @@ from zetcd.gateway.etcd.watch_calls import WatchCalls
 from zetcd.gateway.gateway import Gateway
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import NOTHING, Credentials, Pending, begun_nothing
-from zetcd.gateway.service import Service
 from zetcd.gateway.transport.grpc import (
     Call,
     Closed,
@@ -159,9 +158,7 @@ class EtcdGateway(Gateway):
         slow_requests = SlowRequests(options.slow_request_seconds)
         self._replies = EtcdReplies(self._calls, slow_requests, options.audit, options.failures)
         self._outbox = self._replies.outbox
-        super().__init__(
-            options, Service(options, self._replies, awaits_leader=True), slow_requests
-        )
+        super().__init__(options, self._replies, slow_requests, awaits_leader=True)
         self._endpoints = Endpoints(
             self.http,
             self._replies,
@@ -182,8 +179,6 @@ class EtcdGateway(Gateway):
         self._local = {methods[path]: answer for path, answer in LOCAL_ANSWERS.items()}
         self._downgrade_method = methods["/etcdserverpb.Maintenance/Downgrade"]
         self._watch_method = methods["/etcdserverpb.Watch/Watch"]
-        #: Calls that are cut when there is no leader for too long.
-        self._need_leader: dict[int, None] = {}
         self._info = LeaderInfo(0, 0, Role.FOLLOWER)
         self._now = 0.0
         self._to_supervisor: list[FiguresRequest] = []
@@ -202,7 +197,6 @@ class EtcdGateway(Gateway):
 
     def _connect_parts(self) -> None:
         """Let limits, replies and outbox find calls, and end them."""
-        self.service.limits.watches = self.watches.users_and_keys
         self.service.limits.is_connected = self._is_connected
         self._replies.call_of = self.call_of
         self._replies.connection_of_call = self._connection_of
@@ -274,8 +268,6 @@ class EtcdGateway(Gateway):
                 if self.service.limits.is_active:
                     self._admit_recipe(call)
                 recipe = self._recipe_starters[method](call.message, self._responses)
-                if method.server_streams and call.head.get(_HAS_LEADER) == "true":
-                    self._need_leader[call.token] = None
                 connection = self._connection_of(call.token)
                 self._recipes.start(call.token, recipe, call.head, call.deadline, connection)
             else:
@@ -398,8 +390,6 @@ class EtcdGateway(Gateway):
         if error is not None:
             self._calls.finish(token, status_of(error))
             return
-        if needs_leader:
-            self._need_leader[token] = None
         if event.head.method is self._watch_method:
             self._watch.open(token, event.head, self._connection_of(token))
             # A client waits for these before it believes that its stream exists.
@@ -417,7 +407,6 @@ class EtcdGateway(Gateway):
         pending = self._replies.find(token)
         if pending is not None:
             self._replies.close(pending)
-        self._need_leader.pop(token, None)
         self._ranges.forget(token)
         self._watch.close(token)
         self._keep_alives.close(token)
@@ -503,9 +492,14 @@ class EtcdGateway(Gateway):
 
     def _cut_streams(self) -> None:
         """End the streams that want a leader."""
-        tokens, self._need_leader = self._need_leader, {}
-        for token in tokens:
-            self._end_stream(token, NoLeader())
+        for token, credentials in self._streams().items():
+            head = cast(Head, credentials)
+            if head.method.server_streams and head.get(_HAS_LEADER) == "true":
+                self._end_stream(token, NoLeader())
+
+    def _streams(self) -> dict[int, Credentials]:
+        """Return the head of each call that may stay open for ever, by token."""
+        return self._watch.tokens() | self._keep_alives.tokens() | self._recipes.tokens()
 
     def _end_stream(self, token: int, error: ZetcdError) -> None:
         self._watch.end(token, status_of(error))
@@ -541,7 +535,7 @@ class EtcdGateway(Gateway):
     def say_goodbye(self) -> None:
         """End every stream: the member stops."""
         self.service.drain()
-        for token in (*self._watch.tokens(), *self._keep_alives.tokens()):
+        for token in self._streams():
             self._end_stream(token, Stopped())
 
     # --- once per turn ----------------------------------------------------------------------------

@@ -193,6 +193,6 @@ class KeepAlives:
         call = self._by_request.get(request_id)
         return 0 if call is None else call.token
 
-    def tokens(self) -> list[int]:
-        """Return the streams that are open."""
-        return list(self._calls)
+    def tokens(self) -> dict[int, Credentials]:
+        """Return the streams that are open, each with its credentials."""
+        return {token: call.credentials for token, call in self._calls.items()}

@@ -224,6 +224,12 @@ class Recipes:
             self._outbox.finish(token, status_of(error))
             self.close(token)
 
+    def tokens(self) -> dict[int, Credentials]:
+        """Return the calls that watch, each with its credentials."""
+        return {
+            token: run.credentials for token, run in self._runs.items() if run.waits is not None
+        }
+
     # --- one step after the other -----------------------------------------------------------------
 
     def resume(self, run: _Run, outcome: Outcome, error: ZetcdError | None = None) -> None:

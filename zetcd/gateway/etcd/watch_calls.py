@@ -184,6 +184,6 @@ class WatchCalls:
             call.delivered(0, 0)
             self.watches.wake(call.stream)
 
-    def tokens(self) -> list[int]:
-        """Return the calls that are open."""
-        return list(self._calls)
+    def tokens(self) -> dict[int, Credentials]:
+        """Return the calls that are open, each with its credentials."""
+        return {token: call.credentials for token, call in self._calls.items()}

@@ -36,7 +36,6 @@ from zetcd.gateway.native.session import Session
 from zetcd.gateway.native.watch_frames import WatchFrames
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, begun_nothing
-from zetcd.gateway.service import Service
 from zetcd.gateway.watches.watches import ToWatch
 from zetcd.keys.curve import KeyOwner
 from zetcd.messages.base import Message
@@ -125,11 +124,10 @@ class NativeGateway(Gateway):
         self._replies = NativeReplies(
             self._sessions, slow_requests, options.audit, options.failures
         )
-        super().__init__(options, Service(options, self._replies), slow_requests)
+        super().__init__(options, self._replies, slow_requests)
         self._replies.applied_index = self.service.applied_index
         self._watch = WatchFrames(self.watches, self._send_away)
         self._session_ids: set[int] = set()
-        self.service.limits.watches = self.watches.users_and_keys
         self.service.limits.is_connected = lambda number: number in self._session_ids
         #: Sessions with frames that their pipe did not take, and when to try again.
         self._blocked: dict[bytes, float] = {}
