@@ -188,6 +188,11 @@ class RangeCursor:
         return self._reading.held_bytes
 
     @property
+    def has_next(self) -> bool:
+        """Whether a further key of the answer has been found already."""
+        return bool(self._found) and not self._is_counting
+
+    @property
     def live_count(self) -> int:
         """The keys that count towards a budget so far; after the last chunk every member has the same number.
 

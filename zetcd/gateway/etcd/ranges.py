@@ -5,29 +5,51 @@ up to `KEPT_BYTES_MAX`, are collected and sent whole. Of larger ones the first r
 the size; then they are read once more, at the revision of the first reading, and each part leaves
 as it is read: a list of any size costs one part and one queue, and twice the reading.
 
-    RangeStream has no such trouble: each part is a message.
+A compaction may overtake the second reading. Over gRPC the message is then filled up to its length, so that the
+client gets as far as the status. HTTP has sent its status by then, so its second reading is built whole, like the
+response to a transaction, before anything leaves.
+
+RangeStream has no such trouble: each part is a message.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Final, cast
 
 import msgspec
 
-from zetcd.errors import Code, ZetcdError
+from zetcd.errors import (
+    Code,
+    Compacted,
+    LimitReached,
+    PermissionDenied,
+    RequestTooManyRequests,
+    ZetcdError,
+)
 from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.key_messages import kv_pieces, range_end
-from zetcd.gateway.etcd.large_responses import MESSAGE_BYTES_MAX, too_large
-from zetcd.gateway.etcd.outbox import Outbox
+from zetcd.gateway.etcd.large_responses import MESSAGE_BYTES_MAX, LargeResponses, too_large
+from zetcd.gateway.etcd.outbox import Job, Outbox
+from zetcd.gateway.etcd.replies import Recipient
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import status_of
 from zetcd.gateway.pending import Credentials, Pending, TakesEncodedRanges
 from zetcd.gateway.transport.grpc import Status
+from zetcd.gateway.transport.http import HTTP_TOKENS
 from zetcd.messages.base import Message
-from zetcd.messages.kv import RangeRequest, RangeResponse, SortOrder, SortTarget
+from zetcd.messages.kv import (
+    RangeRequest,
+    RangeResponse,
+    SortOrder,
+    SortTarget,
+    TxnRequest,
+    TxnResponse,
+)
 from zetcd.mvcc.range_order import is_filtered
+from zetcd.scalars import Revision
 from zetcd.varint import varint
 
 #: Bytes of an answer that is collected; a larger one is read twice.
@@ -36,11 +58,14 @@ KEPT_BYTES_MAX: Final = 4 * 1024 * 1024
 ALL_KEPT_BYTES_MAX: Final = 16 * KEPT_BYTES_MAX
 #: Tag of the only field of a RangeStreamResponse.
 _RANGE_RESPONSE_TAG: Final = b"\x0a"
+#: Tag of a field of bytes that no RangeResponse has, and what it is filled with.
+_FILLER_TAG: Final = b"\x7a"
+_ZEROS: Final = bytes(64 * 1024)
 
 _CHANGED: Final = Status(Code.INTERNAL, "zetcd: a list changed while it was sent")
 
 #: Submits a request that is read from the local store: (request id, request, asker, credentials).
-Resubmit = Callable[[int, Message, "SecondReading", Credentials], None]
+Resubmit = Callable[[int, Message, Recipient, Credentials], None]
 
 
 @dataclass(slots=True)
@@ -106,14 +131,22 @@ class RangeAsker(TakesEncodedRanges):
             self._transport.finish(token, too_large(total))
             return
         self.read_twice_count += 1
+        send_parts = partial(self._send_parts, pending, response.header.revision, header, total)
+        if token < HTTP_TOKENS:
+            send_parts()
+            return
+        request = cast(RangeRequest, pending.request)
+        again = msgspec.structs.replace(request, revision=max(0, request.revision))
+        asker = WholeReading(self._transport, self._outbox, self._responses, send_parts)
+        self._resubmit(token, TxnRequest(success=(again,)), asker, pending.credentials)
+
+    def _send_parts(self, pending: Pending, revision: Revision, header: bytes, total: int) -> None:
+        """Announce the answer that was measured at ``revision``, and read it again."""
+        token, request = pending.request_id, cast(RangeRequest, pending.request)
         self._transport.begin_message(token, total)
         self._outbox.send_part(token, header)
-        request = cast(RangeRequest, pending.request)
-        again = msgspec.structs.replace(
-            request,
-            revision=request.revision if request.revision > 0 else response.header.revision,
-            serializable=True,
-        )
+        revision = request.revision if request.revision > 0 else revision
+        again = msgspec.structs.replace(request, revision=revision, serializable=True)
         asker = SecondReading(self._outbox, total - len(header))
         self._resubmit(token, again, asker, pending.credentials)
 
@@ -157,12 +190,62 @@ class SecondReading(TakesEncodedRanges):
             self._outbox.finish(pending.request_id, _CHANGED)
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
-        """Break the answer off: its revision was compacted meanwhile, or the client is too slow."""
-        self._outbox.finish(pending.request_id, status_of(error))
+        """End the call. A gRPC client reports the status only after a whole message."""
+        token = pending.request_id
+        # Other errors end a client that does not read, or a member that cannot wait for one.
+        if token < HTTP_TOKENS and isinstance(error, (Compacted, PermissionDenied)):
+            self._outbox.answer_later(token, filler(self._left), 0)
+        self._outbox.finish(token, status_of(error))
+
+
+def filler(size: int) -> Job:
+    """Yield ``size`` bytes of a field that clients skip; no field has fewer than two."""
+    if size < 2:
+        return
+    # The length takes the width that fits the size: protobuf allows leading zeros.
+    width = len(varint(size))
+    left = size - 1 - width
+    digits = [left >> 7 * place & 0x7F for place in range(width)]
+    yield _FILLER_TAG + bytes([0x80 | digit for digit in digits[:-1]] + digits[-1:])
+    for offset in range(0, left, len(_ZEROS)):
+        yield _ZEROS[: left - offset]
+
+
+class WholeReading:
+    """Answers a range that is read as the only operation of a transaction, so that nothing leaves before its end."""
+
+    def __init__(
+        self,
+        transport: CallTransport,
+        outbox: Outbox,
+        responses: Responses,
+        send_parts: Callable[[], None],
+    ) -> None:
+        """Answer one call; ``send_parts`` takes over if there is no room for the whole answer."""
+        self._transport = transport
+        self._large = LargeResponses(transport, outbox, responses)
+        self._send_parts = send_parts
+
+    def part(self, pending: Pending, part: RangeResponse) -> bool:
+        """Never called: only ranges come in parts."""
+        raise AssertionError("only ranges come in parts")
+
+    def answered(self, pending: Pending, response: Message) -> None:
+        """Send the response of the range, under the header of the transaction."""
+        whole = cast(TxnResponse, response)
+        only = msgspec.structs.replace(whole.responses[0], header=whole.header)
+        self._large.send(pending.request_id, only, pending.parts_bytes)
+
+    def failed(self, pending: Pending, error: ZetcdError) -> None:
+        """End the call, unless only memory is lacking."""
+        if isinstance(error, (LimitReached, RequestTooManyRequests)):
+            self._send_parts()
+        else:
+            self._transport.finish(pending.request_id, status_of(error))
 
 
 class RangeStreamAsker(TakesEncodedRanges):
-    """Answers RangeStream: parts without header, then the last one with it, ``more`` and ``count``."""
+    """Answers RangeStream: parts without header, then the last keys with it, ``more`` and ``count``."""
 
     def __init__(self, outbox: Outbox, responses: Responses) -> None:
         """Answer through ``outbox``."""

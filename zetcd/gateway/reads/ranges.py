@@ -78,7 +78,11 @@ class _Chunks:
 def read_range(
     turn: Turn, request: RangeRequest, meter: Meter, encoded: EncodedKeys | None = None
 ) -> Slices:
-    """Read a range, and send it in parts if it is large; with ``encoded``, these may be `EncodedRange`s."""
+    """Read a range, and send it in parts if it is large; with ``encoded``, these may be `EncodedRange`s.
+
+    The last key leaves with the end of the answer, as in etcd. kube-apiserver stops reading a stream when its page is
+    full, and would never see the revision and the count.
+    """
     header = turn.header()
     chunks = _Chunks(turn, request, meter, encoded)
     kvs: list[KeyValue] = []
@@ -95,10 +99,11 @@ def read_range(
             return
         part, count = None, len(kvs) + len(pieces)
         is_enough = size >= turn.fragment_bytes // 2 or count >= 4 * _CHUNK_KEYS_MAX
-        # A single key is never a part: locks and elections take none.
-        if count and request.limit != 1 and (is_enough or turn.is_memory_short):
-            part = _response(header, kvs, pieces, chunk)
-            kvs, pieces, size, count = [], [], 0, 0
+        sent = count if chunks.cursor.has_next else count - 1
+        if sent > 0 and (is_enough or turn.is_memory_short):
+            part = _response(header, kvs[:sent], pieces[:sent], chunk)
+            kvs, pieces, count = kvs[sent:], pieces[sent:], count - sent
+            size = response_bytes(kvs) + sum(map(len, pieces))
         held = chunks.cursor.held_bytes + size + _KEY_OBJECT_BYTES * count
         yield Slice(chunk.visited, part, False, held)
 

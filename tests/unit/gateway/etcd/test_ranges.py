@@ -2,15 +2,31 @@
 
 from __future__ import annotations
 
+import json
+
+import pytest
+
+from tests.unit.gateway.etcd.stage import EtcdStage
+from tests.unit.gateway.stage import options_of
 from tests.unit.gateway.transport.grpc.peer import UNARY, Peer, call
+from zetcd.errors import Code
 from zetcd.gateway.etcd import ranges
 from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.ranges import RangeAsker
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.pending import Pending
+from zetcd.gateway.transport.http.json_messages import to_json
 from zetcd.messages.base import Message
-from zetcd.messages.kv import KeyValue, RangeRequest, RangeResponse, ResponseHeader
+from zetcd.messages.kv import (
+    CompactionRequest,
+    DeleteRangeRequest,
+    KeyValue,
+    PutRequest,
+    RangeRequest,
+    RangeResponse,
+    ResponseHeader,
+)
 
 HEADER = ResponseHeader(7, 3)
 PART_BYTES = ranges.KEPT_BYTES_MAX // 2
@@ -51,3 +67,88 @@ def test_many_large_answers_at_once_are_not_all_kept() -> None:
     assert asker.part(last, PART)
     asker.answered(last, REST)
     assert len(again) <= 12
+
+
+ALL = {"key": b"k", "range_end": b"l"}
+COMPACTED = "etcdserver: mvcc: required revision has been compacted"
+
+
+def parts_of(stage, request):
+    peer = stage.peer()
+    stream = stage.begin(peer, "KV/RangeStream", request)
+    stage.finish()
+    return [each.range_response for each in stage.messages(peer, stream, pb.RangeStreamResponse)]
+
+
+@pytest.mark.parametrize("limit", [0, 1, 2, 30, 64, 100])
+def test_the_header_of_a_stream_comes_with_its_last_keys(limit):
+    """Counting, or passing keys of later revisions, takes further steps after the last key."""
+    stage = EtcdStage(options_of(fragment_bytes=4096))
+    stage.fill(100, bytes(3_000))
+    revision = stage.call("KV/Range", pb.RangeRequest(key=b"k"), pb.RangeResponse).header.revision
+    stage.store(PutRequest(b"kz%06d" % number) for number in range(6_000))
+    *first, last = parts_of(stage, pb.RangeRequest(**ALL, limit=limit, revision=revision))
+    assert all(each.kvs and not each.HasField("header") for each in first)
+    assert last.kvs
+    assert (last.header.revision, last.count) == (revision + 6_000, 100)
+    assert last.more == (0 < limit < 100)
+    keys = [kv.key for each in (*first, last) for kv in each.kvs]
+    assert keys == [b"k%06d" % number for number in range(limit or 100)]
+
+
+@pytest.fixture
+def large(monkeypatch):
+    """A store whose list is read twice."""
+    monkeypatch.setattr(ranges, "KEPT_BYTES_MAX", 10_000)
+    stage = EtcdStage(options_of(fragment_bytes=4096))
+    stage.fill(3_000, bytes(100))
+    return stage
+
+
+def overtake(stage):
+    """Change and compact the store when the second reading has begun."""
+    while not stage.gateway.facts()["read_twice"]:
+        stage.turn(0.002)
+        stage.confirm_reads()
+    stage.store([DeleteRangeRequest(b"k002999"), CompactionRequest(3_002)])
+    stage.finish()
+
+
+def test_a_list_that_a_compaction_overtakes_ends_with_a_whole_message_and_etcds_error(large):
+    peer = large.peer()
+    stream = large.begin(peer, "KV/Range", pb.RangeRequest(**ALL))
+    overtake(large)
+    assert peer.status(stream) == (Code.OUT_OF_RANGE, COMPACTED)
+    body = peer.body(stream)
+    assert len(body) == 5 + int.from_bytes(body[1:5], "big")
+    assert len(pb.RangeResponse.FromString(body[5:]).kvs) < 3_000
+
+
+def test_over_http_it_is_whole(large):
+    number = large.post("/v3/kv/range", json.dumps(to_json(pb.RangeRequest(**ALL))))
+    overtake(large)
+    expected = large.call("KV/Range", pb.RangeRequest(**ALL), pb.RangeResponse)
+    assert expected.count == 2_999
+    assert json.loads(large.body_of(number)) == to_json(expected)
+
+
+def test_over_http_it_is_etcds_error_if_it_names_its_revision(large):
+    number = large.post("/v3/kv/range", json.dumps(to_json(pb.RangeRequest(**ALL, revision=3_001))))
+    overtake(large)
+    assert large.heard[number].startswith(b"HTTP/1.1 400 ")
+    assert json.loads(large.body_of(number))["message"] == COMPACTED
+
+
+def test_over_http_a_list_beyond_the_size_of_a_whole_response_is_sent_in_parts(monkeypatch):
+    monkeypatch.setattr(ranges, "KEPT_BYTES_MAX", 10_000)
+    limits = {"read_memory_bytes_max": 65_536, "write_response_bytes_max": 65_536}
+    stage = EtcdStage(options_of(fragment_bytes=4096, **limits))
+    stage.fill(1_000, bytes(100))
+    assert len(stage.ask("/v3/kv/range", to_json(pb.RangeRequest(**ALL)))["kvs"]) == 1_000
+
+
+@pytest.mark.parametrize("size", [2, 3, 127, 128, 129, 130, 131, 16_384, 16_387, 200_000])
+def test_a_filler_has_its_size_and_no_meaning(size):
+    filler = b"".join(ranges.filler(size))
+    assert len(filler) == size
+    assert pb.RangeResponse.FromString(filler).ListFields() == []
