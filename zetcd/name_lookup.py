@@ -13,7 +13,7 @@ import os
 import socket
 import threading
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 #: Lookups that may hang at the same time.
@@ -49,6 +49,16 @@ def is_address(host: str) -> bool:
 def in_url(host: str) -> str:
     """Return a host as it is written before a port."""
     return f"[{host}]" if ":" in host else host
+
+
+def plain_address(address: str) -> str:
+    """Return an IPv4 address as such: a socket that takes both kinds shows it as ``::ffff:10.0.0.1``."""
+    return address.removeprefix("::ffff:") if "." in address else address
+
+
+def shown_address(peer: Sequence[object]) -> str:
+    """Return the address of a connecting client, as Go writes it."""
+    return f"{in_url(plain_address(str(peer[0])))}:{peer[1]}"
 
 
 def socket_address(host: str, port: int) -> tuple[socket.AddressFamily, tuple[object, ...]]:

@@ -17,7 +17,8 @@ from zetcd.gateway.transport.grpc_server import BACKLOG, GrpcServer
 from zetcd.gateway.transport.http import Surface
 from zetcd.gateway.transport.http_server import HttpServer
 from zetcd.messages.node import Figure
-from zetcd.runtime.client_listeners import Listener, bind_listeners, shown_address
+from zetcd.name_lookup import shown_address
+from zetcd.runtime.client_listeners import Listener, bind_listeners
 from zetcd.runtime.tls.certificate_files import certificate_figures
 from zetcd.runtime.tls.contexts import (
     HTTP_PROTOCOLS,

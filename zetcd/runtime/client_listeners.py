@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from zetcd.config.urls import CLIENT_SCHEMES, is_secure, names_file, parse_url, socket_path
 from zetcd.errors import PortInUse
-from zetcd.name_lookup import socket_address
+from zetcd.runtime.listening import listening_socket
 
 
 class Listener(NamedTuple):
@@ -51,10 +51,7 @@ def _bind(url: str, key: str, *, is_shared: bool) -> socket.socket:
     if names_file(url):
         return _bind_file(Path(socket_path(url)))
     address = parse_url(url, CLIENT_SCHEMES)
-    family, where = socket_address(address.host, address.port)
-    listener = socket.socket(family, socket.SOCK_STREAM)
-    # A member that restarts does not wait for its old connections to be forgotten.
-    listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    listener, where = listening_socket(address.host, address.port)
     if is_shared:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
     listener.setblocking(False)
@@ -83,9 +80,3 @@ def _bind_file(path: Path) -> socket.socket:
         listener.close()
         raise
     return listener
-
-
-def shown_address(peer: Sequence[object]) -> str:
-    """Return the address of a connecting client, as Go writes it."""
-    host, port = str(peer[0]), peer[1]
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

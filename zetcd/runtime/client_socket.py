@@ -23,6 +23,8 @@ import zmq
 
 from zetcd.keys.curve import KeyOwner
 from zetcd.messages.client import FrameType
+from zetcd.name_lookup import plain_address
+from zetcd.runtime.listening import listening_endpoint
 from zetcd.runtime.native_connections import Connections
 from zetcd.runtime.native_keys import Doorkeeper, NativeKeys
 from zetcd.runtime.sockets.calls import receive_routed, send_routed
@@ -153,7 +155,7 @@ class ZmqClientSocket:
         self.endpoints: list[str] = []
         try:
             for url in urls:
-                socket.bind(url)
+                socket.bind(listening_endpoint(url))
                 self.endpoints.append(socket.getsockopt_string(zmq.LAST_ENDPOINT))
         except zmq.ZMQError:
             self.close()
@@ -180,8 +182,7 @@ class ZmqClientSocket:
         if len(parts) != 4:
             return ClientFrame(parts[0], None)
         self.connections.greeted(parts[0], int(parts[2]))
-        # The socket is of IPv6, and shows IPv4 addresses in that form.
-        return ClientFrame(parts[0], parts[1], owner, parts[3].decode().removeprefix("::ffff:"))
+        return ClientFrame(parts[0], parts[1], owner, plain_address(parts[3].decode()))
 
     def _receive_with_owners(self, door: Doorkeeper, limit: int) -> list[ClientFrame]:
         """Receive through pyzmq, whose frames know their connection and its key."""

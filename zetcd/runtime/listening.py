@@ -1,4 +1,7 @@
-"""Finds out whether a node can listen where it wants, before it starts."""
+"""Decides what a listen URL binds, and finds out whether a node can listen there before it starts.
+
+As in etcd, ``0.0.0.0`` and ``[::]`` both mean every address: of IPv4 and, if the machine has it, of IPv6.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +16,46 @@ from urllib.parse import urlsplit
 
 from zetcd.config.urls import decoded_host, names_file, socket_path
 from zetcd.errors import ConfigError, PortInUse, Problem
-from zetcd.name_lookup import socket_address
+from zetcd.name_lookup import in_url, socket_address
 
 #: The ports of a supervisor that was killed are free once the kernel has ended its actors.
 PORT_PATIENCE_SECONDS: Final = 1.0
 _PAUSE_SECONDS: Final = 0.02
+_ANY_IPV4: Final = "0.0.0.0"  # noqa: S104 - only where a URL asks for it
+_ANY_IPV6: Final = "::"
+
+
+def _bound_host(host: str) -> str:
+    """Return the address that is bound for the host of a listen URL."""
+    if host not in (_ANY_IPV4, _ANY_IPV6):
+        return host
+    try:
+        with socket.socket(socket.AF_INET6, socket.SOCK_STREAM) as probe:
+            probe.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+    except OSError:
+        return _ANY_IPV4
+    return _ANY_IPV6
+
+
+def listening_socket(host: str, port: int) -> tuple[socket.socket, tuple[object, ...]]:
+    """Return a socket for a listen URL, and what to bind it to; raises as `socket_address`."""
+    family, where = socket_address(_bound_host(host), port)
+    listener = socket.socket(family, socket.SOCK_STREAM)
+    # As libzmq does: connections of an earlier process in TIME_WAIT are no obstacle.
+    listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    if family == socket.AF_INET6:
+        # Whatever net.ipv6.bindv6only says.
+        listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+    return listener, where
+
+
+def listening_endpoint(endpoint: str) -> str:
+    """Return what ZeroMQ binds for an endpoint; with the option IPV6, ``[::]`` takes both kinds."""
+    for host in (_ANY_IPV4, _ANY_IPV6):
+        prefix = f"tcp://{in_url(host)}:"
+        if endpoint.startswith(prefix):
+            return f"tcp://{in_url(_bound_host(host))}:{endpoint.removeprefix(prefix)}"
+    return endpoint
 
 
 def check_listen_urls(
@@ -53,10 +91,8 @@ def _try_bind(url: str) -> OSError | None:
         return _try_directory(Path(socket_path(url)).absolute().parent)
     parts = urlsplit(url)
     try:
-        family, where = socket_address(decoded_host(parts.hostname or ""), parts.port or 0)
-        with socket.socket(family, socket.SOCK_STREAM) as probe:
-            # As libzmq does: connections of an earlier process in TIME_WAIT are no obstacle.
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        probe, where = listening_socket(decoded_host(parts.hostname or ""), parts.port or 0)
+        with probe:
             probe.bind(where)
     except OSError as error:
         return error

@@ -23,6 +23,7 @@ from zetcd.config import Config
 from zetcd.config.rules import shown
 from zetcd.errors import ConfigError, Problem
 from zetcd.keys.curve import KeyOwner, UnusableKeys, read_pair, read_public
+from zetcd.name_lookup import plain_address
 from zetcd.runtime.sockets.pyzmq_calls import has_input
 from zetcd.runtime.tls.contexts import WatchedFiles
 from zetcd.telemetry.complaints import Complaints
@@ -163,7 +164,7 @@ class Doorkeeper:
                 _REFUSED,
                 "its key is not in native-client-keys-file",
                 now,
-                client=address.decode(),
+                client=plain_address(address.decode()),
                 public_key=public.decode(),
             )
         status = (b"200", b"OK") if is_welcome else (b"400", b"unknown key")

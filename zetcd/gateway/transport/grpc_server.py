@@ -17,6 +17,7 @@ from typing import Final, Generic, Protocol, TypeVar
 from zetcd.defects import Defects
 from zetcd.gateway.transport.grpc import Event, Output, Transport, connection_of
 from zetcd.gateway.transport.stream_requests import RequestStreams
+from zetcd.name_lookup import shown_address
 
 #: Octets in a socket's buffer beyond which no more DATA is made, and below which it goes on.
 WRITE_BUFFER_BYTES_HIGH: Final = 256 * 1024
@@ -177,7 +178,7 @@ class SocketServer(Generic[E]):
         """Return the address of a connection's client; empty = it has gone, or has none."""
         connection = self._connections.get(number)
         peer = connection.socket.get_extra_info("peername") if connection is not None else None
-        return f"{peer[0]}:{peer[1]}" if isinstance(peer, tuple) else ""
+        return shown_address(peer) if isinstance(peer, tuple) else ""
 
     def sockets(self) -> list[asyncio.Transport]:
         """Return the open connections."""

@@ -30,6 +30,7 @@ from zetcd.config import Config
 from zetcd.config.tree import PeerTunnel
 from zetcd.config.urls import PEER_SCHEMES, is_secure, parse_url, peer_endpoint
 from zetcd.errors import PortInUse
+from zetcd.runtime.listening import listening_endpoint
 
 #: Longest name that a SOCKS5 request holds.
 _NAME_BYTES_MAX: Final = 255
@@ -153,6 +154,7 @@ def _set_family(socket: zmq.Socket[bytes], endpoint: str) -> None:
 
 def bind_endpoint(socket: zmq.Socket[bytes], endpoint: str, shown: str) -> None:
     """Bind a socket, and close it if that fails; raises as `PeerRoutes.bind`."""
+    endpoint = listening_endpoint(endpoint)
     _set_family(socket, endpoint)
     try:
         socket.bind(endpoint)

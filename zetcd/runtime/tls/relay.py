@@ -16,7 +16,6 @@ Invariants
 from __future__ import annotations
 
 import asyncio
-import ipaddress
 import socket
 import ssl
 from contextlib import suppress
@@ -29,7 +28,8 @@ from zetcd.config.tree import PeerTunnel
 from zetcd.config.urls import is_secure
 from zetcd.defects import Defects
 from zetcd.messages.node import Figure
-from zetcd.runtime.client_listeners import bind_listeners, shown_address
+from zetcd.name_lookup import plain_address, shown_address
+from zetcd.runtime.client_listeners import bind_listeners
 from zetcd.runtime.peers.name_cache import NameCache
 from zetcd.runtime.peers.names import PeerNames
 from zetcd.runtime.peers.pace import PeerPace
@@ -246,7 +246,7 @@ class PeerRelay:
             accepted.close()
             return
         try:
-            channel = await self._welcome(accepted, end, _plain(peer[0]))
+            channel = await self._welcome(accepted, end, plain_address(peer[0].partition("%")[0]))
         except (Refused, OSError, ValueError) as error:
             accepted.close()
             self._refused_count += 1
@@ -400,13 +400,6 @@ async def _accepted(listener: socket.socket) -> socket.socket:
             await ready.wait()
         finally:
             loop.remove_reader(listener)
-
-
-def _plain(address: str) -> str:
-    """Return an IPv4 address as such, also where both kinds are listened on."""
-    found = ipaddress.ip_address(address.partition("%")[0])
-    mapped = found.ipv4_mapped if isinstance(found, ipaddress.IPv6Address) else None
-    return str(mapped or found)
 
 
 def _certificate(transport: asyncio.BaseTransport) -> PeerCertificate | None:
