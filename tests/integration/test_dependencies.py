@@ -70,3 +70,19 @@ auto-tls = true
         )
         run("zetcd", "backup", "verify", archive, "--identity", identity)
         assert "actor died" not in first.log() + second.log()
+
+
+def test_a_member_warns_of_slow_checksums_and_only_of_those(tmp_path):
+    """On musl, google-crc32c comes without its extension."""
+    (tmp_path / "sitecustomize.py").write_text(
+        'import sys\nsys.modules["google_crc32c._crc32c"] = None\n'
+    )
+    warning = "checksums are computed in Python"
+    with Cluster(tmp_path, 1) as cluster:
+        (node,) = cluster.nodes
+        node.stop()
+        assert warning not in node.log()
+        path = filter(None, [str(tmp_path), os.environ.get("PYTHONPATH")])
+        node.environment = {"PYTHONPATH": os.pathsep.join(path)}
+        node.start_serving()
+        assert warning in node.log()

@@ -21,6 +21,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Final, NamedTuple
 
+import google_crc32c
 import zmq
 
 from zetcd import __version__
@@ -184,6 +185,11 @@ def _raise_descriptor_limit(config: Config) -> None:
 def _log_start(config: Config, warnings: Sequence[Problem]) -> None:
     log = telemetry.get_logger()
     log.info("starting", version=__version__, pid=os.getpid(), data_dir=config.data_dir)
+    if google_crc32c.implementation != "c":
+        log.warning(
+            "checksums are computed in Python, a thousand times slower: large writes will time out",
+            mend="use a system with glibc, or build google-crc32c with the C library crc32c",
+        )
     for each in (*remarks(config), *warnings):
         log.warning(
             "a setting may be a mistake",
