@@ -12,7 +12,7 @@ Index: TypeAlias = int
 Revision: TypeAlias = int
 #: 64-bit member id; 0 = none.
 NodeID: TypeAlias = int
-#: 63-bit lease id; 0 = none.
+#: Signed 64-bit lease id; 0 = none.
 LeaseID: TypeAlias = int
 #: Watcher id within a stream.
 WatchID: TypeAlias = int

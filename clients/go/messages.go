@@ -802,7 +802,7 @@ func (m *LeaseLeasesResponse) walk(c *coder) {
 
 // LeasePageRequest: asks for leases in the order of their ids, with the first keys that the caller may read. Since zetcd 0.3.0.
 type LeasePageRequest struct {
-	// The lowest id.
+	// The first id. Negative ids follow the positive ones.
 	Start int64
 	// At most 500; 0 = 100.
 	Limit int64

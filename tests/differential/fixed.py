@@ -151,10 +151,7 @@ def _leases() -> Iterator[Step]:
     for ttl in (-1, 0, 1, 2, 3, 9_000_000_000, 9_000_000_001, 2**63 - 1, -(2**63)):
         yield Call("Lease.LeaseGrant", pb.LeaseGrantRequest(TTL=ttl, ID=500))
         yield Call("Lease.LeaseRevoke", pb.LeaseRevokeRequest(ID=500))
-    for lease in (-1, -(2**63)):
-        yield Call("Lease.LeaseGrant", pb.LeaseGrantRequest(TTL=LONG_TTL, ID=lease))
-        yield Call("Lease.LeaseRevoke", pb.LeaseRevokeRequest(ID=lease))
-    for lease in (1, 2**63 - 1):
+    for lease in (-1, -(2**63), 1, 2**63 - 1):
         yield Call("Lease.LeaseGrant", pb.LeaseGrantRequest(TTL=LONG_TTL, ID=lease))
         yield Call("KV.Put", pb.PutRequest(key=b"leased", lease=lease))
         yield Call("Lease.LeaseTimeToLive", pb.LeaseTimeToLiveRequest(ID=lease, keys=True))

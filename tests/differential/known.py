@@ -168,16 +168,6 @@ def _two_mistakes(met: Met) -> bool:
     )
 
 
-def _negative_lease(met: Met) -> bool:
-    return (
-        isinstance(met.step, Call)
-        and isinstance(met.step.request, (pb.LeaseGrantRequest, pb.LeaseRevokeRequest))
-        and met.step.request.ID < 0
-        and met.ours.code in ("INVALID_ARGUMENT", "NOT_FOUND")
-        and met.theirs.code == "OK"
-    )
-
-
 KNOWN: tuple[Known, ...] = (
     Known(
         "words for a message that is not protobuf",
@@ -236,11 +226,6 @@ KNOWN: tuple[Known, ...] = (
         "zetcd looks for operations without content and for wrong orders before everything else, etcd"
         " names what comes first; both refuse the transaction",
         _two_mistakes,
-    ),
-    Known(
-        "leases with negative ids",
-        "zetcd grants none: ids are positive wherever they are shown; no client of etcd asks for one",
-        _negative_lease,
     ),
     Known(
         "HashKV at a negative revision",

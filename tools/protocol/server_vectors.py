@@ -209,7 +209,6 @@ def bad_requests() -> Iterator[Bad]:
         ),
         "a value compared with a number": (TxnRequest((value_compare,)), errors.InvalidArgument),
         "a TTL beyond the limit": (LeaseGrantRequest(9_000_000_001), errors.LeaseTTLTooLarge),
-        "a negative lease id": (LeaseGrantRequest(60, -7), errors.InvalidArgument),
         "a lease id of 64 bits": (LeaseGrantRequest(60, UINT64_MAX), errors.InvalidArgument),
         "a revision of 64 bits": (CompactionRequest(UINT64_MAX), errors.InvalidArgument),
         "a limit of 64 bits": (RangeRequest(b"a", b"b", limit=1 << 63), errors.InvalidArgument),

@@ -30,6 +30,9 @@ function remainingTimes(leases, signal) {
   return cells;
 }
 
+/** A negative id would be taken for a flag. */
+const argument = (id) => leaseName(id).replace("-", "-- -");
+
 async function listView(start, signal) {
   const { leases = [], next } = await read("zetcd/leasepage", { start, limit: PAGE_LEASES, keys: 1 }, signal);
   const left = remainingTimes(leases, signal);
@@ -67,17 +70,17 @@ async function leaseView(id, signal) {
       "ul.moments",
       keys.map((key) => h("li", keyLink(key))),
     ),
-    hasMore && h("p", "To list all: ", command(`zetcdctl lease timetolive --keys ${leaseName(id)}`)),
+    hasMore && h("p", "To list all: ", command(`zetcdctl lease timetolive --keys ${argument(id)}`)),
     // A user with roles may not see all of its keys.
     !session.permissions &&
-      h("p", "To revoke it, which deletes its keys for good: ", command(`zetcdctl lease revoke ${leaseName(id)}`)),
+      h("p", "To revoke it, which deletes its keys for good: ", command(`zetcdctl lease revoke ${argument(id)}`)),
   ];
 }
 
 export function leasesPage(left) {
   const body = new Region(h("div.stack"), explainer("The leases"));
   const age = h("span.small.soft");
-  const checked = (id) => (/^[1-9]\d{0,18}$/.test(id) ? id : undefined);
+  const checked = (id) => (/^-?[1-9]\d{0,18}$/.test(id) ? id : undefined);
   let shown = {};
   function show(parameters) {
     const [id, start] = [parameters.id, parameters.start].map(checked);

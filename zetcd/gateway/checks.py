@@ -79,12 +79,11 @@ def check_lease_grant(request: LeaseGrantRequest) -> None:
 
     Raises:
         LeaseTTLTooLarge: as in etcd.
-        InvalidArgument: the id is not a positive int63.
+        InvalidArgument: the id is no int64.
     """
     if request.ttl > LEASE_TTL_MAX:
         raise LeaseTTLTooLarge(f"{request.ttl} s, at most {LEASE_TTL_MAX} s are allowed")
-    if not 0 <= request.id <= INT64_MAX:
-        raise InvalidArgument(field="id", value=request.id, limit=f"in 0..{INT64_MAX}")
+    check_lease_id(request.id)
 
 
 def check_put_ttl(request: PutTTLRequest) -> int:

@@ -6,7 +6,7 @@ from typing import Final
 
 from zetcd.scalars import LeaseID, NodeID
 
-#: Greatest lease id; ids are positive int63, as in etcd.
+#: Greatest lease id; those that a member chooses are positive int63, as in etcd.
 LEASE_ID_MAX: Final = 2**63 - 1
 _MASK_64: Final = 2**64 - 1
 

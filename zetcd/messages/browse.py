@@ -99,7 +99,7 @@ class HistoryResponse(Message, frozen=True, tag=87):
 class LeasePageRequest(Message, frozen=True, tag=63):
     """Asks for leases in the order of their ids, with the first keys that the caller may read."""
 
-    #: The lowest id.
+    #: The first id. Negative ids follow the positive ones.
     start: LeaseID = 0
     #: 0 = 100.
     limit: int = 0

@@ -1042,7 +1042,7 @@ struct zetcd_history_response {
  * zetcd 0.3.0.
  */
 struct zetcd_lease_page_request {
-    /** The lowest id. */
+    /** The first id. Negative ids follow the positive ones. */
     int64_t start;
     /** At most 500; 0 = 100. */
     int64_t limit;

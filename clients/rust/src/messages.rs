@@ -577,7 +577,7 @@ messages! {
 
     /// Asks for leases in the order of their ids, with the first keys that the caller may read. Since zetcd 0.3.0.
     LeasePageRequest = 63 {
-        /// The lowest id.
+        /// The first id. Negative ids follow the positive ones.
         start: i64 = 0,
         /// At most 500; 0 = 100.
         limit: i64 = 0,

@@ -220,3 +220,9 @@ def test_compaction_forgets_what_is_older(client: EtcdClient) -> None:
     )
     assert refused(client, "KV.Range", pb.RangeRequest(key=b"kv/compact", revision=first)) == gone
     assert refused(client, "KV.Compact", request) == gone
+
+
+def test_a_call_with_much_metadata_of_proxies_is_served(client: EtcdClient) -> None:
+    metadata = tuple((f"x-proxy-{number}", "a1~" * 3_000) for number in range(10))
+    request = pb.RangeRequest(key=b"none")
+    assert client.call("KV.Range", request, pb.RangeResponse, metadata=metadata).header.revision

@@ -10,7 +10,7 @@ from typing import Final, TypeAlias
 from zetcd.errors import EmptyKey, InvalidArgument
 from zetcd.messages.browse import ChildrenRequest, HistoryRequest, PageRequest
 from zetcd.mvcc.budget import Meter
-from zetcd.mvcc.validation import INT64_MAX
+from zetcd.mvcc.validation import INT64_MAX, check_lease_id
 
 ITEMS_DEFAULT: Final = 100
 ITEMS_MAX: Final = 500
@@ -78,7 +78,7 @@ def check_page(request: PageRequest) -> None:
         if not request.key:
             raise EmptyKey
     else:
-        _check_number("start", request.start, INT64_MAX)
+        check_lease_id(request.start)
         _check_number("keys", request.keys, COUNT_MAX)
 
 

@@ -39,6 +39,7 @@ class Shared:
         "events",
         "head_reader",
         "holding",
+        "long_blocks",
         "options",
         "queued_bytes",
         "request_count",
@@ -58,6 +59,8 @@ class Shared:
         self.dirty: dict[int, Connection] = {}
         #: Connections with answers to PINGs that wait, the longest wait first.
         self.holding: dict[int, Connection] = {}
+        #: By connection, the fragments of a long header block whose end is missing; the oldest first.
+        self.long_blocks: dict[int, list[bytes]] = {}
         #: Plain requests are served, and so many have come since the last look.
         self.serves_requests = False
         self.request_count = 0

@@ -106,6 +106,9 @@ _OF_CONNECTIONS: Final = frozenset(
 _OF_GRPC: Final = frozenset(
     {"content-type", "te", "content-length", "grpc-encoding", "grpc-accept-encoding"}
 )
+_OF_ETCD: Final = frozenset({b"token", b"authorization", b"hasleader", b"client-api-version"})
+#: A longer value is some proxy's token, and its beginning is just as invalid here.
+_ETCD_VALUE_BYTES_MAX: Final = 7 * 1024
 _ENCODINGS: Final = frozenset({b"", b"identity", b"gzip"})
 _TIMEOUT_DIGITS_MAX: Final = 8
 _TIMEOUT_SECONDS: Final = {b"H": 3600.0, b"M": 60.0, b"S": 1.0, b"m": 1e-3, b"u": 1e-6, b"n": 1e-9}
@@ -183,6 +186,23 @@ def read_head(fields: Sequence[Field], methods: Mapping[bytes, Method]) -> Head 
         is_gzip=encoding == b"gzip",
         content_length=content_length,
     )
+
+
+def is_call(fields: Sequence[Field]) -> bool:
+    """Whether a request says that it is gRPC."""
+    kind = next((value for name, value in fields if name == b"content-type"), b"")
+    return kind.startswith(b"application/grpc")
+
+
+def needed_fields(fields: Sequence[Field]) -> list[Field]:
+    """Return the fields of HTTP/2 and gRPC, and the metadata that etcd's API gives a meaning."""
+    needed: list[Field] = []
+    for name, value in fields:
+        if name in _OF_ETCD:
+            needed.append((name, value[:_ETCD_VALUE_BYTES_MAX].rstrip()))
+        elif name in _PSEUDO or name.decode("latin-1") in _OF_GRPC:
+            needed.append((name, value))
+    return needed
 
 
 def _metadata(fields: Sequence[Field]) -> tuple[tuple[str, str], ...]:

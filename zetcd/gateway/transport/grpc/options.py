@@ -39,12 +39,14 @@ class TransportOptions:
     #: say at once in turns, so a hundred puts of 1 MiB are all unfinished at the same time.
     assembling_bytes_max: int = 128 * MIB
     process_assembling_bytes_max: int = 256 * MIB
-    #: Bytes of a request's headers as HTTP/2 counts them (name + value + 32); announced.
-    header_list_bytes_max: int = 16 * KIB
+    #: Bytes of a request's headers as HTTP/2 counts them (name + value + 32); announced. Proxies pass 32 to 96 KiB.
+    header_list_bytes_max: int = 256 * KIB
     #: Bytes of a request's headers as they are sent, over all CONTINUATION frames.
-    header_block_bytes_max: int = 32 * KIB
+    header_block_bytes_max: int = 288 * KIB
     #: CONTINUATION frames of one request.
-    continuations_max: int = 8
+    continuations_max: int = 32
+    #: Connections that are amid more than two frames of headers; beyond it, the one that began first is closed.
+    long_blocks_max: int = 1_024
 
     # --- what goes out
 

@@ -196,6 +196,8 @@ def _receive_continuation(connection: Connection, flags: int, _: int, payload: b
     if not connection.continued_id:
         raise ConnectionFault(_PROTOCOL, "CONTINUATION of nothing")
     fragments, options = connection.fragments, connection.options
+    if not fragments:
+        raise ConnectionFault(_CALM, "too many clients are amid long header blocks")
     fragments.append(payload)
     if (
         len(fragments) > options.continuations_max + 1
@@ -206,7 +208,14 @@ def _receive_continuation(connection: Connection, flags: int, _: int, payload: b
         stream_id = connection.continued_id
         connection.continued_id = 0
         connection.fragments = []
+        connection.shared.long_blocks.pop(connection.number, None)
         _receive_block(connection, connection.continued_flags, stream_id, b"".join(fragments))
+    elif len(fragments) > 2:
+        blocks = connection.shared.long_blocks
+        blocks[connection.number] = fragments
+        if len(blocks) > options.long_blocks_max:
+            # Its connection ends with its next frame.
+            blocks.pop(next(iter(blocks))).clear()
 
 
 def _receive_block(connection: Connection, flags: int, stream_id: int, block: bytes) -> None:

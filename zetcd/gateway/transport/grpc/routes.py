@@ -16,10 +16,14 @@ from typing import Final
 
 from zetcd.errors import Code
 from zetcd.gateway.transport.grpc.head import (
+    MALFORMED,
     Head,
     Method,
     Refusal,
+    has_valid_fields,
     header_list_bytes,
+    is_call,
+    needed_fields,
     parse_timeout,
     read_head,
     refuse,
@@ -33,6 +37,8 @@ _ROUTES_MAX: Final = 256
 _HEADS_MAX: Final = 2048
 #: Larger ones are served, and read anew each time.
 _KEPT_BYTES_MAX: Final = 1024
+#: Bytes of headers that one call keeps.
+_CALL_BYTES_MAX: Final = 16 * 1024
 _TIMEOUT: Final = b"grpc-timeout"
 
 
@@ -54,7 +60,7 @@ class HeadReader:
             if name == _TIMEOUT:
                 timeout = parse_timeout(value)
                 if timeout is None:
-                    text = value.decode("latin-1")
+                    text = value[:_KEPT_BYTES_MAX].decode("latin-1")
                     status = Status(Code.INTERNAL, f'malformed grpc-timeout: "{text}"')
                     return refuse(status), None
                 del fields[position]
@@ -68,14 +74,30 @@ class HeadReader:
     def _read(self, fields: tuple[Field, ...]) -> Head | Refusal:
         size = header_list_bytes(fields)
         if size > self._list_bytes_max:
-            text = f"header list of {size} bytes is larger than max ({self._list_bytes_max})"
-            return refuse(Status(Code.RESOURCE_EXHAUSTED, text))
+            return _too_large("header list", size, self._list_bytes_max)
+        if size > _CALL_BYTES_MAX and is_call(fields):
+            return self._read_long(fields)
         head = read_head(fields, self._methods)
         if size <= _KEPT_BYTES_MAX:
             if len(self._heads) >= _HEADS_MAX:
                 self._heads.clear()
             self._heads[fields] = head
         return head
+
+    def _read_long(self, fields: tuple[Field, ...]) -> Head | Refusal:
+        """Read a call without what proxies have added, which its stream would keep as long as it lives."""
+        if not has_valid_fields(fields):
+            return MALFORMED
+        needed = needed_fields(fields)
+        size = header_list_bytes(needed)
+        if size > _CALL_BYTES_MAX:
+            return _too_large("header list without foreign metadata", size, _CALL_BYTES_MAX)
+        return read_head(needed, self._methods)
+
+
+def _too_large(what: str, size: int, limit: int) -> Refusal:
+    text = f"{what} of {size} bytes is larger than max ({limit})"
+    return refuse(Status(Code.RESOURCE_EXHAUSTED, text))
 
 
 class RouteReader:

@@ -49,7 +49,7 @@ class HttpOptions:
     # --- what comes in
 
     #: Bytes of a request's first line and headers.
-    header_bytes_max: int = 16 * KIB
+    header_bytes_max: int = 64 * KIB
     #: Bytes of all bodies of which the end is missing.
     process_body_bytes_max: int = 128 * MIB
     #: Bytes that may come before the request ahead of them is answered.

@@ -551,8 +551,55 @@ def test_what_messages_bring_with_them_is_no_flood() -> None:
 def test_a_block_without_end_ends_the_connection(size: int) -> None:
     peer = Peer()
     peer.send(headers(1, header_block(), 0))
-    for _ in range(20):
+    for _ in range(40):
         peer.send(pack_frame(CONTINUATION, 0, 1, b"\x00" * size))
     goaway = peer.goaway()
     assert goaway is not None
     assert goaway[1:] == (ErrorCode.ENHANCE_YOUR_CALM, "a header block too large")
+
+
+def long_headers(*fields: tuple[bytes, bytes]) -> list[bytes]:
+    block = header_block(UNARY.path, *fields)
+    first, *middle, last = [block[at : at + 16_384] for at in range(0, len(block), 16_384)]
+    return [
+        headers(1, first, 0),
+        *(pack_frame(CONTINUATION, 0, 1, each) for each in middle),
+        pack_frame(CONTINUATION, END_HEADERS, 1, last),
+        data(1, message(b"x"), is_last=True),
+    ]
+
+
+def test_a_call_with_large_metadata_is_served_and_keeps_only_what_is_read() -> None:
+    added = [(b"x-proxy-%d" % number, b"a" * 1_000) for number in range(200)]
+    own = [(b"authorization", b"b " * 20_000 + b"b"), (b"token", b"t"), (b"hasleader", b"true")]
+    peer = Peer()
+    peer.send(*long_headers(*added, *own))
+    (event,) = peer.events()
+    assert (event.head.token, event.head.get("hasleader")) == ("t", "true")
+    assert sum(len(name) + len(value) for name, value in event.head.metadata) < 16_384
+
+
+@pytest.mark.parametrize(
+    ("fields", "limit"),
+    [([(b"x-proxy", b"a" * 270_000)], 262_144), ([(b"token", b"a" * 1_000)] * 20, 16_384)],
+    ids=["all", "kept"],
+)
+def test_metadata_beyond_its_limits_fails_only_its_call(fields, limit: int) -> None:
+    peer = Peer()
+    peer.send(*long_headers(*fields))
+    code, text = peer.status(1)
+    assert code == 8
+    assert f"larger than max ({limit})" in text
+    assert peer.goaway() is None
+
+
+def test_only_so_many_long_blocks_are_kept_unfinished() -> None:
+    first = Peer(TransportOptions(long_blocks_max=1))
+    second = Peer(transport=first.transport)
+    frames = long_headers((b"x-proxy", b"a" * 60_000))
+    first.send(*frames[:3])
+    second.send(*frames[:3])
+    second.send(*frames[3:])
+    assert len(second.events()) == 1
+    first.send(*frames[3:])
+    assert first.goaway()[1] == ErrorCode.ENHANCE_YOUR_CALM

@@ -142,8 +142,8 @@ def test_no_gateway_is_nowhere_else() -> None:
         (b"GET /health HTTP/1.1\r\nHost: a\r\nA b: c\r\n\r\n", 400),
         (b"GET /hea\xfflth HTTP/1.1\r\nHost: a\r\n\r\n", 400),
         (b"GET health HTTP/1.1\r\nHost: a\r\n\r\n", 400),
-        (b"GET /health HTTP/1.1\r\nHost: a\r\nX: " + b"x" * 20_000 + b"\r\n\r\n", 431),
-        (b"GET /" + b"x" * 20_000, 431),
+        (b"GET /health HTTP/1.1\r\nHost: a\r\nX: " + b"x" * 70_000 + b"\r\n\r\n", 431),
+        (b"GET /" + b"x" * 70_000, 431),
     ],
 )
 def test_what_is_not_http(octets: bytes, status: int) -> None:
