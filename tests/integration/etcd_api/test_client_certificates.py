@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from functools import partial
 
@@ -31,6 +32,9 @@ from tests.integration.etcd_api.auth_ways import (
     Way,
     Who,
 )
+from zetcd.client import Client, ClientOptions
+from zetcd.client.options import TlsOptions
+from zetcd.errors import PermissionDenied
 from zetcd.gateway.etcd.proto import auth_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.keys.curve import write_keys
@@ -124,3 +128,28 @@ def test_the_calls_of_kube_apiserver(way: Way) -> None:
     assert (key, lease) in [(each.key, each.lease) for each in kube("KV.Range", page).kvs]
     kube("KV.Compact", pb.CompactionRequest(revision=revision))
     kube("Maintenance.Status", pb.StatusRequest())
+
+
+def test_the_verdict_needs_no_user_even_with_a_certificate_of_nobody(scene: Scene) -> None:
+    way = scene.way(Json)
+    authority, key, certificate = map(str, way.tls_files(Who(certificate="stranger")))
+    options = ClientOptions(tls=TlsOptions(ca_file=authority, cert_file=certificate, key_file=key))
+    with Client(f"https://127.0.0.1:{way.ports.tls}", options=options, timeout=60) as client:
+        assert client.health().voters == 1
+        with pytest.raises(PermissionDenied):
+            client.get(b"foo")
+
+
+def test_the_console_logs_in_beside_a_certificate_and_never_by_it(scene: Scene) -> None:
+    way = scene.way(Json)
+
+    def ask(path: str, body: str, **headers: str) -> tuple[int, dict]:
+        with way.connect(Who(certificate=ROOT)) as connection:
+            origin = f"https://127.0.0.1:{way.ports.tls}"
+            connection.request("POST", f"/v3/{path}", body, {"Origin": origin, **headers})
+            answer = connection.getresponse()
+            return answer.status, json.load(answer)
+
+    assert ask("kv/range", '{"key": "Zm9v"}')[1]["message"] == NOT_LOGGED_IN[1]
+    token = ask("auth/authenticate", '{"name": "al", "password": "al"}')[1]["token"]
+    assert ask("kv/range", '{"key": "Zm9v"}', Authorization=token)[0] == 200

@@ -44,6 +44,7 @@ from zetcd.errors import (
     InvalidAuthToken,
     NoLeader,
     NotCapable,
+    PermissionDenied,
     RetryClass,
     SnapshotUnavailable,
     UserEmpty,
@@ -113,7 +114,10 @@ class _SnapshotMessage(Message, frozen=True):
     version: str = ""
 
 
-_NOT_LOGGED_IN: Final = (UserEmpty.number, InvalidAuthToken.number, AuthOldRevision.number)
+#: A client is no user. It is denied permission if its certificate has a name that no user has.
+_NO_USER: Final = tuple(
+    each.number for each in (UserEmpty, InvalidAuthToken, AuthOldRevision, PermissionDenied)
+)
 
 
 @dataclass(slots=True)
@@ -349,7 +353,7 @@ class Translation:
             self._greet(STATUS)
         elif self._user and error.number in (InvalidAuthToken.number, AuthOldRevision.number):
             self._authenticate()
-        elif call.path == STATUS and not self._has_password and error.number in _NOT_LOGGED_IN:
+        elif call.path == STATUS and not self._has_password and error.number in _NO_USER:
             # The client may still log in. Each later call reports its own refusal.
             self._welcome(b"")
         else:

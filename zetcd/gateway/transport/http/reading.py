@@ -29,6 +29,7 @@ from zetcd.gateway.transport.http.access import (
     is_console_file,
     is_host_allowed,
     is_own_host,
+    is_own_page,
     may_call,
     refused_console,
     refused_host,
@@ -268,9 +269,14 @@ def _screen(connection: HttpConnection, exchange: Exchange) -> Answer | None:
     return text_error(404, "404 page not found\n")
 
 
+def _is_of_console(connection: HttpConnection, request: Request) -> bool:
+    """Whether the console asks. It logs in with a password; the browser shows a certificate only to connect."""
+    return is_own_page(request, connection.shared.options, is_secure=connection.is_secure)
+
+
 def _screen_call(connection: HttpConnection, exchange: Exchange) -> Answer | None:
     request, shared = exchange.request, connection.shared
-    if connection.has_user and shared.is_guarded:
+    if connection.has_user and shared.is_guarded and not _is_of_console(connection, request):
         # A client that relies on its certificate would be anonymous here (etcd).
         return text_error(400, _IGNORED_NAME)
     binding = shared.bindings.get(request.path)
