@@ -56,19 +56,19 @@ def lines(added: MemberAdded) -> Iterator[str]:
     for name, value in chosen.items():
         shown = quote(value) if isinstance(value, str) else f"[{', '.join(map(quote, value))}]"
         yield f"{mark}{name} = {shown}"
-    files = _files(added, chosen)
-    if files:
-        yield f"# It also needs {files}, as the other members have them."
+    yield from _still_needed(added, chosen)
 
 
-def _files(added: MemberAdded, chosen: dict[str, str | list[str]]) -> str:
-    """Return the settings of TLS that nobody here can know; "" if there are none."""
-    needed = []
+def _still_needed(added: MemberAdded, chosen: dict[str, str | list[str]]) -> Iterator[str]:
+    """Yield comments on the settings that no member tells."""
+    sections = []
     if any(each.startswith("https:") for each in added.response.member.peer_urls):
-        needed.append("peer-cert-file, peer-key-file and peer-trusted-ca-file")
+        sections.append("[peer-transport-security]")
     if any(each.startswith("https:") for each in chosen["listen-client-urls"]):
-        needed.append("cert-file and key-file")
-    return " and ".join(needed)
+        sections.append("[client-transport-security]")
+    if sections:
+        yield f"# It also needs {' and '.join(sections)} of another member, with its own certificate."
+    yield "# Copy the other members' further settings too, above all encryption-key-file if they have it."
 
 
 def _client_scheme(added: MemberAdded) -> str:

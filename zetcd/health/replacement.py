@@ -132,9 +132,10 @@ def _after_removal(
     name = former[0].name
     places = sorted({tuple(sorted(order.peer_urls or each.peer_urls)) for each in former})
     for each in members:
-        is_in_place = not each.name and tuple(sorted(each.peer_urls)) in places
+        # A learner that has started may have another name, such as that of its machine.
+        is_in_place = tuple(sorted(each.peer_urls)) in places
         if (name and each.name == name) or (each.is_learner and is_in_place):
-            return _of_successor(Member(each.id, name, each.peer_urls), verdict)
+            return _of_successor(Member(each.id, each.name or name, each.peer_urls), verdict)
     learner = next((each for each in members if each.is_learner), None)
     if learner is not None:
         urls = printable(",".join(learner.peer_urls))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from pathlib import Path
 
@@ -12,6 +13,8 @@ from zetcd.commands.etcd.environment import add_environment
 from zetcd.commands.etcd.settings import Settings
 from zetcd.commands.etcd.translation import translate
 from zetcd.config import Config, config_from_table, load_config
+from zetcd.config.rules import key_of
+from zetcd.config.tree import SECTIONS
 from zetcd.ctl.new_member import added_lines
 from zetcd.ctl.printer import MemberAdded
 from zetcd.errors import ConfigError
@@ -78,8 +81,10 @@ def test_urls_of_the_native_kind_can_be_pasted_in_both_forms(tmp_path: Path) -> 
 def test_what_tls_needs_beside_it_is_named(tmp_path: Path) -> None:
     what = added("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.1:2379")
     (note,) = [each for each in added_lines(what) if "It also needs" in each]
-    assert "peer-cert-file" in note
-    assert " cert-file" in note
+    sections = re.findall(r"\[([\w-]+)\]", note)
+    assert sections == ["peer-transport-security", "client-transport-security"]
+    assert set(sections) <= {key_of(each) for each in SECTIONS}
+    assert "encryption-key-file" in added_lines(what)[-1]
     with pytest.raises(ConfigError) as refusal:
         pasted_configuration(what, tmp_path / "n2.toml")
     assert "peer-" in str(refusal.value)
