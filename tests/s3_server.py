@@ -76,11 +76,8 @@ class S3Server(ThreadingHTTPServer):
             self.objects.pop(key, None)
             return Answer(204)
         if method == "POST" and "delete" in query:
-            names = [each.partition(b"</Key>")[0].decode() for each in body.split(b"<Key>")[1:]]
-            for each in names:
-                self.objects.pop(each, None)
-            deleted = "".join(f"<Deleted><Key>{escape(each)}</Key></Deleted>" for each in names)
-            return Answer(200, f"<DeleteResult>{deleted}</DeleteResult>".encode())
+            # Like some compatible servers, this one lacks DeleteObjects.
+            return _error(501, "NotImplemented")
         if "list-type" in query:
             return self._listed(query)
         return self._read(key, head.get("range", ""))

@@ -49,6 +49,10 @@ class NoLogYet(DataDirMismatch):
     """The member has not been started for the first time."""
 
 
+class UnreadableLog(DataDirMismatch):
+    """The log belongs to another user."""
+
+
 class RunOptions(NamedTuple):
     """What ``zetcd backup run`` is asked to do. Durations are seconds; 0 = never."""
 
@@ -101,7 +105,7 @@ def opened_archiver(  # noqa: PLR0913 - as `Archiver`
     try:
         identity = log_identity(Path(config.wal_dir))
     except PermissionError as error:
-        raise DataDirMismatch(
+        raise UnreadableLog(
             f"cannot read the log ({error}): run this as the member's user or as root"
         ) from None
     if identity is None:
@@ -266,6 +270,7 @@ class Following:
         self._begin = begin
         self._options = options or RunOptions()
         self._archiver: Archiver | None = None
+        self._has_followed = False
         self._maintenance = self._options.maintenance()
         self._pause = POLL_SECONDS
         self._reported = ""
@@ -283,7 +288,10 @@ class Following:
                 self.close()
                 self._maintenance = self._options.maintenance()
                 self._step(is_last=is_last)
-        except (NoLogYet, NothingToRestore, OSError) as error:
+        except (NoLogYet, NothingToRestore, OSError, UnreadableLog) as error:
+            # Later on, root has restored the directory and is about to give it back to the member's user.
+            if isinstance(error, UnreadableLog) and not self._has_followed:
+                raise
             return self._failed(error, is_last=is_last)
         if self._reported and self._archiver is not None:
             self._log.info("archiving again", entry=self._archiver.index)
@@ -293,6 +301,7 @@ class Following:
     def _step(self, *, is_last: bool) -> None:
         if self._archiver is None:
             self._archiver = self._begin()
+            self._has_followed = True
         archiver, now = self._archiver, time.monotonic()
         if is_last:
             _finish(archiver)
@@ -318,7 +327,7 @@ class Following:
             report("cannot archive; will try again", error=str(error))
             self._reported = text
         # The member's first writes must not wait for a long pause.
-        is_waiting = isinstance(error, NoLogYet | NotYet)
+        is_waiting = isinstance(error, NoLogYet | NotYet | UnreadableLog)
         self._pause = POLL_SECONDS if is_waiting else min(2 * self._pause, _PAUSE_SECONDS_MAX)
         return self._pause
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import signal
+import tempfile
 import time
 from collections.abc import Iterable
 from contextlib import closing
@@ -26,7 +28,7 @@ from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.verify import verify
 from zetcd.commands.backup.options import refusing
 from zetcd.config import Config, config_from_table
-from zetcd.errors import ArchiveMismatch
+from zetcd.errors import ArchiveMismatch, DataDirMismatch
 from zetcd.runtime.files.archive_hold import read_summary
 
 
@@ -78,6 +80,36 @@ def test_what_a_person_must_look_at_ends_it(tmp_path: Path) -> None:
             else:
                 following.turn(is_last=True)
         history.close()
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can be another user")
+def test_a_directory_that_root_has_restored_is_waited_for() -> None:
+    with tempfile.TemporaryDirectory() as name:
+        directory, nobody = Path(name), 65_534
+        member, store = directory / "member", DirectoryStore(directory / "archive")
+        (directory / "archive").mkdir()
+        History(member).close()
+        config = config_of(member)
+
+        def following() -> closing[Following]:
+            return closing(Following(lambda: opened_archiver(config, store, 0.0)))
+
+        def turn_as_nobody(archiver: Following) -> float:
+            os.seteuid(nobody)
+            try:
+                return archiver.turn(is_last=False)
+            finally:
+                os.seteuid(0)
+
+        with following() as begun, following() as new, capture_logs() as logs:
+            begun.turn(is_last=False)
+            begun.close()
+            with pytest.raises(DataDirMismatch, match="run this as the member's user"):
+                turn_as_nobody(new)
+            assert turn_as_nobody(begun) == POLL_SECONDS
+            begun.turn(is_last=False)
+        events = [each["event"] for each in logs]
+        assert events.index("cannot archive; will try again") < events.index("archiving again")
 
 
 def test_a_change_is_archived_in_time(tmp_path: Path) -> None:

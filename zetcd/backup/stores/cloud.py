@@ -22,7 +22,7 @@ from zetcd.backup.stores.object_store import StoredObject
 from zetcd.errors import InvalidArgument
 
 if TYPE_CHECKING:
-    from obstore.store import ClientConfig, RetryConfig
+    from obstore.store import ClientConfig, RetryConfig, S3Config
 
 #: Larger objects are sent in parts.
 _WHOLE_BYTES: Final = 32 * 1024 * 1024
@@ -69,9 +69,7 @@ class CloudStore:
         self._may_add_checksums = scheme == "s3"
         self._ignores_conditions = False
         try:
-            self._store: LibraryStore = from_url(
-                url, client_options=self._options, retry_config=self._retries
-            )
+            self._store = self._opened()
         except (BaseError, ValueError) as error:
             raise InvalidArgument(self._explained(error)) from None
 
@@ -99,11 +97,16 @@ class CloudStore:
 
     def _add_checksums(self) -> None:
         self._may_add_checksums = False
-        self._store = from_url(
-            self._url,
-            client_options=self._options,
-            retry_config=self._retries,
-            checksum_algorithm="SHA256",
+        self._store = self._opened({"checksum_algorithm": "SHA256"})
+
+    def _opened(self, s3: S3Config | None = None) -> LibraryStore:
+        """Return the library's store; ``s3`` are further settings for S3."""
+        if urlsplit(self._url).scheme != "s3":
+            return from_url(self._url, client_options=self._options, retry_config=self._retries)
+        # Objects are deleted one by one, and some servers lack DeleteObjects.
+        config: S3Config = {"disable_bulk_delete": True, **(s3 or {})}
+        return from_url(
+            self._url, config=config, client_options=self._options, retry_config=self._retries
         )
 
     def check(self, name: str) -> None:
