@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -687,3 +688,8 @@ def test_addresses_of_ipv6_are_taken_wherever_a_node_listens(host: str) -> None:
     )
     # As ZeroMQ binds it.
     assert "%25" not in config.listen_native_client_urls[0]
+
+
+def test_a_time_needs_no_quotes() -> None:
+    table = tomllib.loads("[raft]\nfounding-until = 2030-01-02T03:04:05Z")
+    assert config_from_table(table).raft.founding_until == "2030-01-02T03:04:05+00:00"

@@ -10,6 +10,7 @@ import difflib
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import MISSING, Field, dataclass, field, fields
+from datetime import date, time
 from typing import Any, ClassVar, Final, Protocol, TypeVar, cast
 
 from zetcd.errors import Problem
@@ -204,6 +205,9 @@ def _convert(value: object, declared: Field[Any]) -> object:
         return float(cast(float, _expect(value, (int, float), "a number")))
     if _rule(declared).accepts_number and type(value) is int:
         return str(value)
+    if isinstance(value, (date, time)):
+        # TOML has types of its own for these, and a time in quotes means the same.
+        return value.isoformat()
     return _choice(str(_expect(value, str, "a string in quotes")), _rule(declared).choices)
 
 

@@ -116,6 +116,9 @@ def _value(flag: Flag, key: str, value: object) -> Value:
     """Return a value of YAML as the flag's; the type must be the one that etcd's decoder wants."""
     if isinstance(value, str) and flag.kind not in (Kind.STRING, *LISTS):
         value = go_scalar(value)
+    if value is False and "off" in flag.choices:
+        # YAML reads a bare off as false.
+        return "off"
     if isinstance(value, bool):
         if flag.kind is not Kind.BOOL:
             raise _mismatch(key, "bool", flag)

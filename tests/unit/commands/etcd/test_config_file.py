@@ -75,6 +75,10 @@ def test_what_etcd_looks_for_on_the_command_line_only_is_ignored() -> None:
     ]  # fmt: skip
 
 
+def test_a_bare_off_is_the_choice_off() -> None:
+    assert read("zetcd-console: off").given == {"zetcd-console": "off"}
+
+
 def test_an_empty_file_sets_nothing() -> None:
     assert read("").values() == {}
 
