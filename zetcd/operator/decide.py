@@ -49,9 +49,10 @@ CHORES: Final[tuple[Rule, ...]] = (
     upkeep.write_objects,
     upkeep.label_pods,
     upkeep.mark_claims,
+    upkeep.retain_volumes,
     upkeep.grow_volumes,
 )
-_WHILE_PAUSED: Final = (certificates.renew, certificates.refresh)
+_WHILE_PAUSED: Final = (certificates.renew, certificates.refresh, upkeep.retain_volumes)
 #: Seconds until the next pass while a change is under way, and while only time or a person can help.
 _BUSY_SECONDS: Final = 1.0
 _STUCK_SECONDS: Final = 5.0

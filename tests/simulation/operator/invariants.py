@@ -67,7 +67,8 @@ def _is_replaced(model: Model, record: Record) -> bool:
 
 def check_action(model: Model, action: a.Action, seen: World, before: Before) -> None:
     """Judge an action that has just been carried out."""
-    check(not seen.spec.paused or isinstance(action, _CERTIFICATES), PAUSED, action)
+    retains = isinstance(action, a.OwnClaim) and action.claim.is_dependent
+    check(not seen.spec.paused or retains or isinstance(action, _CERTIFICATES), PAUSED, action)
     if isinstance(action, a.CreatePod):
         check(action.template.config != BAD_CONFIG, PAUSED, action)
         check(action.join or not (seen.record.founded or model.served), FOUNDS_ONCE, action)

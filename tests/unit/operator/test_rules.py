@@ -88,6 +88,15 @@ def test_volumes_go_with_the_resource_only_if_the_spec_says_so(run):
         assert {each.is_dependent for each in run.model.claims.values()} == {is_dependent}
 
 
+@pytest.mark.parametrize("change", [{"paused": True}, {"config": BAD_CONFIG}])
+def test_retain_counts_even_in_a_paused_or_refused_spec(run, change):
+    run.edit(storage=Storage("8Gi", when_deleted="Delete"))
+    run.settle()
+    run.edit(storage=Storage("8Gi", when_deleted="Retain"), **change)
+    assert {type(each) for each in actions_within(run, DAY)} == {a.OwnClaim}
+    assert not any(each.is_dependent for each in run.model.claims.values())
+
+
 def test_a_paused_cluster_only_renews_certificates(run):
     run.edit(paused=True, replicas=5)
     faults.delete_pod(run, "main-1")

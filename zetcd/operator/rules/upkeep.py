@@ -90,8 +90,19 @@ def _marks(cluster: Cluster, claim: Claim) -> Iterator[Action]:
         wanted["superseded"] = cluster.now
     if changes := {key: value for key, value in wanted.items() if getattr(claim, key) != value}:
         yield MarkClaim(claim, changes)
-    if claim.is_dependent != (cluster.spec.storage.when_deleted == "Delete"):
-        yield OwnClaim(claim, not claim.is_dependent)
+    if not claim.is_dependent and not _retains(cluster):
+        yield OwnClaim(claim, True)
+
+
+def _retains(cluster: Cluster) -> bool:
+    """Whether volumes outlive the resource. ``Retain`` counts at once, also in a paused or refused spec."""
+    return any(each.storage.when_deleted != "Delete" for each in (cluster.spec, cluster.world.spec))
+
+
+def retain_volumes(cluster: Cluster) -> Step | None:
+    """Keep Kubernetes from deleting the claims together with the resource."""
+    actions = [OwnClaim(each, False) for each in cluster.world.claims if each.is_dependent]
+    return step(State.UPDATING, "", *actions) if actions and _retains(cluster) else None
 
 
 def _is_being_restored(cluster: Cluster, claim: Claim) -> bool:
