@@ -22,10 +22,14 @@ LOG_VERSION_LIMITS: Final = 2
 #: 3: budgets for the work of a request, and fences.
 LOG_VERSION_BUDGETS: Final = 3
 LOG_VERSION_FENCES: Final = 3
+#: 4: the cluster has a version (`zetcd.membership.cluster_version`), and a forced one raises its revision.
+LOG_VERSION_CLUSTER: Final = 4
 #: What this release can execute.
-LOG_VERSION: Final = 3
+LOG_VERSION: Final = 4
+#: That of the previous release, to which a cluster can be prepared to go back.
+LOG_VERSION_PREVIOUS: Final = 3
 #: By log version.
-_FIRST_RELEASES: Final = ("0.1.0", "0.2.0", "0.2.0", "0.3.0")
+_FIRST_RELEASES: Final = ("0.1.0", "0.2.0", "0.2.0", "0.3.0", "0.4.0")
 _RELEASE: Final = re.compile(r"\d[\w.+-]{0,31}", re.ASCII)
 
 

@@ -71,6 +71,15 @@ const (
 	CompareTargetLease   CompareTarget = 4
 )
 
+// DowngradeAction: what to do about a downgrade.
+type DowngradeAction int64
+
+const (
+	DowngradeActionValidate DowngradeAction = 0
+	DowngradeActionEnable   DowngradeAction = 1
+	DowngradeActionCancel   DowngradeAction = 2
+)
+
 // EventType: what happened to a key.
 type EventType int64
 
@@ -459,6 +468,36 @@ func (m *DeleteRangeResponse) walk(c *coder) {
 	c.message(&m.Header)
 	c.int(&m.Deleted)
 	list(c, &m.PrevKVs, part)
+}
+
+// DowngradeRequest: prepares the way back to the previous release, or ends that. Since zetcd 0.4.0.
+type DowngradeRequest struct {
+	// What to do.
+	Action DowngradeAction
+	// The previous release of zetcd, such as 0.3; CANCEL needs none.
+	Version string
+}
+
+func (*DowngradeRequest) layout() layout { return layout{44, 0, 2} }
+
+func (m *DowngradeRequest) walk(c *coder) {
+	enum(c, &m.Action)
+	c.text(&m.Version)
+}
+
+// DowngradeResponse: answers DowngradeRequest; the verdict says when the members are ready.
+type DowngradeResponse struct {
+	// Where the store stood.
+	Header ResponseHeader
+	// The members prepare, or have prepared, the way back.
+	IsEnabled bool
+}
+
+func (*DowngradeResponse) layout() layout { return layout{108, 1, 2} }
+
+func (m *DowngradeResponse) walk(c *coder) {
+	c.message(&m.Header)
+	c.bool(&m.IsEnabled)
 }
 
 // errorBody: why a request failed; also the result of a failed request inside the node.
@@ -2189,6 +2228,9 @@ func (*MemberUpdateRequest) isRepeatable() bool              { return false }
 func (*MemberPromoteRequest) response() *MemberPromoteResponse { return &MemberPromoteResponse{} }
 func (*MemberPromoteRequest) isRepeatable() bool               { return false }
 
+func (*DowngradeRequest) response() *DowngradeResponse { return &DowngradeResponse{} }
+func (*DowngradeRequest) isRepeatable() bool           { return false }
+
 func (*DefragmentRequest) response() *DefragmentResponse { return &DefragmentResponse{} }
 func (*DefragmentRequest) isRepeatable() bool            { return false }
 
@@ -2317,6 +2359,10 @@ func newMessage(tag int64) Message {
 		return &DeleteRangeRequest{}
 	case 66:
 		return &DeleteRangeResponse{}
+	case 44:
+		return &DowngradeRequest{}
+	case 108:
+		return &DowngradeResponse{}
 	case 122:
 		return &errorBody{}
 	case 18:

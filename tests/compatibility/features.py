@@ -89,7 +89,7 @@ def everything_of(node: Node, release: str) -> dict[str, Any]:
     return plain
 
 
-def _write_fenced(node: Node) -> None:
+def write_fenced(node: Node) -> None:
     """Fence the first writes of a session, then send one of them."""
     from zetcd.messages.fence import FenceRequest  # noqa: PLC0415 - 0.2.0 lacks it
 
@@ -118,7 +118,7 @@ def _write(node: Node) -> None:
     if has_budgets:
         with Client(node.endpoint, timeout=30.0) as client:
             wait_until(lambda: client.status() and client.has_fence, "the version is published")
-        _write_fenced(node)
+        write_fenced(node)
     with Client(node.endpoint, timeout=30.0) as client:
         for user, password in PASSWORDS.items():
             client.user_add(user, password)

@@ -16,6 +16,8 @@ from typing import Final
 
 #: The commit of each release.
 RELEASES: Final = {"0.1.0": "0a9f755", "0.2.0": "0011828", "0.3.0": "09eadafa"}
+#: The one to which a cluster can be prepared to go back.
+PREVIOUS_RELEASE: Final = list(RELEASES)[-1]
 #: That of the first release.
 REVISION: Final = RELEASES["0.1.0"]
 FOLDER: Final = Path(__file__).parents[1] / "testdata" / "released"

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import atexit
 import io
+import shutil
 import subprocess
 import sys
 import tarfile
+import tempfile
+from functools import cache
 from pathlib import Path
 from typing import Final
 
-from tests.compatibility.record import REVISION
+from tests.compatibility.record import RELEASES, REVISION
 
 _ROOT: Final = Path(__file__).parents[2]
 
@@ -38,3 +42,11 @@ def unpack(directory: Path, revision: str = REVISION) -> dict[str, str]:
     subprocess.run([sys.executable, directory / "hatch_build.py"], check=True)
     # The current directory has today's sources, and comes first without the second one.
     return {"PYTHONPATH": str(directory), "PYTHONSAFEPATH": "1"}
+
+
+@cache
+def environment_of(release: str) -> dict[str, str]:
+    """Return the environment in which the programs of ``release`` run; they are unpacked once for all tests."""
+    directory = Path(tempfile.mkdtemp(prefix=f"zetcd-{release}-"))
+    atexit.register(shutil.rmtree, directory, ignore_errors=True)
+    return unpack(directory, RELEASES[release])

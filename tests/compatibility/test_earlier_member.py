@@ -10,7 +10,7 @@ import pytest
 from tests.compatibility import released
 from tests.compatibility.record import RELEASES, REVISION
 from tests.integration.cluster import Cluster, Node, assert_same_history, wait_until
-from zetcd.apply.tables import load_abilities
+from zetcd.apply.tables import Abilities, load_abilities
 from zetcd.client import Client
 from zetcd.errors import NotCapable
 from zetcd.messages.limits import Limit, LimitSetRequest, LimitSetResponse
@@ -31,7 +31,7 @@ def stored_version(node: Node, other: Node) -> int:
     """Return the log version that the store of ``node`` has for ``other``."""
     store = LmdbBackend(node.data_dir / "db", map_bytes=node.config.map_bytes(), readonly=True)
     with closing(store), store.read() as transaction:
-        return load_abilities(transaction)[other.config.member_id()].log_version
+        return load_abilities(transaction).get(other.config.member_id(), Abilities()).log_version
 
 
 def refusal_of(client: Client) -> str:
@@ -48,9 +48,8 @@ def refusal_of(client: Client) -> str:
 def test_a_time_to_live_is_refused_until_the_last_member_is_upgraded(tmp_path: Path) -> None:
     if not released.is_in_history():
         pytest.skip(f"{REVISION} is not in this clone's history")
-    (tmp_path / "released").mkdir()
     cluster = Cluster(tmp_path)
-    environment = released.unpack(tmp_path / "released")
+    environment = released.environment_of("0.1.0")
     for node in cluster.nodes:
         node.environment = environment
     earlier, *upgraded = cluster.nodes
@@ -92,19 +91,20 @@ def test_a_time_to_live_is_refused_until_the_last_member_is_upgraded(tmp_path: P
 def test_a_time_to_live_is_refused_again_after_a_roll_back(tmp_path: Path) -> None:
     if not released.is_in_history():
         pytest.skip(f"{REVISION} is not in this clone's history")
-    (tmp_path / "released").mkdir()
-    cluster = Cluster(tmp_path, 2)
-    environment = released.unpack(tmp_path / "released")
-    back, today = cluster.nodes
-    back.environment = today.environment = environment
+    cluster = Cluster(tmp_path)
+    environment = released.environment_of("0.1.0")
+    back, today, last = cluster.nodes
+    back.environment = today.environment = last.environment = environment
     with cluster:
         upgrade(today)
         upgrade(back)
+        wait_until(lambda: stored_version(today, back) > 0, "the upgrade is published")
+        assert last.stop() == 0
         restart(back, environment)
         # This write needs the other member, which has therefore been heard.
         with Client(today.endpoint, timeout=30.0) as client:
             client.put(b"ordinary", b"1")
-            assert f"first upgrade {back.name}," in refusal_of(client)
+            assert back.name in refusal_of(client)
         wait_until(lambda: stored_version(today, back) == 0, "the version outlives a restart")
         assert_same_history(cluster)
 
@@ -114,10 +114,9 @@ def test_a_time_to_live_is_refused_again_after_a_roll_back(tmp_path: Path) -> No
 def test_what_0_2_can_do_works_beside_it(tmp_path: Path) -> None:
     if not released.is_in_history(RELEASES["0.2.0"]):
         pytest.skip("0.2.0 is not in this clone's history")
-    (tmp_path / "released").mkdir()
     cluster = Cluster(tmp_path, 2)
     earlier, today = cluster.nodes
-    earlier.environment = released.unpack(tmp_path / "released", RELEASES["0.2.0"])
+    earlier.environment = released.environment_of("0.2.0")
     with cluster:
         for node in (today, earlier):
             with Client(node.endpoint, timeout=30.0) as client:

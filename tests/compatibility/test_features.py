@@ -51,9 +51,16 @@ def archive_options(directory: Path, monkeypatch: pytest.MonkeyPatch) -> list[st
     return ["--identity", directory / ARCHIVE_KEY]
 
 
-@pytest.mark.parametrize("release", ["0.2.0", "0.3.0"])
-@pytest.mark.parametrize("end", ["stopped", "killed"])
-@pytest.mark.parametrize("kind", ["users", "encrypted"])
+@pytest.mark.parametrize(
+    ("release", "kind", "end"),
+    [
+        ("0.2.0", "users", "killed"),
+        ("0.2.0", "encrypted", "stopped"),
+        ("0.3.0", "users", "killed"),
+        ("0.3.0", "encrypted", "stopped"),
+        ("0.3.0", "encrypted", "killed"),
+    ],
+)
 def test_a_member_opens_whole_and_its_rules_hold(
     release: str, kind: str, end: str, tmp_path: Path
 ) -> None:

@@ -32,8 +32,8 @@ def change_log(node: Node) -> str:
     """Change the first segment; its header has 88 bytes, the version at 8."""
     path = min((node.data_dir / "wal").glob("*.wal"))
     content = path.read_bytes()
-    path.write_bytes(with_version(content[:88], 8, segment.FORMAT_VERSION + 1) + content[88:])
-    return f"log format version {segment.FORMAT_VERSION + 1} is not supported"
+    path.write_bytes(with_version(content[:88], 8, segment.FORMAT_VERSIONS[-1] + 1) + content[88:])
+    return f"log format version {segment.FORMAT_VERSIONS[-1] + 1} is not supported"
 
 
 def change_checkpoint(node: Node) -> str:

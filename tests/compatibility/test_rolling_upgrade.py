@@ -8,7 +8,7 @@ from typing import Final
 import pytest
 
 from tests.compatibility import released
-from tests.compatibility.record import RELEASES
+from tests.compatibility.record import PREVIOUS_RELEASE, RELEASES
 from tests.robustness.arena import ArenaNode, ArenaSetting
 from tests.robustness.faults.fault import Stage
 from tests.robustness.faults.snapshots import NeedsSnapshot, events
@@ -19,13 +19,13 @@ TODAY: Final = ["env", "-u", "PYTHONPATH"]
 
 
 class RollingUpgrade(NeedsSnapshot):
-    """Leaders and snapshots of both versions, then nobody of the released one is left; then all go back."""
+    """Leaders and snapshots of both versions, then nobody of the released one is left."""
 
     name = "rolling upgrade"
 
-    def __init__(self, revision: str) -> None:
+    def __init__(self, release: str) -> None:
         super().__init__()
-        self._revision = revision
+        self._release, self._revision = release, RELEASES[release]
 
     def missing(self) -> str:
         """Say that the released version cannot be had."""
@@ -34,21 +34,24 @@ class RollingUpgrade(NeedsSnapshot):
 
     def setting(self, directory: Path) -> ArenaSetting:
         """Return a cluster of the released version."""
-        (directory / "released").mkdir()
         setting = super().setting(directory)
-        setting.environment = released.unpack(directory / "released", self._revision)
+        setting.environment = released.environment_of(self._release)
         setting.snapshot, setting.has_snapshot_proxies = "", False
         return setting
 
     def inject(self, stage: Stage) -> None:
-        """Upgrade each member; the second one comes back as it was first, to a leader of today's version."""
+        """Upgrade each member; the second one comes back as it was first, to a leader of today's version.
+
+        Before the last one is upgraded, going back to the previous release needs no preparation.
+        """
         first, second = stage.arena.arena_followers()
         third = stage.arena.arena_leader()
         self._catch_up(stage, first, TODAY)
         stage.arena.move_leader(first)
         self._catch_up(stage, second, [])
-        steps = [(second, TODAY), (third, TODAY), (first, []), (second, []), (third, [])]
-        # The checks at the end read the members' files with today's code, whoever wrote them.
+        steps = [(second, TODAY), (third, TODAY)]
+        if self._release == PREVIOUS_RELEASE:
+            steps = [(first, []), (first, TODAY), *steps]
         for node, prefix in steps:
             stage.expect(node.stop() == 0, f"{node.name} did not stop cleanly")
             node.prefix = prefix
@@ -72,8 +75,8 @@ class RollingUpgrade(NeedsSnapshot):
 @pytest.mark.integration
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("release", RELEASES)
-def test_a_rolling_upgrade_and_its_roll_back_lose_nothing(release: str, tmp_path: Path) -> None:
-    report = run_round(RollingUpgrade(RELEASES[release]), seed=1, directory=tmp_path / "round")
+def test_a_rolling_upgrade_loses_nothing(release: str, tmp_path: Path) -> None:
+    report = run_round(RollingUpgrade(release), seed=1, directory=tmp_path / "round")
     if report.verdict is Verdict.NOT_AVAILABLE:
         pytest.skip(report.reason)
     print(report.strikes, "strikes;", "; ".join(report.notes))

@@ -196,7 +196,7 @@ KNOWN: tuple[Known, ...] = (
     ),
     Known(
         "downgrade to the release before",
-        "zetcd's store has no older form, so there is nothing to downgrade to",
+        "the target of a downgrade is a release of zetcd, not of etcd",
         _downgrade,
     ),
     Known(

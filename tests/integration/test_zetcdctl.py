@@ -407,7 +407,7 @@ def test_a_mirror_has_all_keys_and_every_change(either: Control, cluster: Cluste
             assert below(b"mirror/to/") == below(b"mirror/from/")
 
 
-@pytest.mark.parametrize("arguments", [("check", "datascale"), ("downgrade", "validate")])
+@pytest.mark.parametrize("arguments", [("check", "datascale")])
 def test_what_is_not_there_says_so(ctl: Control, arguments: tuple[str, ...]) -> None:
     """A command of etcdctl's that does not exist yet fails with a clear text."""
     done = ctl.run(*arguments)

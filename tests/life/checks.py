@@ -6,6 +6,7 @@ import base64
 import contextlib
 import json
 
+from tests.compatibility.record import PREVIOUS_RELEASE
 from tests.life.record import PREFIX, SECRET, Contents, Writers
 from tests.life.world import Member, NotYet, World
 from zetcd import __version__
@@ -15,7 +16,6 @@ from zetcd.health import Verdict, Writes
 
 #: Has a limit of one key, and that key.
 FULL = b"full/"
-PREVIOUS_RELEASE = "0.2.0"
 
 
 def check_members(world: World, writers: Writers) -> None:

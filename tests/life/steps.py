@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from tests.compatibility import released
-from tests.compatibility.record import RELEASES
+from tests.compatibility.record import PREVIOUS_RELEASE, RELEASES
 from tests.integration.cluster import Node
-from tests.life.checks import PREVIOUS_RELEASE, check_archive, check_members, check_verdict
+from tests.life.checks import check_archive, check_members, check_verdict
 from tests.life.record import Writers
 from tests.life.world import Member, World, initial_cluster
 from tests.peer_security import member_certificate, replace_certificate
@@ -142,10 +142,10 @@ def rotate_keys(world: World, _writers: Writers) -> None:
 
 
 def roll_back(world: World, writers: Writers) -> None:
-    """Put the previous release on some members, or on all."""
-    sources = world.directory / PREVIOUS_RELEASE
-    sources.mkdir(exist_ok=True)
-    environment = released.unpack(sources, RELEASES[PREVIOUS_RELEASE])
+    """Prepare it, and put the previous release on some members, or on all."""
+    prepare = (world.members, "downgrade", "enable", PREVIOUS_RELEASE, "--wait", "5s")
+    world.wait(lambda: "are ready" in world.zetcdctl(*prepare), "the downgrade is ready")
+    environment = released.environment_of(PREVIOUS_RELEASE)
     for member in world.rng.sample(world.members, world.rng.randint(1, len(world.members))):
         member.environment = environment
         world.restart(member)
@@ -158,6 +158,7 @@ def upgrade(world: World, writers: Writers) -> None:
             member.environment = {}
             world.restart(member)
             writers.wait_writes(1)
+    world.wait(lambda: "downgrade" not in world.zetcdctl(world.members, "status"), "it has ended")
 
 
 # --- accidents --------------------------------------------------------------------------------------
@@ -248,7 +249,7 @@ class Step(NamedTuple):
 
 
 def _is_upgraded(world: World) -> bool:
-    """The manual forbids changes of the members in a mixed cluster, and old releases cannot tell histories apart."""
+    """The manual forbids changes of the members in a mixed cluster."""
     return not world.is_mixed
 
 

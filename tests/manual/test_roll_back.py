@@ -1,4 +1,4 @@
-"""The manual's way from the released version to today's and back, with the wheels of both."""
+"""The manual's way from the previous release to today's and back, with the wheels of both."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import pytest
 
 from tests.bounded import run_bounded
 from tests.compatibility import released
+from tests.compatibility.record import PREVIOUS_RELEASE, RELEASES
 from tests.manual.blocks import Block
 from tests.manual.machines import HOME, Machine
 from tests.manual.test_manual import CHAPTERS, MEMBERS, ROLL_BACK, ROOT, type_block
@@ -33,7 +34,7 @@ def send_wheel(members: dict[str, Machine], sources: Path, directory: Path) -> N
 
 
 def found_with_the_released_version(members: dict[str, Machine], directory: Path) -> None:
-    with released.open_archive() as archive:
+    with released.open_archive(revision=RELEASES[PREVIOUS_RELEASE]) as archive:
         archive.extraction_filter = getattr(tarfile, "fully_trusted_filter", None)
         archive.extractall(directory / "sources")
     send_wheel(members, directory / "sources", directory / "wheel")
@@ -72,21 +73,15 @@ def test_an_upgraded_cluster_goes_back_with_all_its_keys(
     found_with_the_released_version(members, tmp_path / "old")
     upgrade(members, tmp_path / "new")
     first.run("zetcdctl put /2 upgraded")
-    # The released version refuses both: a later setting, and a log that today's version began.
-    first.run("sed -i '1i warning-apply-duration = \"1s\"' /etc/zetcd/config.toml")
-    third.run("systemctl stop zetcd; rm -r /var/lib/zetcd/data; systemctl start zetcd")
     assert_serving(members, __version__, ["founded", "upgraded"])
 
-    keep_zetcdctl, go_back, replace = ROLL_BACK
-    type_block(members, keep_zetcdctl)
+    prepare, go_back = ROLL_BACK
+    type_block(members, prepare)
     first.run(go_back.script)
     first.run("zetcdctl put /3 mixed")
     second.run(go_back.script)
-    _, said = third.type(go_back.script)
-    assert "failed with exit code 4" in said or "failed with exit code 7" in said, said
-    assert "log format version 2 is not supported" in third.run("journalctl -u zetcd")
-    type_block(members, replace)
+    third.run(go_back.script)
 
     first.run("zetcdctl put /4 back")
-    assert_serving(members, "0.1.0", ["founded", "upgraded", "mixed", "back"])
+    assert_serving(members, PREVIOUS_RELEASE, ["founded", "upgraded", "mixed", "back"])
     type_block(members, CHAPTERS["Snapshots"][0])

@@ -12,6 +12,7 @@ from tests.mutants.lost_disks import LOST_DISKS
 from tests.mutants.mutant import Mutant
 from tests.mutants.operator_rules import OPERATOR
 from tests.mutants.reads import READS
+from tests.mutants.roll_backs import ROLL_BACKS
 from tests.mutants.serving import SERVING
 from tests.mutants.snapshots import SNAPSHOTS
 from tests.mutants.state_machine import STATE_MACHINE
@@ -22,6 +23,7 @@ MUTANTS: Final[tuple[Mutant, ...]] = (
     *DURABILITY,
     *HISTORIES,
     *LOCKS,
+    *ROLL_BACKS,
     *LOST_DISKS,
     *OPERATOR,
     *READS,

@@ -273,8 +273,8 @@ SNAPSHOTS: Final = (
         (
             Edit(
                 _LOG_RELEASE,
-                "        index = min(storage.snapshot.index, self._kept_index) - self._options.catchup_entries\n",
-                "        index = min(storage.snapshot.index, self._kept_index)\n",
+                "covered - self._options.catchup_entries,",
+                "covered,",
             ),
         ),
         NamedTests(

@@ -35,7 +35,7 @@ from zetcd.errors import DiskFailed, ExitCode, NothingToRestore, ZetcdError
 from zetcd.membership import Found
 from zetcd.messages.base import Message
 from zetcd.messages.codec import encode
-from zetcd.messages.node import ActorGone, LeaderInfo, ProposalBatch, Role, Shutdown
+from zetcd.messages.node import ActorGone, LeaderInfo, MemberTable, ProposalBatch, Role, Shutdown
 from zetcd.messages.snapshot import CheckpointMark, CheckpointMarked, SnapshotFetched
 from zetcd.messages.storage import StorageAppend, StorageApply, WalState
 from zetcd.runtime.files.checkpoints import CheckpointFiles
@@ -113,6 +113,8 @@ class SimulatedNode:
     is_released = False
     #: It will run the released version again.
     will_roll_back = False
+    #: What its apply has sent last; kept only during an upgrade.
+    last_table = MemberTable(())
     #: It may meet an older history, and stop for good.
     may_yield = False
 

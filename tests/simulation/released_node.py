@@ -22,11 +22,11 @@ from tests.simulation.released_wire import (
     todays_errors,
 )
 from tests.simulation.store import StoreSource
-from zetcd.actors.actor import RAFT, SNAPSHOT, SUPERVISOR
+from zetcd.actors.actor import APPLY, RAFT, SNAPSHOT, SUPERVISOR
 from zetcd.actors.run import ActorSetting
 from zetcd.messages.base import Message
 from zetcd.messages.codec import encode
-from zetcd.messages.node import LeaderInfo, ProposalBatch
+from zetcd.messages.node import LeaderInfo, MemberTable, ProposalBatch
 from zetcd.messages.snapshot import SnapshotFetched
 from zetcd.runtime.files.checkpoints import TablesDescription
 from zetcd.runtime.mailbox import Address
@@ -56,6 +56,8 @@ class ReleasedNode(SimulatedNode):
         super().saw(sender, to, message)
         if to == SUPERVISOR and type(message) is LeaderInfo and message.leader:
             self._note_other("leads", message.leader)
+        elif type(message) is MemberTable and sender == APPLY:
+            self.last_table = message
         elif type(message) is SnapshotFetched and not message.error:
             self._note_other("sends", message.offer.sender)
 

@@ -15,7 +15,7 @@ _PAUSE_SECONDS: Final = (0.1, 1.5)
 _DOWN_SECONDS: Final = (0.0, 0.3, 2.0)
 #: Share of the machines that are not stopped in good order.
 _CRASH_CHANCE: Final = 0.2
-#: Share of the machines that are rolled back once all were upgraded, and then upgraded again.
+#: Share of the machines that are rolled back right after their upgrade, and then upgraded again.
 _ROLL_BACK_CHANCE: Final = 0.25
 
 
@@ -27,6 +27,8 @@ class Upgrades:
         self._world = world
         self._rng = world.rng("upgrades")
         self._nodes = nodes
+        #: It was upgraded or rolled back last, and is the next one too.
+        self._again: SimulatedNode | None = None
         rng = world.rng("roll-backs")
         for node in nodes:
             node.will_roll_back = node.is_released and rng.random() < _ROLL_BACK_CHANCE
@@ -43,10 +45,9 @@ class Upgrades:
 
     def _next(self) -> None:
         left = [node for node in self._nodes if node.is_released]
-        left = left or [node for node in self._nodes if node.will_roll_back]
-        if not left:
+        if not left and self._again is None:
             return
-        node = self._rng.choice(left)
+        node = self._again or self._rng.choice(left)
         node.is_held = True
         if self._rng.random() < _CRASH_CHANCE:
             node.crash(is_power_loss=self._rng.random() < 0.5)
@@ -61,10 +62,18 @@ class Upgrades:
             return
         if node.is_released:
             node.upgrade()
+            self._again = node if node.will_roll_back else None
         else:
-            node.roll_back()
+            if self._is_incomplete(node):
+                node.roll_back()
             node.will_roll_back = False
+            self._again = node if node.is_released else None
         self._world.after(self._rng.choice(_DOWN_SECONDS), lambda: self._start(node))
+
+    def _is_incomplete(self, node: SimulatedNode) -> bool:
+        """Return whether the upgrade stays incomplete even if a member is removed: only then may ``node`` go back."""
+        members = {each.id for each in node.last_table.members}
+        return sum(each.is_released and each.node_id in members for each in self._nodes) >= 2
 
     def _start(self, node: SimulatedNode) -> None:
         node.is_held = False

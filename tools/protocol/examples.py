@@ -51,6 +51,9 @@ from zetcd.messages.cluster import (
     AlarmType,
     DefragmentRequest,
     DefragmentResponse,
+    DowngradeAction,
+    DowngradeRequest,
+    DowngradeResponse,
     HashKVRequest,
     HashKVResponse,
     HealthRequest,
@@ -198,6 +201,7 @@ REQUESTS: dict[str, Message] = {
     "status": StatusRequest(),
     "hash": HashKVRequest(),
     "hash at a revision": HashKVRequest(99),
+    "downgrade": DowngradeRequest(DowngradeAction.ENABLE, "0.3"),
     "move leader": MoveLeaderRequest(UINT64_MAX),
     "alarms": AlarmRequest(),
     "alarm on": AlarmRequest(AlarmAction.ACTIVATE, UINT64_MAX, AlarmType.CORRUPT),
@@ -287,6 +291,7 @@ RESPONSES: dict[str, Message] = {
         HEADER, "0.1.0", 0, 0, 10, 7, 9, ("etcdserver: no leader",)
     ),
     "hash": HashKVResponse(HEADER, 0xFFFFFFFF, 10, 1234),
+    "downgrade": DowngradeResponse(HEADER, is_enabled=True),
     "move leader": MoveLeaderResponse(HEADER),
     "no alarms": AlarmResponse(HEADER),
     "alarms": AlarmResponse(

@@ -67,6 +67,7 @@ from zetcd.messages.node import (
     LeaderInfo,
     LeaderQuery,
     ProposeRefused,
+    Role,
     RunningVersions,
     Shutdown,
     WatchInterest,
@@ -234,7 +235,7 @@ class ApplyActor(Actor):
             # A new raft hands out again whatever this store does not hold.
             self._entries.clear()
             self._duties.raft_started()
-            self._members.publication.leader_changed(has_leader=False)
+            self._members.leader_changed(has_leader=False, is_leader=False)
             self.mailbox.send(
                 RAFT,
                 ApplyState(state.consistent_index, state.applied_term, self._applier.conf_state),
@@ -296,6 +297,8 @@ class ApplyActor(Actor):
             self._duties.propose(now)
         if now >= self._members.publication.next_timer():
             self._members.publish(now)
+        if now >= self._members.upgrade_at and self._is_in_term():
+            self._members.upgrade(now)
         if now >= self._next_tell:
             self._tell_applied(now)
         if self._applier.is_removed:
@@ -318,13 +321,17 @@ class ApplyActor(Actor):
         ]
         if self._told_index != self._applier.state.consistent_index:
             due.append(self._next_tell)
+        if self._members.upgrade_at < self._removed_end and self._is_in_term():
+            due.append(self._members.upgrade_at)
         due.append(self._removed_end)
         if self._encryption is not None:
             due.append(self._encryption.wake_at())
         return max(0.0, min(due) - now)
 
     def _on_leader_info(self, info: LeaderInfo, now: float) -> None:
-        self._members.publication.leader_changed(has_leader=info.leader != 0)
+        self._members.leader_changed(
+            has_leader=info.leader != 0, is_leader=info.role is Role.LEADER
+        )
         telemetry.set_term(info.term)
         self._duties.leader_changed(info, now)
 
@@ -332,6 +339,11 @@ class ApplyActor(Actor):
         """Return whether the store is as new as the log, and the cluster knows this member's name."""
         is_current = self._applier.state.consistent_index >= self._committed
         return self._duties.info.leader != 0 and is_current and self._members.publication.is_done
+
+    def _is_in_term(self) -> bool:
+        """Return whether the store has all that former leaders have committed."""
+        info = self._duties.info
+        return info.leader != 0 and self._applier.state.applied_term == info.term
 
     def _end_removed(self, now: float) -> None:
         """End this removed member once the others have had time to notice."""

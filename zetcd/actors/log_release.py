@@ -16,11 +16,12 @@ archive to wait for. An archive is overruled while it alone keeps more than ``[b
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Final, NamedTuple
 
 from zetcd.archive.hold import HOLD_NAME, Hold
 from zetcd.config import BackupConfig, Config, SnapshotConfig
-from zetcd.runtime.files.archive_hold import read_hold
+from zetcd.runtime.files.archive_hold import read_hold, read_summary
 from zetcd.runtime.files.log_storage import LogStorage
 from zetcd.scalars import Index
 
@@ -62,7 +63,10 @@ class LogReleaser:
         """Begin without anybody's word: nothing goes."""
         self._storage = storage
         self._options = options
-        self._kept_index: Index = 0
+        #: A restart needs the log above it.
+        self.kept_index: Index = 0
+        #: Up to here nothing is kept for followers that are a little behind.
+        self._dropped: Index = 0
         self._raft_index: Index = 0
         #: What an archive said last; None = there is none.
         self._hold: Hold | None = None
@@ -80,13 +84,29 @@ class LogReleaser:
 
     def checkpoints_kept(self, index: Index) -> None:
         """Take the word of snapshot: a restart needs what is above ``index``."""
-        self._kept_index = index
+        self.kept_index = index
         self.is_due = True
 
     def raft_releases(self, index: Index) -> None:
         """Take the word of raft: nobody is being sent what is at or below ``index``."""
         self._raft_index = index
         self.is_due = True
+
+    def drop(self, index: Index) -> None:
+        """Keep the log up to ``index`` only for those who cannot do without it."""
+        self._dropped = index
+        self.is_due = True
+
+    def has_archived(self, index: Index) -> bool:
+        """Return whether the archive, if there is one, has the entries up to ``index``."""
+        return self._hold is None or self._hold.archived >= index
+
+    def has_base(self, index: Index) -> bool:
+        """Return whether the archive, if there is one, has a base backup at ``index`` or later."""
+        if self._hold is None:
+            return True
+        summary = read_summary(Path(self._options.archive_path).parent)
+        return summary is not None and summary.base_index >= index
 
     def look_at_archive(self, now: float) -> None:
         """Read the word of an archive, which comes without a message."""
@@ -107,11 +127,13 @@ class LogReleaser:
     def index(self) -> Index:
         """Up to where the log may go now."""
         storage = self._storage
-        index = min(storage.snapshot.index, self._kept_index) - self._options.catchup_entries
-        index = self._held(max(0, index), self._raft_index, self._options.held_bytes_max)
+        covered = min(storage.snapshot.index, self.kept_index)
+        index = max(covered - self._options.catchup_entries, min(covered, self._dropped))
+        index = self._held(index, self._raft_index, self._options.held_bytes_max)
         if self._hold is None:
             return index
-        return self._held(index, self._hold.released, self._options.unarchived_bytes_max)
+        released = max(self._hold.released, min(self._hold.archived, self._dropped))
+        return self._held(index, released, self._options.unarchived_bytes_max)
 
     def _held(self, index: Index, held_from: Index, bytes_max: int) -> Index:
         """Return ``index``, or less if somebody needs what is above ``held_from`` and that is not too much."""

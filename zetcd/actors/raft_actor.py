@@ -44,7 +44,7 @@ from zetcd.errors import (
 )
 from zetcd.messages.base import Message
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
-from zetcd.messages.health import NodeCondition
+from zetcd.messages.health import DowngradeProgress, NodeCondition
 from zetcd.messages.node import (
     ActorGone,
     ChangeMember,
@@ -120,6 +120,7 @@ _Inbox = (
     | LeaderRequest
     | LeaderAnswer
     | MemberTable
+    | DowngradeProgress
     | NameFound
     | NodeCondition
     | TransferLeader
@@ -229,6 +230,7 @@ class RaftActor(Actor):
             HashAnswer: self._on_comparison,
             MemberTable: self._on_member_table,
             NodeCondition: self._health.set_condition,
+            DowngradeProgress: self._health.set_downgrade,
             NameFound: self._on_name_found,
             TransferLeader: self._on_transfer,
             ChangeMember: self._on_change_member,
@@ -313,6 +315,8 @@ class RaftActor(Actor):
                 peers.answer_join(frame.body, applied, now)
             elif frame.kind == KIND_OTHER_CLUSTER:
                 peers.meet_other_cluster(frame)
+            elif not frame.log_version and self._versions.refuses_unnamed(frame.sender, now):
+                continue
             elif peers.heard(frame.sender, now):
                 self._figures.received(frame.sender, len(frame.body), now)
                 self._on_frame(core, frame, now)
@@ -402,6 +406,8 @@ class RaftActor(Actor):
         elif neighbour == WATCH:
             self._feed.is_watched = False
         elif neighbour == WAL:
+            if self._versions.cluster.log_version:
+                self.mailbox.send(WAL, self._versions.cluster)
             self.mailbox.send(WAL, self._reachable)
         elif neighbour == SNAPSHOT:
             self._snapshot_urls = ()
@@ -448,6 +454,9 @@ class RaftActor(Actor):
         )
 
     def _on_member_table(self, table: MemberTable) -> None:
+        if table.cluster_version != self._versions.cluster:
+            self._versions.cluster = table.cluster_version
+            self.mailbox.send(WAL, table.cluster_version)
         self._health.changed(self._info)
         self._figures.set_members(tuple(member.id for member in table.members))
         self._tell_senders(self._peers.update(table, self.clock.now()))

@@ -20,12 +20,13 @@ from typing import Final
 import structlog
 
 from zetcd.actors.actor import RAFT, SNAPSHOT, SUPERVISOR, Actor
+from zetcd.actors.downgrade import LogFormat
 from zetcd.actors.log_release import DEFAULT_RELEASE, LogReleaser, ReleaseOptions
 from zetcd.actors.run import ActorSetting
 from zetcd.config import Config, WalConfig
 from zetcd.config.rules import duration_text
 from zetcd.messages.base import Message
-from zetcd.messages.cluster import Member
+from zetcd.messages.cluster import ClusterVersion, Member
 from zetcd.messages.codec import UnionDecoder, encode
 from zetcd.messages.node import ActorGone, Figure, Hello, LeaderInfo, MemberTable, Shutdown
 from zetcd.messages.raft import HardState, PeerMessage, SnapshotMetadata
@@ -70,6 +71,7 @@ _Inbox = (
     | LogRelease
     | LeaderInfo
     | MemberTable
+    | ClusterVersion
     | Hello
     | Shutdown
     | ActorGone
@@ -208,6 +210,7 @@ class WalActor(Actor):
         self._storage = storage
         self._releaser = LogReleaser(storage, release)
         self._releaser.look_at_archive(clock.now())
+        self._format = LogFormat(storage, self._releaser)
         #: A checkpoint to be marked as soon as the log has reached it.
         self._mark: SnapshotMetadata | None = None
         #: Newest mark that raft and snapshot were told of; a new process tells them again.
@@ -254,6 +257,8 @@ class WalActor(Actor):
         elif type(message) is MemberTable:
             self._peer_urls = {member.id: member.peer_urls for member in message.members}
             self._connect()
+        elif type(message) is ClusterVersion:
+            self._format.follow(message)
 
     def advance(self, now: float) -> None:
         """Make one batch durable, release its responses, then answer the reads among it."""
@@ -374,7 +379,14 @@ class WalActor(Actor):
         self._next_log_size = now + _LOG_SIZE_SECONDS
         self._releaser.look_at_archive(now)
         storage = self._storage
-        size = LogSize(storage.last_index, storage.snapshot.index, storage.bytes_since_mark)
+        if progress := self._format.step():
+            self.mailbox.send(RAFT, progress)
+        size = LogSize(
+            storage.last_index,
+            storage.snapshot.index,
+            storage.bytes_since_mark,
+            self._format.checkpoint_floor,
+        )
         self.mailbox.send(SNAPSHOT, size)
 
     # --- responses -------------------------------------------------------------------------------
@@ -471,6 +483,7 @@ class WalActor(Actor):
         return (
             *(() if lag is None else (("archive_lag_seconds", f"{lag:.0f}"),)),
             ("batch_entries_mean", f"{sum(sizes) / len(sizes):.1f}"),
+            ("downgrade_index", str(self._format.downgrade_index)),
             ("first_index", str(storage.first_index)),
             ("fsync_us_max", str(times[-1])),
             ("fsync_us_p50", str(times[len(times) // 2])),

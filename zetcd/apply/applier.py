@@ -23,6 +23,7 @@ from zetcd.apply import tables
 from zetcd.apply.alarms import Alarms, load_alarms
 from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
 from zetcd.apply.batch_execution import FENCED_BODIES, RESPONSE_GIVEN_UP, BatchExecution
+from zetcd.apply.cluster_version import StoredVersion
 from zetcd.apply.fences import SESSIONS_MAX, Fences
 from zetcd.apply.later_entries import check_requirement, check_undecodable
 from zetcd.apply.limits import Limits
@@ -104,6 +105,8 @@ class Applier:
             self._members = tables.load_members(transaction)
             self._removed = tables.load_removed(transaction)
             self._abilities = tables.load_abilities(transaction)
+            #: Whose formats the cluster writes; read-only for others.
+            self.version = StoredVersion(transaction, self.state.consistent_index)
             #: Alarms that are on; read-only for others.
             self.alarms = Alarms(load_alarms(transaction))
             #: What users may do; read-only for others, who refresh it in their own transaction.
@@ -214,6 +217,7 @@ class Applier:
             execution.now = now
             execution.alarms = self.alarms
             execution.fences = self.fences
+            execution.version = self.version
             execution.members = self._members
             execution.abilities = self._abilities
             self.transaction, self._execution, self._pause = transaction, execution, pause
@@ -228,6 +232,8 @@ class Applier:
             output.counts.deletes = writer.deletes
             if self._limits.usage is not None:
                 self._limits.save(WritableAuthTables(transaction))
+            if self.version.current.is_downgrade:
+                self.version.save(transaction, fresh[-1].index)
             self.state.consistent_index = fresh[-1].index
             self.state.applied_term = fresh[-1].term
             save_state(transaction, self.state)
@@ -350,6 +356,10 @@ class Applier:
                 if batch.needs is not None:
                     check_requirement(entry, batch.needs)
                 self._execute_batch(execution, batch, entry, output)
+                if batch.needs is not None and self.version.note_entry(
+                    batch.needs.log_version, entry.index, entry.term
+                ):
+                    output.has_new_members = True
         except DECODE_ERRORS as error:
             check_undecodable(entry)
             raise InvariantViolation(f"entry {entry.index} cannot be decoded") from error
@@ -363,6 +373,7 @@ class Applier:
     ) -> None:
         """Execute the requests of one batch, each atomic."""
         wants_responses = batch.origin.node_id == self._options.node_id
+        execution.index = entry.index
         execution.term = entry.term
         execution.wants_responses = wants_responses
         execution.compact_revision = 0

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from zetcd.apply import tables
 from zetcd.apply.alarms import Alarms, check_alarm
 from zetcd.apply.auth_tables import WritableAuthTables
+from zetcd.apply.cluster_version import StoredVersion
 from zetcd.apply.fences import BELOW_FLOOR, FENCED, Fences
 from zetcd.apply.limits import Limits
 from zetcd.apply.output import ApplyOutput, AuthChanging
@@ -62,6 +63,8 @@ from zetcd.messages.cluster import (
     AlarmAction,
     AlarmRequest,
     AlarmResponse,
+    ClusterVersionRequest,
+    DowngradeResponse,
     Member,
     PublishRequest,
 )
@@ -116,7 +119,7 @@ from zetcd.mvcc.txn import (
     writes_of,
 )
 from zetcd.mvcc.validation import check_delete_range, check_put, check_range, check_txn
-from zetcd.scalars import LeaseID, NodeID, Revision, Term
+from zetcd.scalars import Index, LeaseID, NodeID, Revision, Term
 from zetcd.version import LOG_VERSION_FENCES
 
 #: Answer to internal requests, which have no response of their own.
@@ -189,6 +192,7 @@ class BatchExecution:
         #: Changed in place, too.
         self.alarms = Alarms()
         self.fences: Fences | None = None
+        self.version: StoredVersion | None = None
         self.members: dict[NodeID, Member] = {}
         self.abilities: dict[NodeID, tables.Abilities] = {}
         #: Of the batch that is being executed, as in `ProposalBatch`.
@@ -202,6 +206,7 @@ class BatchExecution:
         #: Of the last request that was judged.
         self._caller = _NOBODY
         #: Of the entry that is being executed.
+        self.index: Index = 0
         self.term: Term = 0
         self.now = 0.0
         #: Somebody waits for the answers.
@@ -463,7 +468,16 @@ class BatchExecution:
         tables.save_abilities(self._transaction, member.id, abilities)
         self._output.has_new_members = True
         self._output.publications.append(request)
+        assert self.version is not None
+        self.version.note_published(request.log_version)
         return NIL
+
+    def _cluster_version(self, proposal: Proposal) -> bytes:
+        request = cast(ClusterVersionRequest, proposal)
+        assert self.version is not None
+        self.version.execute(self._transaction, request, self.index, self.term)
+        self._output.has_new_members = True
+        return encode(DowngradeResponse(self._header(), self.version.current.is_downgrade))
 
     def _alarm(self, proposal: Proposal) -> bytes:
         request = cast(AlarmRequest, proposal)
@@ -560,6 +574,7 @@ _HANDLERS: Final[dict[type[Message], Callable[[BatchExecution, Proposal], bytes]
     RevisionBumpRequest: BatchExecution._revision_bump,
     LeaseCheckpointRequest: BatchExecution._lease_checkpoint,
     PublishRequest: BatchExecution._publish,
+    ClusterVersionRequest: BatchExecution._cluster_version,
     AlarmRequest: BatchExecution._alarm,
     LimitSetRequest: BatchExecution._limit_set,
     ExtendedLimitSetRequest: BatchExecution._limit_set,

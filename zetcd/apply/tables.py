@@ -14,7 +14,7 @@ from zetcd.auth import has_budget, is_extended
 from zetcd.errors import DataDirMismatch
 from zetcd.lease import Lease
 from zetcd.messages.base import Message
-from zetcd.messages.cluster import Member
+from zetcd.messages.cluster import ClusterVersion, Member
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.raft import ConfState
 from zetcd.mvcc.backend import Backend, ReadTransaction, Table, WriteTransaction
@@ -22,7 +22,7 @@ from zetcd.mvcc.lease_key import pack_lease, unpack_lease
 from zetcd.scalars import Index, LeaseID, NodeID
 
 #: Newest version of the tables; a store with a later one is refused.
-SCHEMA_VERSION: Final = 5
+SCHEMA_VERSION: Final = 6
 #: Of a store that every program may open.
 _OPEN_SCHEMA_VERSION: Final = 1
 #: Authentication is on, or there are limits: version 0.1.0 refuses the store, as everybody could do everything there.
@@ -33,6 +33,8 @@ _ENCRYPTED_SCHEMA_VERSION: Final = 3
 _EXTENDED_LIMITS_SCHEMA_VERSION: Final = 4
 #: A user has a budget, or a limit on connections. Version 0.2.0 would ignore it.
 _BUDGETS_SCHEMA_VERSION: Final = 5
+#: By the cluster's log version: the newest schema version of that release, which all earlier ones refuse.
+_CLUSTER_SCHEMA_VERSIONS: Final = {3: 5, 4: 6}
 
 _CONF_STATE_KEY: Final = b"conf_state"
 #: Key of META that says whose store it is.
@@ -48,6 +50,8 @@ _REMOVED_STOP: Final = b"removed0"
 #: Keys of META that hold what a member can execute, as text. Version 0.1.0 stores none, whatever others publish.
 LOG_VERSION_PREFIX: Final = b"log_version/"
 _LOG_VERSION_STOP: Final = b"log_version0"
+#: The cluster's version stands there as that of member 0: 0.3.0 then skips it in checks, and drops it in restores.
+_CLUSTER_VERSION_KEY: Final = b"log_version/0000000000000000"
 #: Key of META with the ids of the keys that decrypt the store. Each member encrypts for itself, so they may differ.
 ENCRYPTION_KEY: Final = b"encryption_keys"
 #: Key of META with the keys that the store needs no longer, while this member's log and checkpoints may.
@@ -152,13 +156,16 @@ def refound(transaction: WriteTransaction, identity: Identity, members: tuple[Me
 
 
 def mark_schema(transaction: WriteTransaction) -> None:
-    """Let only programs open the store that know what it has: users while authentication is on, limits, encryption."""
+    """Let only programs open the store that know what it has: the cluster's version, users, limits, encryption."""
     meta = transaction.table(Table.META)
     stored = meta.get(IDENTITY_KEY)
     if stored is not None:
         users = AuthTables(transaction)
         version = _OPEN_SCHEMA_VERSION
-        if any(has_budget(each) for each in users.limits()):
+        log_version = load_cluster_version(transaction)[0].log_version
+        if log_version:
+            version = _CLUSTER_SCHEMA_VERSIONS[log_version]
+        elif any(has_budget(each) for each in users.limits()):
             version = _BUDGETS_SCHEMA_VERSION
         elif any(is_extended(each) for each in users.limits()):
             version = _EXTENDED_LIMITS_SCHEMA_VERSION
@@ -220,7 +227,11 @@ def load_abilities(transaction: ReadTransaction | WriteTransaction) -> dict[Node
     """Return what members can do, those that have said it."""
     meta = transaction.table(Table.META)
     stored = meta.scan(LOG_VERSION_PREFIX, _LOG_VERSION_STOP)
-    return {int(key[len(LOG_VERSION_PREFIX) :], 16): _abilities(packed) for key, packed in stored}
+    return {
+        int(key[len(LOG_VERSION_PREFIX) :], 16): _abilities(packed)
+        for key, packed in stored
+        if key != _CLUSTER_VERSION_KEY
+    }
 
 
 def _abilities(packed: bytes) -> Abilities:
@@ -233,6 +244,25 @@ def save_abilities(transaction: WriteTransaction, member_id: NodeID, abilities: 
     key = b"%s%016x" % (LOG_VERSION_PREFIX, member_id)
     words = [b"%d" % abilities.log_version, *[b"%x" % each for each in abilities.encryption_keys]]
     transaction.table(Table.META).put(key, b" ".join(words))
+
+
+def load_cluster_version(
+    transaction: ReadTransaction | WriteTransaction,
+) -> tuple[ClusterVersion, Index]:
+    """Return the cluster's version, and the index that was stored with it."""
+    packed = transaction.table(Table.META).get(_CLUSTER_VERSION_KEY)
+    if packed is None:
+        return ClusterVersion(), 0
+    words = [int(each) for each in packed.split()]
+    return ClusterVersion(words[0], bool(words[1]), words[2], words[3]), words[4]
+
+
+def save_cluster_version(
+    transaction: WriteTransaction, version: ClusterVersion, index: Index
+) -> None:
+    """Store what `load_cluster_version` returns."""
+    words = (version.log_version, version.is_downgrade, version.index, version.term, index)
+    transaction.table(Table.META).put(_CLUSTER_VERSION_KEY, b"%d %d %d %d %d" % words)
 
 
 def load_encryption_keys(transaction: ReadTransaction | WriteTransaction) -> tuple[int, ...]:

@@ -36,6 +36,8 @@ class Summary(msgspec.Struct, frozen=True):
     checkpoint_wanted: Index = 0
     #: The archive for which the member keeps its log; empty = unknown.
     destination: str = ""
+    #: Entry of the newest base backup; 0 = there is none, or an earlier version wrote this.
+    base_index: Index = 0
 
     @property
     def proof_text(self) -> str:

@@ -45,6 +45,8 @@ RULES: Final[dict[type[Message], checks.Check]] = {
     cluster.MoveLeaderRequest: checks.admin,
     cluster.DefragmentRequest: checks.admin,
     cluster.SnapshotReadRequest: checks.admin,
+    cluster.DowngradeRequest: checks.admin,
+    cluster.ClusterVersionRequest: checks.admin,
     # Users and roles.
     auth.AuthenticateRequest: checks.anybody,
     auth.AuthEnableRequest: checks.admin,

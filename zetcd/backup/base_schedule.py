@@ -3,8 +3,8 @@
 A base backup is a checkpoint of the member, so it needs no secret key. One is written
 
 * when restoring from the last one would take long: the member's newest checkpoint will do;
-* when the schedule says so, a segment is lost, or a restore would need a retired key: the member is asked for a new
-  checkpoint (`BaseSchedule.wanted`).
+* when the schedule says so, a segment is lost, a restore would need a retired key, or a downgrade is prepared: the
+  member is asked for a new checkpoint (`BaseSchedule.wanted`).
 """
 
 from __future__ import annotations
@@ -73,6 +73,8 @@ class BaseSchedule:
         self.wanted: Index = 0
         self._wanted_since = 0.0
         self._is_overdue = False
+        #: Entry of the newest base backup; 0 = there is none.
+        self.newest_index: Index = 0
         #: Base backups that this process has written.
         self.written_count = 0
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
@@ -91,7 +93,7 @@ class BaseSchedule:
     def refresh(self, sizes: Mapping[str, int]) -> None:
         """Take what the archive has now; other members write to it, too."""
         contents = Contents.of(sizes)
-        index = contents.bases[-1].index if contents.bases else 0
+        index = self.newest_index = contents.bases[-1].index if contents.bases else 0
         newest = [each for each in contents.bases if each.index == index]
         behind = [sizes[str(each)] for each in contents.pieces if each.last > index]
         last = max(index, contents.newest.last if contents.newest else 0)
@@ -142,6 +144,8 @@ class BaseSchedule:
         """Return why the member should be asked for a checkpoint now; empty = it should not."""
         if self.wanted or not self._since.last:
             return ""
+        if self.newest_index < seen.downgrade_index:
+            return "downgrade"
         reason = self._reason(wall_ms, seen.disk_key)
         if reason == "keys" and self._asked[0] == seen.disk_key:
             is_worth_it = self._since.last > self._asked[1] and now >= self._keys_not_before

@@ -207,6 +207,7 @@ class Maintenance:
             destination=self._destination,
             failing=tuple(sorted(failing)),
             checkpoint_wanted=max(archiver.bases.wanted, self._proof_index),
+            base_index=archiver.bases.newest_index,
         )
         write_summary(directory, summary)
 

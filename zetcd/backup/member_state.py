@@ -9,6 +9,7 @@ from zetcd.archive.committed import Said
 from zetcd.archive.sightings import Applied
 from zetcd.backup.member_files import state_at_clean_stop
 from zetcd.config import Config
+from zetcd.scalars import Index
 from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.status_query import ask
 
@@ -21,6 +22,8 @@ class Seen(NamedTuple):
     has_leader: bool = False
     #: Id of the one key that its whole store needs; empty = it needs none, None = unknown, or it is changing.
     disk_key: str | None = None
+    #: The previous release needs a base backup at this entry or a later one; 0 = there is no downgrade.
+    downgrade_index: Index = 0
 
     @property
     def is_running(self) -> bool:
@@ -44,6 +47,7 @@ def seen_of(status: NodeStatus | None) -> Seen:
         None if applied is None or revision is None else Applied(applied, revision),
         has_leader=bool(status.fact("raft", "leader").strip("0")),
         disk_key=key.removeprefix("none") if is_key_final else None,
+        downgrade_index=int(status.fact("wal", "downgrade_index") or 0),
     )
 
 

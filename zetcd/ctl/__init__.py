@@ -16,6 +16,7 @@ Commands
     `keys` has put, get, del and compaction. `txn`, `watch`, `lease`, `lock`, `member`, `endpoint`, `alarm`, `defrag`,
     `snapshot`, `check`, `user`, `role`, `limit`, `auth` and `status` have the commands of their names.
     `replace` has member replace, `mirror` make-mirror, `browse` overview, children and history,
+    `downgrade` the way back to the previous release,
     `about` version, help and completion, and `absent` the commands that are not implemented.
 
 Files
@@ -30,6 +31,6 @@ Worked example
     "Value" : "Ada"
 
 Not implemented
-    downgrade and check datascale say so and exit with 1. So do the flags of discovery. Output
+    check datascale says so and exits with 1. So do the flags of discovery. Output
     format protobuf. Flags of keep-alive and message sizes are accepted and change nothing.
 """

@@ -20,6 +20,3 @@ def absent(name: str) -> click.Command:
         raise CtlError("not implemented yet")
 
     return refuse
-
-
-downgrade = absent("downgrade")

@@ -24,7 +24,7 @@ _COMMANDS: Final = {
     "completion": "about:completion",
     "defrag": "defrag:defrag",
     "del": "keys:delete",
-    "downgrade": "absent:downgrade",
+    "downgrade": "downgrade:downgrade",
     "elect": "lock:elect",
     "endpoint": "endpoint:endpoint",
     "get": "keys:get",

@@ -129,6 +129,9 @@ KINDS: Final[Mapping[type[Message], RequestKind]] = {
     cluster.MoveLeaderRequest: _MAINTENANCE,
     cluster.DefragmentRequest: _MAINTENANCE,
     cluster.SnapshotReadRequest: _MAINTENANCE,
+    cluster.DowngradeRequest: _ADMIN_CHANGE,
+    # No client sends it: a gateway proposes it in place of the one above.
+    cluster.ClusterVersionRequest: _ADMIN_CHANGE,
 
     auth.AuthenticateRequest: RequestKind(Route.LOGIN, Authorized.WHEN_READ, Counted.LOGIN, Audited.VITAL),
     auth.AuthStatusRequest: _USER_READ,

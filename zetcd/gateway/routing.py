@@ -23,6 +23,7 @@ from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
 from zetcd.gateway.reads.pages import check_page
 from zetcd.gateway.request_kinds import KINDS, Route
+from zetcd.membership.cluster_version import proposal_for
 from zetcd.messages.auth import (
     AuthChange,
     AuthEnableRequest,
@@ -35,6 +36,8 @@ from zetcd.messages.cluster import (
     AlarmAction,
     AlarmRequest,
     DefragmentRequest,
+    DowngradeRequest,
+    DowngradeResponse,
     HealthRequest,
     MemberListRequest,
     MemberListResponse,
@@ -104,6 +107,7 @@ class Routing:
             SnapshotReadRequest: self._read_snapshot,
             **dict.fromkeys(get_args(AuthChange), self._change_users),
             LimitSetRequest: self._limit_set,
+            DowngradeRequest: self._downgrade,
             OverviewRequest: self._overview,
             **dict.fromkeys(get_args(PageRequest), self._page),
         }
@@ -160,6 +164,17 @@ class Routing:
         checks.check_versions(request, members)
         pending.request = request
         self._propose(pending)
+
+    def _downgrade(self, pending: Pending) -> None:
+        members = self._to.members
+        proposal = proposal_for(cast(DowngradeRequest, pending.request), members)
+        if proposal is None:
+            header = ResponseHeader(0, self._to.info.term)
+            is_enabled = members.cluster_version.is_downgrade
+            self._replies.answer(pending, DowngradeResponse(header, is_enabled))
+        else:
+            pending.request = proposal
+            self._propose(pending)
 
     def _fence(self, pending: Pending) -> None:
         """Propose a fence. An error that is not SAFE makes the client give its guarantee up."""

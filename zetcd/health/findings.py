@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from zetcd.health.downgrade import downgrade_findings
 from zetcd.health.replacement import refusal_to_replace
 from zetcd.health.roster import Roster, foreign_of, obstacle_of
 from zetcd.health.serving import Need
@@ -44,6 +45,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *_restarts(roster),
         *_certificates(roster, now),
         *_versions(roster),
+        *downgrade_findings(roster),
     ]
     return tuple(sorted(found, key=lambda each: list(Severity).index(each.severity)))
 

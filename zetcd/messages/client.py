@@ -22,6 +22,8 @@ from zetcd.messages.cluster import (
     AlarmResponse,
     DefragmentRequest,
     DefragmentResponse,
+    DowngradeRequest,
+    DowngradeResponse,
     HashKVRequest,
     HashKVResponse,
     HealthRequest,
@@ -244,6 +246,7 @@ UnaryRequest = (
     | MemberRemoveRequest
     | MemberUpdateRequest
     | MemberPromoteRequest
+    | DowngradeRequest
     | DefragmentRequest
     | SnapshotReadRequest
     | AuthChange
@@ -276,6 +279,7 @@ UnaryResponse = (
     | MemberRemoveResponse
     | MemberUpdateResponse
     | MemberPromoteResponse
+    | DowngradeResponse
     | DefragmentResponse
     | SnapshotReadResponse
     | AuthResponse

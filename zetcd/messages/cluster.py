@@ -236,6 +236,51 @@ class SnapshotReadResponse(Message, frozen=True, tag=111):
     version: str = ""
 
 
+class DowngradeAction(IntEnum):
+    """What to do about a downgrade."""
+
+    VALIDATE = 0
+    ENABLE = 1
+    CANCEL = 2
+
+
+class DowngradeRequest(Message, frozen=True, tag=44):
+    """Prepares the way back to the previous release, or ends that."""
+
+    action: DowngradeAction = DowngradeAction.VALIDATE
+    #: The previous release of zetcd, such as "0.3"; CANCEL needs none.
+    version: str = ""
+
+
+class DowngradeResponse(Message, frozen=True, tag=108):
+    """Answers `DowngradeRequest`; the verdict says when the members are ready."""
+
+    header: ResponseHeader
+    #: The members prepare, or have prepared, the way back.
+    is_enabled: bool = False
+
+
+class ClusterVersionRequest(Message, frozen=True, tag=45):
+    """Sets the `ClusterVersion`; internal. Releases before 0.4.0 stop at it."""
+
+    log_version: int
+    is_downgrade: bool = False
+    #: It does nothing unless `ClusterVersion.index` is this; None = no condition.
+    after: Index | None = None
+
+
+class ClusterVersion(Message, frozen=True, tag=198):
+    """Whose formats the members write. Also raft → wal, on `Hello` and after every change."""
+
+    #: As `zetcd.version.LOG_VERSION`; 0 = the cluster has no version yet, and writes what 0.3.0 reads.
+    log_version: int = 0
+    #: It was lowered to that of the previous release.
+    is_downgrade: bool = False
+    #: The entry that set it. In a downgrade, the last entry that the previous release cannot execute.
+    index: Index = 0
+    term: Term = 0
+
+
 class PublishRequest(Message, frozen=True, tag=34):
     """A member proposes its own name and client URLs after it has started; internal (etcd ClusterMemberAttrSet)."""
 

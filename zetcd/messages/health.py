@@ -34,6 +34,15 @@ class NodeCondition(Message, frozen=True, tag=253):
     details: bytes = b""
 
 
+class DowngradeProgress(Message, frozen=True, tag=199):
+    """wal → raft, at intervals during a downgrade: how far this member has prepared it."""
+
+    #: `ClusterVersion.index` of that downgrade.
+    index: Index
+    #: For people; empty = the member is ready.
+    waits_for: str
+
+
 class Follower(Message, frozen=True):
     """Another member, as the leader sees it."""
 
@@ -80,6 +89,8 @@ class MemberReport(Message, frozen=True):
     #: Both as in `LeaderInfo`.
     serves_from: Index | None = 0
     contradiction: str = ""
+    #: None = it knows of no downgrade.
+    downgrade: DowngradeProgress | None = None
 
 
 class ClusterView(Message, frozen=True, tag=254):

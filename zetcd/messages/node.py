@@ -14,7 +14,13 @@ import msgspec
 from zetcd.messages.auth import AuthChange, Caller
 from zetcd.messages.base import ConfidentialMessage, Message
 from zetcd.messages.client import WatchRequest
-from zetcd.messages.cluster import AlarmRequest, Member, PublishRequest
+from zetcd.messages.cluster import (
+    AlarmRequest,
+    ClusterVersion,
+    ClusterVersionRequest,
+    Member,
+    PublishRequest,
+)
 from zetcd.messages.fence import Fence
 from zetcd.messages.health import ClusterView, MemberReport
 from zetcd.messages.kv import (
@@ -193,6 +199,7 @@ Proposal = (
     | ExtendedLimitSetRequest
     | BudgetLimitSetRequest
     | RevisionBumpRequest
+    | ClusterVersionRequest
 )
 
 
@@ -428,6 +435,8 @@ class MemberTable(Message, frozen=True, tag=209):
     log_version: int = 0
     #: What each member counts as (`zetcd.membership.versions`), sorted by id; none for one that has never run.
     versions: tuple[MemberVersion, ...] = ()
+    #: Formats of log version 4 and later may be written only as far as this allows.
+    cluster_version: ClusterVersion = ClusterVersion()
 
 
 class AuthChanged(Message, frozen=True, tag=219):

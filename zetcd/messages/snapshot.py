@@ -23,6 +23,8 @@ class LogSize(Message, frozen=True, tag=220):
     marked_index: Index
     #: Bytes written to the log since that mark.
     bytes_since_mark: int
+    #: A downgrade needs a checkpoint at this index or a later one, and no earlier one may stay; 0 = there is none.
+    checkpoint_floor: Index = 0
 
 
 class CheckpointMark(Message, frozen=True, tag=221):

@@ -29,7 +29,7 @@ from zetcd.errors import DataDirMismatch, ForceRefused
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import RevisionBumpRequest
-from zetcd.messages.node import ActorRole, Origin, ProposalBatch
+from zetcd.messages.node import ActorRole, Origin, ProposalBatch, Requirement
 from zetcd.messages.raft import ConfState, SnapshotMetadata
 from zetcd.mvcc.state import load_state
 from zetcd.offline.check.log_check import LogContent
@@ -46,6 +46,7 @@ from zetcd.runtime.files.log_storage import LogOptions, open_log
 from zetcd.runtime.files.runtime_directory import DataDirectory
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
 from zetcd.scalars import Index, NodeID
+from zetcd.version import LOG_VERSION_CLUSTER, first_release_with
 from zetcd.wal.segment import parse_segment_name
 
 #: Address space for a copy of the store, of any size.
@@ -190,7 +191,10 @@ def _segment(paths: MemberPaths) -> Path:
 def _bump_batch(amount: int) -> bytes:
     """Return the data of the entry that raises the revision; no member waits for its result."""
     nobody = Origin(0, ActorRole.APPLY, 0, 0)
-    return encode(ProposalBatch(nobody, 0, (RevisionBumpRequest(amount),), is_internal=True))
+    needs = Requirement(LOG_VERSION_CLUSTER, first_release_with(LOG_VERSION_CLUSTER))
+    return encode(
+        ProposalBatch(nobody, 0, (RevisionBumpRequest(amount),), is_internal=True, needs=needs)
+    )
 
 
 def _write(wal_dir: Path, log: LogContent, end: _End, bump: int) -> None:

@@ -21,8 +21,10 @@ SEGMENT_HEADER_BYTES: Final = SECTOR_BYTES
 #: Changes whenever bytes get a new meaning. A log keeps the version that it was begun with.
 #: 1 = written by version 0.1.0 too, which reads nothing else; 2 = has records of type `RecordType.LIFE`.
 FORMAT_VERSION: Final = 2
+#: The same content as 1 or 2, in a cluster whose version is 0.4.0: earlier releases refuse the log.
+CLUSTER_FORMAT_VERSION: Final = 3
 #: Others are refused.
-FORMAT_VERSIONS: Final = (1, 2)
+FORMAT_VERSIONS: Final = (1, 2, 3)
 MAGIC: Final = b"zetcdWAL"
 
 _FIELDS: Final = struct.Struct(">8sIIQQQQQQQQI")
@@ -50,6 +52,8 @@ class SegmentHeader(NamedTuple):
     #: Checksum chain of the log at the end of the previous segment; 0 for the first.
     chain: int
     format_version: int = FORMAT_VERSION
+    #: The header shows `CLUSTER_FORMAT_VERSION`. The seed does not depend on it, so it can be set in place.
+    is_upgraded: bool = False
 
     @property
     def name(self) -> str:
@@ -59,12 +63,12 @@ class SegmentHeader(NamedTuple):
     @property
     def seed(self) -> int:
         """Initial value of the checksum of every batch header in this segment."""
-        return int(google_crc32c.value(self._packed()))
+        return int(google_crc32c.value(self._packed(self.format_version)))
 
-    def _packed(self) -> bytes:
+    def _packed(self, version: int) -> bytes:
         return _FIELDS.pack(
             MAGIC,
-            self.format_version,
+            version,
             SEGMENT_HEADER_BYTES,
             self.cluster_id,
             self.member_id,
@@ -79,7 +83,11 @@ class SegmentHeader(NamedTuple):
 
     def encode(self) -> bytes:
         """Return the header's `SEGMENT_HEADER_BYTES` bytes."""
-        return (self._packed() + _CRC.pack(self.seed)).ljust(SEGMENT_HEADER_BYTES, b"\0")
+        packed, behind = self._packed(self.format_version), b""
+        if self.is_upgraded:
+            packed, behind = self._packed(CLUSTER_FORMAT_VERSION), bytes([self.format_version])
+        crc = _CRC.pack(google_crc32c.value(packed + behind))
+        return (packed + crc + behind).ljust(SEGMENT_HEADER_BYTES, b"\0")
 
 
 def decode_segment_header(sector: bytes, name: str) -> SegmentHeader:
@@ -97,16 +105,23 @@ def decode_segment_header(sector: bytes, name: str) -> SegmentHeader:
     if version not in FORMAT_VERSIONS:
         raise WalCorruption(
             f"segment {name}, offset 8: log format version {version} is not supported, "
-            f"this program reads versions 1 and {FORMAT_VERSION}; start the version of zetcd that wrote it"
+            f"this program reads versions 1 to {FORMAT_VERSIONS[-1]}; start the version of zetcd that wrote it"
         )
     (crc,) = _CRC.unpack_from(sector, _FIELDS.size)
-    if crc != google_crc32c.value(sector[: _FIELDS.size]) or header_bytes != SEGMENT_HEADER_BYTES:
+    is_upgraded, end = version == CLUSTER_FORMAT_VERSION, _FIELDS.size + _CRC.size
+    behind = sector[end : end + is_upgraded]
+    if (
+        crc != google_crc32c.value(sector[: _FIELDS.size] + behind)
+        or header_bytes != SEGMENT_HEADER_BYTES
+    ):
         raise WalCorruption(f"segment {name}, offset 0: the segment header fails its checksum")
-    if any(sector[_FIELDS.size + _CRC.size :]):
+    if any(sector[end + len(behind) :]):
         raise WalCorruption(
             f"segment {name}, offset 0: the reserved part of the header is not zero"
         )
-    header = SegmentHeader(*fields)._replace(format_version=version)
+    header = SegmentHeader(*fields)._replace(
+        format_version=behind[0] if behind else version, is_upgraded=is_upgraded
+    )
     if header.name != name:
         raise WalCorruption(f"segment {name}, offset 0: the file was renamed, it is {header.name}")
     return header

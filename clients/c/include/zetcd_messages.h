@@ -57,6 +57,8 @@ enum zetcd_tag {
     ZETCD_HASH_KV_RESPONSE = 96,
     ZETCD_MOVE_LEADER_REQUEST = 33,
     ZETCD_MOVE_LEADER_RESPONSE = 97,
+    ZETCD_DOWNGRADE_REQUEST = 44,
+    ZETCD_DOWNGRADE_RESPONSE = 108,
     ZETCD_ALARM_REQUEST = 35,
     ZETCD_ALARM_RESPONSE = 98,
     ZETCD_DEFRAGMENT_REQUEST = 46,
@@ -262,6 +264,13 @@ enum zetcd_alarm_type {
     ZETCD_ALARM_TYPE_CORRUPT = 2,
 };
 
+/** What to do about a downgrade. */
+enum zetcd_downgrade_action {
+    ZETCD_DOWNGRADE_ACTION_VALIDATE = 0,
+    ZETCD_DOWNGRADE_ACTION_ENABLE = 1,
+    ZETCD_DOWNGRADE_ACTION_CANCEL = 2,
+};
+
 /** What a permission allows. */
 enum zetcd_permission_type {
     ZETCD_PERMISSION_TYPE_READ = 0,
@@ -329,6 +338,8 @@ typedef struct zetcd_hash_kv_request zetcd_hash_kv_request;
 typedef struct zetcd_hash_kv_response zetcd_hash_kv_response;
 typedef struct zetcd_move_leader_request zetcd_move_leader_request;
 typedef struct zetcd_move_leader_response zetcd_move_leader_response;
+typedef struct zetcd_downgrade_request zetcd_downgrade_request;
+typedef struct zetcd_downgrade_response zetcd_downgrade_response;
 typedef struct zetcd_alarm_request zetcd_alarm_request;
 typedef struct zetcd_alarm_response zetcd_alarm_response;
 typedef struct zetcd_defragment_request zetcd_defragment_request;
@@ -1111,6 +1122,22 @@ struct zetcd_move_leader_response {
     zetcd_response_header header;
 };
 
+/** Prepares the way back to the previous release, or ends that. Since zetcd 0.4.0. */
+struct zetcd_downgrade_request {
+    /** What to do. A zetcd_downgrade_action. */
+    int64_t action;
+    /** The previous release of zetcd, such as 0.3; CANCEL needs none. */
+    zetcd_bytes version;
+};
+
+/** Answers DowngradeRequest; the verdict says when the members are ready. */
+struct zetcd_downgrade_response {
+    /** Where the store stood. */
+    zetcd_response_header header;
+    /** The members prepare, or have prepared, the way back. */
+    bool is_enabled;
+};
+
 /** Lists the alarms that are on, or turns one on or off for the whole cluster. */
 struct zetcd_alarm_request {
     /** What to do. A zetcd_alarm_action. */
@@ -1559,6 +1586,8 @@ ZETCD_CALL(member_remove, ZETCD_MEMBER_REMOVE_REQUEST)
 ZETCD_CALL(member_update, ZETCD_MEMBER_UPDATE_REQUEST)
 /** Makes a voter of a learner that has caught up with the leader. */
 ZETCD_CALL(member_promote, ZETCD_MEMBER_PROMOTE_REQUEST)
+/** Prepares the way back to the previous release, or ends that. Since zetcd 0.4.0. */
+ZETCD_CALL(downgrade, ZETCD_DOWNGRADE_REQUEST)
 /**
  * Gives the free pages of the serving member's store back to its file system, while it serves. The
  * server sets no deadline; a client that gives up does not stop it.

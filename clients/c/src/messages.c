@@ -507,6 +507,18 @@ static const message_field fields_move_leader_response[] = {
 };
 const message_type type_move_leader_response = {"MoveLeaderResponse", 97, sizeof(zetcd_move_leader_response), fields_move_leader_response, 1};
 
+static const message_field fields_downgrade_request[] = {
+    FIELD(zetcd_downgrade_request, action, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_downgrade_request, version, OPTIONAL, KIND_STR, SHAPE_ONE, NULL),
+};
+const message_type type_downgrade_request = {"DowngradeRequest", 44, sizeof(zetcd_downgrade_request), fields_downgrade_request, 2};
+
+static const message_field fields_downgrade_response[] = {
+    FIELD(zetcd_downgrade_response, header, REQUIRED, KIND_MESSAGE, SHAPE_ONE, &type_response_header),
+    FIELD(zetcd_downgrade_response, is_enabled, OPTIONAL, KIND_BOOL, SHAPE_ONE, NULL),
+};
+const message_type type_downgrade_response = {"DowngradeResponse", 108, sizeof(zetcd_downgrade_response), fields_downgrade_response, 2};
+
 static const message_field fields_alarm_request[] = {
     FIELD(zetcd_alarm_request, action, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
     FIELD(zetcd_alarm_request, member_id, OPTIONAL, KIND_UINT, SHAPE_ONE, NULL),
@@ -843,6 +855,8 @@ const message_type *const message_types[] = {
     &type_hash_kv_response,
     &type_move_leader_request,
     &type_move_leader_response,
+    &type_downgrade_request,
+    &type_downgrade_response,
     &type_alarm_request,
     &type_alarm_response,
     &type_defragment_request,
@@ -915,6 +929,7 @@ const request_type request_types[] = {
     {&type_member_remove_request, &type_member_remove_response, REPEAT_NEVER},
     {&type_member_update_request, &type_member_update_response, REPEAT_NEVER},
     {&type_member_promote_request, &type_member_promote_response, REPEAT_NEVER},
+    {&type_downgrade_request, &type_downgrade_response, REPEAT_NEVER},
     {&type_defragment_request, &type_defragment_response, REPEAT_NEVER},
     {&type_snapshot_read_request, &type_snapshot_read_response, REPEAT_NEVER},
     {&type_auth_enable_request, &type_auth_enable_response, REPEAT_ALWAYS},

@@ -224,6 +224,8 @@ extern const message_type type_hash_kv_request;
 extern const message_type type_hash_kv_response;
 extern const message_type type_move_leader_request;
 extern const message_type type_move_leader_response;
+extern const message_type type_downgrade_request;
+extern const message_type type_downgrade_response;
 extern const message_type type_alarm_request;
 extern const message_type type_alarm_response;
 extern const message_type type_defragment_request;

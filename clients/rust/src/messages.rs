@@ -46,6 +46,15 @@ enumeration! {
 }
 
 enumeration! {
+    /// What to do about a downgrade.
+    DowngradeAction {
+        Validate = 0,
+        Enable = 1,
+        Cancel = 2,
+    }
+}
+
+enumeration! {
     /// What happened to a key.
     EventType {
         Put = 0,
@@ -427,6 +436,22 @@ messages! {
         deleted: i64 = 0,
         /// Only if asked for.
         prev_kvs: Vec<KeyValue> = Default::default(),
+    }
+
+    /// Prepares the way back to the previous release, or ends that. Since zetcd 0.4.0.
+    DowngradeRequest = 44 {
+        /// What to do.
+        action: DowngradeAction = Default::default(),
+        /// The previous release of zetcd, such as 0.3; CANCEL needs none.
+        version: String = Default::default(),
+    }
+
+    /// Answers DowngradeRequest; the verdict says when the members are ready.
+    DowngradeResponse = 108 {
+        /// Where the store stood.
+        header: ResponseHeader,
+        /// The members prepare, or have prepared, the way back.
+        is_enabled: bool = false,
     }
 
     /// Why a request failed; also the result of a failed request inside the node.
@@ -1235,6 +1260,7 @@ requests! {
     MemberRemoveRequest => MemberRemoveResponse, |_| false;
     MemberUpdateRequest => MemberUpdateResponse, |_| false;
     MemberPromoteRequest => MemberPromoteResponse, |_| false;
+    DowngradeRequest => DowngradeResponse, |_| false;
     DefragmentRequest => DefragmentResponse, |_| false;
     SnapshotReadRequest => SnapshotReadResponse, |_| false;
     AuthEnableRequest => AuthEnableResponse, |_| true;

@@ -260,7 +260,7 @@ class Native(Way):
 
     def call(self, who: Who, method: str, request: Any) -> Any:
         service, name = method.split(".")
-        if name in ("Downgrade", "Hash"):
+        if name == "Hash":
             raise Inexpressible(f"no request for {name}")
         try:
             with self.connect(who) as client:

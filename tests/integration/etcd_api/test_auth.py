@@ -53,7 +53,7 @@ pytestmark = MARKS
 
 #: Calls of the tables that a way cannot express, with the reasons. gRPC makes them in its place.
 LEFT_OUT: dict[tuple[type[Way], int], set[str]] = {
-    (Native, 39): {"no request for Hash", "no request for Downgrade"},
+    (Native, 39): {"no request for Hash"},
     (Etcdctl, 1): {NO_TOKEN},
     (Etcdctl, 3): {"no zero byte in a command line"},
     (Etcdctl, 9): {NO_TOKEN},

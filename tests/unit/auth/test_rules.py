@@ -97,6 +97,8 @@ SHAPES: Final[list[tuple[_Make, str]]] = [
     (lambda _k, _e: cluster.AlarmRequest(cluster.AlarmAction.ACTIVATE), "+"),
     (lambda _k, _e: cluster.HashKVRequest(), "+"),
     (lambda _k, _e: cluster.MoveLeaderRequest(1), "+"),
+    (lambda _k, _e: cluster.DowngradeRequest(), "+"),
+    (lambda _k, _e: cluster.ClusterVersionRequest(3), "+"),
     (lambda _k, _e: cluster.DefragmentRequest(), "+"),
     (lambda _k, _e: cluster.SnapshotReadRequest(1, 9), "+"),
     (lambda _k, _e: auth.AuthenticateRequest("both"), ""),

@@ -199,7 +199,6 @@ def test_a_command_that_cannot_work_ends_with_etcdctls_exit_code(
 @pytest.mark.parametrize(
     "arguments",
     [
-        ["downgrade", "cancel"],
         ["check", "datascale"],
     ],
 )

@@ -28,6 +28,8 @@ INTERNAL: Final = {
     "AuthState",
     "Budget",
     "Caller",
+    "ClusterVersion",
+    "ClusterVersionRequest",
     "Fence",
     "ExtendedLimitSetRequest",
     "BudgetLimitSetRequest",

@@ -6,7 +6,6 @@ import pytest
 
 from zetcd.errors import WalCorruption
 from zetcd.wal.segment import (
-    FORMAT_VERSIONS,
     SEGMENT_HEADER_BYTES,
     SegmentHeader,
     decode_segment_header,
@@ -27,7 +26,7 @@ HEADER = SegmentHeader(
 )
 
 
-@pytest.mark.parametrize("version", FORMAT_VERSIONS)
+@pytest.mark.parametrize("version", [1, 2])
 def test_golden_bytes_of_a_segment_header(version: int) -> None:
     """The format must not drift: a change here needs a new format version."""
     header = HEADER._replace(format_version=version)
@@ -37,14 +36,25 @@ def test_golden_bytes_of_a_segment_header(version: int) -> None:
     assert decode_segment_header(encoded, HEADER.name) == header
 
 
+@pytest.mark.parametrize("version", [1, 2])
+def test_an_upgraded_header_shows_version_3_and_keeps_its_seed(version: int) -> None:
+    before = HEADER._replace(format_version=version)
+    header = before._replace(is_upgraded=True)
+    encoded = header.encode()
+    assert (encoded[11], encoded[88], header.seed) == (3, version, before.seed)
+    assert decode_segment_header(encoded, HEADER.name) == header
+    with pytest.raises(WalCorruption, match="checksum"):
+        decode_segment_header(encoded[:88] + bytes([3 - version]) + encoded[89:], HEADER.name)
+
+
 def test_a_later_format_version_is_refused_by_name() -> None:
-    later = HEADER._replace(format_version=3).encode()
-    with pytest.raises(WalCorruption, match="format version 3 is not supported"):
+    later = HEADER._replace(format_version=4).encode()
+    with pytest.raises(WalCorruption, match="format version 4 is not supported"):
         decode_segment_header(later, HEADER.name)
 
 
 def test_the_seed_depends_on_every_field() -> None:
-    changed = [HEADER._replace(**{name: 1}) for name in HEADER._fields]
+    changed = [HEADER._replace(**{name: 1}) for name in HEADER._fields if name != "is_upgraded"]
     assert len({each.seed for each in [HEADER, *changed]}) == 1 + len(changed)
 
 

@@ -1,6 +1,8 @@
-"""Sends the member table to the other actors, and publishes this member's name, URLs and version."""
+"""Sends the member table to the other actors, and publishes this member, and raises the cluster's version."""
 
 from __future__ import annotations
+
+from typing import Final
 
 import structlog
 
@@ -12,11 +14,15 @@ from zetcd.config import Config
 from zetcd.config.native_urls import all_urls
 from zetcd.keys.encryption import EncryptionKeys
 from zetcd.membership import Publication
+from zetcd.membership.cluster_version import due_upgrade
 from zetcd.membership.versions import corrections, older_than, versions_of
-from zetcd.messages.cluster import Member
-from zetcd.messages.node import MemberTable, MemberVersion, RunningVersions
+from zetcd.messages.cluster import ClusterVersionRequest, Member
+from zetcd.messages.node import MemberTable, MemberVersion, Requirement, RunningVersions
 from zetcd.runtime.mailbox import Mailbox
-from zetcd.version import LOG_VERSION_LIMITS, LOG_VERSION_USERS
+from zetcd.version import LOG_VERSION_LIMITS, LOG_VERSION_USERS, first_release_with
+
+#: A proposal that raises the cluster's version may be lost; it is repeated after this time.
+_UPGRADE_RETRY_SECONDS: Final = 1.0
 
 
 def own_member(config: Config) -> Member:
@@ -50,6 +56,11 @@ class Members:
         self._proposer = proposer
         self._encryption = encryption
         self._running: tuple[MemberVersion, ...] = ()
+        self._is_leader = False
+        self._version = applier.version.current
+        self._upgrade: ClusterVersionRequest | None = None
+        #: When `upgrade` is to be called.
+        self.upgrade_at = float("inf")
         self.publication = Publication(own_member(config), () if keys is None else keys.ids)
         self.changed(is_caught_up=False)
 
@@ -67,6 +78,7 @@ class Members:
             write_refusal="" if agreed is None else agreed.refusal,
             log_version=min((each.log_version for each in versions), default=0),
             versions=versions,
+            cluster_version=applier.version.current,
         )
 
     def send_table(self) -> None:
@@ -74,6 +86,38 @@ class Members:
         table = self.table()
         for each in (RAFT, SNAPSHOT, *gateway_addresses(self._config)):
             self._mailbox.send(each, table)
+        self._plan_upgrade(table)
+        before, version = self._version, table.cluster_version
+        self._version = version
+        if version.log_version != before.log_version:
+            structlog.get_logger().info(
+                "version of the cluster",
+                version=first_release_with(version.log_version),
+                is_downgrade=version.is_downgrade,
+            )
+
+    def leader_changed(self, *, has_leader: bool, is_leader: bool) -> None:
+        """Note who leads: what was proposed may be lost."""
+        self.publication.leader_changed(has_leader=has_leader)
+        self._is_leader = is_leader
+        self._plan_upgrade(self.table())
+
+    def _plan_upgrade(self, table: MemberTable) -> None:
+        """The leader raises the version. After a roll-back any member does: the leader may not have seen that."""
+        was_rolled_back = self._applier.version.was_rolled_back
+        due = due_upgrade(table, was_rolled_back=was_rolled_back)
+        due = due if self._is_leader or was_rolled_back else None
+        if due != self._upgrade:
+            self._upgrade = due
+            self.upgrade_at = float("inf") if due is None else float("-inf")
+
+    def upgrade(self, now: float) -> None:
+        """Propose that the cluster gets the version of this release."""
+        self.upgrade_at = now + _UPGRADE_RETRY_SECONDS
+        if self._upgrade is not None:
+            log_version = self._upgrade.log_version
+            needs = Requirement(log_version, first_release_with(log_version))
+            self._proposer.propose(self._upgrade, needs)
 
     def note_running(self, running: RunningVersions) -> None:
         """Note which versions raft has heard, and correct what members have published."""

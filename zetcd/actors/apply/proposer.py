@@ -7,7 +7,7 @@ from zetcd.actors.apply.store_encryption import StoreEncryption
 from zetcd.config import Config
 from zetcd.messages.auth import AuthEnableRequest
 from zetcd.messages.codec import encode
-from zetcd.messages.node import ActorRole, Origin, Proposal, ProposalBatch, Propose
+from zetcd.messages.node import ActorRole, Origin, Proposal, ProposalBatch, Propose, Requirement
 from zetcd.runtime.mailbox import Mailbox
 
 
@@ -25,10 +25,12 @@ class Proposer:
         )
         self._last_batch_id = 0
 
-    def propose(self, request: Proposal) -> None:
+    def propose(self, request: Proposal, needs: Requirement | None = None) -> None:
         """Propose one request as a batch of its own; if it is lost it becomes due again."""
         self._last_batch_id += 1
-        batch = ProposalBatch(self._origin, self._last_batch_id, (request,), is_internal=True)
+        batch = ProposalBatch(
+            self._origin, self._last_batch_id, (request,), is_internal=True, needs=needs
+        )
         data: bytes | None = encode(batch)
         # The other requests hold no secret, and a member without the key must read the publications.
         if self._encryption is not None and type(request) is AuthEnableRequest:

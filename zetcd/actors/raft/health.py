@@ -14,7 +14,13 @@ from zetcd.actors.raft.peers import Peers
 from zetcd.config import Config
 from zetcd.health.recent import Recent
 from zetcd.messages.codec import encode
-from zetcd.messages.health import ClusterView, Follower, MemberReport, NodeCondition
+from zetcd.messages.health import (
+    ClusterView,
+    DowngradeProgress,
+    Follower,
+    MemberReport,
+    NodeCondition,
+)
 from zetcd.messages.node import LeaderInfo, PeerIntroduction, Role
 from zetcd.raft.raw_node import RawNode
 from zetcd.raft.status import Status
@@ -43,6 +49,7 @@ class HealthExchange:
         self._links = links
         self._condition = NodeCondition()
         self._info = LeaderInfo(0, 0, Role.FOLLOWER)
+        self._downgrade = DowngradeProgress(0, "")
         #: The newest report of each member, and when it came.
         self._reports: dict[NodeID, tuple[MemberReport, float]] = {}
         self._next_report = 0.0
@@ -57,6 +64,17 @@ class HealthExchange:
         """Take the supervisor's word on this node."""
         self._condition = condition
         self._next_report = 0.0
+
+    def set_downgrade(self, progress: DowngradeProgress) -> None:
+        """Take wal's word on a downgrade."""
+        self._downgrade = progress
+
+    def _downgrade_progress(self) -> DowngradeProgress | None:
+        version = self._peers.table.table.cluster_version
+        if not version.is_downgrade:
+            return None
+        is_current = self._downgrade.index == version.index
+        return self._downgrade if is_current else DowngradeProgress(version.index, "its log")
 
     def received(self, report: MemberReport, now: float) -> None:
         """Take the report of another member."""
@@ -149,6 +167,7 @@ class HealthExchange:
             foreign=tuple(sorted(foreign.items())),
             serves_from=self._info.serves_from,
             contradiction=self._info.contradiction,
+            downgrade=self._downgrade_progress(),
         )
 
     def _note(self, status: Status, now: float) -> None:

@@ -1,4 +1,4 @@
-"""Notes the version that each member's frames show, and sends it to apply."""
+"""Notes the version that each member's frames show, and sends it to apply; keeps out those that are too old."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import structlog
 import zetcd
 from zetcd.membership.versions import unnamed_version
 from zetcd.messages.base import Message
+from zetcd.messages.cluster import ClusterVersion
 from zetcd.messages.node import MemberVersion, PeerIntroduction, RunningVersions
 from zetcd.runtime.peers.links import PeerFrame
 from zetcd.scalars import NodeID
@@ -19,6 +20,7 @@ from zetcd.version import LOG_VERSION, first_release_with, is_release
 _SENDERS_MAX: Final = 64
 #: While a member runs 0.1.0, apply is reminded this often: its correction of the log may be lost.
 _REMINDER_SECONDS: Final = 1.0
+_COMPLAINT_SECONDS: Final = 10.0
 
 
 class PeerVersions:
@@ -30,6 +32,21 @@ class PeerVersions:
         self._own = MemberVersion(node_id, LOG_VERSION, zetcd.__version__)
         self._peers: dict[NodeID, MemberVersion] = {}
         self._next_reminder: dict[NodeID, float] = {}
+        self.cluster = ClusterVersion()
+        self._next_complaint = 0.0
+
+    def refuses_unnamed(self, sender: NodeID, now: float) -> bool:
+        """Return whether to ignore a frame that names no version: 0.2.0 would execute fenced and refused writes."""
+        if not self.cluster.log_version:
+            return False
+        if now >= self._next_complaint:
+            self._next_complaint = now + _COMPLAINT_SECONDS
+            needed = first_release_with(self.cluster.log_version)
+            reason = (
+                f"member {sender:016x} runs a version before 0.3.0, and the cluster needs {needed}"
+            )
+            structlog.get_logger().warning("rejected a peer", reason=reason)
+        return True
 
     def heard(self, frame: PeerFrame, message: Message, now: float) -> None:
         """Take one frame, and the message that it holds."""

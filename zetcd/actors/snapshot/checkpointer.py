@@ -94,6 +94,8 @@ class Checkpointer:
         self._pause_seconds = files.slice_bytes / config.snapshot.write_bytes_per_second
         #: As wal said last; None = it has not said anything.
         self._log_size: LogSize | None = None
+        #: `LogSize.checkpoint_floor`.
+        self._floor: Index = 0
         self._applied_index: Index = 0
         self._is_forced = False
         self._draft: CheckpointDraft | None = None
@@ -136,7 +138,8 @@ class Checkpointer:
     def log_size(self, size: LogSize) -> None:
         """Note how much log there is since the newest mark."""
         self._log_size = size
-        if size.marked_index != self._told_mark:
+        floor, self._floor = self._floor, size.checkpoint_floor
+        if size.marked_index != self._told_mark or floor != self._floor:
             # A wal that has marked one may have died before it could say so.
             self._note_mark(size.marked_index)
 
@@ -150,6 +153,9 @@ class Checkpointer:
             self._unmarked = None
         damaged = self._damaged
         oldest = self._files.oldest_kept(marked_index=index, keep=self._kept, damaged=damaged)
+        if self._floor and (oldest is None or oldest.index < self._floor):
+            whole = (each for each in self._files.names() if each not in damaged)
+            oldest = next((each for each in whole if self._floor <= each.index <= index), oldest)
         if oldest is not None:
             self._files.prune(oldest)
         if self._send(CheckpointsKept(0 if oldest is None else oldest.index)):
@@ -197,8 +203,9 @@ class Checkpointer:
             index,
             store.copy_bytes(),
         )
-        is_wanted = (self._is_forced and self._applied_index > index) or (
-            index < wanted_checkpoint(self._wal_dir) <= self._applied_index
+        is_wanted = (self._is_forced and self._applied_index > index) or any(
+            index < each <= self._applied_index
+            for each in (wanted_checkpoint(self._wal_dir), self._floor)
         )
         self._is_forced = False
         if is_wanted or is_due(growth, self._options):

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, TypeVar, get_args, get_origin, get_type_hi
 
 from zetcd.messages.auth import UserAddRequest, UserChangePasswordRequest
 from zetcd.messages.base import Message
-from zetcd.messages.cluster import Member
+from zetcd.messages.cluster import DowngradeResponse, Member
 from zetcd.messages.kv import (
     Compare,
     CompareTarget,
@@ -51,6 +51,7 @@ _NUMBERS: Final[dict[type[Message], dict[str, int]]] = {
         "watch_id": 7,
         "fragment": 8,
     },
+    DowngradeResponse: {"header": 1, "is_enabled": 100},
     WatchResponse: {
         "header": 1,
         "watch_id": 2,

@@ -293,7 +293,9 @@ def _rest(table: _Table) -> None:
     table.acted("compaction-batch-limit", _INT, "0", note="0 = 1000")
     table.acted("compaction-sleep-interval", _DURATION, "0s", note="0 = 10ms")
     table.acted("watch-progress-notify-interval", _DURATION, "0s", note="0 = 10m")
-    table.ignored("downgrade-check-time", _DURATION, "5s", "there is nothing to downgrade to")
+    table.ignored(
+        "downgrade-check-time", _DURATION, "5s", "members report a downgrade with their health"
+    )
     table.ignored(
         "bootstrap-defrag-threshold-megabytes", _UINT, "0", "a start never defragments the store"
     )

@@ -35,6 +35,8 @@ from zetcd.messages.browse import ChildrenRequest, HistoryRequest
 from zetcd.messages.cluster import (
     AlarmAction,
     AlarmRequest,
+    ClusterVersionRequest,
+    DowngradeRequest,
     MemberAddRequest,
     MemberPromoteRequest,
     MemberRemoveRequest,
@@ -91,6 +93,8 @@ _SHOWN: Final[Mapping[type[Message], tuple[str, ...]]] = {
     MemberUpdateRequest: (*_MEMBER, "peer_urls"),
     MemberPromoteRequest: _MEMBER,
     MoveLeaderRequest: ("target_id:member_id",),
+    DowngradeRequest: ("action", "version"),
+    ClusterVersionRequest: ("log_version", "is_downgrade"),
     AlarmRequest: ("action", "alarm", "member_id"),
     AuthenticateRequest: ("name",),
     UserAddRequest: ("name",),

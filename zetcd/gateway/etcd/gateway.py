@@ -14,7 +14,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from functools import partial
 from typing import Final, NamedTuple, cast
 
 from google.protobuf.message import DecodeError
@@ -26,7 +25,6 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.gateway.audit.slow_requests import SlowRequests
-from zetcd.gateway.auth.identity import ANONYMOUS
 from zetcd.gateway.checks import check_size
 from zetcd.gateway.destinations import ToApply, ToRaft
 from zetcd.gateway.etcd.call_transport import SplitTransport
@@ -79,7 +77,6 @@ from zetcd.gateway.transport.http import (
 from zetcd.gateway.transport.http import Answer as HttpAnswer
 from zetcd.gateway.watches.watches import ToWatch
 from zetcd.health.serving import Standing
-from zetcd.messages.auth import Caller, RoleListRequest
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.codec import encode
@@ -177,7 +174,6 @@ class EtcdGateway(Gateway):
         self._recipe_starters = {methods[path]: starter for path, starter in RECIPES.items()}
         self._counted_as = {methods[path]: COUNTED_AS[path] for path in RECIPES}
         self._local = {methods[path]: answer for path, answer in LOCAL_ANSWERS.items()}
-        self._downgrade_method = methods["/etcdserverpb.Maintenance/Downgrade"]
         self._watch_method = methods["/etcdserverpb.Watch/Watch"]
         self._info = LeaderInfo(0, 0, Role.FOLLOWER)
         self._now = 0.0
@@ -272,12 +268,10 @@ class EtcdGateway(Gateway):
                 self._recipes.start(call.token, recipe, call.head, call.deadline, connection)
             else:
                 self._refuse_without_leader(call.head)
-                if method is self._downgrade_method:
-                    # Like the list of roles, it is for admins.
-                    then = partial(self._answer_locally, call)
-                    self.service.admission.judge(call.head, RoleListRequest(), self._now, then)
-                else:
-                    self._answer_locally(call)
+                header = self.service.header()
+                self._local[method](
+                    LocalCall(self._calls, call.token, call.message, header, self._responses)
+                )
         except DecodeError as error:
             self._calls.finish(call.token, malformed(error))
         except ZetcdError as error:
@@ -295,19 +289,6 @@ class EtcdGateway(Gateway):
                 asked = (call.token, call.head, counted)
                 self.service.audit.call_refused(asked, call.head.method.path, error)
             raise
-
-    def _answer_locally(self, call: Call, verdict: Caller | ZetcdError = ANONYMOUS) -> None:
-        """Answer a call at once, unless its client may not make it."""
-        header = self.service.header()
-        local = LocalCall(self._calls, call.token, call.message, header, self._responses)
-        try:
-            if isinstance(verdict, ZetcdError):
-                raise verdict
-            self._local[call.head.method](local)
-        except DecodeError as error:
-            self._calls.finish(call.token, malformed(error))
-        except ZetcdError as error:
-            self._calls.finish(call.token, status_of(error))
 
     def _begin_unary(self, call: Call, unary: Unary) -> None:
         if len(call.message) > _LARGE_CALL_BYTES and call.head.method.path == _TXN_PATH:

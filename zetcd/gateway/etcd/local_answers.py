@@ -6,26 +6,17 @@ itself, with UNIMPLEMENTED, rather than by a service that seems to be missing.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
 from zetcd.errors import (
     Code,
-    InvalidDowngradeTargetVersion,
-    UnknownMethod,
-    WrongDowngradeVersionFormat,
 )
 from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.proto import health_pb2
-from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.transport.grpc import Status
 from zetcd.messages.kv import ResponseHeader
-from zetcd.version import API_MINOR
-
-#: What etcd takes for a version: with or without a patch.
-_VERSION: Final = re.compile(r"\d+\.\d+(\.\d+)?")
 
 
 class LocalCall(NamedTuple):
@@ -76,24 +67,9 @@ def _list_health(call: LocalCall) -> None:
     call.transport.answer(call.token, answer.SerializeToString())
 
 
-def _downgrade(call: LocalCall) -> None:
-    """Answer as etcd does where there is nothing to downgrade to: its store has no older form."""
-    request = pb.DowngradeRequest.FromString(call.message)
-    if request.action == pb.DowngradeRequest.CANCEL:
-        # etcd cancels what was never begun, too.
-        call.answer(pb.DowngradeResponse(version=API_MINOR).SerializeToString())
-        return
-    if request.action not in (pb.DowngradeRequest.VALIDATE, pb.DowngradeRequest.ENABLE):
-        raise UnknownMethod
-    if not _VERSION.fullmatch(request.version):
-        raise WrongDowngradeVersionFormat
-    raise InvalidDowngradeTargetVersion
-
-
 #: By path.
 LOCAL_ANSWERS: Final[Mapping[str, LocalAnswer]] = {
     "/grpc.health.v1.Health/Check": _check_health,
     "/grpc.health.v1.Health/Watch": _watch_health,
     "/grpc.health.v1.Health/List": _list_health,
-    "/etcdserverpb.Maintenance/Downgrade": _downgrade,
 }

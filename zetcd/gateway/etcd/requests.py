@@ -8,13 +8,22 @@ from __future__ import annotations
 
 from typing import Final, TypeVar
 
-from zetcd.errors import EmptyKey, InvalidArgument, InvalidSortOption, KeyNotFound, TooManyOps
+from zetcd.errors import (
+    EmptyKey,
+    InvalidArgument,
+    InvalidSortOption,
+    KeyNotFound,
+    TooManyOps,
+    UnknownMethod,
+)
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.cluster import (
     AlarmAction,
     AlarmRequest,
     AlarmType,
     DefragmentRequest,
+    DowngradeAction,
+    DowngradeRequest,
     HashKVRequest,
     MemberAddRequest,
     MemberListRequest,
@@ -309,6 +318,13 @@ def hash_request(_message: pb.HashRequest) -> HashKVRequest:
 def hash_kv_request(message: pb.HashKVRequest) -> HashKVRequest:
     """Return ours."""
     return HashKVRequest(message.revision)
+
+
+def downgrade_request(message: pb.DowngradeRequest) -> DowngradeRequest:
+    """Return ours."""
+    if not 0 <= message.action < len(DowngradeAction):
+        raise UnknownMethod
+    return DowngradeRequest(DowngradeAction(message.action), message.version)
 
 
 def move_leader_request(message: pb.MoveLeaderRequest) -> MoveLeaderRequest:

@@ -27,6 +27,7 @@ from zetcd.messages.browse import BrowseResponse
 from zetcd.messages.cluster import (
     AlarmResponse,
     DefragmentResponse,
+    DowngradeResponse,
     HashKVResponse,
     HealthResponse,
     Member,
@@ -56,12 +57,15 @@ from zetcd.messages.lease import (
 )
 from zetcd.messages.limits import LimitListResponse, LimitSetResponse
 from zetcd.scalars import NodeID, Revision, Term
-from zetcd.varint import octets_field, varint
+from zetcd.varint import number_field, octets_field, varint
+from zetcd.version import API_MINOR
 
 #: Tag of field 1, length-delimited: every response's header.
 _HEADER_TAG: Final = b"\x0a"
 #: What etcd has for the compacted revision of a store that was never compacted.
 _NEVER_COMPACTED: Final = -1
+#: Far from the numbers that etcd may give to further fields of a DowngradeResponse.
+_IS_ENABLED: Final = 100
 
 
 def key_value(kv: KeyValue) -> kv_pb2.KeyValue:
@@ -125,6 +129,7 @@ class Responses:
             HashKVResponse: self.hash_kv,
             DefragmentResponse: self.without_header,
             MoveLeaderResponse: self.without_header,
+            DowngradeResponse: self.downgrade,
             AlarmResponse: self.alarm,
             **dict.fromkeys(get_args(AuthResponse), self.auth),
             **dict.fromkeys(RESPONSES, self._own),
@@ -240,6 +245,11 @@ class Responses:
         removed = [octets_field(3, member(each).SerializeToString()) for each in response.removed]
         verdict = octets_field(2, response.verdict.encode())
         return b"".join([self.header(response.header), verdict, *removed])
+
+    def downgrade(self, response: DowngradeResponse) -> bytes:
+        """Return a DowngradeResponse with the version of etcd's API, which stays, and one field of zetcd's own."""
+        rest = pb.DowngradeResponse(version=API_MINOR).SerializeToString()
+        return self.header(response.header) + rest + number_field(_IS_ENABLED, response.is_enabled)
 
     def _own(self, response: BrowseResponse | LimitSetResponse | LimitListResponse) -> bytes:
         return self.header(response.header) + response_body(response)

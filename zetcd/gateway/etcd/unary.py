@@ -135,6 +135,7 @@ def unary_methods(
             "Defragment": Unary(read(pb.DefragmentRequest, requests.defragment_request), usual),
             "Hash": Unary(read(pb.HashRequest, requests.hash_request), hashes),
             "HashKV": Unary(read(pb.HashKVRequest, requests.hash_kv_request), usual),
+            "Downgrade": Unary(read(pb.DowngradeRequest, requests.downgrade_request), usual),
             "MoveLeader": Unary(read(pb.MoveLeaderRequest, requests.move_leader_request), usual),
         },
     }

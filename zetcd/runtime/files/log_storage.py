@@ -93,6 +93,8 @@ class LogStorage:
         self._index = LogIndex()
         #: A log keeps that of its first segment, so that version 0.1.0 can go on with what it began.
         self._format_version = FORMAT_VERSION
+        #: What new segments have as `SegmentHeader.is_upgraded`.
+        self._is_upgraded = False
         #: By number, ascending; the last one is being written.
         self._segments: dict[int, Segment] = {}
         self._reader = LogReader(filesystem, directory, self._segments)
@@ -353,6 +355,7 @@ class LogStorage:
             salt=self._options.salt(),
             chain=cursor.chain,
             format_version=self._format_version,
+            is_upgraded=self._is_upgraded,
         )
         self._file = self._filesystem.open(f"{self._directory}/{PREPARED_NAME}", is_new=True)
         self._file.preallocate(header.segment_bytes)
@@ -416,6 +419,42 @@ class LogStorage:
             pairwise(sorted(segments)),
         )
         return [number for number, _ in pairs]
+
+    # --- versions ------------------------------------------------------------------------------
+
+    def upgrade(self) -> None:
+        """Make earlier releases refuse this log, with one write of one sector."""
+        self._refuse_after_failure()
+        segment = self._segments[max(self._segments)]
+        self._is_upgraded = True
+        if not segment.header.is_upgraded:
+            segment.header = segment.header._replace(is_upgraded=True)
+            try:
+                self._current_file().pwrite(segment.header.encode(), 0)
+            except OSError as error:
+                self._fail(error)
+            self._sync(self._current_file())
+
+    def downgrade(self, index: Index) -> Index:
+        """Continue in a segment that the previous release reads and that begins above ``index``, which the log has.
+
+        Returns:
+            Up to where the log must be released so that only such segments are left; 0 = it is.
+        """
+        self._refuse_after_failure()
+        self._is_upgraded = False
+
+        def is_readable(segment: Segment) -> bool:
+            return not segment.header.is_upgraded and segment.header.first_index > index
+
+        last = self._segments[max(self._segments)]
+        if not is_readable(last):
+            try:
+                self._cut(last, 0)
+            except OSError as error:
+                self._fail(error)
+        readable = list(takewhile(is_readable, reversed(self._segments.values())))
+        return 0 if len(readable) == len(self._segments) else readable[-1].header.first_index - 1
 
     # --- read ----------------------------------------------------------------------------------
 
@@ -502,6 +541,7 @@ class LogStorage:
             self._index = LogIndex(
                 first_index=header.first_index, previous_term=header.previous_term
             )
+        self._is_upgraded = header.is_upgraded
         self._segments[header.number] = Segment(header, header.seed, start_of(header))
 
     def _replay(self, found: BatchFound, scan: LogScan) -> None:

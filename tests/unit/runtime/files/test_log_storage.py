@@ -632,6 +632,30 @@ def test_a_log_keeps_the_format_version_that_it_was_begun_with(
     ] == [version, version]
 
 
+def upgraded_segments(disk: MemoryFileSystem) -> list[bool]:
+    headers = {name: disk.open(f"{DIRECTORY}/{name}").pread(512, 0) for name in segments(disk)}
+    return [decode_segment_header(header, name).is_upgraded for name, header in headers.items()]
+
+
+def test_an_upgraded_log_stays_so_until_a_downgrade_has_released_it(disk: MemoryFileSystem) -> None:
+    storage = opened(disk)
+    storage.append([appended(1, 1, data=bytes(3000))])
+    storage.upgrade()
+    storage = reopened(disk, storage)
+    storage.append([appended(2, 3, data=bytes(1000))])
+    assert upgraded_segments(disk) == [True, True]
+    assert storage.downgrade(2) == 3
+    storage.append([appended(4, 4)])
+    storage = reopened(disk, storage)
+    assert storage.downgrade(2) == 3
+    assert upgraded_segments(disk) == [True, True, False]
+    storage.append([StorageAppend(snapshot=SnapshotMetadata(4, 1, ConfState((1,))))])
+    storage.release(3)
+    assert (storage.downgrade(2), upgraded_segments(disk)) == (0, [False])
+    # It has the entry of a later downgrade.
+    assert storage.downgrade(4) == 4
+
+
 def test_a_new_log_is_mute_until_told_otherwise_and_says_so_in_every_segment(
     disk: MemoryFileSystem,
 ) -> None:

@@ -1,0 +1,274 @@
+"""A roll-back is safe or refused: the released programs on what today's have written."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import pytest
+
+from tests.compatibility import released
+from tests.compatibility.features import write_fenced
+from tests.compatibility.record import PREVIOUS_RELEASE, RELEASES
+from tests.integration.cluster import Cluster, Node, assert_same_history, client_of, wait_until
+from tests.integration.test_membership import new_node, write_joining_config
+from zetcd.client import Client
+from zetcd.errors import ExitCode, ZetcdError
+from zetcd.wal.segment import SEGMENT_HEADER_BYTES, decode_segment_header
+
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.timeout(400),
+    pytest.mark.skipif(not released.is_in_history(), reason="the clone lacks the released commits"),
+]
+#: Small segments, so that the files are compared quickly.
+SETTINGS = """
+max-request-bytes = 131072
+[wal]
+segment-bytes = 1048576
+batch-bytes-max = 262144
+[gateway]
+batch-bytes-max = 65536
+[raft]
+append-bytes-max = 65536
+"""
+LOG_REFUSED = "log format version 3 is not supported"
+STORE_REFUSED = "store has schema version"
+
+
+def run(program: str, *arguments: str | Path, release: str = "") -> tuple[int, str]:
+    """Run a program of ``release``, or today's; return its exit code and what it said."""
+    # The script ``zetcd`` names a module that 0.1.0 lacks.
+    command = ["-m", program] if program == "zetcd" else [Path(sys.executable).with_name(program)]
+    done = subprocess.run(
+        [sys.executable, *command, *arguments],
+        env={**os.environ, **(released.environment_of(release) if release else {})},
+        capture_output=True,
+        check=False,
+        text=True,
+        timeout=200,
+    )
+    return done.returncode, done.stdout + done.stderr
+
+
+def downgrade(node: Node, *arguments: str, endpoint: str = "") -> tuple[int, str]:
+    return run("zetcdctl", "--endpoints", endpoint or node.endpoint, "downgrade", *arguments)
+
+
+def prepare(node: Node, endpoint: str = "") -> None:
+    code, said = downgrade(node, "enable", PREVIOUS_RELEASE, endpoint=endpoint)
+    assert code == 0, said
+    assert "are ready for the downgrade" in said
+
+
+def wait_upgraded(node: Node) -> None:
+    """Return once the member's log shows the cluster's version."""
+
+    def is_upgraded() -> bool:
+        path = max(node.data_dir.glob("wal/*.wal"))
+        with path.open("rb") as file:
+            return decode_segment_header(file.read(SEGMENT_HEADER_BYTES), path.name).is_upgraded
+
+    wait_until(is_upgraded, f"the log of {node.name} has the cluster's version")
+
+
+def assert_refused(node: Node, release: str, *reasons: str) -> None:
+    """The stopped member does not start with ``release``, which leaves its log and checkpoints alone."""
+
+    def digests() -> dict[Path, bytes]:
+        paths = [*node.data_dir.glob("wal/*.wal"), *node.data_dir.glob("member/snap/*.checkpoint")]
+        return {each: hashlib.sha256(each.read_bytes()).digest() for each in paths}
+
+    before = digests()
+    code, said = run("zetcd", "supervise", node.config_path, release=release)
+    assert code in (ExitCode.CORRUPTION, ExitCode.DATA_DIR), said
+    assert any(each in said for each in reasons), said
+    if LOG_REFUSED in reasons:
+        assert digests() == before
+
+
+def restart(node: Node, release: str = "", *, loses_store: bool = False) -> None:
+    if node.is_running:
+        assert node.stop() == 0
+    if loses_store:
+        shutil.rmtree(node.data_dir / "db")
+    node.environment = released.environment_of(release) if release else {}
+    node.start_serving()
+
+
+def restore(archive: Path, directory: Path, release: str) -> tuple[Cluster, int, str]:
+    cluster = Cluster(directory, 1)
+    (node,) = cluster.nodes
+    options: list[str | Path] = ["--from", archive, "--data-dir", node.data_dir]
+    options += ["--name", node.name, "--initial-cluster", f"{node.name}={node.peer_url}"]
+    options += ["--initial-advertise-peer-urls", node.peer_url]
+    node.environment = released.environment_of(release)
+    return cluster, *run("zetcd", "backup", "restore", *options, release=release)
+
+
+def assert_not_restored(archive: Path, release: str, reason: str) -> None:
+    cluster, code, said = restore(archive, archive.with_name("refused"), release)
+    assert code != 0
+    assert reason in said
+    assert not any(cluster.nodes[0].data_dir.glob("wal/*.wal"))
+
+
+def archive_once(node: Node, archive: Path, release: str = "") -> None:
+    archive.mkdir(exist_ok=True)
+    command = ("backup", "run", node.config_path, "--to", archive, "--once")
+    code, said = run("zetcd", *command, release=release)
+    assert code == 0, said
+
+
+@contextmanager
+def archiving(node: Node, archive: Path) -> Iterator[None]:
+    archive.mkdir(exist_ok=True)
+    command = [sys.executable, "-m", "zetcd", "backup", "run", str(node.config_path)]
+    with subprocess.Popen([*command, "--to", str(archive), "--every", "1"]) as archiver:
+        try:
+            wait_until(lambda: any(archive.glob("*/log/*.zlog")), "the archive has begun")
+            yield
+        finally:
+            archiver.terminate()
+    assert archiver.returncode == 0
+
+
+@contextmanager
+def writing(cluster: Cluster) -> Iterator[list[bytes]]:
+    """Put new keys all the time; yield those that were acknowledged."""
+    acknowledged: list[bytes] = []
+    done = threading.Event()
+
+    def write() -> None:
+        with client_of(cluster) as client:
+            number = 0
+            while not done.wait(0.05):
+                number += 1
+                with suppress(ZetcdError):
+                    client.put(b"key/%d" % number, b"")
+                    acknowledged.append(b"key/%d" % number)
+
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield acknowledged
+    finally:
+        done.set()
+        thread.join()
+
+
+def keys_of(node: Node) -> set[bytes]:
+    with Client(node.endpoint, timeout=30.0) as client:
+        return {each.key for each in client.get_prefix(b"", keys_only=True).kvs}
+
+
+def test_a_prepared_cluster_goes_back_under_a_writer_and_forward_again(tmp_path: Path) -> None:
+    archive = tmp_path / "archive"
+    with Cluster(tmp_path, 3, SETTINGS) as cluster:
+        first, second, third = cluster.nodes
+        wait_upgraded(third)
+        with writing(cluster) as acknowledged:
+            with archiving(first, archive):
+                assert third.stop() == 0
+                assert_refused(third, PREVIOUS_RELEASE, LOG_REFUSED, STORE_REFUSED)
+                code, said = downgrade(first, "enable", PREVIOUS_RELEASE, "--wait", "1s")
+                assert code == 1
+                assert f"{third.name} does not answer" in said
+                restart(third)
+                prepare(second)
+            restart(first, PREVIOUS_RELEASE)
+            code, said = downgrade(second, "cancel")
+            assert code == 1
+            assert f"first upgrade {first.name}" in said
+            # As after a loss of power, and as a new member.
+            restart(second, PREVIOUS_RELEASE, loses_store=True)
+            assert third.stop() == 0
+            shutil.rmtree(third.data_dir)
+            restart(third, PREVIOUS_RELEASE)
+            archived = set(acknowledged)
+            wait_until(lambda: len(acknowledged) > len(archived) + 1, "the previous release writes")
+            archive_once(first, archive, PREVIOUS_RELEASE)
+            for node in cluster.nodes:
+                restart(node)
+        for node in cluster.nodes:
+            wait_upgraded(node)
+            assert keys_of(node) >= set(acknowledged)
+        assert_same_history(cluster)
+    restored, code, said = restore(archive, tmp_path / "restored", PREVIOUS_RELEASE)
+    assert code == 0, said
+    with restored:
+        assert keys_of(restored.nodes[0]) >= archived
+
+
+def test_no_release_executes_a_fenced_write(tmp_path: Path) -> None:
+    archive = tmp_path / "archive"
+    with Cluster(tmp_path, 1, SETTINGS) as cluster:
+        (node,) = cluster.nodes
+        wait_upgraded(node)
+        write_fenced(node)
+        with client_of(cluster) as client:
+            client.put(b"kept", b"")
+        archive_once(node, archive)
+        assert_not_restored(archive, "0.2.0", "cannot be decoded")
+        assert_not_restored(archive, PREVIOUS_RELEASE, "needs zetcd 0.4.0 or later")
+
+        joining = new_node(cluster, "joining")
+        joining.environment = released.environment_of("0.2.0")
+        with client_of(cluster) as client:
+            added = client.member_add([joining.peer_url], is_learner=True)
+            write_joining_config(joining, added.members)
+            cluster.nodes.append(joining)
+            joining.start()
+            wait_until(lambda: "runs a version before 0.3.0" in node.log(), "it is kept out")
+            assert dict(joining.actor("apply-0").facts).get("applied", "0") == "0"
+            joining.kill()
+            client.member_remove(added.member.id)
+
+        assert node.stop() == 0
+        for release in RELEASES:
+            # Without its store, as after a loss of power, only the log can refuse.
+            shutil.rmtree(node.data_dir / "db", ignore_errors=True)
+            assert_refused(node, release, LOG_REFUSED)
+        restart(node)
+
+        with archiving(node, archive):
+            prepare(node, f"http://127.0.0.1:{node.client_port}")
+        assert node.stop() == 0
+        assert_not_restored(archive, "0.2.0", STORE_REFUSED)
+        for release in ("0.1.0", "0.2.0"):
+            assert_refused(node, release, STORE_REFUSED, "log format version 2 is not supported")
+            shutil.rmtree(node.data_dir / "db", ignore_errors=True)
+        restart(node, PREVIOUS_RELEASE)
+        assert keys_of(node) == {b"kept"}
+        archive_once(node, archive, PREVIOUS_RELEASE)
+        assert node.stop() == 0
+        code, said = run("zetcd", "check", node.config_path, release=PREVIOUS_RELEASE)
+        assert code == 0, said
+        restart(node)
+        wait_upgraded(node)
+
+
+def test_a_downgrade_outlives_a_restart_until_it_is_cancelled(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 1, SETTINGS) as cluster:
+        (node,) = cluster.nodes
+        code, said = downgrade(node, "enable", "0.2")
+        assert code == 1
+        assert "must be 0.3" in said
+        prepare(node)
+        restart(node, loses_store=True)
+        with client_of(cluster) as client:
+            wait_until(
+                lambda: "downgrade-ready" in [each.code for each in client.health().findings],
+                "it is still prepared",
+            )
+        assert downgrade(node, "cancel")[0] == 0
+        wait_upgraded(node)
+        assert node.stop() == 0
+        assert_refused(node, PREVIOUS_RELEASE, LOG_REFUSED, STORE_REFUSED)

@@ -1,0 +1,66 @@
+"""Makes the log follow the cluster's version, and leads this member through a downgrade; part of the wal actor.
+
+The previous release can read nothing up to the entry that began the downgrade. So, in this order:
+
+1. The log continues in a new segment, in the previous release's format.
+2. snapshot makes a checkpoint of all that came before that segment, and removes the earlier ones.
+3. An archive gets those entries, and the segments that hold them are released.
+4. The archiver writes a base backup.
+
+Every step follows from the files, so a restart continues where the member was.
+"""
+
+from __future__ import annotations
+
+from zetcd.actors.log_release import LogReleaser
+from zetcd.messages.cluster import ClusterVersion
+from zetcd.messages.health import DowngradeProgress
+from zetcd.runtime.files.log_storage import LogStorage
+from zetcd.scalars import Index
+from zetcd.version import LOG_VERSION_CLUSTER
+
+
+class LogFormat:
+    """The format of one log."""
+
+    def __init__(self, storage: LogStorage, releaser: LogReleaser) -> None:
+        """Leave the log as it is until raft names the cluster's version."""
+        self._storage = storage
+        self._releaser = releaser
+        self._version = ClusterVersion()
+        #: As in `LogSize`.
+        self.checkpoint_floor: Index = 0
+
+    @property
+    def downgrade_index(self) -> Index:
+        """The last entry that the previous release cannot read; 0 = there is no downgrade."""
+        return self._version.index if self._version.is_downgrade else 0
+
+    def follow(self, version: ClusterVersion) -> None:
+        """Take the cluster's version; call it between two batches."""
+        if version != self._version:
+            self._version, self.checkpoint_floor = version, 0
+            self._releaser.drop(0)
+        if version.log_version >= LOG_VERSION_CLUSTER:
+            self._storage.upgrade()
+
+    def step(self) -> DowngradeProgress | None:
+        """Do what a downgrade needs of the log, between two batches; return how far it is."""
+        index = self.downgrade_index
+        return DowngradeProgress(index, self._advance(index)) if index else None
+
+    def _advance(self, index: Index) -> str:
+        storage, releaser = self._storage, self._releaser
+        # apply may be ahead of this log.
+        if storage.snapshot.index < index and storage.term_of(index) != self._version.term:
+            return "its log to catch up"
+        unreadable = storage.downgrade(index)
+        self.checkpoint_floor = max(index, unreadable)
+        releaser.drop(unreadable)
+        if releaser.kept_index < self.checkpoint_floor:
+            return "a checkpoint"
+        if unreadable and not releaser.has_archived(unreadable):
+            return "zetcd backup run to archive its log"
+        if unreadable:
+            return "the release of its old log"
+        return "" if releaser.has_base(index) else "zetcd backup run to write a base backup"
