@@ -15,7 +15,7 @@ import time
 from tests.search.search import Search
 from tests.search.stories import STORIES
 
-_BOUNDS = ("lost_disks", "stalls", "timeouts", "heartbeats", "power_losses")
+_BOUNDS = ("lost_disks", "stalls", "timeouts", "heartbeats", "power_losses", "remounts", "reads")
 
 
 def _bound(text: str) -> tuple[str, int]:

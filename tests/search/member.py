@@ -98,10 +98,14 @@ def restored_disk(log_id: int, founders: int, digest: bytes) -> Disk:
 class Member:
     """One state of one member."""
 
-    __slots__ = ("core", "disk", "lineage", "node_id", "unsynced")
+    __slots__ = ("core", "disk", "lineage", "node_id", "read", "unsynced")
 
-    def __init__(self, node_id: int, disk: Disk, lineage: str, *, is_old: bool = False) -> None:
+    def __init__(
+        self, node_id: int, disk: Disk, lineage: str, start: int, *, is_old: bool = False
+    ) -> None:
         """Start from ``disk``. ``lineage`` says whose data it has, as no member can know; empty = nobody's."""
+        #: Leader, term and index of the last read that was confirmed.
+        self.read = (0, 0, 0)
         self.node_id, self.disk, self.lineage = node_id, disk, lineage
         self.unsynced: tuple[StorageAppend, ...] = ()
         options = RaftOptions(
@@ -110,7 +114,7 @@ class Member:
             check_quorum=False,
             append_bytes_max=1,
             defers_news=True,
-            history_id=0 if is_old else 1000 + disk.life.id,
+            history_id=0 if is_old else 1000 * (1 + start) + disk.life.id,
             started_ms=disk.life.id,
         )
         self.core = RawNode(options, disk.start(), _TIMEOUTS)
@@ -134,6 +138,10 @@ class Member:
             self.lineage = what[1] if self.lineage == what[0] else self.lineage
         elif kind == "heartbeat":
             heartbeat.broadcast_heartbeat(raft)
+        elif kind == "period":
+            election.tick_leader_period(raft)
+        elif kind == "read":
+            self.core.read_index(1)
         elif kind == "timeout":
             self._time_out()
         sent += self._work()
@@ -170,6 +178,8 @@ class Member:
         while True:
             ready = self.core.ready()
             sent += ready.messages
+            for read in ready.read_states:
+                self.read = (self.core.leader, self.core.term, read.index)
             if ready.append is not None:
                 self.unsynced += (ready.append,)
             if ready.snapshot is not None:
@@ -179,8 +189,6 @@ class Member:
             if not self.core.has_ready():
                 break
         self.core.check()
-        if self.core.lost_index:
-            raise Broken(f"member {self.node_id} lacks entries that it is counted on for")
         self._forget_counters()
         return sent
 
@@ -230,6 +238,8 @@ class Seen(NamedTuple):
     log: tuple[LogEntry, ...]
     must_stop: bool
     disk: Disk
+    read: tuple[int, int, int]
+    history: HistoryState
 
 
 #: From member, to member, and whether it carries entries. From a member to itself: its disk.
@@ -295,6 +305,8 @@ class States:
                     member.log(),
                     core.must_stop,
                     member.disk,
+                    member.read,
+                    core.history,
                 )
             )
         return number

@@ -6,7 +6,8 @@ What is sent on a stalled connection waits. Whenever the cluster is quiet, any o
 
 * a stalled disk syncs; a waiting message arrives, and those before it are lost; a lane works again;
 * a member times out, or a leader sends heartbeats;
-* a member loses its power, or gets another disk;
+* a member loses its power, gets another disk, or exchanges its disk with the one that was put aside;
+* a member is asked for a read;
 * a leader is asked for one of the story's proposals.
 
 A `Story` bounds how often each may happen.
@@ -32,6 +33,8 @@ class NewDisk(NamedTuple):
     member: int
     disk: Disk
     lineage: str = ""
+    #: Tells starts from one log apart.
+    start: int = 0
 
 
 class Story(NamedTuple):
@@ -39,7 +42,8 @@ class Story(NamedTuple):
 
     #: Of members 1, 2, and so on.
     disks: tuple[Disk, ...]
-    #: What happens first, without faults: pairs of member and event.
+    #: What happens first, without faults: pairs of member and event. "aside" puts its disk aside, and starts it
+    #: from the disk that follows, if one does.
     prologue: tuple = ()
     proposals: tuple[tuple[EntryType, bytes], ...] = ()
     new_disks: tuple[NewDisk, ...] = ()
@@ -49,11 +53,16 @@ class Story(NamedTuple):
     timeouts: int = 0
     heartbeats: int = 0
     power_losses: int = 0
+    #: With these, a disk that is replaced is put aside.
+    remounts: int = 0
+    reads: int = 0
     #: Members whose lanes may stall, and members that may time out.
     stalls_of: tuple[int, ...] = (1, 2, 3)
     timeouts_of: tuple[int, ...] = (1, 2, 3)
     #: Members that neither stamp nor name a history, like versions 0.1.0 and 0.2.0.
     old_members: tuple[int, ...] = ()
+    #: Nobody knows that the copy is old, so writes may be lost. Only reads are checked.
+    may_lose_writes: bool = False
 
 
 class State(NamedTuple):
@@ -74,6 +83,7 @@ class Past(NamedTuple):
     committed: frozenset = frozenset()
     #: Lineage, term and member: everybody who has led.
     leaders: frozenset = frozenset()
+    aside: NewDisk | None = None
 
 
 class Left(NamedTuple):
@@ -86,6 +96,8 @@ class Left(NamedTuple):
     timeouts: int
     heartbeats: int
     power_losses: int
+    remounts: int
+    reads: int
 
 
 class Result(NamedTuple):
@@ -141,22 +153,26 @@ class Search:
 
     def _after_prologue(self) -> list[State]:
         story = self._story
-        nothing = Left(frozenset(), frozenset(), 0, 0, 0, 0, 0)
+        nothing = Left(frozenset(), frozenset(), 0, 0, 0, 0, 0, 0, 0)
         state = State((), (), 0, nothing)
         queue: tuple = ()
         for node_id, disk in enumerate(story.disks, 1):
-            number, caused = self._start(node_id, disk, "")
+            number, caused = self._start(NewDisk(node_id, disk))
             state = state._replace(members=(*state.members, number))
             queue += caused
         if story.prologue:
             (state,) = self._settle(state, queue)
-            for action in story.prologue:
-                (state,) = self._perform(state, ("event", *action))
+            for node_id, event in story.prologue:
+                if event[0] == "aside":
+                    state = self._put_aside(state, node_id, "first")
+                    (state,) = self._restart(state, event[1]) if event[1:] else (state,)
+                else:
+                    (state,) = self._perform(state, ("event", node_id, event))
             state, queue = self._relabelled(state), ()
         left = Left(
             frozenset(range(len(story.proposals))),
             frozenset(range(len(story.new_disks))),
-            *story[4:9],
+            *story[4:11],
         )
         return self._settle(state._replace(left=left), queue)
 
@@ -164,7 +180,13 @@ class Search:
         """Return ``state`` with the prologue's history called "first": a later founding begins another."""
         rename = self._states.event("rename", FOUNDED, "first")
         members = tuple(self._states.after(each, rename)[0] for each in state.members)
-        return state._replace(members=members, past=self._check(members, 0))
+        past = self._numbered(Past(aside=self._pasts[state.past].aside))
+        return state._replace(members=members, past=self._check(members, past))
+
+    def _put_aside(self, state: State, node_id: int, lineage: str = "") -> State:
+        seen = self._seen[state.members[node_id - 1]]
+        aside = NewDisk(node_id, seen.disk, lineage or _lineage_on_disk(seen), start=1)
+        return state._replace(past=self._numbered(self._pasts[state.past]._replace(aside=aside)))
 
     # --- what may happen ------------------------------------------------------------------------
 
@@ -179,6 +201,8 @@ class Search:
                 yield ("timeout", node_id)
             if left.power_losses:
                 yield ("power loss", node_id)
+            if left.reads:
+                yield ("read", node_id)
             if self._seen[number].leads:
                 if left.heartbeats:
                     yield ("heartbeat", node_id)
@@ -186,6 +210,8 @@ class Search:
                     yield ("propose", node_id, proposal)
         for choice in left.new_disks if left.lost_disks else ():
             yield ("lost disk", choice)
+        if left.remounts and self._pasts[state.past].aside is not None:
+            yield ("remount",)
 
     def _perform(self, state: State, action: tuple) -> list[State]:
         """Return every quiet state that ``action`` may lead to."""
@@ -196,17 +222,19 @@ class Search:
             left = left._replace(
                 new_disks=left.new_disks - {action[1]}, lost_disks=left.lost_disks - 1
             )
-            return self._restart(state._replace(left=left), self._story.new_disks[action[1]])
+            new = self._story.new_disks[action[1]]
+            state = self._put_aside(state, new.member) if left.remounts else state
+            return self._restart(state._replace(left=left), new)
+        if kind == "remount":
+            old = self._pasts[state.past].aside
+            left = left._replace(remounts=left.remounts - 1)
+            state = self._put_aside(state, old.member) if left.remounts else state
+            return self._restart(state._replace(left=left), old)
         node_id = action[1]
         if kind == "power loss":
             seen = self._seen[state.members[node_id - 1]]
-            is_empty = (
-                seen.disk.life.is_mute
-                and seen.disk.hard_state.term <= 1
-                and not seen.disk.snapshot.index
-            )
             left = left._replace(power_losses=left.power_losses - 1)
-            disk = NewDisk(node_id, seen.disk, "" if is_empty else seen.lineage)
+            disk = NewDisk(node_id, seen.disk, _lineage_on_disk(seen))
             return self._restart(state._replace(left=left), disk)
         if kind == "propose":
             left = left._replace(proposals=left.proposals - {action[2]})
@@ -232,7 +260,7 @@ class Search:
 
     def _restart(self, state: State, new: NewDisk) -> list[State]:
         """Start a member from a disk. What it had sent may still arrive."""
-        number, caused = self._start(*new)
+        number, caused = self._start(new)
         members = (*state.members[: new.member - 1], number, *state.members[new.member :])
         stalled = tuple(
             each for each in state.stalled if each[0] != (new.member, new.member, False)
@@ -241,12 +269,11 @@ class Search:
             State(members, stalled, self._check(members, state.past), state.left), caused
         )
 
-    def _start(self, node_id: int, disk: Disk, lineage: str) -> tuple[int, tuple]:
-        key = (node_id, disk, lineage)
-        if key not in self._starts:
-            is_old = node_id in self._story.old_members
-            self._starts[key] = self._states.started(Member(*key, is_old=is_old))
-        return self._starts[key]
+    def _start(self, new: NewDisk) -> tuple[int, tuple]:
+        if new not in self._starts:
+            is_old = new.member in self._story.old_members
+            self._starts[new] = self._states.started(Member(*new, is_old=is_old))
+        return self._starts[new]
 
     # --- until the cluster is quiet -------------------------------------------------------------
 
@@ -285,11 +312,17 @@ class Search:
         """Check the promises; return the past that includes this moment."""
         number = self._checked.get((members, past))
         if number is None:
-            now = _checked([self._seen[each] for each in members], self._pasts[past])
-            number = self._past_numbers.setdefault(now, len(self._pasts))
-            if number == len(self._pasts):
-                self._pasts.append(now)
-            self._checked[members, past] = number
+            seen, now = [self._seen[each] for each in members], self._pasts[past]
+            _check_reads(seen)
+            if not self._story.may_lose_writes:
+                now = _checked(seen, now)
+            number = self._checked[members, past] = self._numbered(now)
+        return number
+
+    def _numbered(self, past: Past) -> int:
+        number = self._past_numbers.setdefault(past, len(self._pasts))
+        if number == len(self._pasts):
+            self._pasts.append(past)
         return number
 
     def _path(self, parents: dict, state: State, action: tuple) -> str:
@@ -305,6 +338,22 @@ class Search:
                 )
             step = parents[state]
         return "\n".join(reversed(lines))
+
+
+def _lineage_on_disk(seen: Seen) -> str:
+    disk = seen.disk
+    is_empty = disk.life.is_mute and disk.hard_state.term <= 1 and not disk.snapshot.index
+    return "" if is_empty else seen.lineage
+
+
+def _check_reads(members: list[Seen]) -> None:
+    """Check that a member that may answer a read has the entries of the leader that confirmed it."""
+    for node_id, member in enumerate(members, 1):
+        leader_id, term, index = member.read
+        leader = members[leader_id - 1]
+        is_due = 0 < index <= member.committed and leader.leads == term
+        if is_due and member.log[:index] != leader.log[:index]:
+            raise Broken(f"stale read: member {node_id} has other entries than its leader")
 
 
 def _checked(members: list[Seen], past: Past) -> Past:
@@ -333,24 +382,12 @@ def _checked(members: list[Seen], past: Past) -> Past:
                     raise Broken(
                         f"leader completeness: member {node_id} leads without entry {index}"
                     )
+        if member.history.divergence or (member.history.is_outdated and past.aside is None):
+            raise Broken(f"member {node_id} stops counting for no reason")
         if member.must_stop and (lineage != FOUNDED or all(each[0] == FOUNDED for each in known)):
             raise Broken(f"member {node_id} of {lineage} stops for no reason")
     return Past(
         frozenset((key[0], *value) for key, value in known.items()),
         frozenset((*key, node_id) for key, node_id in led.items()),
+        past.aside,
     )
-
-
-def _path(parents: dict, state: State, action: tuple) -> str:
-    """Return the actions that lead to a state, each with the lanes that were stalled before it."""
-    lines = []
-    step: tuple[State, tuple] | None = (state, action)
-    while step is not None:
-        state, action = step
-        stalled = ", ".join(
-            f"{lane}: {[type(each[-2]).__name__ if each[1:] else 'sync' for each in waiting]}"
-            for lane, waiting in state.stalled
-        )
-        lines.append(f"{action}" + (f"    while stalled: {stalled}" if stalled else ""))
-        step = parents[state]
-    return "\n".join(reversed(lines))

@@ -23,7 +23,7 @@ def _founders(count: int) -> tuple:
 def _grown(founders: int, kind: ConfChangeType = ConfChangeType.ADD_NODE) -> Story:
     """Return a cluster to which one member was added, and admitted."""
     added = (1, ("propose", _change(kind, founders + 1)))
-    return Story((*_founders(founders), empty_disk(19)), (*ELECT, added, BEAT, BEAT, BEAT, BEAT))
+    return Story((*_founders(founders), empty_disk(19)), (*ELECT, added, *[BEAT] * 5))
 
 
 def _lost(*members: int, founders: int = 0) -> tuple[NewDisk, ...]:
@@ -52,6 +52,23 @@ _RESTORE = _grown(2)._replace(
     lost_disks=2,
 )
 _UPGRADE = _RESTORE._replace(old_members=(3,))
+_REMOUNT = _THREE._replace(proposals=(PUT,), new_disks=_lost(3), lost_disks=1, remounts=1)
+_REMOUNT_OF_TWO = _REMOUNT._replace(disks=_founders(2), new_disks=_lost(2))
+#: Member 3 has been admitted with a new log already.
+_SUPERSEDED = Story(
+    _founders(3), (*ELECT, (3, ("aside", *_lost(3))), *[BEAT] * 4), proposals=(PUT,), remounts=1
+)
+_FIVE = _SUPERSEDED._replace(disks=_founders(5), stalls_of=(1,))
+_COPY = (3, ("aside",))
+#: The leader has told the others that member 3 has acknowledged more than the copy has.
+_KNOWN_COPY = _THREE._replace(
+    prologue=(*ELECT, _COPY, (1, ("propose", (EntryType.NORMAL, b"a"))), (1, ("period",)), BEAT),
+    proposals=(PUT,),
+    remounts=1,
+)
+_UNKNOWN_COPY = _THREE._replace(
+    prologue=(*ELECT, BEAT, _COPY), proposals=(PUT,), remounts=1, reads=1, may_lose_writes=True
+)
 
 #: Name: short form, long form.
 STORIES = {
@@ -70,8 +87,8 @@ STORIES = {
         _PROMOTION._replace(stalls=2, timeouts=2, power_losses=1),
     ),
     "lost-disks": (
-        _LOST_DISKS._replace(timeouts=1, heartbeats=3),
-        _LOST_DISKS._replace(stalls=1, timeouts=1, heartbeats=2),
+        _LOST_DISKS._replace(timeouts=1, heartbeats=4),
+        _LOST_DISKS._replace(stalls=1, timeouts=1, heartbeats=3, stalls_of=(1,)),
     ),
     "founding": (
         _FOUNDING._replace(stalls=1, timeouts=1),
@@ -88,5 +105,29 @@ STORIES = {
     "restore-beside-old-version": (
         _UPGRADE._replace(timeouts=3),
         _UPGRADE._replace(stalls=1, timeouts=3),
+    ),
+    "remount": (
+        _REMOUNT._replace(timeouts=1, heartbeats=3, remounts=2),
+        _REMOUNT._replace(stalls=1, timeouts=1, heartbeats=3, remounts=2, stalls_of=(1, 3)),
+    ),
+    "remount-of-two": (
+        _REMOUNT_OF_TWO._replace(timeouts=1, heartbeats=3, remounts=2),
+        _REMOUNT_OF_TWO._replace(stalls=1, timeouts=2, heartbeats=4, remounts=3),
+    ),
+    "superseded": (
+        _SUPERSEDED._replace(stalls=1, timeouts=1),
+        _SUPERSEDED._replace(stalls=2, timeouts=2, heartbeats=1),
+    ),
+    "superseded-of-five": (
+        _FIVE._replace(stalls=2, timeouts=1, timeouts_of=(4,)),
+        _FIVE._replace(stalls=3, timeouts=1, timeouts_of=(3, 4)),
+    ),
+    "known-copy": (
+        _KNOWN_COPY._replace(stalls=1, timeouts=1),
+        _KNOWN_COPY._replace(stalls=2, timeouts=2, heartbeats=1),
+    ),
+    "unknown-copy": (
+        _UNKNOWN_COPY._replace(stalls=1, timeouts=1, stalls_of=(1,)),
+        _UNKNOWN_COPY._replace(stalls=2, timeouts=1, heartbeats=1),
     ),
 }

@@ -10,7 +10,7 @@ import lmdb
 from tests.simulation.disk import Killed
 from zetcd.actors import raft_actor
 from zetcd.actors.actor import Actor
-from zetcd.errors import DiskFailed, ForeignHistory, LogLost
+from zetcd.errors import DiskFailed, ForeignHistory
 from zetcd.messages.base import Message
 from zetcd.messages.node import ActorRole
 from zetcd.runtime.mailbox import Address, MemoryMailbox, MemoryPost
@@ -103,9 +103,6 @@ class Process:
             self._turn()
         except (OSError, DiskFailed, lmdb.Error, Killed) as reason:
             self._node.failed(self.address, reason)
-            return
-        except LogLost as reason:
-            self._node.give_up(reason)
             return
         except ForeignHistory as reason:
             self._node.yield_to(reason)

@@ -24,7 +24,6 @@ from zetcd.actors.raft.health import HealthExchange
 from zetcd.actors.raft.history_log import HistoryLog
 from zetcd.actors.raft.liveness import LivenessCheck
 from zetcd.actors.raft.log_release import RaftLogRelease
-from zetcd.actors.raft.lost_log import how_to_rejoin
 from zetcd.actors.raft.member_changes import MemberChanges
 from zetcd.actors.raft.new_log import NewLogNotice
 from zetcd.actors.raft.peers import Peers
@@ -37,7 +36,6 @@ from zetcd.actors.run import ActorSetting
 from zetcd.config import Config
 from zetcd.errors import (
     ExitCode,
-    LogLost,
     MemberRemoved,
     NoLeader,
     Stopped,
@@ -320,8 +318,6 @@ class RaftActor(Actor):
             elif peers.heard(frame.sender, now):
                 self._figures.received(frame.sender, len(frame.body), now)
                 self._on_frame(core, frame, now)
-        if core is not None and core.lost_index:
-            raise LogLost(how_to_rejoin(core))
 
     def _on_frame(self, core: RawNode | None, frame: PeerFrame, now: float) -> None:
         if frame.kind == KIND_SNAPSHOT:

@@ -6,6 +6,9 @@ is duplicated: its proposals would be appended twice. Links over TCP lose frames
 
 ``stamp`` is the id of the sender's history, or its log id while the history has none; 0 from versions 0.1.0 and
 0.2.0. See `zetcd.raft.history`.
+
+``counts_since`` is the index since which the sender's log counts; 0 from a recovering member, and from versions
+before 0.4.0. ``known`` is what the sender knows of the members' logs. See `zetcd.raft.old_logs`.
 """
 
 from __future__ import annotations
@@ -95,6 +98,36 @@ class History(Message, frozen=True):
     logs: tuple[tuple[NodeID, int], ...] = ()
 
 
+class TermStart(Message, frozen=True):
+    """The first entry of a term, and who made it (`zetcd.raft.divergence`)."""
+
+    term: Term
+    index: Index
+    #: Random, chosen when the leader's node was started.
+    start_id: int
+
+
+class KnownLogs(Message, frozen=True):
+    """What a member knows of the logs of its history (`zetcd.raft.old_logs`)."""
+
+    #: Pairs of member and index: a log of that member that counts since a lower index is superseded.
+    admitted: tuple[tuple[NodeID, Index], ...] = ()
+    #: Pairs of member and the index of a committed entry that it has had on its disk.
+    acknowledged: tuple[tuple[NodeID, Index], ...] = ()
+    #: The last terms of the own log, ascending.
+    terms: tuple[TermStart, ...] = ()
+
+
+class Divergence(Message, frozen=True):
+    """A member has committed other entries than its leader (`zetcd.raft.divergence`)."""
+
+    leader: NodeID
+    #: The logs differ at this index, or before.
+    index: Index
+    #: The member's commit index.
+    commit: Index
+
+
 class Greeting(Message, frozen=True, tag=149):
     """Tells which history the sender belongs to, so that the receiver knows whether to listen to it."""
 
@@ -114,6 +147,7 @@ class Greeting(Message, frozen=True, tag=149):
     #: The receiver is in the sender's member list.
     lists_receiver: bool = False
     wants_answer: bool = False
+    known: KnownLogs | None = None
 
 
 class HistoryState(Message, frozen=True):
@@ -124,6 +158,12 @@ class HistoryState(Message, frozen=True):
     older: Greeting | None = None
     #: Ids of the histories that an operator has dismissed: they are never taken for ``older``.
     dismissed: tuple[int, ...] = ()
+    #: The index since which this log counts; 0 = it does not, or no version since 0.4.0 has run on it.
+    counts_since: Index = 0
+    #: Another member knows of a newer log of this member: it is recovering, whatever its `Life` says.
+    is_outdated: bool = False
+    known: KnownLogs = KnownLogs()
+    divergence: Divergence | None = None
 
 
 class ConfState(Message, frozen=True):
@@ -175,6 +215,8 @@ class PreVote(Message, frozen=True, tag=131):
     last_index: Index
     last_term: Term
     stamp: int = 0
+    counts_since: Index = 0
+    known: KnownLogs | None = None
 
 
 class PreVoteResp(Message, frozen=True, tag=132):
@@ -190,6 +232,7 @@ class PreVoteResp(Message, frozen=True, tag=132):
     #: Of a refusal: the sender is mute, see `Life`.
     is_mute: bool = False
     stamp: int = 0
+    counts_since: Index = 0
 
 
 class Vote(Message, frozen=True, tag=133):
@@ -203,6 +246,8 @@ class Vote(Message, frozen=True, tag=133):
     #: Set in a leadership transfer: the receiver ignores its leader lease (thesis §3.10).
     is_transfer: bool = False
     stamp: int = 0
+    counts_since: Index = 0
+    known: KnownLogs | None = None
 
 
 class VoteResp(Message, frozen=True, tag=134):
@@ -218,6 +263,7 @@ class VoteResp(Message, frozen=True, tag=134):
     #: Of a refusal: the sender is mute, see `Life`.
     is_mute: bool = False
     stamp: int = 0
+    counts_since: Index = 0
 
 
 class Append(Message, frozen=True, tag=135):
@@ -234,6 +280,8 @@ class Append(Message, frozen=True, tag=135):
     #: the logs do not agree. Saves the follower's wal and the leader a turn for each commit.
     is_news: bool = False
     stamp: int = 0
+    counts_since: Index = 0
+    known: KnownLogs | None = None
 
 
 class AppendResp(Message, frozen=True, tag=136):
@@ -249,6 +297,7 @@ class AppendResp(Message, frozen=True, tag=136):
     hint_index: Index = 0
     hint_term: Term = 0
     stamp: int = 0
+    counts_since: Index = 0
 
 
 class Heartbeat(Message, frozen=True, tag=137):
@@ -267,6 +316,8 @@ class Heartbeat(Message, frozen=True, tag=137):
     #: The sender admits new logs; a leader of version 0.1.0 does not know that there are any.
     admits_logs: bool = False
     stamp: int = 0
+    counts_since: Index = 0
+    known: KnownLogs | None = None
 
 
 class HeartbeatResp(Message, frozen=True, tag=138):
@@ -286,6 +337,7 @@ class HeartbeatResp(Message, frozen=True, tag=138):
     #: The `Life.id` of a mute sender; 0 = it counts.
     life: int = 0
     stamp: int = 0
+    counts_since: Index = 0
 
 
 class InstallSnapshot(Message, frozen=True, tag=139):
@@ -301,6 +353,8 @@ class InstallSnapshot(Message, frozen=True, tag=139):
     #: Where the bytes can be fetched; the actor that sends this fills it in, the core does not know.
     source_urls: tuple[str, ...] = ()
     stamp: int = 0
+    counts_since: Index = 0
+    known: KnownLogs | None = None
 
 
 class TimeoutNow(Message, frozen=True, tag=140):
@@ -310,6 +364,7 @@ class TimeoutNow(Message, frozen=True, tag=140):
     to: NodeID
     term: Term
     stamp: int = 0
+    counts_since: Index = 0
 
 
 class ForwardProposal(Message, frozen=True, tag=141):
@@ -321,6 +376,7 @@ class ForwardProposal(Message, frozen=True, tag=141):
     #: Pairs of entry type and data, in order.
     proposals: tuple[tuple[EntryType, bytes], ...]
     stamp: int = 0
+    counts_since: Index = 0
 
 
 class ForwardReadIndex(Message, frozen=True, tag=142):
@@ -334,6 +390,7 @@ class ForwardReadIndex(Message, frozen=True, tag=142):
     #: Like an answer to a heartbeat: the sender follows this leader after its reads were asked for.
     acknowledges: bool = False
     stamp: int = 0
+    counts_since: Index = 0
 
 
 class ReadIndexResp(Message, frozen=True, tag=143):
@@ -346,6 +403,7 @@ class ReadIndexResp(Message, frozen=True, tag=143):
     index: Index
     rejected: bool = False
     stamp: int = 0
+    counts_since: Index = 0
 
 
 class ForwardTransfer(Message, frozen=True, tag=144):
@@ -356,6 +414,7 @@ class ForwardTransfer(Message, frozen=True, tag=144):
     term: Term
     transferee: NodeID
     stamp: int = 0
+    counts_since: Index = 0
 
 
 class SnapshotFailed(Message, frozen=True, tag=146):
@@ -366,6 +425,7 @@ class SnapshotFailed(Message, frozen=True, tag=146):
     term: Term
     index: Index
     stamp: int = 0
+    counts_since: Index = 0
 
 
 class FounderQuery(Message, frozen=True, tag=147):

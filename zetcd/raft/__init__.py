@@ -51,6 +51,7 @@ Where to find what
     `progress`     what the leader knows of a peer     `quorum`, `inflights`
     `life`         new logs that must not count yet    `log_hold`         the log kept for snapshots on their way
     `history`      which history a message belongs to; what happens when two meet
+    `old_logs`     logs that others know to be outdated; `divergence`  committed entries that contradict the leader's
     `lone_member`  what leaves one member alone when the others are lost
     `fitness`      could this member lead, with its disk and its apply; `liveness`  do wal and apply answer
 
@@ -85,7 +86,7 @@ Caveats
     * A forwarded proposal whose message is repeated by the network is appended twice. ZeroMQ does not
       repeat messages; a transport that does needs its own guard.
     * A member that comes back with an empty disk is mute until a leader has admitted its new log (`life`).
-      One that comes back with an *old copy* of its disk is not noticed before a leader's heartbeat shows it.
+      So is one whose log is superseded. An *old copy* of a disk counts unless a member knows better (`old_logs`).
     * Reads rely on messages only, not on clocks; check-quorum and the lease that ignores candidates rely
       on clocks for liveness, never for safety.
 

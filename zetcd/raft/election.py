@@ -10,6 +10,7 @@ from zetcd.messages.raft import (
     ForwardTransfer,
     PreVote,
     PreVoteResp,
+    TermStart,
     Vote,
     VoteResp,
 )
@@ -18,6 +19,7 @@ from zetcd.raft import (
     life,
     log_hold,
     membership,
+    old_logs,
     persistence,
     proposal,
     quorum,
@@ -40,6 +42,7 @@ def may_campaign(r: Raft) -> bool:
         r.role is not Role.LEADER
         and r.is_voter
         and not r.life.is_mute
+        and r.histories.state.divergence is None
         # A log that begins with a snapshot which is not on disk yet is not there.
         and r.persistence.snapshot_index == 0
         # The quorum to win is not known as long as the log holds a newer membership.
@@ -106,10 +109,11 @@ def _commit_own_change(r: Raft) -> bool:
 def _ask_for_pre_votes(r: Raft) -> None:
     """Find out whether an election could be won, without disturbing anybody (thesis §9.6)."""
     r.become_pre_candidate()
+    log, known = r.log, old_logs.known(r)
     for voter in r.conf.voters:
         if voter != r.node_id:
             r.messages.append(
-                PreVote(r.node_id, voter, r.term + 1, r.log.last_index, r.log.last_term)
+                PreVote(r.node_id, voter, r.term + 1, log.last_index, log.last_term, known=known)
             )
     # The own answer changes nothing on disk, so it counts at once.
     _count_pre_vote(r, r.node_id, is_granted=True)
@@ -121,9 +125,12 @@ def _ask_for_votes(r: Raft, *, is_transfer: bool) -> None:
     # Term and own vote first have to be durable: the own vote counts, and the requests leave, only
     # then. See `persistence`, rules 1 and 2.
     persistence.send_when_durable(r, VoteResp(r.node_id, r.node_id, r.term))
+    log, known = r.log, old_logs.known(r)
     for voter in r.conf.voters:
         if voter != r.node_id:
-            request = Vote(r.node_id, voter, r.term, r.log.last_index, r.log.last_term, is_transfer)
+            request = Vote(
+                r.node_id, voter, r.term, log.last_index, log.last_term, is_transfer, known=known
+            )
             persistence.send_when_durable(r, request)
 
 
@@ -146,6 +153,8 @@ def is_protected_by_lease(r: Raft, m: Vote | PreVote) -> bool:
 
 def handle_vote(r: Raft, m: Vote) -> None:
     """Give or refuse the one vote of this term (Raft §5.2, §5.4.1)."""
+    if not old_logs.hears_candidate(r, m):
+        return
     # A learner votes as well if asked: it may have been promoted and not know it yet.
     is_free = r.vote == m.sender or (r.vote == 0 and r.leader == 0)
     is_up_to_date = r.log.is_up_to_date(m.last_index, m.last_term)
@@ -166,6 +175,8 @@ def refuse_vote(r: Raft, m: Vote) -> VoteResp:
 
 def handle_pre_vote(r: Raft, m: PreVote) -> None:
     """Say whether a vote would be given at the asked term; promises nothing (thesis §9.6)."""
+    if not old_logs.hears_candidate(r, m):
+        return
     is_free = m.term > r.term or r.vote == m.sender or (r.vote == 0 and r.leader == 0)
     if is_free and not r.life.is_mute and r.log.is_up_to_date(m.last_index, m.last_term):
         r.messages.append(PreVoteResp(r.node_id, m.sender, m.term))
@@ -274,6 +285,8 @@ def _lead(r: Raft) -> None:
     # By then every peer has said whether it is fit.
     r.fitness.next_try = r.fitness.now + r.options.election_ticks
     proposal.append_entries(r, ((EntryType.NORMAL, b""),))
+    r.term_start = TermStart(r.term, r.log.last_index, r.options.history_id)
+    r.old_logs.record_index = r.log.last_index
     # Not before that entry is committed may the membership change (thesis §4.1, and its
     # correction), and an unapplied change may lie anywhere before it.
     r.pending_conf_index = r.log.last_index
@@ -286,6 +299,7 @@ def tick_leader_period(r: Raft) -> None:
     """Once every election timeout: check the quorum, repeat what was not answered, end transfers."""
     replication.offer_snapshots_again(r)
     log_hold.review(r)
+    old_logs.record_acknowledged(r)
     if r.options.check_quorum and not _hears_quorum(r):
         # Clients are better served by "no leader" than by a leader that cannot commit (thesis
         # §6.2).

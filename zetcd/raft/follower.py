@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 from zetcd.messages.node import Role
 from zetcd.messages.raft import AppendResp, HeartbeatResp, SnapshotFailed
-from zetcd.raft import fitness, life, membership, persistence
+from zetcd.raft import divergence, fitness, life, membership, old_logs, persistence
 
 if TYPE_CHECKING:
-    from zetcd.messages.raft import Append, Heartbeat, InstallSnapshot, SnapshotMetadata
+    from zetcd.messages.raft import Append, Heartbeat, InstallSnapshot, KnownLogs, SnapshotMetadata
     from zetcd.raft.raft import Raft
-    from zetcd.scalars import Index
+    from zetcd.scalars import Index, NodeID
 
 
 def _acknowledge_leader(r: Raft, m: Append | Heartbeat | InstallSnapshot) -> None:
@@ -23,18 +23,30 @@ def _acknowledge_leader(r: Raft, m: Append | Heartbeat | InstallSnapshot) -> Non
     r.election_elapsed = 0
 
 
+def _take_known(r: Raft, leader: NodeID, known: KnownLogs, commit: Index) -> bool:
+    """Take what the leader knows of the logs; return whether it may be followed."""
+    divergence.check_terms(r, leader, known.terms, commit)
+    if r.histories.state.divergence is not None:
+        return False
+    old_logs.learn(r, known)
+    return True
+
+
 def handle_append(r: Raft, m: Append) -> None:
     """Make the log agree with the leader's, or say where it may (Raft §5.3)."""
+    if m.known is not None and not _take_known(r, m.sender, m.known, m.commit):
+        return
     _acknowledge_leader(r, m)
     log = r.log
     if m.prev_index < log.committed:
-        # An old message; everything up to the commit index agrees for certain.
-        _accept(r, m, log.committed)
+        # An old message; everything up to the commit index agrees.
+        if not divergence.refuses_append(r, m):
+            _accept(r, m, log.committed)
         return
     last_new = log.try_merge(m.prev_index, m.prev_term, m.entries)
     if last_new is None:
-        if m.prev_index == log.committed:
-            r.histories.conflict_index = m.prev_index
+        if divergence.refuses_append(r, m):
+            return
         # The last of our entries that could agree, so that the leader skips the whole term.
         hint_index, hint_term = log.find_conflict_by_term(m.prev_index, m.prev_term)
         refusal = AppendResp(
@@ -61,20 +73,21 @@ def _accept(r: Raft, m: Append, index: Index) -> None:
 
 def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
     """Note that the leader is there, and answer without waiting for the disk."""
+    if m.known is not None and not _take_known(r, m.sender, m.known, m.commit):
+        return
     _acknowledge_leader(r, m)
     if m.admitted_life:
         life.handle_admission(r, m)
+    if m.commit > r.log.last_index and not r.life.is_mute:
+        old_logs.note_lost_entries(r, m.commit)
     if r.life.is_mute:
         # What the leader says of commits rests on the log that was lost; `Append` tells of them, too.
         _answer_mutely(r, m)
         return
-    if m.commit > r.log.last_index:
-        # The leader counts on entries that this disk acknowledged and has lost.
-        r.lost_index = m.commit
-        r.say(f"lacks entries up to {m.commit} that it had acknowledged: the log was lost")
-    else:
-        r.log.commit_to(m.commit)
-        r.read_only.has_heard_leader = True
+    r.log.commit_to(m.commit)
+    r.read_only.has_heard_leader = True
+    if m.known is not None:
+        divergence.store_terms(r, m.known.terms, m.commit)
     # What the disk does not have yet is answered later. Till then a leader that has just come to
     # office would take us for one that it does not know, and send no further.
     agreed_index = r.log.agreed if r.log.agreed > r.log.durable else 0
@@ -104,6 +117,11 @@ def handle_install_snapshot(r: Raft, m: InstallSnapshot) -> None:
 
     The bytes of the snapshot must be at hand, durably, when this is called.
     """
+    divergence.check_offer(r, m)
+    if r.histories.state.divergence is not None:
+        return
+    if m.known is not None:
+        old_logs.learn(r, m.known)
     _acknowledge_leader(r, m)
     log = r.log
     if needs_snapshot(r, m.snapshot):

@@ -5,26 +5,32 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from zetcd.messages.raft import Heartbeat
-from zetcd.raft import life
+from zetcd.raft import divergence, life, old_logs
 
 if TYPE_CHECKING:
+    from zetcd.messages.raft import KnownLogs
     from zetcd.raft.raft import Raft
     from zetcd.scalars import NodeID
 
 
 def broadcast_heartbeat(r: Raft) -> None:
     """Send every peer a heartbeat, which also repeats the ReadIndex round under way."""
+    divergence.store_terms(r, divergence.term_starts(r), r.log.committed)
+    known = old_logs.known(r)
     for peer in r.progress:
-        send_heartbeat(r, peer)
+        send_heartbeat(r, peer, known)
 
 
-def send_heartbeat(r: Raft, peer: NodeID) -> None:
+def send_heartbeat(r: Raft, peer: NodeID, known: KnownLogs | None = None) -> None:
     """Send one heartbeat."""
     progress = r.progress[peer]
     # Never beyond what the peer certainly has: a heartbeat may overtake the entries.
     commit = min(progress.match_index, r.log.committed)
     admitted = life.admission(r, peer, progress)
+    if known is None:
+        known = old_logs.known_for(r, progress)
+    round_id = r.read_only.round_id
     r.messages.append(
-        Heartbeat(r.node_id, peer, r.term, commit, r.read_only.round_id, *admitted, True)
+        Heartbeat(r.node_id, peer, r.term, commit, round_id, *admitted, True, 0, 0, known)
     )
     progress.sent_commit = max(progress.sent_commit, commit)

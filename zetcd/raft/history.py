@@ -42,6 +42,7 @@ from zetcd.messages.raft import (
     InstallSnapshot,
     StorageAppendResp,
 )
+from zetcd.raft import old_logs
 
 if TYPE_CHECKING:
     from zetcd.messages.raft import Life, PeerMessage, StampedMessage
@@ -77,7 +78,6 @@ class Histories:
     __slots__ = (
         "accepted",
         "answers",
-        "conflict_index",
         "foreign",
         "held",
         "id",
@@ -106,8 +106,6 @@ class Histories:
         self.next_greeting: dict[NodeID, Ticks] = {}
         #: Leader of a history without an id: the log ids that have answered in this term.
         self.answers: dict[NodeID, int] = {}
-        #: A leader has another entry here than this member has committed; 0 = none has. Only reported.
-        self.conflict_index = 0
         self.now: Ticks = 0
 
 
@@ -127,6 +125,7 @@ def is_empty(r: Raft) -> bool:
         and r.log.last_term <= FOUNDING_TERM
         and not r.life.restored_revision
         and not r.histories.id
+        and not r.histories.state.is_outdated
     )
 
 
@@ -145,22 +144,32 @@ def stamped(r: Raft, messages: list[PeerMessage]) -> tuple[PeerMessage, ...]:
     stamp = r.histories.stamp
     if not stamp:
         return tuple(messages)
-    return tuple([m if type(m) in UNSTAMPED else replace(m, stamp=stamp) for m in messages])
+    since = r.old_logs.counts_since
+    return tuple(
+        [
+            m if type(m) in UNSTAMPED else replace(m, stamp=stamp, counts_since=since)
+            for m in messages
+        ]
+    )
 
 
 def admits(r: Raft, m: StampedMessage) -> bool:
-    """Return whether ``m`` is of this history. If that is not known, hold it and ask."""
+    """Return whether ``m`` is of this history and of no superseded log. Hold it and ask, if that is not known."""
     known = r.histories
     stamp = m.stamp
     if (stamp != known.id or not stamp) and m.sender != r.node_id:
         if not (_is_known(r, m.sender, stamp) if stamp else meet_old_version(r, m.sender)):
             if stamp:
                 _remember(known.held, m.sender, m)
-                _ask(r, m.sender)
+                greet(r, m.sender)
             return False
         _note_admitted(r, m)
     if known.foreign:
         known.foreign.pop(m.sender, None)
+    if 0 < m.counts_since < r.old_logs.admitted.get(m.sender, 0):
+        if m.sender != r.node_id:
+            greet(r, m.sender)
+        return False
     return True
 
 
@@ -184,7 +193,7 @@ def _note_admitted(r: Raft, m: StampedMessage) -> None:
         known.answers[m.sender] = m.stamp
 
 
-def _ask(r: Raft, peer: NodeID) -> None:
+def greet(r: Raft, peer: NodeID) -> None:
     """Send a greeting that wants an answer, at most once in a heartbeat interval."""
     known, options = r.histories, r.options
     if known.now >= known.next_greeting.get(peer, 0):
@@ -215,6 +224,7 @@ def greeting_for(r: Raft, peer: NodeID, *, wants_answer: bool = False) -> Greeti
         r.log.last_term > FOUNDING_TERM,
         _lists(r, peer),
         wants_answer,
+        old_logs.known(r),
     )
 
 
@@ -241,6 +251,8 @@ def handle_greeting(r: Raft, theirs: Greeting) -> StampedMessage | None:
             _enter(r, theirs.history)
         known.foreign.pop(sender, None)
         _remember(known.accepted, sender, theirs)
+        if theirs.known is not None and not own.is_empty and theirs.history.id == known.id:
+            old_logs.learn(r, theirs.known)
     if theirs.wants_answer:
         r.messages.append(greeting_for(r, sender))
     # It may be of a log that the sender had before.

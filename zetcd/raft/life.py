@@ -24,8 +24,10 @@ Admission by a leader
         Heartbeat            ────────────────────►
                              ◄──────────────────── HeartbeatResp life=a
         forgets what it knew of the member, appends an empty entry at 42; a majority of the others has it
-        Heartbeat admitted_life=a admitted_index=42 ──►
-                                                   has entry 42 of term 7 on its disk: it counts from now on
+                             ◄──────────────────── HeartbeatResp life=a agreed_index=42
+        supersedes the member's older logs (`old_logs`), appends another at 43; a majority of the others has it
+        Heartbeat admitted_life=a admitted_index=43 ──►
+                                                   has entry 43 of term 7 on its disk: it counts from now on
 
     Of two members neither wins an election without the other's vote. If the other one is mute, its own vote is
     enough (`may_lead_alone`): every quorum has contained it, so it has all that was ever committed.
@@ -38,7 +40,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from msgspec.structs import replace
 
 from zetcd.messages.raft import FOUNDING_TERM, AppendResp, EntryType, FounderAnswer, FounderQuery
-from zetcd.raft import history, membership, persistence, proposal, quorum
+from zetcd.raft import history, membership, old_logs, persistence, proposal, quorum
 from zetcd.raft.progress import ProgressState
 
 if TYPE_CHECKING:
@@ -101,6 +103,7 @@ def is_founding(r: Raft) -> bool:
         and r.is_voter
         and not r.histories.id
         and r.histories.state.older is None
+        and not r.histories.state.is_outdated
     )
 
 
@@ -167,6 +170,7 @@ def _found_if_accepted(r: Raft) -> None:
     founders = tuple(sorted(r.answers.founders.items()))
     r.life = replace(r.life, is_mute=False, founders=founders)
     history.found(r)
+    old_logs.count_since(r, r.log.committed)
     r.say("founds the cluster")
     _take_turn(r)
 
@@ -206,17 +210,33 @@ def note_refusal(m: AppendResp, progress: Progress) -> None:
         progress.match_index = 0
 
 
-def admission(r: Raft, peer: NodeID, progress: Progress) -> tuple[int, Index]:
-    """Return the life of ``peer`` that counts as soon as it has the entry at an index; zeros if none does.
+def supersede_if_due(r: Raft, peer: NodeID, progress: Progress) -> None:
+    """Supersede the older logs of ``peer`` once the new one lacks nothing but the word that it counts.
 
-    The entry must be on the disks of a majority of the *other* voters. Of an even number that is one less
-    than commits it, and of two it is this leader alone.
+    Not earlier: while it catches up, or the others are away, the old disk may come back and is needed.
     """
-    if not progress.life:
-        return 0, 0
+    has_caught_up = progress.match_index >= progress.admission_index
+    if not progress.is_recorded and has_caught_up and _is_secured(r, peer, progress):
+        old_logs.record_admission(r, peer, progress.admission_index)
+        proposal.append_entries(r, ((EntryType.NORMAL, b""),))
+        progress.admission_index = r.log.last_index
+        progress.is_recorded = True
+
+
+def admission(r: Raft, peer: NodeID, progress: Progress) -> tuple[int, Index]:
+    """Return the life of ``peer`` that counts as soon as it has the entry at an index; zeros if none does."""
+    if progress.life and progress.is_recorded and _is_secured(r, peer, progress):
+        return progress.life, progress.admission_index
+    return 0, 0
+
+
+def _is_secured(r: Raft, peer: NodeID, progress: Progress) -> bool:
+    """Return whether the entry that ``peer`` waits for is on the disks of a majority of the *other* voters.
+
+    Of an even number that is one less than commits it, and of two it is this leader alone.
+    """
     indexes = [counted_index(r, voter) for voter in r.conf.voters if voter != peer]
-    is_secured = quorum.committed_index(indexes) >= progress.admission_index
-    return (progress.life, progress.admission_index) if is_secured else (0, 0)
+    return quorum.committed_index(indexes) >= progress.admission_index
 
 
 def counted_index(r: Raft, voter: NodeID) -> Index:
@@ -245,10 +265,12 @@ def handle_admission(r: Raft, m: Heartbeat) -> None:
         and log.term_at(index) == m.term
         and r.persistence.snapshot_index == 0
         and not membership.has_unapplied_change(r)
+        and not old_logs.would_be_outdated(r, m.admitted_index)
     ):
         r.answers.admitted_index = m.admitted_index
         if r.life.is_mute:
             r.life = replace(r.life, is_mute=False)
+            old_logs.count_since(r, m.admitted_index)
             r.say("is admitted with its new log")
 
 

@@ -58,6 +58,7 @@ class Progress:
         "is_learner",
         "is_news_due",
         "is_probe_sent",
+        "is_recorded",
         "is_turn_due",
         "life",
         "log_read_low",
@@ -98,6 +99,8 @@ class Progress:
         self.life = 0
         #: With this entry the mute log has everything that an older one of the peer can have promised.
         self.admission_index: Index = 0
+        #: That entry is the second one, which follows the record that supersedes the peer's older logs.
+        self.is_recorded = False
         #: PROBE only: the one message is under way.
         self.is_probe_sent = False
         #: A heartbeat was answered while something is unacknowledged: send a message, even an empty

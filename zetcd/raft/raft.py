@@ -38,6 +38,7 @@ from zetcd.raft import (
     heartbeat,
     history,
     life,
+    old_logs,
     persistence,
     proposal,
     read_only,
@@ -49,6 +50,7 @@ from zetcd.raft.history import Histories
 from zetcd.raft.inflights import Inflights
 from zetcd.raft.life import Answers
 from zetcd.raft.log import RaftLog
+from zetcd.raft.old_logs import OldLogs
 from zetcd.raft.persistence import Persistence
 from zetcd.raft.progress import Progress
 from zetcd.raft.read_only import ReadOnly
@@ -56,7 +58,7 @@ from zetcd.raft.read_only import ReadOnly
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from zetcd.messages.raft import ConfState, SnapshotMetadata, StampedMessage
+    from zetcd.messages.raft import ConfState, SnapshotMetadata, StampedMessage, TermStart
     from zetcd.messages.storage import LogRead
     from zetcd.raft.options import RaftOptions, RaftStart, RandomSource, Trace
     from zetcd.raft.ready import ReadState, Refusal, RefusedRead
@@ -98,9 +100,9 @@ class Raft:
         "life",
         "log",
         "log_reads",
-        "lost_index",
         "messages",
         "node_id",
+        "old_logs",
         "open_changes",
         "options",
         "pending_conf_index",
@@ -113,6 +115,7 @@ class Raft:
         "role",
         "snapshot",
         "term",
+        "term_start",
         "trace",
         "transferee",
         "vote",
@@ -142,6 +145,7 @@ class Raft:
         #: Which log this is, and whether it may count; as durable as ``vote``.
         self.life = start.life
         self.answers = Answers()
+        self.old_logs = OldLogs(start)
 
         # --- membership ---
         #: The members, as of ``conf_index``.
@@ -168,6 +172,8 @@ class Raft:
 
         # --- leader ---
         self.progress: dict[NodeID, Progress] = {}
+        #: Its first entry; None unless leader.
+        self.term_start: TermStart | None = None
         #: Member that leadership is being handed to; 0 = none.
         self.transferee: NodeID = 0
         #: Newest snapshot that can be sent; None = none yet.
@@ -175,8 +181,6 @@ class Raft:
 
         self.applying = Applying()
         self._load_what_apply_lacks(start)
-        #: This disk acknowledged entries up to here and lacks them; 0 = none. If set, the caller must stop.
-        self.lost_index: Index = 0
         self.read_only = ReadOnly(options.read_round_seed)
         self.fitness = Fitness()
         #: Clients of this node wait for every commit; the leader is told with each heartbeat.
@@ -189,6 +193,7 @@ class Raft:
         self.read_states: list[ReadState] = []
         self.refused_reads: list[RefusedRead] = []
         self.dropped: dict[Refusal, int] = {}
+        old_logs.start(self)
 
     def _load_what_apply_lacks(self, start: RaftStart) -> None:
         """Begin with the snapshot, if the log does not reach back far enough for apply."""
@@ -235,6 +240,7 @@ class Raft:
         self.votes = {}
         self.answers.mute_voter = 0
         self.progress = {}
+        self.term_start = None
         self.transferee = 0
         self.pending_conf_index = 0
         self.open_changes = []
@@ -350,6 +356,9 @@ def tick(r: Raft) -> None:
     read_only.tick(r)
     fitness.tick(r)
     history.tick(r)
+    if r.histories.state.divergence is not None:
+        return
+    old_logs.tick(r)
     r.election_elapsed += 1
     if r.life.is_mute:
         life.ask_founders(r)
@@ -426,6 +435,8 @@ def step(r: Raft, message: PeerMessage) -> None:
     if message.to != r.node_id:
         return
     kind = type(message)
+    if r.histories.state.divergence is not None and kind is not StorageAppendResp:
+        return
     if kind not in history.UNSTAMPED:
         if not history.admits(r, cast("StampedMessage", message)):
             return

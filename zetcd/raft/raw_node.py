@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from zetcd.raft import (
     applying,
+    divergence,
     election,
     fitness,
     follower,
@@ -151,11 +152,14 @@ class RawNode:
             step(r, greeting)
 
     def admits(self, offer: InstallSnapshot) -> bool:
-        """Whether ``offer`` is of this history; if that is not known yet, the leader will offer again."""
-        is_admitted = history.admits(self._raft, offer)
+        """Whether ``offer`` continues this log; if that is not known yet, the leader will offer again."""
+        r = self._raft
+        is_admitted = self.history.divergence is None and history.admits(r, offer)
         # It must not be stepped later, without its bytes.
-        self._raft.histories.held.pop(offer.sender, None)
-        return is_admitted
+        r.histories.held.pop(offer.sender, None)
+        if is_admitted:
+            divergence.check_offer(r, offer)
+        return is_admitted and self.history.divergence is None
 
     def needs_snapshot(self, snapshot: SnapshotMetadata) -> bool:
         """Whether the bytes of ``snapshot`` must be at hand before its `InstallSnapshot` is stepped."""
@@ -298,11 +302,6 @@ class RawNode:
         return self._raft.log.last_index
 
     @property
-    def lost_index(self) -> Index:
-        """Up to where this disk acknowledged entries that it does not have; 0 = it has them all."""
-        return self._raft.lost_index
-
-    @property
     def history(self) -> HistoryState:
         """The own history, and an older one that lists this member."""
         return self._raft.histories.state
@@ -312,12 +311,6 @@ class RawNode:
         """Whether the own history was founded empty beside an older one, and that is durable."""
         r = self._raft
         return history.must_stop(r) and r.persistence.is_state_durable(r)
-
-    @property
-    def is_in_conflict(self) -> bool:
-        """Whether the leader has another entry where this member's last committed one is."""
-        r = self._raft
-        return 0 < r.histories.conflict_index == r.log.committed
 
     def foreign(self) -> tuple[Greeting, ...]:
         """Return the greetings of the members of other histories that were heard lately."""

@@ -11,7 +11,7 @@ state machine.
   ask all: so the quickest peers are asked, and one that fails costs a tick.
 * A follower that forwards reads acknowledges the leader by that: when it was asked, it was still in
   the leader's term. Where it and the leader are a majority, as among three, no round is needed.
-  Not before the leader's first heartbeat: with that a member finds out that its log was lost.
+  Not before the leader's first heartbeat: with that a member finds out that its log is outdated.
 * A round has an id that this node never uses again, so that a late answer confirms nothing else.
 * A leader that has committed nothing in its term does not know the commit index yet (Raft §8):
   reads wait.
@@ -25,7 +25,7 @@ from collections import deque
 from typing import TYPE_CHECKING, NamedTuple
 
 from zetcd.messages.raft import ForwardReadIndex, ReadIndexResp
-from zetcd.raft import heartbeat, quorum
+from zetcd.raft import divergence, heartbeat, quorum
 from zetcd.raft.ready import ReadState, Refusal, RefusedRead
 
 if TYPE_CHECKING:
@@ -272,6 +272,10 @@ def handle_read_index_resp(r: Raft, m: ReadIndexResp) -> None:
                 _refuse(r, context, Refusal.READ_REJECTED)
         return
     if not any(asked.round_id == m.context for asked in forwarded):
+        return
+    if divergence.contradicts(r, m.index, m.term):
+        # The leader's commit index is of its own term. This store has reached it with other entries.
+        divergence.diverge(r, m.sender, m.index)
         return
     # What was asked earlier, and whose answer is late or lost, may use the newer index as well.
     while forwarded and forwarded[0].round_id <= m.context:

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from zetcd.messages.raft import Append, InstallSnapshot, TimeoutNow
 from zetcd.messages.storage import LogRead
-from zetcd.raft import life, quorum, read_only
+from zetcd.raft import life, old_logs, quorum, read_only
 from zetcd.raft.log_tail import entries_bytes, limit_bytes
 from zetcd.raft.progress import ProgressState
 
@@ -114,9 +116,9 @@ def _emit_append(
     commit = r.log.committed
     is_replicating = progress.state is ProgressState.REPLICATE
     is_news = is_replicating and not entries and not progress.must_send
-    r.messages.append(
-        Append(r.node_id, peer, r.term, prev_index, prev_term, commit, tuple(entries), is_news)
-    )
+    append = Append(r.node_id, peer, r.term, prev_index, prev_term, commit, tuple(entries), is_news)
+    known = old_logs.known_for(r, progress)
+    r.messages.append(append if known is None else replace(append, known=known))
     progress.must_send = False
     progress.is_news_due = False
     progress.sent_commit = max(progress.sent_commit, commit)
@@ -144,7 +146,7 @@ def _send_snapshot(r: Raft, peer: NodeID, progress: Progress) -> None:
 def _offer(r: Raft, peer: NodeID, progress: Progress, snapshot: SnapshotMetadata) -> None:
     progress.become_snapshot(snapshot.index)
     progress.hold(snapshot)
-    r.messages.append(InstallSnapshot(r.node_id, peer, r.term, snapshot))
+    r.messages.append(InstallSnapshot(r.node_id, peer, r.term, snapshot, known=old_logs.known(r)))
     r.say(f"sends snapshot at index {snapshot.index} to {peer:x}")
 
 
@@ -246,6 +248,7 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
         # 0 says nothing, but where the next entry is the first one: there is nothing before it to agree on.
         if (m.agreed_index or progress.next_index == 1) and m.agreed_index <= r.log.last_index:
             _note_match(r, progress, m.agreed_index)
+        life.supersede_if_due(r, m.sender, progress)
     progress.recent_active = True
     progress.is_awaited = m.is_awaited
     progress.is_fit = m.is_fit

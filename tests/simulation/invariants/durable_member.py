@@ -68,7 +68,7 @@ def durable_log(node: Observed, disk: MemoryFileSystem | None = None) -> Durable
         log.first_index,
         log.last_index,
         tuple((run.first_index, run.term) for run in state.term_runs),
-        state.life.is_mute,
+        state.life.is_mute or state.history.is_outdated,
         any(
             each.type is EntryType.CONF_CHANGE and each.index > state.hard_state.commit
             for each in state.tail

@@ -68,12 +68,10 @@ def test_heartbeat_commits_and_echoes() -> None:
 
 def test_heartbeat_beyond_the_log_commits_nothing() -> None:
     """This member has lost what it had acknowledged; guessing would make it worse."""
-    lines: list[str] = []
     node = follower_of(start_of(1, 1))
-    node._raft.trace = lines.append
-    node.step(Heartbeat(2, 1, 5, 9))
+    node.step(Heartbeat(2, 1, 5, 9, admits_logs=True))
     assert node.committed == 0
-    assert "log was lost" in lines[0]
+    assert node.new_log() is not None
 
 
 def test_leader_is_heard() -> None:

@@ -180,8 +180,7 @@ def test_a_mute_member_takes_entries_without_acknowledging_them() -> None:
     node.step(Heartbeat(2, 1, 5, 40, read_context=7, admits_logs=True))
     (answer,) = persist(node)
     assert answer == HeartbeatResp(1, 2, 5, read_context=0, is_fit=False, agreed_index=1, life=MINE)
-    # The leader counts on a log that is lost; that is no reason to end this member.
-    assert node.lost_index == 0
+    assert not node.history.is_outdated, "the leader counts on the log that was lost"
 
 
 def test_a_mute_member_counts_once_it_has_the_entry_that_the_leader_names() -> None:
@@ -278,6 +277,11 @@ def test_a_leader_admits_a_new_log_when_the_others_have_an_entry_from_after_the_
     acknowledge(node, 1, 3)
     assert node.status().progress[1].match_index == 0
     acknowledge(node, last, 2)
+    node.step(HeartbeatResp(3, 1, node.term, agreed_index=last, life=THIRD))
+    persist(node)
+    assert beat(node)[3].admitted_life == 0, "the others do not know yet that it supersedes a log"
+    last += 1
+    acknowledge(node, last, 2)
     persist(node)
     heartbeat = beat(node)[3]
     assert (heartbeat.admitted_life, heartbeat.admitted_index) == (THIRD, last)
@@ -339,13 +343,14 @@ def test_of_two_members_one_leads_alone_if_the_other_is_mute() -> None:
     node.step(VoteResp(2, 1, node.term, rejected=True, is_mute=True))
     persist(node)
     assert node.is_leader
-    node.step(HeartbeatResp(2, 1, node.term, life=OTHER))
-    persist(node)
+    for index in (0, 2):
+        node.step(HeartbeatResp(2, 1, node.term, agreed_index=index, life=OTHER))
+        persist(node)
     heartbeat = beat(node)[2]
-    assert (heartbeat.admitted_life, heartbeat.admitted_index) == (OTHER, 2)
+    assert (heartbeat.admitted_life, heartbeat.admitted_index) == (OTHER, 3)
     assert node.committed == 0, "both must have it"
-    acknowledge(node, 2, 2)
-    assert node.committed == 2
+    acknowledge(node, 3, 2)
+    assert node.committed == 3
 
 
 def test_of_two_members_none_leads_alone_if_a_third_may_have_joined() -> None:

@@ -15,6 +15,10 @@ from zetcd.raft.raw_node import RawNode
 #: A member that is merely behind takes a new member of an old version for foreign, for a moment.
 _PATIENCE_SECONDS: Final = 2.0
 _INTERVAL_SECONDS: Final = 30.0
+_OUTDATED: Final = (
+    "this member's log is outdated: its disk was not mounted at an earlier start, or was set back to a copy. "
+    "It keeps its entries, and has no vote until a leader has sent it the rest"
+)
 
 
 class HistoryLog:
@@ -25,6 +29,7 @@ class HistoryLog:
         self._config = config
         self._log = structlog.get_logger()
         self._logged_id = 0
+        self._is_outdated = False
         #: None while there is nothing to warn of.
         self._next_warning: float | None = None
 
@@ -42,7 +47,10 @@ class HistoryLog:
         if state.history.id != self._logged_id:
             self._logged_id = state.history.id
             self._log.info("belongs to a history", history=describe(state.history))
-        if not core.foreign() and not core.is_in_conflict:
+        if state.is_outdated and not self._is_outdated:
+            self._log.warning(_OUTDATED, commit_index=core.committed)
+        self._is_outdated = state.is_outdated
+        if not core.foreign() and state.divergence is None:
             self._next_warning = None
         elif self._next_warning is None:
             self._next_warning = now + _PATIENCE_SECONDS
@@ -66,13 +74,15 @@ class HistoryLog:
             )
 
     def _warn(self, core: RawNode) -> None:
-        if core.is_in_conflict:
+        if (found := core.history.divergence) is not None:
             self._log.error(
-                "the leader's log contradicts what this member has committed, so it cannot catch up. "
+                "the leader's log contradicts what this member has committed, so it serves nothing. "
                 "Another member was probably started from an old copy of its data directory",
-                commit_index=core.committed,
+                commit_index=found.commit,
+                differs_at=found.index,
+                leader=f"{found.leader:016x}",
                 mend="stop this member and keep its data directory: it may hold the only copy of "
-                "acknowledged writes (zetcdutl export). Then start it with an empty one",
+                "acknowledged writes (zetcdutl export). Then see 'An old disk' in docs/troubleshooting.md",
             )
         for each in core.foreign():
             self._log.warning(

@@ -51,6 +51,10 @@ _NO_LEADER_MEND: Final = (
     "start the missing members. If most members have lost their data directories: stop all members, and continue "
     "with one that has its data (zetcdutl force-new-cluster) or with a backup (zetcdutl snapshot restore)"
 )
+_OUTDATED: Final = (
+    "this member's log is outdated: another member knows of a newer one. "
+    "It has no vote until a leader has sent it the rest, and there is no leader"
+)
 _RESTORED_ALONE: Final = (
     "this member was restored from a backup, and other members have other data, with which they have served. "
     "This one takes no writes and no linearizable reads"
@@ -106,11 +110,13 @@ class NewLogNotice:
         if not info.leader:
             missing = self._missing(core, waiting, now)
             self._tell_missing(replace(info, missing=missing), now)
-        if waiting is None or now < self._next_word:
+        if waiting is None or now < self._next_word or core.history.divergence is not None:
             return
         self._next_word = now + _INTERVAL_SECONDS
         if core.leader:
             self._log.warning(_NOT_ADMITTED, leader=f"{core.leader:016x}", mend=_NOT_ADMITTED_MEND)
+        elif core.history.is_outdated:
+            self._log.warning(_OUTDATED, missing=missing, mend=_NO_LEADER_MEND)
         elif (older := core.history.older) is not None:
             dismiss = dismiss_command(self._config, older.history)
             self._log.warning(
