@@ -1,8 +1,8 @@
-"""What happens to the directories of members: one of two is lost, an old copy comes back.
+"""What happens to the directories of members: one of two is lost, an old copy comes back, a disk is not mounted.
 
-A member that has forgotten something and still counts can do harm, so nobody may do this to a cluster that needs
-what is forgotten. What must hold is what such a member is promised: it gets everything back, or it stops
-and says so. Then its operator starts it again with nothing.
+An old copy that nobody knows to be old can do harm, so it is put back only if the cluster does not need what it has
+forgotten. What must hold is what such a member is promised: it gets everything back, or it stops and says so. Then
+its operator starts it again with nothing. A disk that was not mounted comes back also when it lacks the most.
 """
 
 from __future__ import annotations
@@ -20,6 +20,8 @@ from tests.simulation.world import World
 _LOOK_SECONDS: Final = 0.2
 #: A member stays down no longer, whether the others get ahead of it or not.
 _DOWN_SECONDS_MAX: Final = 2.0
+#: Share of the runs in which a member starts once without its disk.
+_UNMOUNTED_CHANCE: Final = 0.3
 
 
 class Directories:
@@ -35,6 +37,7 @@ class Directories:
         """Trouble ``nodes``, which ``boot_later`` starts again."""
         self._world = world
         self._rng = world.rng("directories")
+        self._mounts = world.rng("mounts")
         self._nodes = nodes
         self._reference = reference
         self._boot_later = boot_later
@@ -50,6 +53,9 @@ class Directories:
         self.is_over = False
         self._world.after(self._rng.uniform(0.5, 5.0), self._lose_data)
         self._world.after(self._rng.uniform(0.5, 4.0), self._copy)
+        if self._mounts.random() < _UNMOUNTED_CHANCE:
+            self.left += 1
+            self._world.after(self._mounts.uniform(0.5, 4.0), self._unmount)
 
     def _start_with_nothing(self, node: SimulatedNode) -> None:
         node.lose_disk()
@@ -77,6 +83,64 @@ class Directories:
             return False
         has_all = is_free and is_whole(node) and not durable_log(node).is_mute
         return has_all and can_spare(node, self._nodes, self._reference)
+
+    # --- a disk that comes back --------------------------------------------------------------------
+
+    def _unmount(self) -> None:
+        """Start a member without its disk."""
+        if self.is_over:
+            return
+        node = self._mounts.choice(self._nodes)
+        if not self._may_trouble(node) or not self._knows_others(node, disk := node.copied_disk()):
+            self._world.after(_LOOK_SECONDS, self._unmount)
+            return
+        node.lose_disk()
+        self._boot_later(node)
+        # Mostly once the new log counts; else at any step of its admission.
+        is_patient = self._mounts.random() < 0.7
+        seconds = self._mounts.uniform(0.1, 2.5)
+        self._world.after(seconds, lambda: self._get_ahead(node, disk, is_patient=is_patient))
+
+    def _get_ahead(self, node: SimulatedNode, disk: DiskCopy, *, is_patient: bool) -> None:
+        """Stop a minority for a while, so that the others commit what it and ``disk`` lack."""
+        if self.is_over:
+            return
+        if is_patient and not self._may_trouble(node):
+            self._world.after(_LOOK_SECONDS, lambda: self._get_ahead(node, disk, is_patient=True))
+            return
+        others = [each for each in self._nodes if each.is_wanted and each is not node]
+        self._mounts.shuffle(others)
+        newest = max((each.led_term for each in others), default=0)
+        others.sort(key=lambda each: each.led_term == newest)
+        away, seconds = others[: len(others) // 2], self._mounts.uniform(0.1, 1.0)
+        self._hold_down(away, seconds)
+        self._world.after(seconds, lambda: self._mount(node, disk, others[len(away) :]))
+
+    def _mount(self, node: SimulatedNode, disk: DiskCopy, ahead: list[SimulatedNode]) -> None:
+        """Start a member from its old disk, while those are down that are ahead."""
+        if node.is_held or not can_spare(node, self._nodes, self._reference):
+            self._world.after(_LOOK_SECONDS, lambda: self._get_ahead(node, disk, is_patient=True))
+            return
+        self._world.note("mounted again", node.name)
+        node.crash(is_power_loss=True)
+        node.put_back(disk)
+        self._hold_down([node], _LOOK_SECONDS)
+        self._hold_down(ahead, self._mounts.uniform(0.0, 3.0))
+        self.left -= 1
+
+    def _hold_down(self, nodes: list[SimulatedNode], seconds: float) -> None:
+        held = [node for node in nodes if not node.is_held]
+        for node in held:
+            node.crash(is_power_loss=False)
+            node.is_held = True
+
+        def release() -> None:
+            for node in held:
+                node.is_held = False
+                if node.is_wanted and not node.is_up:
+                    node.start()
+
+        self._world.after(seconds, release)
 
     # --- old copies -------------------------------------------------------------------------------
 

@@ -345,11 +345,56 @@ def members_are_restored_from_different_backups(world: World) -> None:
     scene.serve(scene.nodes)
 
 
+def a_disk_is_set_back_to_a_copy(world: World) -> None:
+    """Two of three acknowledge writes. One of them comes back from a copy, beside the third; the other one later."""
+    scene = Meeting(world, 3, 3)
+    rng = scene.rng
+    keeper, copied, away = rng.sample(scene.nodes, 3)
+    scene.wait(0.3)
+    copy, is_known = copied.copied_disk(), rng.random() < 0.3
+    if is_known:
+        scene.serve(scene.nodes)
+        scene.wait(2.5)
+        scene.cut(away)
+    else:
+        away.crash(is_power_loss=False)
+    scene.eras.restored = _keys(scene.leader(scene.nodes))
+    scene.serve([keeper, copied] * rng.choice((1, 3, 10)))
+    scene.wait(0.3)
+    kept = _keys(keeper)
+    keeper.crash(is_power_loss=False)
+    copied.crash(is_power_loss=True)
+    scene.wait(0.15)
+    copied.put_back(copy)
+    copied.start()
+    if is_known:
+        scene.network.heal()
+        scene.wait(4.0)
+        scene.read(away)
+    else:
+        # Nobody knows better, and the writes are lost to these two.
+        scene.era, scene.promised = b"second", set()
+        away.start()
+        for _ in range(rng.choice((0, 0, 2))):
+            scene.serve([copied, away])
+            scene.restart(scene.leader([copied, away]), 0.1)
+        scene.serve([copied, away] * rng.choice((1, 3, 25)))
+    keeper.start()
+    deadline = world.now + 3.0
+    while world.now < deadline:
+        scene.read(keeper)
+        scene.wait(0.1)
+    if is_known:
+        scene.serve(scene.nodes)
+    require(kept <= _keys(keeper), "durability", "the only copy of acknowledged writes is gone")
+
+
 STORIES: Final = (
     disk_lost_after_a_removal,
     former_member_returns_after_a_restore,
     founders_lose_their_disks,
     members_are_restored_from_different_backups,
+    a_disk_is_set_back_to_a_copy,
 )
 
 

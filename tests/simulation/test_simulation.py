@@ -41,6 +41,7 @@ _KINDS = (
     "lost data",
     "lost disk",
     "marked",
+    "mounted again",
     "node crash",
     "old copy",
     "outlived",
@@ -133,7 +134,7 @@ def test_histories_that_meet_stay_apart(story: int) -> None:
         except BaseException as error:
             error.add_note(f"replay: make sim SEED={number} MEETING=1 STORY={story}")
             raise
-        assert result.counts["lost disk"]
+        assert result.counts.keys() & {"lost disk", "old copy"}
 
 
 @pytest.mark.parametrize(("number", "kind"), regressions())
