@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from functools import cache
 from typing import Any, Final
@@ -47,8 +48,13 @@ def lost(old: Any, new: Any, place: str) -> Iterator[str]:
                 yield f"{place}.{key} is gone"
     elif isinstance(old, list) and isinstance(new, list):
         yield from (f"{place}: {each!r} is gone" for each in old if each not in new)
-    elif old != new:
+    elif _without_nested_fields(old) != _without_nested_fields(new):
         yield f"{place} was {old!r}, is {new!r}"
+
+
+def _without_nested_fields(told: Any) -> Any:
+    """Return a field whose default is a message without that message's fields: they are compared by themselves."""
+    return re.sub(r"^(\w+) = \1\(.*\)$", r"\1 = \1()", told) if isinstance(told, str) else told
 
 
 def narrowed(key: str, old: float, new: float | None, place: str) -> Iterator[str]:

@@ -10,6 +10,7 @@ from tests.mutants.histories import HISTORIES
 from tests.mutants.locks import LOCKS
 from tests.mutants.lost_disks import LOST_DISKS
 from tests.mutants.mutant import Mutant
+from tests.mutants.old_disks import OLD_DISKS
 from tests.mutants.operator_rules import OPERATOR
 from tests.mutants.reads import READS
 from tests.mutants.roll_backs import ROLL_BACKS
@@ -25,6 +26,7 @@ MUTANTS: Final[tuple[Mutant, ...]] = (
     *LOCKS,
     *ROLL_BACKS,
     *LOST_DISKS,
+    *OLD_DISKS,
     *OPERATOR,
     *READS,
     *SERVING,
