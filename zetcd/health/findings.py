@@ -27,6 +27,8 @@ _CERTIFICATE_WARNING_SECONDS: Final = 7 * 86_400
 _START: Final = "systemctl start zetcd"
 _READ_LOG: Final = "journalctl -u zetcd -n 100"
 _COMPACT: Final = "zetcdctl compaction --physical current"
+_EXPORT: Final = "zetcdutl export --data-dir DIRECTORY kept.db"
+_OLD_DISK: Final = '"An old disk" in docs/troubleshooting.md'
 _LOST_QUORUM: Final = '"Lost quorum" in docs/troubleshooting.md'
 
 
@@ -89,13 +91,17 @@ def _contradictions(roster: Roster) -> Iterator[Finding]:
                 Step(
                     f"Keep the data directory of {name}: it may have the only copy of some writes."
                 ),
-                Step(f"The log of {name} says what to do:", _READ_LOG),
+                Step(f"Stop {name} and save its keys:", _EXPORT),
+                Step(f"Then start {name} with an empty data directory, or see {_OLD_DISK}."),
             )
             yield Finding("member-contradicts", Severity.CRITICAL, text, steps, (member.id,))
 
 
 def _leadership(roster: Roster) -> Iterator[Finding]:
     lead = roster.leader_report
+    if roster.own.contradiction:
+        # It follows no leader, whether there is one or not.
+        return
     if roster.leader is None and (elsewhere := _leader_elsewhere(roster)):
         step = Step("If this lasts, check the network between the two on the peer port.")
         text = f"{printable(roster.own.name)} does not reach the leader {label(elsewhere)}."
@@ -132,7 +138,7 @@ def _no_quorum(roster: Roster) -> Finding:
         steps.append(Step("Start each member that is down, on its machine:", _START))
         steps.append(Step("If they run, check the network between the members on the peer port."))
     if recovering:
-        texts.append(f"A new log, and so no vote yet: {listed(recovering)}.")
+        texts.append(f"A new or outdated log, and so no vote yet: {listed(recovering)}.")
         steps.append(Step("The log of each of these says what it waits for:", _READ_LOG))
     if foreign:
         texts.append(f"Of another history: {listed(foreign)}.")
@@ -216,7 +222,7 @@ def _learner(member: MemberHealth, roster: Roster) -> Finding:
 def _not_counting(member: MemberHealth, report: MemberReport | None) -> Finding:
     name = label(member)
     texts = {
-        MemberState.RECOVERING: f"{name} has a new log: it has no vote until a leader admits it.",
+        MemberState.RECOVERING: f"{name} has a new or outdated log: it has no vote until a leader admits it.",
         MemberState.BEHIND: f"{name} is {counted(member.lag or 0, 'entry', 'entries')} behind.",
         MemberState.SLOW: f"{name} does not keep up with writing or applying the log.",
     }

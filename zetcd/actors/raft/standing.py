@@ -8,9 +8,15 @@ from zetcd.messages.node import LeaderInfo
 from zetcd.raft.raw_node import RawNode
 
 
-def contradiction_of(_core: RawNode) -> str:
+def contradiction_of(core: RawNode) -> str:
     """Return why the member's log must not be served, as a sentence that says what it has; empty = it may."""
-    return ""
+    found = core.history.divergence
+    if found is None:
+        return ""
+    return (
+        f"it has committed entries up to index {found.commit}, and the leader {found.leader:x} "
+        f"has committed other ones, from index {found.index} or earlier"
+    )
 
 
 def with_standing(info: LeaderInfo, core: RawNode) -> LeaderInfo:
