@@ -17,7 +17,7 @@ _NOBODY_DIVERGES: Final = (
 )
 _ONE_LEADER_A_TERM: Final = (Edit(_DIVERGENCE, "own.get(start.term, start) != start", "False"),)
 
-_COPY: Final = Seeds(40, options=("--meeting", "--story", "4"))
+_COPY: Final = Seeds(100, options=("--meeting", "--story", "4"))
 _SEARCH: Final = NamedTests(
     ("tests/search/test_search.py",), "the exhaustive search must find it, too"
 )

@@ -88,7 +88,7 @@ STORIES = {
     ),
     "lost-disks": (
         _LOST_DISKS._replace(timeouts=1, heartbeats=4),
-        _LOST_DISKS._replace(stalls=1, timeouts=1, heartbeats=3, stalls_of=(1,)),
+        _LOST_DISKS._replace(stalls=1, timeouts=1, heartbeats=2),
     ),
     "founding": (
         _FOUNDING._replace(stalls=1, timeouts=1),
@@ -108,26 +108,26 @@ STORIES = {
     ),
     "remount": (
         _REMOUNT._replace(timeouts=1, heartbeats=3, remounts=2),
-        _REMOUNT._replace(stalls=1, timeouts=1, heartbeats=3, remounts=2, stalls_of=(1, 3)),
+        _REMOUNT._replace(stalls=1, timeouts=1, heartbeats=3, stalls_of=(1,), timeouts_of=(2,)),
     ),
     "remount-of-two": (
         _REMOUNT_OF_TWO._replace(timeouts=1, heartbeats=3, remounts=2),
-        _REMOUNT_OF_TWO._replace(stalls=1, timeouts=2, heartbeats=4, remounts=3),
+        _REMOUNT_OF_TWO._replace(stalls=1, timeouts=1, heartbeats=3, remounts=2),
     ),
     "superseded": (
         _SUPERSEDED._replace(stalls=1, timeouts=1),
-        _SUPERSEDED._replace(stalls=2, timeouts=2, heartbeats=1),
+        _SUPERSEDED._replace(stalls=2, timeouts=1, heartbeats=1),
     ),
     "superseded-of-five": (
         _FIVE._replace(stalls=2, timeouts=1, timeouts_of=(4,)),
-        _FIVE._replace(stalls=3, timeouts=1, timeouts_of=(3, 4)),
+        _FIVE._replace(stalls=2, timeouts=2, timeouts_of=(3, 4)),
     ),
     "known-copy": (
         _KNOWN_COPY._replace(stalls=1, timeouts=1),
-        _KNOWN_COPY._replace(stalls=2, timeouts=2, heartbeats=1),
+        _KNOWN_COPY._replace(stalls=2, timeouts=1, heartbeats=1),
     ),
     "unknown-copy": (
         _UNKNOWN_COPY._replace(stalls=1, timeouts=1, stalls_of=(1,)),
-        _UNKNOWN_COPY._replace(stalls=2, timeouts=1, heartbeats=1),
+        _UNKNOWN_COPY._replace(stalls=1, timeouts=1, heartbeats=1),
     ),
 }
