@@ -202,11 +202,11 @@ CONSENSUS: Final = (
                 "commit = min(progress.match_index, r.log.committed)",
                 "commit = r.log.committed",
             ),
+            Edit(_FOLLOWER, "if m.commit > r.log.last_index and not r.life.is_mute:", "if False:"),
             Edit(
                 _FOLLOWER,
-                "    else:\n        r.log.commit_to(m.commit)\n",
-                "    r.log.commit_to(min(m.commit, r.log.last_index))\n"
-                "    if m.commit <= r.log.last_index:\n",
+                "    r.log.commit_to(m.commit)\n",
+                "    r.log.commit_to(min(m.commit, r.log.last_index))\n",
             ),
         ),
     ),

@@ -17,7 +17,7 @@ LOST_DISKS: Final = (
     Mutant(
         "new log admitted too early",
         "the leader does not wait for the others to have what the lost log may have promised",
-        (Edit(_LIFE, ">= progress.admission_index\n", ">= 0\n"),),
+        (Edit(_LIFE, "(indexes) >= progress.admission_index", "(indexes) >= 0"),),
         NamedTests(
             ("tests/unit/raft/test_life.py",),
             "takes the leader's disk as well, or an old vote that is still on its way",
