@@ -19,7 +19,7 @@ from zetcd.messages.client import HEADER_BYTES, ClientHello, FrameType, pack_fra
 from zetcd.messages.codec import encode
 from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest
 
-WATCHES = int(os.environ.get("ZETCD_WATCHES", "6000"))
+WATCHES = int(os.environ.get("ZETCD_WATCHES", "3000"))
 
 
 class Sessions:

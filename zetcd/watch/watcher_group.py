@@ -29,10 +29,11 @@ class Span:
 
     __slots__ = ("key_range", "watchers")
 
-    def __init__(self, key_range: KeyRange) -> None:
-        """Start without watchers."""
-        self.key_range = key_range
-        self.watchers: dict[Watcher, None] = {}
+    def __init__(self, first: Watcher) -> None:
+        """Start with one watcher."""
+        self.key_range = first.key_range
+        #: Most ranges never have a second one, and a dictionary would be a fifth of their memory.
+        self.watchers: tuple[Watcher, ...] | dict[Watcher, None] = (first,)
 
 
 class WatcherGroup:
@@ -76,16 +77,20 @@ class WatcherGroup:
         self._watchers[watcher] = None
         span = self._spans.get(watcher.key_range)
         if span is None:
-            span = self._spans[watcher.key_range] = Span(watcher.key_range)
+            span = self._spans[watcher.key_range] = Span(watcher)
             self._index(span)
-        span.watchers[watcher] = None
+        elif isinstance(span.watchers, dict):
+            span.watchers[watcher] = None
+        else:
+            span.watchers = dict.fromkeys((*span.watchers, watcher))
 
     def remove(self, watcher: Watcher) -> None:
         """Remove a watcher that is in the group."""
         del self._watchers[watcher]
         span = self._spans[watcher.key_range]
-        del span.watchers[watcher]
-        if not span.watchers:
+        if isinstance(span.watchers, dict) and len(span.watchers) > 1:
+            del span.watchers[watcher]
+        else:
             del self._spans[watcher.key_range]
             self._unindex(span.key_range)
 

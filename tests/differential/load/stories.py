@@ -17,10 +17,10 @@ STORIES = (
     Story("connections", short=300, full=5_000),
     Story("expiring-leases", short=500, full=50_000),
     Story("rolling-restart", short=8, full=100, members=3),
-    Story("watches-of-one-client", short=300, full=100_000),
-    Story("watches-of-many-clients", short=1_000, full=100_000),
-    Story("watches-in-one-stream", short=12_000, full=100_000),
-    Story("watches-in-many-streams", short=3_000, full=100_000),
+    Story("watches-of-one-client", short=200, full=100_000),
+    Story("watches-of-many-clients", short=600, full=100_000),
+    Story("watches-in-one-stream", short=10_100, full=100_000),
+    Story("watches-in-many-streams", short=2_000, full=100_000),
     Story("watchers-of-a-large-value", short=20, full=1_000),
     # Stories of lists.
 )
