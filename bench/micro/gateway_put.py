@@ -90,6 +90,8 @@ def main() -> None:
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context(io_threads=1)
     socket = ZmqClientSocket(context, ["tcp://127.0.0.1:0"], frame_bytes_max=2 * 1024 * 1024)
     gateway = NativeGateway(options(), time.monotonic())
+    # As if there were a store: without one, requests take a slower path.
+    gateway.service.standing.note_store(0)
     gateway.step_node(LeaderInfo(1, 1, Role.LEADER), 0.0)
     clients = multiprocessing.get_context("spawn").Process(
         target=run_clients, args=(socket.endpoints[0], arguments.clients, arguments.seconds)
