@@ -1,4 +1,4 @@
-"""Writes the tables of docs/protocol.md from schema.json: `python -m protocol.tables`.
+"""Writes the tables of docs/protocol.md and docs/protocol-bodies.md from schema.json.
 
 It replaces the tables of frame types, requests and errors, and the section of each message and enumeration.
 """
@@ -8,13 +8,15 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable
+from functools import cache
 from pathlib import Path
 from typing import Any, Final
 
 SCHEMA: Final = json.loads((Path(__file__).parent / "schema.json").read_text())
 FILE: Final = Path(__file__).parents[1] / "docs" / "protocol.md"
+BODIES_FILE: Final = FILE.with_name("protocol-bodies.md")
 _MESSAGES: Final = SCHEMA["messages"]
-_SECTION: Final = re.compile(r"^#### (\w+)\n.*?(?=^#{2,4} )", re.MULTILINE | re.DOTALL)
+_SECTION: Final = re.compile(r"^#### (\w+)\n.*?(?=^#{2,4} |\Z)", re.MULTILINE | re.DOTALL)
 #: What may name a numbered heading: "6.2", "see 12", "error catalogue".
 _REFERENCE: Final = re.compile(
     r"(?<=[ (])\d+\.\d+\b(?!\.\d)|(?<=see )\d+|error catalogue|Retry class"
@@ -24,18 +26,11 @@ Rows = Iterable[tuple[object, ...]]
 
 
 def text() -> str:
-    """Return the document with the tables that the schema gives."""
+    """Return the specification with the tables that the schema gives."""
     document = FILE.read_text()
-    anchors = _anchors(document)
-
-    def linked(words: str) -> str:
-        return _REFERENCE.sub(lambda found: anchors.get(found[0], found[0]), words)
-
-    unplaced = {*_MESSAGES, *SCHEMA["enums"]} ^ set(_SECTION.findall(document))
-    assert not unplaced, f"each needs a heading and an entry in the schema: {sorted(unplaced)}"
-    document = _SECTION.sub(lambda found: linked(_section(found[1])), document)
+    frames = _table("type | name | sent by | request id | body", _frames())
     for table in (
-        linked(_table("type | name | sent by | request id | body", _frames())),
+        _linked(frames, FILE),
         _table("REQ | RES | etcd's RPC | path", _requests()),
         _table("number | gRPC code | retry | text", _errors()),
     ):
@@ -44,12 +39,35 @@ def text() -> str:
     return document
 
 
-def _anchors(document: str) -> dict[str, str]:
-    """Return the link for each reference."""
-    targets = {"error catalogue": "8-error-catalogue", "Retry class": "81-retry-classes"}
-    for heading in re.findall(r"^###? (\d.*)$", document, re.MULTILINE):
-        targets[heading.split()[0]] = re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
-    return {words: f"[{words}](#{target})" for words, target in targets.items()}
+def bodies_text() -> str:
+    """Return the page of the bodies, with a section for each message and enumeration."""
+    document = BODIES_FILE.read_text()
+    unplaced = {*_MESSAGES, *SCHEMA["enums"]} ^ set(_SECTION.findall(document))
+    assert not unplaced, f"each needs a heading and an entry in the schema: {sorted(unplaced)}"
+    written = _SECTION.sub(lambda found: _linked(_section(found[1]), BODIES_FILE), document)
+    return written.rstrip() + "\n"
+
+
+def _linked(words: str, page: Path) -> str:
+    """Return ``words`` with each reference to a heading as a link from ``page``."""
+    links = _links(page)
+    return _REFERENCE.sub(lambda found: links.get(found[0], found[0]), words)
+
+
+@cache
+def _links(page: Path) -> dict[str, str]:
+    targets = {
+        "error catalogue": (FILE, "8-error-catalogue"),
+        "Retry class": (FILE, "81-retry-classes"),
+    }
+    for file in (FILE, BODIES_FILE):
+        for heading in re.findall(r"^###? (\d.*)$", file.read_text(), re.MULTILINE):
+            anchor = re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+            targets[heading.split()[0]] = file, anchor
+    return {
+        words: f"[{words}]({'' if file == page else file.name}#{anchor})"
+        for words, (file, anchor) in targets.items()
+    }
 
 
 def _table(head: str, rows: Rows) -> str:
@@ -58,8 +76,8 @@ def _table(head: str, rows: Rows) -> str:
     return "\n".join("| " + " | ".join(map(str, line)) + " |" for line in lines)
 
 
-def _link(name: str) -> str:
-    return f"[{name}](#{name.lower()})"
+def _link(name: str, page: str = "") -> str:
+    return f"[{name}]({page}#{name.lower()})"
 
 
 def _frames() -> Rows:
@@ -67,7 +85,9 @@ def _frames() -> Rows:
         sides = [side for side in ("client", "server") if frame[f"{side}_sends"] is not None]
         sender = "both" if len(sides) > 1 else "".join(sides) or "nobody"
         words = re.split(r"(\w+)", frame["about"])
-        body = "".join(_link(word) if word in _MESSAGES else word for word in words)
+        body = "".join(
+            _link(word, BODIES_FILE.name) if word in _MESSAGES else word for word in words
+        )
         yield frame["type"], frame["name"], sender, frame["request_id"], body
 
 
@@ -122,3 +142,4 @@ def _type(kind: str | dict[str, Any]) -> str:
 
 if __name__ == "__main__":
     FILE.write_text(text())
+    BODIES_FILE.write_text(bodies_text())

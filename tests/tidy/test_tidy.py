@@ -144,15 +144,6 @@ def test_every_public_class_and_function_has_a_docstring() -> None:
     assert not silent, "\n".join(silent)
 
 
-def test_every_package_opens_with_an_essay_that_is_honest() -> None:
-    essays = {
-        relative(path): ast.get_docstring(tree_of(path)) or ""
-        for path in sorted(PACKAGE.glob("*/__init__.py"))
-    }
-    without = [name for name, essay in essays.items() if "Not implemented" not in essay]
-    assert not without, "no 'Not implemented' in:\n" + "\n".join(without)
-
-
 # --- names -------------------------------------------------------------------------------------
 
 

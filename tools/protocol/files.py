@@ -10,5 +10,6 @@ from protocol import tables
 from tools.protocol import codec_vectors, server_vectors
 
 MADE: Final[dict[Path, Callable[[], str]]] = {
-    each.FILE: each.text for each in (tables, codec_vectors, server_vectors)
+    tables.BODIES_FILE: tables.bodies_text,
+    **{each.FILE: each.text for each in (tables, codec_vectors, server_vectors)},
 }

@@ -8,7 +8,4 @@ How it works
     `overview` keeps the last hour for the console.
 
     The two that decide are pure: time is an argument.
-
-Not implemented
-    Supervising processes of other programs.
 """

@@ -100,7 +100,8 @@ def test_the_constants_are_those_of_the_schema() -> None:
 
 def test_every_watch_request_is_listed() -> None:
     for request in get_args(WatchRequest):
-        assert f"| [{request.__name__}](#{request.__name__.lower()}) | WATCH |" in DOCUMENT
+        name = request.__name__
+        assert f"| [{name}](protocol-bodies.md#{name.lower()}) | WATCH |" in DOCUMENT
 
 
 def test_the_errors_are_those_of_the_schema() -> None:
