@@ -200,9 +200,10 @@ mutants: $(VENV)/.dev-stamp ## plant known bugs in copies of the code: simulator
 	@exec $(BIN)/python -m tests.mutants $(if $(MATCH),--match "$(MATCH)") $(if $(JOBS),--jobs $(JOBS))
 
 .PHONY: robustness
-robustness: $(VENV)/.dev-stamp ## inject faults into real clusters and check every promise (ROW=3 ROUNDS=5 MATCH=text JSON=1 KEEP=1)
+robustness: $(VENV)/.dev-stamp ## inject faults into real clusters and check every promise (DRAW=20 ROW=3 ROUNDS=5 MATCH=text JSON=1 KEEP=1)
 	@exec $(BIN)/python -m tests.robustness $(if $(ROW),--row $(ROW)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
-	  $(if $(SEED),--seed $(SEED)) $(if $(MATCH),--match "$(MATCH)") $(if $(JSON),--json) $(if $(KEEP),--keep)
+	  $(if $(SEED),--seed $(SEED)) $(if $(MATCH),--match "$(MATCH)") $(if $(JSON),--json) $(if $(KEEP),--keep) \
+	  $(if $(DRAW),--draw $(DRAW)) $(if $(PROGRAMS),--programs $(PROGRAMS))
 
 .PHONY: life
 life: $(VENV)/.dev-stamp ## run real clusters through random tasks and accidents (SEED=n replays one, COUNT=n from there, STEPS=20)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import random
 import shutil
 import signal
 import sys
@@ -60,16 +61,30 @@ def totals_of(reports: Sequence[Report]) -> str:
     return ", ".join(f"{counts[verdict]} {verdict.value}" for verdict in Verdict)
 
 
-def _chosen(row: int | None, match: str) -> list[FaultFactory]:
-    return [
+def _chosen(row: int | None, match: str, draw: int, seed: int) -> list[FaultFactory]:
+    """Return the faults that fit, or ``draw`` of them: one of each row in turn, as rows differ in size."""
+    found = [
         make for make in all_faults() if (row is None or make().row == row) and match in make().name
     ]
+    if not draw or not found:
+        return found
+    rng = random.Random(seed)
+    rows = sorted({make().row for make in found})
+    rng.shuffle(rows)
+    turns = (rows[number % len(rows)] for number in range(draw))
+    return [rng.choice([make for make in found if make().row == each]) for each in turns]
 
 
 @click.command()
 @click.option("--row", type=int, default=None, help="Only this row of the fault table.")
 @click.option("--match", default="", help="Only faults whose name contains this.")
 @click.option("--rounds", type=int, default=1, help="Rounds of each fault.")
+@click.option("--draw", type=int, default=0, help="Only this many faults, drawn from the seed.")
+@click.option(
+    "--programs",
+    type=click.Path(exists=True, file_okay=False, resolve_path=True, path_type=Path),
+    help="Directory with the zetcd of another build.",
+)
 @click.option("--seed", type=int, default=1, help="Seed of the first round.")
 @click.option("--keep", is_flag=True, help="Keep the directories of rounds that did not pass.")
 @click.option(
@@ -77,10 +92,19 @@ def _chosen(row: int | None, match: str) -> list[FaultFactory]:
 )
 @click.option("--list", "is_list", is_flag=True, help="Name the faults and do nothing.")
 def main(
-    *, row: int | None, match: str, rounds: int, seed: int, keep: bool, is_json: bool, is_list: bool
+    *,
+    row: int | None,
+    match: str,
+    rounds: int,
+    draw: int,
+    programs: Path | None,
+    seed: int,
+    keep: bool,
+    is_json: bool,
+    is_list: bool,
 ) -> None:
     """Hurt real clusters under load, and check that every promise holds."""
-    chosen = _chosen(row, match)
+    chosen = _chosen(row, match, draw, seed)
     if is_list:
         for make in chosen:
             click.echo(f"{make().row:3} {make().name}")
@@ -92,7 +116,7 @@ def main(
     with contextlib.suppress(KeyboardInterrupt):
         for number in range(len(chosen) * rounds):
             fault = chosen[number % len(chosen)]()
-            report = _run(fault, seed + number, console, keep=keep)
+            report = _run(fault, seed + number, console, programs, keep=keep)
             reports.append(report)
             if is_json:
                 click.echo(msgspec.json.encode(report).decode())
@@ -104,11 +128,11 @@ def main(
     sys.exit(not is_whole or any(report.verdict is Verdict.FAILED for report in reports))
 
 
-def _run(fault: Fault, seed: int, console: Console, *, keep: bool) -> Report:
+def _run(fault: Fault, seed: int, console: Console, programs: Path | None, *, keep: bool) -> Report:
     """Run one round in a directory of its own, and say what came of it."""
     directory = Path(tempfile.mkdtemp(prefix="zetcd-robustness-"))
     console.print(f"row {fault.row} {fault.name}, seed {seed}")
-    report = run_round(fault, seed, directory)
+    report = run_round(fault, seed, directory, is_varied=True, programs=programs)
     style = _STYLES[report.verdict]
     console.print(f"    [{style}]{report.verdict.value}[/{style}] in {report.seconds:.0f} s")
     if report.verdict in (Verdict.VOID, Verdict.NOT_AVAILABLE):

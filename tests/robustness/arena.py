@@ -44,6 +44,8 @@ class ArenaSetting:
     data_dirs: Mapping[int, Path] = field(default_factory=dict)
     #: Environment of the nodes, beside that of this process.
     environment: Mapping[str, str] = field(default_factory=dict)
+    #: Directory with the ``zetcd`` of another build; None = this one.
+    programs: Path | None = None
 
 
 class ArenaNode(Node):
@@ -79,9 +81,11 @@ class ArenaNode(Node):
 
     def start(self) -> None:
         assert self.process is None
+        programs = self._setting.programs
+        zetcd = [str(programs / "zetcd")] if programs else [sys.executable, "-m", "zetcd"]
         with self.log_path.open("ab") as log:
             self.process = subprocess.Popen(
-                [*self.prefix, sys.executable, "-m", "zetcd", "supervise", str(self.config_path)],
+                [*self.prefix, *zetcd, "supervise", str(self.config_path)],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,

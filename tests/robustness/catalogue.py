@@ -14,6 +14,7 @@ from tests.robustness.faults.network import BadNetwork, Flapping, Partition
 from tests.robustness.faults.power import PowerLoss
 from tests.robustness.faults.processes import KillActor, KillMember, StopActor, StopReader
 from tests.robustness.faults.snapshots import Blackhole, HurtStream
+from tests.robustness.faults.stores import EmptyDisk, LongReplay, RebuiltStore, ReturningDisk
 
 #: Makes a fault for one round.
 FaultFactory = Callable[[], Fault]
@@ -97,13 +98,27 @@ def _files_and_crowds() -> list[FaultFactory]:
     ]
 
 
+def _stores() -> list[FaultFactory]:
+    return [
+        RebuiltStore,
+        LongReplay,
+        lambda: LongReplay("0.2.0"),
+        lambda: EmptyDisk(is_alone=True),
+        lambda: EmptyDisk(is_alone=False),
+        lambda: ReturningDisk(is_superseded=True, is_keeper_away=True),
+        lambda: ReturningDisk(is_superseded=True, is_keeper_away=False),
+        lambda: ReturningDisk(is_superseded=False, is_keeper_away=True),
+        lambda: ReturningDisk(is_superseded=False, is_keeper_away=False),
+    ]
+
+
 def all_faults() -> list[FaultFactory]:
     """Return a factory of each fault, in the order of rows."""
-    found = _processes() + _networks() + _clocks() + _disks() + _files_and_crowds()
+    found = _processes() + _networks() + _clocks() + _disks() + _files_and_crowds() + _stores()
     return sorted(found, key=lambda make: make().row)
 
 
-#: A short selection: every row, and each kind of fault, at least once.
+#: A short selection: every row once, except the last, whose rounds are long.
 SHORT: Final[tuple[FaultFactory, ...]] = (
     lambda: KillActor("apply-0", "leader"),
     lambda: KillMember("leader"),
@@ -124,4 +139,6 @@ SHORT: Final[tuple[FaultFactory, ...]] = (
     lambda: HurtStream("altered"),
     lambda: MassExpiry(kills_leader=False),
     lambda: WatchFlood(5.0),
+    RebuiltStore,
+    lambda: EmptyDisk(is_alone=True),
 )

@@ -1,16 +1,22 @@
-"""The history of the store itself: what each revision changed, and the state there."""
+"""The history of the store itself: what each revision changed, the state there, and when that was."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+import itertools
+import math
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Sequence
+from typing import Final
 
-from tests.robustness.history import WatchHistory
-from zetcd.messages.kv import Event, EventType, KeyValue
+from tests.robustness.history import Operation, Outcome, WatchHistory
+from zetcd.messages.kv import CompactionRequest, Event, EventType, KeyValue
 from zetcd.scalars import Revision
 
 #: What each revision changed, ascending.
 Changes = dict[Revision, tuple[Event, ...]]
 State = dict[bytes, KeyValue]
+#: Well below an election timeout: a member that confirms two calls within it has not missed its leader.
+_QUORUM_SECONDS_MAX: Final = 0.4
 
 
 def changes_of(watch: WatchHistory) -> Changes:
@@ -32,13 +38,81 @@ def advance(state: State, events: Iterable[Event]) -> None:
             state.pop(event.kv.key, None)
 
 
-def walk(
-    changes: Changes, revisions: Iterable[Revision]
-) -> Iterator[tuple[Revision, State, tuple[Event, ...], State]]:
-    """Yield (revision, state before, events, state after) for each change and each of ``revisions``."""
-    state: State = {}
-    for revision in sorted({*changes, *revisions}):
-        before = dict(state)
-        events = changes.get(revision, ())
-        advance(state, events)
-        yield revision, before, events, state
+class Timeline:
+    """The store at each revision, and what the clients' clock says about revisions."""
+
+    def __init__(self, operations: Sequence[Operation], changes: Changes) -> None:
+        self.operations = operations
+        self.changes = changes
+        self._revisions = [0, *sorted(changes)]
+        self._states: list[State] = [{}]
+        for revision in self._revisions[1:]:
+            self._states.append(dict(self._states[-1]))
+            advance(self._states[-1], changes[revision])
+        ordered = [each for each in operations if each.is_ok and each.is_ordered]
+        ordered.sort(key=lambda each: each.returned)
+        self._returned = [each.returned for each in ordered]
+        self._floors = [0, *itertools.accumulate((each.revision for each in ordered), max)]
+        # A stale answer is reported as such; as a bound it would make right answers look wrong.
+        ordered = [each for each in ordered if each.revision >= self.floor(each.invoked)]
+        ordered.sort(key=lambda each: each.invoked)
+        self._invoked = [each.invoked for each in ordered]
+        self._ordered = ordered
+        backwards = itertools.accumulate((each.revision for each in reversed(ordered)), min)
+        self._ceilings = [*reversed(list(backwards)), max(self._revisions[-1], self._floors[-1])]
+        self._compactions = [
+            (each, each.request.revision)
+            for each in operations
+            if isinstance(each.request, CompactionRequest) and each.outcome is not Outcome.REFUSED
+        ]
+
+    def state_at(self, revision: Revision) -> State:
+        """Return the keys at a revision; the caller does not change them."""
+        return self._states[bisect_right(self._revisions, revision) - 1]
+
+    def floor(self, moment: float) -> Revision:
+        """Return the highest revision that had been answered by ``moment``."""
+        return self._floors[bisect_right(self._returned, moment)]
+
+    def ceiling(self, moment: float) -> Revision:
+        """Return a revision that the store had not passed at ``moment``."""
+        return self._ceilings[bisect_left(self._invoked, moment)]
+
+    def window(self, operation: Operation) -> list[Revision]:
+        """Return a revision for each state that an operation may have seen."""
+        low = 1 if operation.is_serializable else max(1, self.floor(operation.invoked))
+        high = max(self.ceiling(operation.returned), operation.revision)
+        revisions = self._revisions
+        return [low, *revisions[bisect_right(revisions, low) : bisect_right(revisions, high)]]
+
+    def had_quorum(self, member: str, begin: float, end: float) -> bool:
+        """Say whether a member confirmed one call after the other, in one term, from before to after."""
+        last: Operation | None = None
+        for each in self._ordered[bisect_left(self._invoked, begin - _QUORUM_SECONDS_MAX) :]:
+            if each.member != member:
+                continue
+            if each.returned <= begin:
+                last = each
+            elif each.invoked > (last.invoked if last else begin) + _QUORUM_SECONDS_MAX:
+                return False
+            elif (
+                last
+                and each.term == last.term
+                and each.returned - last.invoked <= _QUORUM_SECONDS_MAX
+            ):
+                if each.invoked >= end:
+                    return True
+                last = each
+        return False
+
+    def surely_compacted(self, operation: Operation) -> Revision:
+        """Return the highest compaction that an operation must have seen."""
+        if operation.is_serializable:
+            return 0
+        began = operation.invoked
+        done = (to for each, to in self._compactions if each.is_ok and each.returned <= began)
+        return max(done, default=0)
+
+    def maybe_compacted(self, moment: float = math.inf) -> Revision:
+        """Return the highest compaction that can have happened by ``moment``."""
+        return max((to for each, to in self._compactions if each.invoked <= moment), default=0)

@@ -1,4 +1,4 @@
-"""The clients of a round: a mixed load over all members, every answer recorded.
+"""The steady clients of a round: a mixed load over all members, every answer recorded.
 
 Some clients use one member only, some fail over. Values are unique, keys are few, so that clients
 meet. All clients live in one event loop; whoever steers the round looks at the counters.
@@ -14,16 +14,24 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from tests.robustness.callers import record
 from tests.robustness.checkers.hygiene import SECRET
-from tests.robustness.history import History, Operation, Outcome, WatchHistory, WatchRecord
+from tests.robustness.history import PREFIX, History, Operation, WatchHistory, WatchRecord
 from tests.robustness.loop_thread import LoopThread
+from tests.robustness.varied_clients import VariedClients
 from zetcd.client import AsyncClient, ClientOptions, get, mod_revision, put
 from zetcd.client.async_client import AsyncWatch
 from zetcd.client.requests import prefix_end
 from zetcd.client.txn import Conditions
-from zetcd.errors import Canceled, RetryClass, ZetcdError
+from zetcd.errors import ZetcdError
 from zetcd.messages.client import UnaryRequest, UnaryResponse
-from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse
+from zetcd.messages.kv import (
+    CompactionRequest,
+    DeleteRangeRequest,
+    PutRequest,
+    RangeRequest,
+    RangeResponse,
+)
 from zetcd.messages.lease import (
     LeaseGrantRequest,
     LeaseGrantResponse,
@@ -34,8 +42,6 @@ from zetcd.messages.lease import (
 from zetcd.messages.watch import WatchResponse
 from zetcd.scalars import LeaseID, Revision
 
-#: Everything the load writes begins with it.
-PREFIX: Final = b"r/"
 _KEYS: Final = 12
 #: Seconds one operation may take; longer than an election, so that it sees both sides of one.
 OPERATION_SECONDS_MAX: Final = 2.5
@@ -86,6 +92,7 @@ class Load:
         self._watches_until = float("inf")
         self._grants_leases = True
         self._next_client = 0
+        self._varied: VariedClients | None = None
 
     # --- steering -------------------------------------------------------------------------------
 
@@ -93,9 +100,27 @@ class Load:
         """Begin; returns at once."""
         self._thread.do(self._start)
 
+    def start_varied(self, clients: VariedClients) -> None:
+        """Let varied clients run beside the steady ones."""
+        self._varied = clients
+        self._thread.do(clients.start)
+
+    def focus(self, member: str, *, is_pressing: bool = False) -> None:
+        """Let the varied clients prefer one member; "" = none."""
+        if self._varied is not None:
+            self._thread.do(lambda: self._varied.turn_to(member, is_pressing=is_pressing))
+
+    def stop_varied(self) -> None:
+        """End the varied clients."""
+        if self._varied is not None:
+            self._thread.call(self._varied.finish())
+
     def end_leases(self) -> None:
         """Grant no lease any more, and renew none: those there are run out."""
         self._grants_leases = False
+        if self._varied is not None:
+            # None may be under way when the hashes of the members are compared.
+            self._varied.spared.add(CompactionRequest)
 
     def stop(self) -> None:
         """End the load; every operation has its outcome when this returns."""
@@ -108,11 +133,13 @@ class Load:
 
     def close(self) -> None:
         """End the thread."""
+        if self._varied is not None:
+            self._thread.do(self._varied.close)
         self._thread.close()
 
     def assert_well(self) -> None:
         """Raise what ended a client that should go on."""
-        for task in self._workers + self._watchers:
+        for task in self._workers + self._watchers + (self._varied.tasks if self._varied else []):
             if task.done() and not task.cancelled() and task.exception() is not None:
                 raise AssertionError("a client of the load failed") from task.exception()
 
@@ -175,19 +202,10 @@ class Load:
         """Send one request and record what became of it; None without an answer."""
         operation = Operation(number, request, time.monotonic(), self._only_member(client))
         self.history.operations.append(operation)
-        try:
-            response = await client.call_any(request)
-        except ZetcdError as error:
-            is_unknown = error.retry is RetryClass.AMBIGUOUS or isinstance(error, Canceled)
-            operation.outcome = Outcome.UNKNOWN if is_unknown else Outcome.REFUSED
-            operation.error = f"{type(error).__name__}: {error}"
-            operation.returned = time.monotonic()
-            return None
-        operation.returned = time.monotonic()
-        operation.response = response
-        operation.member = self._names.get(client.endpoint, "")
-        operation.outcome = Outcome.OK
-        self._count(operation)
+        response = await record(operation, client.call_any(request))
+        if response is not None:
+            operation.member = self._names.get(client.endpoint, "")
+            self._count(operation)
         return response
 
     def _only_member(self, client: AsyncClient) -> str:

@@ -17,18 +17,21 @@ from pathlib import Path
 from typing import Final
 
 from tests.robustness.arena import Arena
-from tests.robustness.changes import Changes, changes_of
-from tests.robustness.checkers.durability import check_durability
+from tests.robustness.changes import Changes, Timeline, changes_of
+from tests.robustness.checkers.cluster_facts import check_cluster_facts
+from tests.robustness.checkers.durability import origins_of
 from tests.robustness.checkers.hygiene import Footprint, check_footprints, check_log
 from tests.robustness.checkers.lease_guarantees import check_all_gone, check_leases
 from tests.robustness.checkers.linearizability import check_linearizability
-from tests.robustness.checkers.monotonic_revisions import check_monotonic
+from tests.robustness.checkers.monotonic_revisions import check_caught_up, check_monotonic
+from tests.robustness.checkers.ownership import check_ownership
 from tests.robustness.checkers.replay import check_replay
 from tests.robustness.checkers.same_history import check_hashes
-from tests.robustness.checkers.watch_guarantees import check_is_complete, check_watch
+from tests.robustness.checkers.watch_guarantees import check_is_complete, check_options, check_watch
 from tests.robustness.faults.fault import Fault, Stage
-from tests.robustness.history import History, Outcome, WatchHistory, WatchRecord
-from tests.robustness.load import PREFIX, Load
+from tests.robustness.history import PREFIX, History, Outcome, WatchHistory, WatchRecord
+from tests.robustness.load import Load
+from tests.robustness.varied_clients import VariedClients
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
 from zetcd.scalars import LeaseID, Revision
@@ -46,6 +49,8 @@ _AFTER_SECONDS: Final = 0.7
 _LEASE_SECONDS_MAX: Final = 2 + 2 * 1.0 + 1.0
 #: Beyond that it is late because the machine is busy, which alone is no fault.
 _LEASE_PATIENCE_SECONDS: Final = 15.0
+#: TTL of the lease that the server grants for a Lock that brings none; no round waits for it.
+_SERVER_TTL_SECONDS: Final = 60
 _FOOTPRINT_SECONDS_MAX: Final = 10.0
 #: Violations of one checker that a report spells out.
 _SHOWN_MAX: Final = 4
@@ -82,8 +87,19 @@ class Report:
     violations: list[str] = field(default_factory=list)
 
 
-def run_round(fault: Fault, seed: int, directory: Path) -> Report:
-    """Run one round in the empty ``directory``."""
+def run_round(
+    fault: Fault,
+    seed: int,
+    directory: Path,
+    *,
+    is_varied: bool = False,
+    programs: Path | None = None,
+) -> Report:
+    """Run one round in the empty ``directory``.
+
+    Varied clients take part if ``is_varied``, or if the fault needs them. ``programs`` is the directory
+    with the ``zetcd`` of another build.
+    """
     report = Report(fault.row, fault.name, seed)
     report.reason = fault.missing()
     if report.reason:
@@ -91,7 +107,9 @@ def run_round(fault: Fault, seed: int, directory: Path) -> Report:
         return report
     began = time.monotonic()
     try:
-        _Round(fault, report, directory).run()
+        _Round(fault, report, directory).run(
+            programs, is_varied=is_varied or fault.needs_varied_clients
+        )
     except Exception:  # noqa: BLE001 - a round that breaks is a failed one, and the next one follows
         report.verdict = Verdict.FAILED
         report.violations.append("round: " + traceback.format_exc())
@@ -113,10 +131,13 @@ class _Round:
         self._directory = directory
         self._before: dict[str, dict[str, Footprint]] = {}
 
-    def run(self) -> None:
+    def run(self, programs: Path | None, *, is_varied: bool) -> None:
         directory = self._directory
         directory.mkdir(parents=True, exist_ok=True)
-        with Arena(directory, self._fault.setting(directory), self._report.seed) as arena:
+        setting = self._fault.setting(directory)
+        setting.programs = programs
+        with Arena(directory, setting, self._report.seed) as arena:
+            self._fault.prepare(arena)
             load = Load(arena.members, self._report.seed)
             stage = Stage(arena, load, random.Random(self._report.seed), directory)
             try:
@@ -125,6 +146,8 @@ class _Round:
                     self._report.verdict = Verdict.VOID
                     return
                 self._before = _footprints(arena)
+                if is_varied:
+                    self._vary(stage)
                 self._hurt(stage)
                 self._look_back(stage)
             finally:
@@ -147,6 +170,15 @@ class _Round:
         at_all = all(stage.load.writes_at(name) for name in stage.arena.members)
         self._report.reason = f"{rate:.0f} operations/s before the fault"
         return rate >= TRAFFIC_PER_SECOND_MIN and at_all
+
+    def _vary(self, stage: Stage) -> None:
+        """Start the varied clients, and let them meet a healthy cluster first."""
+        arena = stage.arena
+        ports = {node.name: node.client_port for node in arena.nodes}
+        clients = VariedClients(stage.load.history, arena.members, ports, self._report.seed)
+        clients.spared.update(self._fault.spared)
+        stage.load.start_varied(clients)
+        stage.hold(TRAFFIC_SECONDS)
 
     def _hurt(self, stage: Stage) -> None:
         """Inject, mend, and wait until every member serves."""
@@ -180,16 +212,15 @@ class _Round:
         """End the load and check everything there is to check."""
         arena, load = stage.arena, stage.load
         report, history = self._report, load.history
+        load.stop_varied()
         self._check("hygiene", self._settled_footprints(arena))
         load.stop()
         self._check("leases", check_all_gone(*_wait_leases_gone(stage)))
         report.operations = history.count(Outcome.OK)
         report.unknown = history.count(Outcome.UNKNOWN)
-        full = _watch_everything(arena)
-        changes = changes_of(full)
+        changes, last = _whole_history(arena, history)
         self._check_history(history, changes, stage)
-        hashes = arena.hashes(full.revision)
-        self._check("hash", check_hashes(hashes, full.revision))
+        self._check("hash", check_hashes(arena.hashes(last), last))
         for node in arena.nodes:
             if node.is_running:
                 code = node.stop()
@@ -204,14 +235,28 @@ class _Round:
 
     def _check_history(self, history: History, changes: Changes, stage: Stage) -> None:
         operations = history.operations
-        self._check("linearizability", check_linearizability(operations, changes))
-        self._check("durability", check_durability(operations, changes))
+        if stage.history_begins:
+            later = [each for each in operations if each.invoked >= stage.history_begins]
+            timeline = Timeline([each for each in later if each.is_ordered], changes)
+            self._check("linearizability", check_linearizability(timeline))
+            return
+        timeline = Timeline(operations, changes)
+        origins = origins_of(timeline)
+        members = [node.config.member_id() for node in stage.arena.nodes]
+        self._check("linearizability", check_linearizability(timeline))
+        self._check("durability", origins.violations)
+        self._check("ownership", check_ownership(timeline, origins))
         self._check("revisions", check_monotonic(operations, stage.forgetful))
-        self._check("leases", check_leases(operations, changes, history.first_seen()))
+        self._check("revisions", check_caught_up(timeline, history.short_watches, stage.emptied))
+        self._check("leases", check_leases(timeline, origins, history.first_seen()))
+        self._check("cluster", check_cluster_facts(operations, members))
         last = max((each.revision for each in operations if each.is_mutation), default=0)
         for watch in history.watches:
             self._check("watch", check_watch(watch, changes))
             self._check("watch", check_is_complete(watch, last))
+        short = history.short_watches
+        self._check("watch", (text for each in short for text in check_watch(each, changes)))
+        self._check("watch", (text for each in short for text in check_options(each, timeline)))
 
     def _check(self, name: str, violations: Iterable[str]) -> None:
         found = list(violations)
@@ -249,7 +294,10 @@ def _wait_leases_gone(stage: Stage) -> tuple[tuple[LeaseID, ...], float]:
     def are_gone() -> bool:
         nonlocal left
         with contextlib.suppress(ZetcdError), Client(stage.arena.endpoints, timeout=5.0) as client:
-            left = client.leases().leases
+            listed = client.leases().leases
+            # The list is sorted by the granted TTL.
+            are_own = listed and client.time_to_live(listed[0]).granted_ttl == _SERVER_TTL_SECONDS
+            left = () if are_own else listed
             return not left
         return False
 
@@ -260,12 +308,21 @@ def _wait_leases_gone(stage: Stage) -> tuple[tuple[LeaseID, ...], float]:
     return left, seconds
 
 
-def _watch_everything(arena: Arena) -> WatchHistory:
-    """Return the whole history of the store, as a watch from revision 1 tells it."""
-    history = WatchHistory("watch of everything", PREFIX, start_revision=1)
+def _whole_history(arena: Arena, history: History) -> tuple[Changes, Revision]:
+    """Return what the store has done, and its revision. Of compacted revisions a watcher has the record."""
+    compacted = Timeline(history.operations, {}).maybe_compacted()
+    seen = changes_of(history.watches[0])
+    rest = _watch_everything(arena, compacted + 1)
+    earlier = {revision: events for revision, events in seen.items() if revision <= compacted}
+    return earlier | changes_of(rest), rest.revision
+
+
+def _watch_everything(arena: Arena, start: Revision) -> WatchHistory:
+    """Return the history of the store, as a watch from ``start`` tells it."""
+    history = WatchHistory("watch of everything", PREFIX, start)
     with Client(arena.endpoints, timeout=20.0) as client:
         last: Revision = client.get(b"health").header.revision
-        with client.watch_prefix(PREFIX, start_revision=1) as watch:
+        with client.watch_prefix(PREFIX, start_revision=start) as watch:
             while history.revision < last:
                 response = watch.next(timeout=20.0)
                 assert response is not None, f"a watch of everything stands at {history.revision}"

@@ -1,102 +1,154 @@
-"""Acknowledged writes: none is lost, none is done twice, nothing is invented."""
+"""Every revision has a cause: no write is lost, done twice, done after its fence, or invented.
+
+A revision that no answer claims was made by a write whose outcome is unknown, by the end of a lease, or by
+the server for a Lock or Campaign. Which of them it can have been, the model says.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import math
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from enum import Enum
 
-from tests.robustness.changes import Changes, walk
-from tests.robustness.history import Operation, Outcome
-from zetcd.messages.kv import (
-    DeleteRangeRequest,
-    DeleteRangeResponse,
-    Event,
-    EventType,
-    KeyValue,
-    PutResponse,
-    TxnResponse,
-)
+from tests.robustness.calls import Claim, Proclaim
+from tests.robustness.changes import Timeline
+from tests.robustness.history import Operation
+from tests.robustness.model import KEY_REQUESTS, makes, result_of, says_changed
+from zetcd.messages.kv import Event, EventType, PutTTLRequest
 from zetcd.messages.lease import LeaseRevokeRequest
 from zetcd.scalars import Revision
 
 
-def check_durability(operations: Sequence[Operation], changes: Changes) -> Iterator[str]:
-    """Yield acknowledged writes that the history lacks, repeated ones, and events without an origin."""
-    yield from _check_values(operations, changes)
-    yield from _check_origins(operations, changes)
+class Cause(Enum):
+    """What can have made a revision."""
+
+    REQUEST = "a request"
+    EXPIRY = "the expiry of a lease"
+    #: Lock or Campaign has put its key.
+    QUEUED = "a call that queues"
+    #: The server has deleted the key of a Lock or Campaign that got no answer.
+    WITHDRAWN = "an abandoned call"
 
 
-def _check_values(operations: Sequence[Operation], changes: Changes) -> Iterator[str]:
-    written: dict[bytes, list[Revision]] = {}
-    for revision, events in changes.items():
+@dataclass(slots=True)
+class Origins:
+    """The possible causes of each revision, and what is wrong with them."""
+
+    causes: dict[Revision, set[Cause]] = field(default_factory=dict)
+    violations: list[str] = field(default_factory=list)
+
+
+def origins_of(timeline: Timeline) -> Origins:
+    """Find what made each revision."""
+    return _Search(timeline).run()
+
+
+class _Search:
+    def __init__(self, timeline: Timeline) -> None:
+        self._timeline = timeline
+        self._origins = Origins()
+        self._answered: dict[Revision, list[Operation]] = {}
+        #: Writes without an answer that are not known to have made a revision yet.
+        self._unknown: list[Operation] = []
+        self._claims: dict[bytes, list[Operation]] = {}
+        self._writers: dict[bytes, Operation] = {}
+        for each in timeline.operations:
+            self._note(each)
+        self._fences = _fences(timeline)
+
+    def _note(self, operation: Operation) -> None:
+        request = operation.request
+        if isinstance(request, Claim):
+            self._claims.setdefault(request.name, []).append(operation)
+        if not isinstance(request, KEY_REQUESTS) or operation.is_read:
+            return
+        if operation.is_ok:
+            self._answered.setdefault(operation.revision, []).append(operation)
+        elif operation.is_unknown:
+            self._unknown.append(operation)
+        own = [request] if isinstance(request, PutTTLRequest | Proclaim) else []
+        self._writers.update((put.value, operation) for put in operation.puts() + own if put.value)
+
+    def run(self) -> Origins:
+        for revision in sorted({*self._timeline.changes, *self._answered}):
+            self._origins.violations += self._explain(revision)
+        return self._origins
+
+    def _explain(self, revision: Revision) -> Iterator[str]:
+        timeline, answered = self._timeline, self._answered.get(revision, [])
+        events = timeline.changes.get(revision, ())
+        owners = [each for each in answered if says_changed(each.response)]
+        if len(owners) > 1:
+            yield f"revision {revision} was given to {len(owners)} requests: {owners[0]}; {owners[1]}"
+        for owner in owners:
+            if not makes(owner.request, timeline, revision):
+                yield f"{owner} was acknowledged at revision {revision}, which is {events}"
+        if not events:
+            return
+        # An answer that has only a header does not say whether it changed anything.
+        silent = [each for each in answered if result_of(each.response) is None]
+        if owners or any(makes(each.request, timeline, revision) for each in silent):
+            self._origins.causes[revision] = {Cause.REQUEST}
+            return
+        causes = self._origins.causes[revision] = set(self._server_causes(revision, events))
+        fitting = [each for each in self._suspects(revision, events) if self._fits(each, revision)]
+        timely = [each for each in fitting if revision <= self._fences.get(each, math.inf)]
+        if len(timely) == 1 and not causes:
+            self._unknown.remove(timely[0])
+        if timely:
+            causes.add(Cause.REQUEST)
+        elif fitting and not causes:
+            fence = self._fences[fitting[0]]
+            yield f"done at revision {revision}, after its fence at {fence}: {fitting[0]}"
+        elif not causes:
+            yield f"nothing explains revision {revision}{self._writer_text(events)}: {events}"
+
+    def _suspects(self, revision: Revision, events: tuple[Event, ...]) -> list[Operation]:
+        """Return the writes without an answer that are worth a try: a new value names its writer."""
+        before = self._timeline.state_at(revision - 1)
         for event in events:
-            if event.type is EventType.PUT:
-                written.setdefault(event.kv.value, []).append(revision)
-    for operation in operations:
-        for put in operation.puts():
-            yield from _value_faults(operation, put.value, written.pop(put.value, []))
-    for value, revisions in written.items():
-        yield f"nobody wrote {value[:40]!r}, which is there at {revisions}"
+            writer, old = self._writers.get(event.kv.value), before.get(event.kv.key)
+            if writer is not None and (old is None or old.value != event.kv.value):
+                return [writer] if writer in self._unknown else []
+        return self._unknown
+
+    def _fits(self, operation: Operation, revision: Revision) -> bool:
+        is_after = self._timeline.floor(operation.invoked) < revision
+        return is_after and makes(operation.request, self._timeline, revision) is not None
+
+    def _server_causes(self, revision: Revision, events: tuple[Event, ...]) -> Iterator[Cause]:
+        event = events[0]
+        kv = event.kv
+        if event.type is EventType.DELETE:
+            kv = self._timeline.state_at(revision - 1).get(kv.key, kv)
+            if kv.lease and makes(LeaseRevokeRequest(kv.lease), self._timeline, revision):
+                yield Cause.EXPIRY
+        name, _, suffix = kv.key.rpartition(b"/")
+        if len(events) > 1 or suffix != b"%x" % kv.lease:
+            return
+        for claim in self._claims.get(name, ()):
+            request = claim.request
+            if request.lease in (0, kv.lease) and self._timeline.floor(claim.invoked) < revision:
+                if event.type is EventType.PUT and kv.value == (request.value or b""):
+                    yield Cause.QUEUED
+                elif event.type is EventType.DELETE and not claim.is_ok:
+                    yield Cause.WITHDRAWN
+
+    def _writer_text(self, events: tuple[Event, ...]) -> str:
+        writer = self._writers.get(events[0].kv.value)
+        if writer is None:
+            return ""
+        return f", whose value is of a write that is {writer.outcome.value} and not done here"
 
 
-def _value_faults(operation: Operation, value: bytes, found: list[Revision]) -> Iterator[str]:
-    """Yield what is wrong with the places where a unique value was found."""
-    who = f"{value[:40]!r} of client {operation.client} at {operation.member or 'nobody'}"
-    if len(found) > 1:
-        yield f"{who} was written twice, at {found}"
-    if operation.outcome is Outcome.REFUSED and found:
-        yield f"{who} was refused ({operation.error}) and written all the same, at {found}"
-    if not operation.is_ok:
-        return
-    is_done = not isinstance(operation.response, TxnResponse) or operation.response.succeeded
-    if is_done and found != [operation.revision]:
-        yield f"{who} was acknowledged at revision {operation.revision}, and is at {found}"
-    if not is_done and found:
-        yield f"{who} is of a transaction that did not succeed, and is at {found}"
-
-
-def _check_origins(operations: Sequence[Operation], changes: Changes) -> Iterator[str]:
-    """Each deletion has a cause, and what one revision did came from one request."""
-    owners: dict[Revision, list[Operation]] = {}
-    for operation in operations:
-        if operation.is_ok and _is_change(operation):
-            owners.setdefault(operation.revision, []).append(operation)
-    unsure = {
-        operation.request.key
-        for operation in operations
-        if isinstance(operation.request, DeleteRangeRequest)
-        and operation.outcome in (Outcome.UNKNOWN, Outcome.PENDING)
-    }
-    for revision, before, events, _ in walk(changes, ()):
-        found = owners.pop(revision, [])
-        if len(found) > 1:
-            yield f"revision {revision} was given to {len(found)} requests: {found}"
-        for event in events:
-            if event.type is EventType.DELETE and not _is_explained(event, before, found, unsure):
-                yield f"nothing explains the deletion of {event.kv.key!r} at revision {revision}"
-    for revision, lost in owners.items():
-        yield f"nothing happened at revision {revision}, which was acknowledged to {lost}"
-
-
-def _is_change(operation: Operation) -> bool:
-    response = operation.response
-    if isinstance(response, DeleteRangeResponse):
-        return bool(response.deleted)
-    if isinstance(response, TxnResponse):
-        return response.succeeded
-    return isinstance(response, PutResponse)
-
-
-def _is_explained(
-    event: Event, before: dict[bytes, KeyValue], owners: list[Operation], unsure: set[bytes]
-) -> bool:
-    """Say whether a deletion was asked for, may have been, or is the end of the key's lease."""
-    key = event.kv.key
-    if any(
-        isinstance(owner.request, DeleteRangeRequest) and owner.request.key == key
-        for owner in owners
-    ):
-        return True
-    if owners and not any(isinstance(each.request, LeaseRevokeRequest) for each in owners):
-        return False
-    kv = before.get(key)
-    return key in unsure or (kv is not None and kv.lease != 0)
+def _fences(timeline: Timeline) -> dict[Operation, Revision]:
+    """Return the last revision that each fenced write may make: that of its client's next answer."""
+    fences: dict[Operation, Revision] = {}
+    waiting: dict[int, list[Operation]] = {}
+    for each in timeline.operations:
+        if each.is_fenced:
+            waiting.setdefault(each.client, []).append(each)
+        elif each.is_ok and each.is_ordered and (each.is_read or each.is_mutation):
+            fences.update(dict.fromkeys(waiting.pop(each.client, ()), each.revision))
+    return fences

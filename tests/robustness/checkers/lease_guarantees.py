@@ -1,74 +1,213 @@
-"""leases: none ends before its last confirmed time, and none stays for ever."""
+"""leases: none ends before its last confirmed time, only clients renew one, and none stays for ever."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final
 
-from tests.robustness.changes import Changes, walk
-from tests.robustness.history import LeaseLife, Operation, Outcome
-from zetcd.messages.kv import DeleteRangeRequest, EventType
+from tests.robustness.changes import Timeline
+from tests.robustness.checkers.durability import Cause, Origins
+from tests.robustness.checkers.linearizability import listed_leases
+from tests.robustness.history import Operation, Outcome
+from zetcd.errors import LeaseExist, LeaseNotFound
+from zetcd.messages.browse import LeasePageRequest
+from zetcd.messages.kv import PutRequest, PutTTLRequest
 from zetcd.messages.lease import (
     LeaseGrantRequest,
-    LeaseGrantResponse,
     LeaseKeepAliveRequest,
-    LeaseKeepAliveResponse,
+    LeaseLeasesRequest,
     LeaseRevokeRequest,
+    LeaseTimeToLiveRequest,
 )
 from zetcd.scalars import LeaseID, Revision
 
+#: The requests whose answers are checked here and nowhere else.
+LEASE_REQUESTS: Final = (LeaseGrantRequest, LeaseKeepAliveRequest, LeaseTimeToLiveRequest)
+#: Three questions about two leases that take longer than this do not compare them.
+_COMPARISON_SECONDS_MAX: Final = 1.0
+#: By so much an older lease may seem to outlast a younger one: those seconds, rounding, and an election.
+_SLACK_SECONDS: Final = 3
 
-def lives_of(operations: Sequence[Operation]) -> dict[LeaseID, LeaseLife]:
-    """Return what the clients know of each lease whose grant was confirmed."""
-    ttls: dict[LeaseID, int] = {}
-    confirmed: dict[LeaseID, list[tuple[float, float]]] = {}
-    revoked: set[LeaseID] = set()
-    for operation in operations:
-        request, response = operation.request, operation.response
-        if isinstance(request, LeaseRevokeRequest) and operation.outcome is not Outcome.REFUSED:
-            revoked.add(request.id)
-        if not operation.is_ok:
-            continue
-        if isinstance(request, LeaseGrantRequest) and isinstance(response, LeaseGrantResponse):
-            ttls[response.id] = response.ttl
-            confirmed[response.id] = [(operation.invoked, operation.returned)]
-        elif isinstance(response, LeaseKeepAliveResponse) and response.ttl > 0:
-            assert isinstance(request, LeaseKeepAliveRequest)
-            confirmed.setdefault(request.id, []).append((operation.invoked, operation.returned))
-    return {
-        lease_id: LeaseLife(lease_id, ttl, tuple(confirmed[lease_id]), lease_id in revoked)
-        for lease_id, ttl in ttls.items()
+
+@dataclass(slots=True)
+class _Lease:
+    """What the clients know of a lease that was granted once."""
+
+    grant: Operation
+    #: The grant and every confirmed renewal.
+    confirmed: list[Operation] = field(default_factory=list)
+    is_renewed: bool = False
+    #: When a revocation was first asked for, whatever came of it, and when one was answered.
+    revoking: float = math.inf
+    revoked: float = math.inf
+
+    @property
+    def ttl(self) -> int:
+        return int(self.grant.response.ttl)
+
+    def promised_until(self, moment: float) -> float:
+        """Return the end of the time that was confirmed by ``moment``; it begins when the client asked."""
+        ends = (each.invoked + self.ttl for each in self.confirmed if each.returned <= moment)
+        return min(self.revoking, max(ends, default=-math.inf))
+
+    def outlives(self, operation: Operation) -> bool:
+        """Say whether it was surely there during all of an operation."""
+        # That of a put with a time to live also ends with its key.
+        is_plain = isinstance(self.grant.request, LeaseGrantRequest)
+        return is_plain and operation.returned < self.promised_until(operation.invoked)
+
+
+def _leases_of(operations: Sequence[Operation]) -> dict[LeaseID, _Lease]:
+    grants: dict[LeaseID, list[Operation]] = {}
+    for each in operations:
+        is_grant = isinstance(each.request, LeaseGrantRequest | PutTTLRequest)
+        if is_grant and each.outcome is not Outcome.REFUSED:
+            grants.setdefault((each.response or each.request).id, []).append(each)
+    leases = {
+        lease_id: _Lease(found[0], found)
+        for lease_id, found in grants.items()
+        if len(found) == 1 and found[0].is_ok
     }
+    for each in operations:
+        lease = leases.get(getattr(each.request, "id", 0))
+        if lease is None:
+            continue
+        if isinstance(each.request, LeaseKeepAliveRequest):
+            lease.is_renewed = True
+            lease.confirmed += [each] if each.is_ok and each.response.ttl > 0 else []
+        elif isinstance(each.request, LeaseRevokeRequest) and each.outcome is not Outcome.REFUSED:
+            lease.revoking = min(lease.revoking, each.invoked)
+            lease.revoked = min(lease.revoked, each.returned if each.is_ok else math.inf)
+    return leases
 
 
 def check_leases(
-    operations: Sequence[Operation], changes: Changes, first_seen: Mapping[Revision, float]
+    timeline: Timeline, origins: Origins, first_seen: Mapping[Revision, float]
 ) -> Iterator[str]:
-    """Yield keys that went with their lease before its time.
+    """Yield leases that ended early, that the server renewed, and wrong answers about leases."""
+    leases = _leases_of(timeline.operations)
+    yield from _check_expiries(timeline, origins, first_seen, leases)
+    yield from _check_renewals(timeline.operations, leases)
+    for operation in timeline.operations:
+        if not _is_right(operation, timeline, leases):
+            yield f"{operation} was answered by {operation.response or operation.error}"
 
-    The deletion happened at the latest when a watcher was told of it. What was confirmed before
-    that moment must have covered it; the confirmed time begins when the client asked, at the
-    earliest.
+
+def _check_expiries(
+    timeline: Timeline,
+    origins: Origins,
+    first_seen: Mapping[Revision, float],
+    leases: Mapping[LeaseID, _Lease],
+) -> Iterator[str]:
+    """A deletion happened at the latest when a watcher was told of it."""
+    for revision, causes in origins.causes.items():
+        if causes != {Cause.EXPIRY} or revision not in first_seen:
+            continue
+        kv = timeline.state_at(revision - 1)[timeline.changes[revision][0].kv.key]
+        seen, lease = first_seen[revision], leases.get(kv.lease)
+        if lease is not None and seen < (until := lease.promised_until(seen)):
+            yield (
+                f"lease {kv.lease:x} of {lease.ttl} s ended {until - seen:.2f} s early: "
+                f"{kv.key!r} went at revision {revision}"
+            )
+
+
+def _is_right(operation: Operation, timeline: Timeline, leases: Mapping[LeaseID, _Lease]) -> bool:
+    """Say whether an answer fits the leases that surely were there, and those that surely were gone."""
+    request, response = operation.request, operation.response
+    if isinstance(operation.error, LeaseNotFound):
+        named = [put.lease for put in operation.puts()] + [getattr(request, "lease", 0)]
+        named += [request.id] if isinstance(request, LeaseRevokeRequest) else []
+        return any(
+            each not in leases or not leases[each].outlives(operation) for each in named if each
+        )
+    if isinstance(request, LeaseLeasesRequest | LeasePageRequest):
+        return not operation.is_ok or _is_list_right(operation, leases)
+    if isinstance(request, LeaseGrantRequest | PutTTLRequest):
+        return _is_grant_right(operation, timeline)
+    lease = leases.get(
+        request.lease if isinstance(request, PutRequest) else getattr(request, "id", 0)
+    )
+    if lease is None or not operation.is_ok:
+        return True
+    is_gone = lease.revoked <= operation.invoked
+    if isinstance(request, LeaseKeepAliveRequest):
+        return (
+            not is_gone and response.ttl == lease.ttl
+            if response.ttl
+            else not lease.outlives(operation)
+        )
+    if isinstance(request, LeaseTimeToLiveRequest):
+        if response.ttl < 0:
+            return not lease.outlives(operation)
+        return not is_gone and response.granted_ttl == lease.ttl and _has_keys(operation, timeline)
+    return not is_gone
+
+
+def _is_grant_right(operation: Operation, timeline: Timeline) -> bool:
+    request, response = operation.request, operation.response
+    if isinstance(operation.error, LeaseExist):
+        return any(
+            isinstance(each.request, LeaseGrantRequest | PutTTLRequest)
+            and each.outcome is not Outcome.REFUSED
+            and (each.response or each.request).id == request.id
+            for each in timeline.operations
+        )
+    return not operation.is_ok or (request.id in (0, response.id) and response.ttl >= request.ttl)
+
+
+def _is_list_right(operation: Operation, leases: Mapping[LeaseID, _Lease]) -> bool:
+    if operation.is_serializable or getattr(operation.response, "next", 0):
+        return True
+    listed = listed_leases(operation)
+    return all(
+        operation.invoked < lease.revoked if lease_id in listed else not lease.outlives(operation)
+        for lease_id, lease in leases.items()
+    )
+
+
+def _has_keys(operation: Operation, timeline: Timeline) -> bool:
+    """Say whether the listed keys were those of the lease at some moment of the call."""
+    request, keys = operation.request, set(operation.response.keys)
+    states = map(timeline.state_at, timeline.window(operation))
+    if not request.keys:
+        return not keys
+    return any(
+        keys == {key for key, kv in state.items() if kv.lease == request.id} for state in states
+    )
+
+
+def _check_renewals(
+    operations: Sequence[Operation], leases: Mapping[LeaseID, _Lease]
+) -> Iterator[str]:
+    """A lease that no client renews does not outlast a younger one of the same length.
+
+    A new leader or a busy machine makes leases late, but both of them alike. So a client asks for the
+    younger lease, for the older one, and for the younger one again, and no clock decides.
     """
-    lives = lives_of(operations)
-    explicit = {
-        operation.request.key
-        for operation in operations
-        if isinstance(operation.request, DeleteRangeRequest)
-    }
-    for revision, before, events, _ in walk(changes, ()):
-        seen = first_seen.get(revision)
-        for event in events:
-            kv = before.get(event.kv.key)
-            if event.type is not EventType.DELETE or kv is None or event.kv.key in explicit:
+    asked: dict[int, list[Operation]] = {}
+    for each in operations:
+        if each.is_ok and isinstance(each.request, LeaseTimeToLiveRequest):
+            asked.setdefault(each.client, []).append(each)
+    for answers in asked.values():
+        for first, middle, last in zip(answers, answers[1:], answers[2:], strict=False):
+            older, younger = leases.get(middle.request.id), leases.get(first.request.id)
+            if not older or not younger or older.is_renewed or first.request.id != last.request.id:
                 continue
-            life = lives.get(kv.lease)
-            if seen is None or life is None or life.is_revoked:
-                continue
-            until = max((asked + life.ttl for asked, done in life.confirmed if done <= seen))
-            if seen < until:
+            left = (first.response.ttl, last.response.ttl)
+            if (
+                older.ttl == younger.ttl
+                and older.grant.returned <= younger.grant.invoked
+                and older.grant.term == last.term
+                and last.returned - first.invoked <= _COMPARISON_SECONDS_MAX
+                and min(left) > 0
+                and middle.response.ttl > max(left) + _SLACK_SECONDS
+            ):
                 yield (
-                    f"lease {life.lease_id:x} of {life.ttl} s ended {until - seen:.2f} s early: "
-                    f"{event.kv.key!r} went at revision {revision}"
+                    f"no client has renewed lease {middle.request.id:x}, which has "
+                    f"{middle.response.ttl} s left; a younger one has {max(left)} s"
                 )
 
 

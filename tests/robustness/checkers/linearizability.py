@@ -1,156 +1,188 @@
 """Strict serializability: operations took effect one by one, each within its interval.
 
 etcd's revisions give the order away, so it is checked and not searched: the store's history says what
-each revision did, and every answer must be right at its revision. An operation without an answer is
-looked for in that history by its values, which are unique; it may be there once, or not at all.
+each revision did, and every answer must be the model's at its revision. A refusal has no revision: it
+must be the model's at some revision between the beginning and the end of its call.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator
+from typing import Final
 
-from tests.robustness.changes import Changes, State, walk
-from tests.robustness.history import Operation
-from zetcd.messages.client import UnaryRequest, UnaryResponse
-from zetcd.messages.kv import (
-    Compare,
-    CompareResult,
-    CompareTarget,
-    DeleteRangeRequest,
-    DeleteRangeResponse,
-    EventType,
-    KeyValue,
-    PutRequest,
-    PutResponse,
-    RangeRequest,
-    RangeResponse,
-    TxnRequest,
-    TxnResponse,
+from tests.robustness.calls import Claim, Leader, Observe, queue_of
+from tests.robustness.changes import State, Timeline, advance
+from tests.robustness.history import Operation, Outcome
+from tests.robustness.model import KEY_REQUESTS, execute, makes, result_of, says_changed
+from zetcd.errors import (
+    Compacted,
+    DefragmentFailed,
+    ElectionNoLeader,
+    FutureRev,
+    LeaseExist,
+    LeaseNotFound,
+    NoSpace,
+    RetryClass,
+    SnapshotUnavailable,
 )
-from zetcd.scalars import Revision
+from zetcd.messages.browse import ChildrenRequest, HistoryRequest, LeasePageRequest
+from zetcd.messages.cluster import HashKVRequest, SnapshotReadRequest
+from zetcd.messages.kv import CompactionRequest, KeyValue
+from zetcd.messages.lease import LeaseLeasesRequest
+
+#: Final refusals that no revision explains: those of leases have their own checker, and disks may be full.
+_NOT_OF_KEYS: Final = (LeaseNotFound, LeaseExist, NoSpace, DefragmentFailed, SnapshotUnavailable)
 
 
-def check_linearizability(operations: Sequence[Operation], changes: Changes) -> Iterator[str]:
+def check_linearizability(timeline: Timeline) -> Iterator[str]:
     """Yield what cannot be explained by one order of all operations."""
-    yield from _check_answers(operations, changes)
-    yield from _check_order(operations, changes)
+    for operation in timeline.operations:
+        if operation.is_ok:
+            yield from _check_order(operation, timeline)
+            fits = ANSWERS.get(type(operation.request))
+            if fits is not None and not fits(operation, timeline):
+                events = timeline.changes.get(operation.revision)
+                yield f"{operation} was answered by {operation.response}; that revision is {events}"
+        elif operation.outcome is Outcome.REFUSED and not _is_refusal_right(operation, timeline):
+            yield f"{operation} was refused for good, and nothing explains it: {operation.error}"
+
+
+def _check_order(operation: Operation, timeline: Timeline) -> Iterator[str]:
+    """What began after an answer comes after it."""
+    floor, revision = timeline.floor(operation.invoked), operation.revision
+    is_promised = operation.is_ordered or (
+        # Without a quorum a member saves what it has: that may be all that is left.
+        isinstance(operation.request, SnapshotReadRequest)
+        and timeline.had_quorum(operation.member, operation.invoked, operation.returned)
+    )
+    if is_promised and revision - says_changed(operation.response) < floor:
+        yield f"stale: revision {revision} after {floor} had been answered; {operation}"
 
 
 # --- each answer is right at its revision -----------------------------------------------------------
 
 
-def _check_answers(operations: Sequence[Operation], changes: Changes) -> Iterator[str]:
-    answered: dict[Revision, list[Operation]] = {}
-    for operation in operations:
-        if operation.is_ok and (operation.is_read or operation.is_mutation):
-            answered.setdefault(operation.revision, []).append(operation)
-    for revision, before, events, after in walk(changes, answered):
-        for operation in answered.get(revision, ()):
-            assert operation.response is not None
-            if not _fits(operation.request, operation.response, before, after):
-                yield (
-                    f"client {operation.client} at {operation.member}: {operation.request} was "
-                    f"answered by {operation.response}; revision {revision} is {events}"
-                )
+def _fits_keys(operation: Operation, timeline: Timeline) -> bool:
+    """Say whether the request has made its revision, or has found it and changed nothing."""
+    request, revision = operation.request, operation.revision
+    result, compacted = result_of(operation.response), timeline.surely_compacted(operation)
+    if not says_changed(operation.response):
+        found = execute(request, timeline, revision, compacted=compacted)
+        if found == (result, (), None):
+            return True
+    made = makes(request, timeline, revision)
+    return made is not None and made.result == result
 
 
-def _fits(request: UnaryRequest, response: UnaryResponse, before: State, after: State) -> bool:
-    """Say whether an answer is right, given the store before and after its revision."""
-    if isinstance(request, RangeRequest) and isinstance(response, RangeResponse):
-        return response.kvs == _range(request, after)
-    if isinstance(request, PutRequest) and isinstance(response, PutResponse):
-        return _is_put(request, response.header.revision, after)
-    if isinstance(request, DeleteRangeRequest) and isinstance(response, DeleteRangeResponse):
-        was_there = request.key in (before if response.deleted else after)
-        return was_there == bool(response.deleted) and request.key not in after
-    if isinstance(request, TxnRequest) and isinstance(response, TxnResponse):
-        return _fits_txn(request, response, before, after)
-    return False
+def _fits_compaction(operation: Operation, timeline: Timeline) -> bool:
+    return timeline.surely_compacted(operation) < operation.request.revision <= operation.revision
 
 
-def _range(request: RangeRequest, state: State) -> tuple[KeyValue, ...]:
-    if not request.range_end:
-        return (state[request.key],) if request.key in state else ()
-    keys = sorted(key for key in state if request.key <= key < request.range_end)
-    return tuple(state[key] for key in keys)
+def _fits_snapshot(operation: Operation, timeline: Timeline) -> bool:
+    """It has the keys of its revision, and all changes that no compaction may have removed."""
+    events, revision = operation.response.events, operation.revision
+    state: State = {}
+    advance(state, events)
+    compacted = timeline.maybe_compacted(operation.returned)
+    expected = [
+        event
+        for each, changed in timeline.changes.items()
+        if compacted < each <= revision
+        for event in changed
+    ]
+    recent = [each for each in events if each.kv.mod_revision > compacted]
+    return state == timeline.state_at(revision) and recent == expected
 
 
-def _fits_txn(request: TxnRequest, response: TxnResponse, before: State, after: State) -> bool:
-    if response.succeeded:
-        puts = [each for each in request.success if isinstance(each, PutRequest)]
-        is_done = all(_is_put(put, response.header.revision, after) for put in puts)
-        return is_done and all(_holds(each, before) for each in request.compare)
-    if all(_holds(each, after) for each in request.compare):
-        return False
-    answers = zip(request.failure, response.responses, strict=True)
-    return all(
-        isinstance(ask, RangeRequest)
-        and isinstance(answer, RangeResponse)
-        and answer.kvs == _range(ask, after)
-        for ask, answer in answers
+def first_in_queue(name: bytes, state: State) -> KeyValue | None:
+    """Return the key that owns a lock or leads an election."""
+    begin, end = queue_of(name)
+    queue = (kv for key, kv in state.items() if begin <= key < end)
+    return min(queue, key=lambda kv: kv.create_revision, default=None)
+
+
+def _fits_leaders(operation: Operation, timeline: Timeline) -> bool:
+    name, leaders = operation.request.name, operation.response.leaders
+    revisions = [revision for revision, _ in leaders]
+    return revisions == sorted(revisions) and all(
+        kv == first_in_queue(name, timeline.state_at(revision)) for revision, kv in leaders
     )
 
 
-def _is_put(put: PutRequest, revision: Revision, after: State) -> bool:
-    kv = after.get(put.key)
-    found = (kv.value, kv.mod_revision, kv.lease) if kv is not None else None
-    return found == (put.value, revision, put.lease)
+def _fits_children(operation: Operation, timeline: Timeline) -> bool:
+    """A page is the beginning of the keys below its prefix; no separator is drawn."""
+    request, response = operation.request, operation.response
+    state = timeline.state_at(request.revision or operation.revision)
+    keys = sorted(key for key in state if key.startswith(request.prefix))
+    listed = [each.key for each in response.children]
+    return listed == (keys[: len(listed)] if response.next else keys)
 
 
-def _holds(compare: Compare, state: State) -> bool:
-    """Say whether a condition holds; the load uses no other kind than this one."""
-    assert (compare.target, compare.result) == (CompareTarget.MOD, CompareResult.EQUAL)
-    kv = state.get(compare.key)
-    return (kv.mod_revision if kv is not None else 0) == compare.operand
+def _fits_key_history(operation: Operation, timeline: Timeline) -> bool:
+    """Each listed change is the one before the last, from the answer's revision backwards."""
+    key, revision = operation.request.key, operation.revision
+    for change in operation.response.changes:
+        kv = timeline.state_at(revision).get(key)
+        is_there = any(each.kv.key == key for each in timeline.changes.get(change.revision, ()))
+        found = (kv.mod_revision, kv.version) if kv else (change.revision, 0)
+        if not is_there or found != (change.revision, change.version):
+            return False
+        revision = change.revision - 1
+    return bool(operation.response.changes) or key not in timeline.state_at(revision)
 
 
-# --- what began after an answer comes after it ------------------------------------------------------
+def listed_leases(operation: Operation) -> set[int]:
+    """Return the ids in a list or a page of leases."""
+    return {getattr(each, "id", each) for each in operation.response.leases}
 
 
-def _check_order(operations: Sequence[Operation], changes: Changes) -> Iterator[str]:
-    written = {
-        event.kv.value: revision
-        for revision, events in changes.items()
-        for event in events
-        if event.type is EventType.PUT
-    }
-    moments: list[tuple[float, int, Revision, bool, Operation]] = []
-    for operation in operations:
-        for revision, is_change in _places(operation, written, changes):
-            moments.append((operation.invoked, 1, revision, is_change, operation))
-            if operation.is_ok:
-                moments.append((operation.returned, 0, revision, is_change, operation))
-    floor: Revision = 0
-    # An answer and a beginning at one moment: a client goes on at once, so the answer was first.
-    for _, is_beginning, revision, is_change, operation in sorted(moments, key=lambda m: m[:4]):
-        if not is_beginning:
-            floor = max(floor, revision)
-        elif revision < floor or (revision == floor and is_change):
-            yield (
-                f"client {operation.client} at {operation.member}: {operation.request} has "
-                f"revision {revision}, but began after revision {floor} had been answered"
-            )
+def _fits_leases(operation: Operation, timeline: Timeline) -> bool:
+    """A whole list has the lease of every key."""
+    attached = {kv.lease for kv in timeline.state_at(operation.revision).values()} - {0}
+    return bool(getattr(operation.response, "next", 0)) or attached <= listed_leases(operation)
 
 
-def _places(
-    operation: Operation, written: dict[bytes, Revision], changes: Changes
-) -> Iterator[tuple[Revision, bool]]:
-    """Yield where an operation took effect, and whether it changed something there."""
-    if not operation.goes_through_log or operation.is_serializable:
-        return
-    if operation.is_ok:
-        yield operation.revision, _has_changed(operation, changes)
-        return
-    for put in operation.puts()[:1]:
-        if put.value in written:
-            yield written[put.value], True
+#: Says of each kind of request whether its answer is right at its revision.
+ANSWERS: Final[dict[type, Callable[[Operation, Timeline], bool]]] = {
+    **dict.fromkeys(KEY_REQUESTS, _fits_keys),
+    CompactionRequest: _fits_compaction,
+    SnapshotReadRequest: _fits_snapshot,
+    Leader: _fits_leaders,
+    Observe: _fits_leaders,
+    ChildrenRequest: _fits_children,
+    HistoryRequest: _fits_key_history,
+    LeaseLeasesRequest: _fits_leases,
+    LeasePageRequest: _fits_leases,
+}
 
 
-def _has_changed(operation: Operation, changes: Changes) -> bool:
-    """Say whether an answered operation is the one that made its revision."""
-    response = operation.response
-    if isinstance(response, TxnResponse):
-        return response.succeeded
-    if isinstance(response, DeleteRangeResponse):
-        return bool(response.deleted)
-    return isinstance(response, PutResponse) and operation.revision in changes
+# --- a refusal that a client takes as final was true at some moment of the call ---------------------
+
+
+def _is_refusal_right(operation: Operation, timeline: Timeline) -> bool:
+    request, error = operation.request, operation.error
+    if isinstance(error, ElectionNoLeader):
+        states = map(timeline.state_at, timeline.window(operation))
+        return any(first_in_queue(request.name, state) is None for state in states)
+    if error is None or error.retry is not RetryClass.NEVER or isinstance(error, _NOT_OF_KEYS):
+        return True
+    if isinstance(request, Claim | Observe):
+        # Their leases expire and their watches are compacted. The caller has no lock then, which is safe.
+        return True
+    compacted = timeline.maybe_compacted(operation.returned)
+    if isinstance(request, CompactionRequest | ChildrenRequest | HashKVRequest):
+        if isinstance(error, FutureRev):
+            return not operation.is_ordered or request.revision > timeline.floor(operation.invoked)
+        return isinstance(error, Compacted) and 0 < request.revision <= compacted
+    if (
+        isinstance(error, Compacted)
+        and operation.is_read
+        and timeline.window(operation)[0] < compacted
+    ):
+        # A read that takes several turns keeps its revision, which a compaction may overtake.
+        return True
+    return isinstance(request, KEY_REQUESTS) and any(
+        execute(request, timeline, revision, compacted=each).refusal is type(error)
+        for revision in reversed(timeline.window(operation))
+        for each in (compacted, 0)
+    )

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 
-from tests.robustness.history import Operation
+from tests.robustness.changes import Timeline
+from tests.robustness.history import Operation, WatchHistory
+from zetcd.messages.cluster import SnapshotReadRequest
 from zetcd.scalars import Revision
 
 
@@ -36,3 +38,20 @@ def check_monotonic(
         # What a member confirmed or read from a quorum, it has itself: it cannot go behind it.
         local = (operation.client, operation.member, True)
         last[local] = max(last.get(local, 0), revision)
+
+
+def check_caught_up(
+    timeline: Timeline, watches: Sequence[WatchHistory], emptied: Mapping[str, float]
+) -> Iterator[str]:
+    """Yield what members have shown before they had caught up; ``emptied`` says when each lost its disk."""
+    for member, moment in emptied.items():
+        floor = timeline.floor(moment)
+        for each in timeline.operations:
+            is_there = each.member == member and each.invoked >= moment
+            has_data = each.is_read or isinstance(each.request, SnapshotReadRequest)
+            if is_there and each.is_ok and has_data and each.revision < floor:
+                yield f"answered at revision {each.revision} of {floor}, from an empty disk: {each}"
+        for watch in watches:
+            is_there = watch.member == member and watch.invoked >= moment
+            if is_there and not watch.request.start_revision and watch.start_revision <= floor:
+                yield f"{watch.name} starts at {watch.start_revision} of {floor}, on an empty disk"

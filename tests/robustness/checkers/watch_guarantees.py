@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from tests.robustness.changes import Changes
+from tests.property.store_model import in_range
+from tests.robustness.changes import Changes, Timeline
 from tests.robustness.history import WatchHistory
-from zetcd.messages.kv import Event
+from zetcd.messages.kv import Event, EventType
+from zetcd.messages.watch import WatchFilter
 from zetcd.scalars import Revision
-
-_Seen = list[tuple[Revision, bytes, bytes, int]]
 
 
 def check_watch(watch: WatchHistory, changes: Changes) -> Iterator[str]:
@@ -56,7 +56,7 @@ def _check_content(watch: WatchHistory, changes: Changes) -> Iterator[str]:
         for revision, events in changes.items()
         if watch.start_revision <= revision <= complete
         for event in events
-        if event.kv.key.startswith(watch.prefix)
+        if _is_wanted(watch, event)
     ]
     seen = [_essence(event) for record in watch.records for event in record.events]
     if seen == expected:
@@ -69,6 +69,38 @@ def _check_content(watch: WatchHistory, changes: Changes) -> Iterator[str]:
     )
 
 
-def _essence(event: Event) -> tuple[Revision, bytes, bytes, int]:
+def _is_wanted(watch: WatchHistory, event: Event) -> bool:
+    request = watch.request
+    if request is None:
+        return event.kv.key.startswith(watch.prefix)
+    unwanted = WatchFilter.NOPUT if event.type is EventType.PUT else WatchFilter.NODELETE
+    return (
+        in_range(event.kv.key, request.key, request.range_end) and unwanted not in request.filters
+    )
+
+
+def _essence(event: Event) -> tuple[Revision, bytes, bytes, int, Revision, int]:
     kv = event.kv
-    return (kv.mod_revision, kv.key, kv.value, kv.version)
+    return (kv.mod_revision, kv.key, kv.value, kv.version, kv.create_revision, kv.lease)
+
+
+def check_options(watch: WatchHistory, timeline: Timeline) -> Iterator[str]:
+    """Yield what is wrong with the start, the headers, the previous values or the end of a watch."""
+    request = watch.request
+    floor = timeline.floor(watch.invoked)
+    if (
+        not request.start_revision
+        and watch.start_revision <= floor
+        and timeline.had_quorum(watch.member, watch.invoked, watch.created)
+    ):
+        yield f"{watch.name} starts now, at {watch.start_revision}; {floor} had been answered"
+    if watch.headers != sorted(watch.headers):
+        yield f"{watch.name}: the revisions of its headers fall: {watch.headers}"
+    compacted = timeline.maybe_compacted()
+    if watch.compact_revision and not watch.revision + 1 < watch.compact_revision <= compacted:
+        yield f"{watch.name} had {watch.revision} and was compacted at {watch.compact_revision}"
+    for event in (each for record in watch.records for each in record.events):
+        revision = event.kv.mod_revision
+        before = timeline.state_at(revision - 1).get(event.kv.key) if request.prev_kv else None
+        if event.prev_kv != before and (event.prev_kv or revision > compacted):
+            yield f"{watch.name}: {event} follows {before}"

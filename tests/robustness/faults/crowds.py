@@ -24,7 +24,8 @@ from tests.robustness.loop_thread import LoopThread
 from zetcd.client import AsyncClient, Client, put
 from zetcd.errors import ZetcdError
 from zetcd.messages.client import UnaryRequest
-from zetcd.messages.kv import Event
+from zetcd.messages.cluster import SnapshotReadRequest
+from zetcd.messages.kv import CompactionRequest, Event
 from zetcd.messages.lease import LeaseGrantRequest, LeaseGrantResponse
 
 _LEASES: Final = 10_000
@@ -109,6 +110,8 @@ class WatchFlood(Fault):
     """Many watchers and writes, and clients that stand still for a long time."""
 
     row = 19
+    # Its watchers begin at the first revision, and its history makes snapshots large.
+    spared = (CompactionRequest, SnapshotReadRequest)
 
     def __init__(self, seconds: float) -> None:
         """Let clients stand still for so many seconds."""

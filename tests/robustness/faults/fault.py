@@ -32,6 +32,14 @@ class Stage:
     notes: list[str] = field(default_factory=list)
     #: Members whose machine lost power: they may show an older state of the past.
     forgetful: set[str] = field(default_factory=set)
+    #: When members have started on an empty disk.
+    emptied: dict[str, float] = field(default_factory=dict)
+    #: Not 0: acknowledged writes from before this time may be lost, and no rule can prevent that.
+    history_begins: float = 0.0
+
+    def forget_history(self) -> None:
+        """Check only the linearizable calls that begin from now on; no member may be running."""
+        self.history_begins = time.monotonic()
 
     def expect(self, is_so: bool, what: str) -> None:
         """Note a complaint unless ``is_so``."""
@@ -69,6 +77,7 @@ class Stage:
             operation
             for operation in list(self.load.history.operations)
             if operation.is_mutation
+            and operation.is_steady
             and operation.invoked >= since
             and operation.member not in ("", victim.name)
             and operation.outcome in (Outcome.REFUSED, Outcome.UNKNOWN)
@@ -96,6 +105,10 @@ class Fault:
     #: Checkers, by name, that the fault takes the ground from; a note in the table says so.
     exempt: tuple[str, ...] = ()
     name: str = ""
+    #: It shows little to the steady clients alone.
+    needs_varied_clients: bool = False
+    #: Kinds of requests that the varied clients leave out in its rounds.
+    spared: tuple[type, ...] = ()
 
     def missing(self) -> str:
         """Return what this machine lacks; "" = nothing."""
@@ -104,6 +117,9 @@ class Fault:
     def setting(self, directory: Path) -> ArenaSetting:
         """Return the cluster that the fault needs; may make mounts below ``directory``."""
         return ArenaSetting()
+
+    def prepare(self, arena: Arena) -> None:
+        """Bring the serving cluster into the state in which the load finds it."""
 
     def inject(self, stage: Stage) -> None:
         """Hurt the cluster, under load."""

@@ -8,7 +8,7 @@ from typing import Final
 
 from tests.robustness.arena import ArenaNode, ArenaSetting
 from tests.robustness.faults.fault import RECOVERY_SECONDS_MAX, Fault, Stage
-from tests.robustness.load import PREFIX
+from tests.robustness.history import PREFIX
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
 

@@ -1,0 +1,46 @@
+"""What members say about the cluster: one leader in a term, its members, equal hashes, no damage."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from typing import Final
+
+from tests.robustness.history import Operation
+from zetcd.messages.cluster import (
+    AlarmRequest,
+    AlarmType,
+    HashKVRequest,
+    MemberListRequest,
+    StatusRequest,
+)
+from zetcd.scalars import NodeID
+
+#: The requests whose answers are checked here.
+CLUSTER_REQUESTS: Final = (AlarmRequest, HashKVRequest, MemberListRequest, StatusRequest)
+
+
+def check_cluster_facts(
+    operations: Sequence[Operation], members: Collection[NodeID]
+) -> Iterator[str]:
+    """Yield answers that contradict ``members``, or one another. No fault changes the members."""
+    leaders: dict[int, NodeID] = {}
+    hashes: dict[tuple[int, int], int] = {}
+    for operation in operations:
+        request, response = operation.request, operation.response
+        if not operation.is_ok or not isinstance(request, CLUSTER_REQUESTS):
+            continue
+        if isinstance(request, StatusRequest):
+            leader = response.leader
+            is_right = not leader or (
+                leader in members and leaders.setdefault(response.raft_term, leader) == leader
+            )
+        elif isinstance(request, MemberListRequest):
+            listed = {each.id for each in response.members}
+            is_right = listed == set(members) if request.linearizable else listed <= set(members)
+        elif isinstance(request, HashKVRequest):
+            span = (response.compact_revision, response.hash_revision)
+            is_right = hashes.setdefault(span, response.hash) == response.hash
+        else:
+            is_right = all(each.alarm is not AlarmType.CORRUPT for each in response.alarms)
+        if not is_right:
+            yield f"{operation} was answered by {response}"
