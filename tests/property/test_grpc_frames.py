@@ -159,6 +159,9 @@ def check(transport: Transport) -> None:
     assert shared.stream_count == sum(len(each.streams) for each in connections)
     assert shared.queued_bytes == sum(each.queued_bytes for each in connections)
     assert shared.assembling_bytes == sum(each.assembling_bytes for each in connections)
+    assert shared.intake_bytes == sum(sum(each.grants.values()) for each in connections)
+    assert set(shared.wanting) == {each.number for each in connections if each.wanting}
+    assert set(shared.granted) == {each.number for each in connections if each.intake_bytes}
     for connection in connections:
         check_connection(connection)
 

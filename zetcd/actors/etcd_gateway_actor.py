@@ -302,9 +302,11 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
         gateway_options(config, mailbox.address, mailbox.incarnation), server_version=API_VERSION
     )
     message_bytes = message_bytes_max(options)
+    limits = with_client_limits(config, transport_options(options))
     http = HttpOptions(
         message_bytes_max=message_bytes,
-        process_body_bytes_max=max(HttpOptions().process_body_bytes_max, 4 * message_bytes),
+        process_body_bytes_max=limits.process_assembling_bytes_max,
+        connections_max=limits.connections_max,
         json_list_items_max=max(HttpOptions().json_list_items_max, options.txn_ops_max),
         json_values_max=max(
             HttpOptions().json_values_max, _JSON_VALUES_PER_OP * options.txn_ops_max
@@ -316,7 +318,6 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
         has_debug=config.enable_pprof,
         console=config.console,
     )
-    limits = with_client_limits(config, transport_options(options))
     core = EtcdGateway(
         options,
         limits=limits,

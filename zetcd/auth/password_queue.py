@@ -21,7 +21,7 @@ CHECKS_OF_USER_MAX: Final = 4
 #: Logins that wait for one check.
 SHARING_MAX: Final = 20_000
 #: New passwords that wait at a time.
-HASHES_MAX: Final = 256
+HASHES_MAX: Final = 4096
 
 #: Name, password and hash.
 _Check = tuple[str, str, bytes]

@@ -29,7 +29,7 @@ class RaftConfig:
     inflight_messages_max: int = setting(8192, "messages", low=1, high=65_536)
     #: Bytes of entries that one peer may leave unanswered; bounds what a slow follower costs.
     inflight_bytes_max: int = setting(64 * MIB, "bytes", low=64 * KIB, high=1 * GIB)
-    #: Bytes of uncommitted entries. Above this limit the leader refuses proposals.
+    #: Bytes of uncommitted entries. Above this limit writes wait.
     uncommitted_bytes_max: int = setting(64 * MIB, "bytes", low=1 * MIB, high=4 * GIB)
     #: Bytes of entries that wait for the leader's own disk. Above this limit it hands leadership over.
     unstable_bytes_max: int = setting(64 * MIB, "bytes", low=1 * MIB, high=4 * GIB)
@@ -92,7 +92,7 @@ class ApplyConfig:
     batch_entries_max: int = setting(256, "entries", low=1, high=10_000)
     #: Address space of the store, in addition to eight times the quota. The sum is at least 256 GiB.
     map_headroom_bytes: int = setting(1 * GIB, "bytes", low=16 * MIB, high=1024 * GIB)
-    #: Committed entries that may wait for apply (etcd: 5000). Above this limit writes are refused.
+    #: Committed entries that may wait for apply (etcd: 5000). Above this limit writes wait.
     lag_entries_max: int = setting(5000, "entries", low=1, high=1_000_000)
     #: How often remaining TTLs are written to the log (etcd: 5 minutes).
     lease_checkpoint_interval: float = setting(
@@ -146,9 +146,16 @@ class GatewayConfig:
     batch_bytes_max: int = setting(1 * MIB, "bytes", low=4 * KIB, high=16 * MIB)
     #: Proposals without a result. While this many are under way, requests wait and form larger batches.
     batches_inflight_max: int = setting(4, "proposals", low=1, high=1024)
-    #: Sessions at the same time, about 30 kB each.
+    #: Connections of gRPC at the same time, and as many of HTTP; 4 to 10 kB each beside their sockets.
+    connections_max: int = setting(100_000, "connections", low=1, high=10_000_000)
+    #: Open gRPC calls of all connections. Above this limit, a connection with more than its share opens no more.
+    streams_max: int = setting(1_000_000, "calls", low=1, high=100_000_000)
+    #: Memory of requests of the etcd API that have not begun. From an eighth of it on, flow control holds gRPC clients
+    #: back. Above all of it, connections with more than their share are refused further requests.
+    request_memory_bytes_max: int = setting(1 * GIB, "bytes", low=8 * MIB, high=1024 * GIB)
+    #: Native sessions at the same time, about 30 kB each.
     sessions_max: int = setting(10_000, "sessions", low=1, high=1_000_000)
-    #: Requests of all sessions that wait for an answer.
+    #: Requests that wait for an answer. Further ones wait: in the etcd gateway, or in the native client.
     pending_requests_max: int = setting(20_000, "requests", low=1, high=1_000_000)
     #: Requests of one session that wait for an answer.
     session_requests_max: int = setting(4096, "requests", low=1, high=1_000_000)

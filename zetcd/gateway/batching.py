@@ -7,6 +7,7 @@ grow: the slower the cluster, the larger the batch.
 
 With nobody to lead, requests of the native protocol are refused: its clients ask another member. Those of etcd's
 do not repeat what writes, so it waits here, as in etcd, until somebody leads or its time is up.
+The same holds while raft is at one of its limits.
 
 Invariants
     - A request is in exactly one batch, and a batch is proposed once: a proposal that may have been
@@ -45,10 +46,12 @@ from zetcd.messages.node import (
 )
 from zetcd.scalars import Term
 
-#: Bytes of requests that may wait to be proposed; their number is bounded by
-#: ``pending_requests_max``.
+#: Bytes of requests that may wait to be proposed. Native clients repeat what is refused. etcd's do not: their
+#: gateway holds them back long before (`is_backed_up`), and has ``request_memory_bytes_max`` as its last limit.
 QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
-#: How long after a refusal for want of a leader the same is proposed again: a leader may be known and not take it yet.
+#: A request up to this size is never held back for the bytes of others: ``pending_requests_max`` bounds these.
+SMALL_REQUEST_BYTES: Final = 1024
+#: How long after a refusal the same is proposed again: a leader may be known and not take it yet, or be at a limit.
 AGAIN_SECONDS: Final = 0.05
 #: Requests of one batch while authentication is on: it can name no more callers.
 CALLERS_MAX: Final = 256
@@ -56,6 +59,7 @@ CALLERS_MAX: Final = 256
 _REQUEST_OVERHEAD_BYTES: Final = 64
 
 
+_PASSING_REFUSALS: Final = (NoLeader.number, RequestTooManyRequests.number)
 _NOBODY: Final = Caller()
 _USER_WANTED: Final = error_body(UserEmpty())
 #: Takes a request again of which nothing was done.
@@ -135,6 +139,9 @@ class ProposalQueue:
         self._batch_requests_max = options.limits.batch_requests_max
         self._batch_bytes_max = options.limits.batch_bytes_max
         self._batches_inflight_max = options.limits.batches_inflight_max
+        self._bytes_max = (
+            options.limits.request_memory_bytes_max if awaits_leader else QUEUE_BYTES_MAX
+        )
         self._relay_seconds = options.election_timeout_seconds
         self._waiting: deque[tuple[Pending, int]] = deque()
         self._waiting_bytes = 0
@@ -162,12 +169,18 @@ class ProposalQueue:
         Raises:
             RequestTooManyRequests: the queue is full.
         """
-        if self._waiting_bytes >= QUEUE_BYTES_MAX:
+        if self._waiting_bytes >= self._bytes_max and pending.body_bytes > SMALL_REQUEST_BYTES:
             raise RequestTooManyRequests(f"{self._waiting_bytes} bytes wait to be proposed")
         size = pending.body_bytes + _REQUEST_OVERHEAD_BYTES
         self._waiting.append((pending, size))
         self._waiting_bytes += size
         self._wait.arrived()
+
+    @property
+    def is_backed_up(self) -> bool:
+        """Whether enough bytes wait to fill every batch that may be under way."""
+        limit = self._batch_bytes_max * self._batches_inflight_max
+        return self._waiting_bytes >= min(limit, self._bytes_max // 2)
 
     def take(self, now: float) -> list[Propose]:
         """Return the proposals that may leave at ``now``, in monotonic seconds."""
@@ -316,8 +329,8 @@ class ProposalQueue:
                 self._replies.answer_encoded(pending, body)
 
     def refused(self, refusal: ProposeRefused, now: float) -> None:
-        """Tell everybody in a batch why it was not accepted, or let them wait for a leader."""
-        if self._awaits_leader and refusal.error == NoLeader.number:
+        """Tell everybody in a batch why it was not accepted, or let them wait for a leader or for room."""
+        if self._awaits_leader and refusal.error in _PASSING_REFUSALS:
             self._put_back(refusal.batch_id)
             self._again_at = now + AGAIN_SECONDS
             return

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 
 from zetcd.gateway.audit.slow_requests import SlowRequests
@@ -73,6 +74,10 @@ class Gateway:
     def figures(self) -> tuple[Figure, ...]:
         """Return figures for /metrics."""
         raise NotImplementedError
+
+    def refusals(self) -> Counter[str]:
+        """Return how often each limit has ended a call or a connection."""
+        return Counter(requests=self.service.failures.overload_count)
 
     def facts(self) -> dict[str, int]:
         """Return figures for status."""

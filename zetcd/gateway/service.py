@@ -420,6 +420,11 @@ class Service:
         return self.standing.is_stopping
 
     @property
+    def is_backed_up(self) -> bool:
+        """Whether so many bytes wait to be proposed that large requests should wait outside."""
+        return self._to.proposals.is_backed_up
+
+    @property
     def has_leader(self) -> bool:
         """Whether this member knows a leader."""
         return bool(self._to.info.leader)

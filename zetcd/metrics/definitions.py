@@ -174,6 +174,7 @@ _TABLE: Final = (
     _counter("zetcd_auth_logins_total", "Logins by password, by result.", "result"),
     _histogram("zetcd_auth_bcrypt_seconds", "Time to check or hash one password.", exponential(0.01, 2, 12)),
     _counter("zetcd_contained_errors_total", "Unexpected errors that ended one connection or call."),
+    _counter("zetcd_gateway_refusals_total", "Calls and connections ended because something was full.", "limit"),
     _counter("zetcd_limits_refused_total", "Requests and watches that a gateway refused because of a limit."),
     _counter("zetcd_audit_lines_total", "Lines of the audit log, by result: written, lost or omitted.", "result"),
     _counter("zetcd_fences_total", "Fences of native clients that this member executed."),

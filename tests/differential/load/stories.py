@@ -15,6 +15,7 @@ class Story(NamedTuple):
 
 STORIES = (
     Story("connections", short=300, full=5_000),
+    Story("large-puts", short=100, full=200),
     Story("expiring-leases", short=500, full=50_000),
     Story("rolling-restart", short=8, full=100, members=3),
     Story("watches-of-one-client", short=200, full=100_000),

@@ -238,8 +238,10 @@ def test_the_queue_is_limited_in_bytes(monkeypatch: pytest.MonkeyPatch) -> None:
     stage.request(PutRequest(b"a"))
     stage.turn()
     stage.request(PutRequest(b"a", bytes(2000)))
-    refused = stage.request(PutRequest(b"b"))
+    refused = stage.request(PutRequest(b"b", bytes(2000)))
+    stage.request(PutRequest(b"small"))
     stage.turn()
+    assert stage.gateway.facts()["queued"] == 2
     error = stage.error(refused)
     assert (error.number, error.retry) == (RequestTooManyRequests.number, RetryClass.SAFE)
 

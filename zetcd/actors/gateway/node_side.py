@@ -25,6 +25,7 @@ from zetcd.actors.actor import (
 )
 from zetcd.actors.defect_log import logged_defects
 from zetcd.actors.gateway.audit_feed import AuditFeed, audit_of
+from zetcd.actors.gateway.refusals import RefusalLog, refusal_metrics
 from zetcd.actors.gateway.tokens import tokens_of
 from zetcd.actors.run import ActorSetting
 from zetcd.actors.slow_request_log import SlowRequestLog, slow_request_seconds
@@ -178,6 +179,7 @@ class GatewayActor(Actor, Generic[G]):
         self._config = config = setting.config
         self._core = core
         self._slow_log = SlowRequestLog(config, remote_of)
+        self._refusal_log = RefusalLog()
         core.service.failures.origin_of = self.origin_of
         self._audit_feed: AuditFeed | None = None
         audit = core.service.audit
@@ -379,11 +381,12 @@ class GatewayActor(Actor, Generic[G]):
         if now >= self._note_time_at:
             self._note_time_at = now + _REVISION_SECONDS
             self._core.service.note_time()
+        self._refusal_log.write(self._core.refusals(), now)
         super().report(now)
 
     def figures(self) -> tuple[Figure, ...]:
         """Return requests, reads and proposals for /metrics."""
-        return self._core.figures()
+        return (*self._core.figures(), *refusal_metrics(self._core.refusals()))
 
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return clients, requests and batches for `zetcd status`."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from zetcd.commands.etcd.flags import ACCEPTED, Flag, Kind
+from zetcd.commands.etcd.flags import ACCEPTED, OWN_SETTINGS, Flag, Kind
 from zetcd.commands.etcd.settings import Settings
 from zetcd.commands.etcd.values import Value, parse, parse_bool
 
@@ -35,7 +35,9 @@ def read_command_line(arguments: Sequence[str]) -> tuple[Settings, tuple[str, ..
         if argument == "--":
             break
         name, value = _take_flag(argument, rest)
-        settings.given.pop(name, None)
+        before = settings.given.pop(name, None)
+        if name == OWN_SETTINGS and isinstance(before, tuple) and isinstance(value, tuple):
+            value = before + value
         settings.given[name] = value
     return settings, tuple(rest)
 

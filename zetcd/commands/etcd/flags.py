@@ -30,6 +30,8 @@ class Kind(Enum):
     STRINGS = "texts"
 
 
+#: The flag for zetcd's own settings.
+OWN_SETTINGS: Final = "zetcd-set"
 #: Kinds whose values are tuples of texts.
 LISTS: Final = (Kind.URLS, Kind.PEER_URLS, Kind.STRINGS)
 
@@ -321,6 +323,13 @@ def _rest(table: _Table) -> None:
         key="console",
         note="not a flag of etcd: serves the console at /console/",
         choices=("off", "read", "edit"),
+    )
+    table.acted(
+        OWN_SETTINGS,
+        Kind.STRINGS,
+        key="",
+        note="not a flag of etcd: sets any setting of a section in configuration.md, "
+        "as in `gateway.streams-max=5000,supervisor.drain-seconds=10`",
     )
 
 

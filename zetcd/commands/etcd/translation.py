@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import tomllib
 from dataclasses import dataclass
 from typing import Final
 
@@ -14,6 +15,7 @@ from zetcd.commands.etcd.flags import (
     EXPERIMENTAL_PREFIX,
     FLAGS,
     LEGACY_FLAGS,
+    OWN_SETTINGS,
     Flag,
     Kind,
     Treatment,
@@ -96,9 +98,27 @@ def translate(settings: Settings, *, has_data: bool = False) -> Translation:
     table["logger"] = "zap"
     if ALLOWED_CN in settings.given:
         _at(table, "client-transport-security.allowed-cn", settings.given[ALLOWED_CN])
+    own = settings.value(OWN_SETTINGS)
+    for assignment in own if isinstance(own, tuple) else ():
+        _assign(table, assignment)
     gates = read_gates(str(settings.value("feature-gates")), settings.gate_flags())
     warnings = (*settings.warnings, *_ignored(settings, values), *changed, *remarks(gates))
     return Translation(table, warnings)
+
+
+def _assign(table: Table, assignment: str) -> None:
+    """Take ``section.key=value``. The value is TOML's, or else text; the configuration's own checks follow."""
+    key, equals, text = (part.strip() for part in assignment.partition("="))
+    section, _, inner = key.partition(".")
+    if not (equals and inner and isinstance(table.get(section, {}), dict)):
+        raise LauncherError(
+            f"--{OWN_SETTINGS}: {assignment!r} is not section.key=value, such as gateway.streams-max=5000"
+        )
+    try:
+        value = tomllib.loads(f"value = {text}")["value"]
+    except tomllib.TOMLDecodeError:
+        value = text
+    _at(table, key, value if isinstance(value, (int, float, str)) else text)
 
 
 def _refuse(values: dict[str, Value]) -> None:

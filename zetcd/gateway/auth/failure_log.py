@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from zetcd.errors import AuthFailed, InvalidAuthToken, ZetcdError
+from zetcd.errors import AuthFailed, InvalidAuthToken, RequestTooManyRequests, ZetcdError
 from zetcd.gateway.pending import Credentials, Pending
 from zetcd.messages.auth import AuthenticateRequest
 from zetcd.messages.request_text import escaped
@@ -34,6 +34,8 @@ class FailureLog:
         self._passwords = Complaints()
         self._tokens = Complaints()
         self._limits = Complaints()
+        #: Requests that were refused because too many others waited.
+        self.overload_count = 0
 
     def host_of(self, pending: Pending) -> str:
         """Return the address of a request's client, without the port."""
@@ -42,6 +44,7 @@ class FailureLog:
     def failed(self, pending: Pending, error: ZetcdError, now: float) -> None:
         """Log a request's error, if it is a failed authentication."""
         request = pending.request
+        self.overload_count += type(error) is RequestTooManyRequests
         if type(error) is AuthFailed and type(request) is AuthenticateRequest:
             protocol, address = self.origin_of(pending.request_id, pending.credentials)
             user = escaped(request.name.encode())

@@ -12,6 +12,7 @@ Invariants
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple, cast
@@ -25,6 +26,7 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.gateway.audit.slow_requests import SlowRequests
+from zetcd.gateway.batching import SMALL_REQUEST_BYTES
 from zetcd.gateway.checks import check_size
 from zetcd.gateway.destinations import ToApply, ToRaft
 from zetcd.gateway.etcd.call_transport import SplitTransport
@@ -50,6 +52,7 @@ from zetcd.gateway.etcd.requests import read_large_txn
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import malformed, status_of
 from zetcd.gateway.etcd.unary import COUNTED_AS, RECIPES, Unary, unary_methods
+from zetcd.gateway.etcd.waiting_calls import WaitingCalls
 from zetcd.gateway.etcd.watch_calls import WatchCalls
 from zetcd.gateway.gateway import Gateway
 from zetcd.gateway.options import GatewayOptions
@@ -99,6 +102,8 @@ _HAS_LEADER: Final = "hasleader"
 _TXN_PATH: Final = "/etcdserverpb.KV/Txn"
 #: A smaller message has too few operations to take long.
 _LARGE_CALL_BYTES: Final = 16 * 1024
+#: Calls that have waited and begin in one turn.
+_WAITING_CALLS_PER_TURN: Final = 512
 #: How long a request for metrics waits for the supervisor.
 _FIGURES_SECONDS: Final = 2.0
 #: What a gRPC message may hold beside the request (etcd).
@@ -117,12 +122,16 @@ class EtcdReady(NamedTuple):
 def transport_options(options: GatewayOptions) -> TransportOptions:
     """Return the limits of the transport that follow from those of the gateway."""
     message_bytes = message_bytes_max(options)
-    usual = TransportOptions()
+    # However large messages may be: a few at a time.
+    memory_bytes = max(options.limits.request_memory_bytes_max, 4 * message_bytes)
     return TransportOptions(
         message_bytes_max=message_bytes,
-        # However large they may be: a few at a time.
-        assembling_bytes_max=max(usual.assembling_bytes_max, 2 * message_bytes),
-        process_assembling_bytes_max=max(usual.process_assembling_bytes_max, 4 * message_bytes),
+        connections_max=options.limits.connections_max,
+        process_streams_max=options.limits.streams_max,
+        intake_bytes_max=memory_bytes // 64,
+        process_intake_bytes_max=memory_bytes // 8,
+        assembling_bytes_max=memory_bytes // 2,
+        process_assembling_bytes_max=memory_bytes,
     )
 
 
@@ -151,6 +160,8 @@ class EtcdGateway(Gateway):
             bindings(methods), endpoints(has_debug=http.has_debug), http, options.defects
         )
         self._calls = SplitTransport(self.transport, self.http)
+        self._waiting = WaitingCalls(self.transport, self.http)
+        self._pending_max = options.limits.pending_requests_max
         self._responses = Responses(options.cluster_id, options.node_id)
         slow_requests = SlowRequests(options.slow_request_seconds)
         self._replies = EtcdReplies(self._calls, slow_requests, options.audit, options.failures)
@@ -249,8 +260,12 @@ class EtcdGateway(Gateway):
         self._on_closed(token)
         self._calls.finish(token, status_of(error))
 
-    def _on_call(self, call: Call) -> None:
-        """Begin a call whose client has said everything."""
+    def _on_call(self, call: Call, *, has_waited: bool = False) -> None:
+        """Begin a call whose client has said everything, or let it wait for room."""
+        has_room = self._replies.pending_count < self._pending_max
+        may_wait = not has_room or self._waiting.count or len(call.message) > SMALL_REQUEST_BYTES
+        if may_wait and not has_waited and self._hold_back(call, has_room=has_room):
+            return
         self.calls_count += 1
         self._client_versions.count(call.head)
         method = call.head.method
@@ -260,7 +275,6 @@ class EtcdGateway(Gateway):
                 self._begin_unary(call, unary)
             elif method in self._recipe_starters:
                 self._refuse_without_leader(call.head)
-                self._check_room(max(self._replies.pending_count, self._recipes.count))
                 if self.service.limits.is_active:
                     self._admit_recipe(call)
                 recipe = self._recipe_starters[method](call.message, self._responses)
@@ -297,12 +311,33 @@ class EtcdGateway(Gateway):
             request = unary.read(call.message)
         if not self._info.leader:
             self._refuse_without_leader(call.head)
-        self._check_room(self._replies.pending_count)
         self._submit(call.token, request, unary.asker, call.head, len(call.message), call.deadline)
 
-    def _check_room(self, waiting_count: int) -> None:
-        if waiting_count >= self._options.limits.pending_requests_max:
-            raise RequestTooManyRequests(f"{waiting_count} requests wait")
+    def _hold_back(self, call: Call, *, has_room: bool) -> bool:
+        """Let a call wait if it must; False: it begins now."""
+        takes_large = not self.service.is_backed_up
+        if not self._waiting.must_wait(call, has_room=has_room, takes_large=takes_large):
+            return False
+        if self._lacks_leader() and call.head.get(_HAS_LEADER) == "true":
+            return False
+        if not self._waiting.add(call):
+            self.transport.refusals["request-memory"] += 1
+            self._calls.finish(call.token, status_of(RequestTooManyRequests()))
+        return True
+
+    def _can_begin_waiting(self) -> bool:
+        has_room = self._replies.pending_count < self._pending_max
+        return has_room and self._waiting.has_next(takes_large=not self.service.is_backed_up)
+
+    def _begin_waiting(self) -> None:
+        for _ in range(_WAITING_CALLS_PER_TURN):
+            if not self._can_begin_waiting():
+                return
+            call = self._waiting.take(takes_large=not self.service.is_backed_up)
+            try:
+                self._on_call(call, has_waited=True)
+            except Exception as error:
+                self._fail_call(call.token, error)
 
     def _read_large_txn(self, message: bytes) -> Message:
         """Translate a transaction that may have a million operations, unless it is certain to be refused."""
@@ -388,6 +423,8 @@ class EtcdGateway(Gateway):
         pending = self._replies.find(token)
         if pending is not None:
             self._replies.close(pending)
+        if self._waiting.count:
+            self._waiting.forget(token)
         self._ranges.forget(token)
         self._watch.close(token)
         self._keep_alives.close(token)
@@ -509,7 +546,7 @@ class EtcdGateway(Gateway):
     @property
     def is_idle(self) -> bool:
         """Whether every call has its answer, and no further one can come."""
-        if self._replies.pending_count or self._outbox.has_jobs:
+        if self._replies.pending_count or self._waiting.count or self._outbox.has_jobs:
             return False
         return self.transport.is_drained
 
@@ -530,6 +567,8 @@ class EtcdGateway(Gateway):
         if service.guard.has_changed:
             self.http.guard(is_guarded=service.identity.is_enabled)
         watches.advance(now)
+        if self._waiting.count:
+            self._begin_waiting()
         self._recipes.advance(now)
         self._endpoints.advance(now)
         service.advance(now)
@@ -549,6 +588,8 @@ class EtcdGateway(Gateway):
     def wake_at(self) -> float:
         """Return when `ready` has something to do, even without input."""
         if self._outbox.has_jobs or self.watches.has_work:
+            return 0.0
+        if self._waiting.count and self._can_begin_waiting():
             return 0.0
         return min(
             self.service.wake_at(),
@@ -571,6 +612,10 @@ class EtcdGateway(Gateway):
             figure("zetcd_gateway_connections", http.connection_count, "http"),
         )
 
+    def refusals(self) -> Counter[str]:
+        """Return how often each limit has ended a call or a connection."""
+        return super().refusals() + self.transport.refusals + Counter(self.http.refusals)
+
     def facts(self) -> dict[str, int]:
         """Return figures for status."""
         return self.service.facts() | {
@@ -584,6 +629,7 @@ class EtcdGateway(Gateway):
             "recipes": self._recipes.count,
             "stalled": self._outbox.waiting_count,
             "streams": self.transport.stream_count,
+            "waiting": self._waiting.count,
             "watchers": self.watches.watchers_count,
             "watch_responses": self.watches.delivered_count,
         }

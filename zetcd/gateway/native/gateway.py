@@ -10,6 +10,7 @@ Invariants
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Final, NamedTuple, cast
 
 from zetcd.errors import (
@@ -139,6 +140,7 @@ class NativeGateway(Gateway):
         #: Figures for status.
         self.frames_count = 0
         self.dismissed_count = 0
+        self._refusals: Counter[str] = Counter()
 
     # --- frames of clients ------------------------------------------------------------------------
 
@@ -248,6 +250,7 @@ class NativeGateway(Gateway):
             len(self._sessions) >= self._options.limits.sessions_max
             and routing_id not in self._sessions
         ):
+            self._refusals["connections"] += 1
             raise TooManySessions(f"{len(self._sessions)} sessions are open")
 
     def _welcome(self, session: Session, hello: ClientHello) -> Welcome:
@@ -295,9 +298,10 @@ class NativeGateway(Gateway):
         if header.deadline_ms:
             pending.client_deadline = now + header.deadline_ms / 1000
         self._replies.open(pending)
-        if (
-            len(session.pending) > self._options.limits.session_requests_max
-            or self._replies.pending_count > self._options.limits.pending_requests_max
+        if len(session.pending) > self._options.limits.session_requests_max or (
+            self._replies.pending_count > self._options.limits.pending_requests_max
+            # A session with one request has not filled the gateway.
+            and len(session.pending) > 1
         ):
             count = len(session.pending) - 1
             self._replies.fail(
@@ -382,6 +386,7 @@ class NativeGateway(Gateway):
         if session is not None:
             self._blocked[routing_id] = now + _OUTBOX_RETRY_SECONDS
             if not session.keep(frame):
+                self._refusals["flood"] += 1
                 self._dismiss(session, "the client does not read its answers")
         elif frame[2] == _GOAWAY and len(self._farewells) < _FAREWELLS_MAX:
             _, until = self._farewells.get(routing_id, (b"", now + _FAREWELL_SECONDS))
@@ -483,6 +488,7 @@ class NativeGateway(Gateway):
             elif not self._sessions[routing_id].keep(frame):
                 overflowed[routing_id] = self._sessions[routing_id]
         for session in overflowed.values():
+            self._refusals["flood"] += 1
             self._dismiss(session, "the client does not read its answers")
         return merged
 
@@ -524,6 +530,10 @@ class NativeGateway(Gateway):
         """Return figures for /metrics."""
         sessions = figure("zetcd_gateway_connections", len(self._sessions), "native")
         return (*self.service.figures(), sessions)
+
+    def refusals(self) -> Counter[str]:
+        """Return how often each limit has ended a call or a connection."""
+        return super().refusals() + self._refusals
 
     def facts(self) -> dict[str, int]:
         """Return figures for status."""

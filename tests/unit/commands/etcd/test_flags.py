@@ -166,7 +166,7 @@ def _empty(flag: Flag) -> object:
 
 
 def test_the_table_has_no_flag_that_etcd_does_not_have() -> None:
-    assert set(FLAGS) == {name for name, _ in ROWS} | {"zetcd-console"}
+    assert set(FLAGS) == {name for name, _ in ROWS} | {"zetcd-console", "zetcd-set"}
 
 
 def test_deprecated_and_forgotten_names_are_accepted() -> None:

@@ -12,6 +12,7 @@ from zetcd.commands.etcd.translation import translate
 from zetcd.commands.etcd.values import default_of
 from zetcd.config import Config, TransportSecurity, config_from_table
 from zetcd.config.remarks import remarks
+from zetcd.errors import ConfigError
 
 
 def settings_of(*arguments: str) -> Settings:
@@ -248,3 +249,33 @@ def test_an_obsolete_cipher_suite_is_ignored_with_a_warning() -> None:
     (warning,) = said(f"{old},{usable}")
     assert old in warning
     assert "the default ones are offered" in said(old)[-1]
+
+
+def test_one_flag_reaches_every_setting_of_a_section() -> None:
+    config = config_of(
+        "--zetcd-set=gateway.streams-max=7,gateway.request-timeout=1m",
+        "--zetcd-set=audit.file=/var/log/audit,audit.required=true,supervisor.drain-seconds=2.5",
+    )
+    assert (config.gateway.streams_max, config.gateway.request_timeout) == (7, 60.0)
+    assert (config.audit.file, config.audit.required) == ("/var/log/audit", True)
+    assert config.supervisor.drain_seconds == 2.5
+    assert config.gateway.native_processes == 0
+    in_file = read_config_file("etcd.yaml", "zetcd-set: [gateway.streams-max=7]")
+    assert config_from_table(translate(in_file).table).gateway.streams_max == 7
+
+
+@pytest.mark.parametrize(
+    ("assignment", "said"),
+    [
+        ("gateway.streams-max", "is not section.key=value"),
+        ("data-dir=/d", "is not section.key=value"),
+        ("data-dir.x=1", "is not section.key=value"),
+        ("gateway.stream-max=1", 'did you mean "gateway.streams-max"'),
+        ("gateways.streams-max=1", "gateways"),
+        ("gateway.streams-max=0", "must be between 1 and"),
+        ("gateway.streams-max=many", "must be a whole number"),
+    ],
+)
+def test_a_wrong_setting_is_named(assignment: str, said: str) -> None:
+    with pytest.raises((LauncherError, ConfigError), match=said):
+        config_of(f"--zetcd-set={assignment}")

@@ -100,13 +100,15 @@ def test_what_was_refused_for_want_of_a_leader_is_proposed_again_in_order() -> N
     assert not writer.errors
 
 
-def test_other_refusals_are_passed_on() -> None:
+def test_what_raft_has_no_room_for_waits_and_is_proposed_again() -> None:
     writer = Writer(SOMEBODY)
-    request_id = writer.put(b"a")
+    writer.put(b"a")
     [(batch_id, _)] = writer.turn()
     refusal = ProposeRefused(batch_id, RequestTooManyRequests.number)
     writer.service.step(refusal, writer.now)
-    assert isinstance(writer.errors[request_id], RequestTooManyRequests)
+    assert writer.turn() == []
+    assert [keys for _, keys in writer.turn(batching.AGAIN_SECONDS)] == [[b"a"]]
+    assert not writer.errors
 
 
 def test_who_waited_for_a_leader_in_vain_is_told_so_and_forgotten() -> None:

@@ -49,15 +49,15 @@ def test_campaigns_fill_proposals_by_their_size():
     assert {len(each.data) // 90_000 for each in stage.proposals()} == {2}
 
 
-def test_waiting_locks_count_towards_the_requests_of_a_gateway():
+def test_waiting_locks_leave_room_for_other_calls():
     stage = EtcdStage(options_of(pending_requests_max=5))
     stage.store(LeaseGrantRequest(60, number) for number in range(1, 8))
     peer = stage.peer()
     for lease in range(1, 8):
-        stream = stage.begin(peer, CAMPAIGN, v3election_pb2.CampaignRequest(name=b"e", lease=lease))
+        stage.begin(peer, CAMPAIGN, v3election_pb2.CampaignRequest(name=b"e", lease=lease))
         stage.finish()
-    assert stage.gateway.facts()["recipes"] == 5
-    assert peer.status(stream)[0] == Code.RESOURCE_EXHAUSTED
+    assert stage.gateway.facts()["recipes"] == 6
+    assert stage.is_serving()
 
 
 def test_a_flood_of_keep_alives_leaves_room_for_a_put_and_is_answered():

@@ -252,8 +252,10 @@ def test_requests_without_answer_are_limited_over_all_sessions() -> None:
     stage.hello(ALICE)
     stage.hello(BOB)
     stage.request(PutRequest(b"a"), ALICE)
+    stage.request(PutRequest(b"a session's first request always has room"), BOB)
     second = stage.request(PutRequest(b"b"), BOB)
     stage.turn()
+    assert stage.gateway.refusals() == {"requests": 1}
     assert is_error(stage.error(second, BOB), RequestTooManyRequests)
 
 

@@ -57,7 +57,8 @@ Who waits for whom
     ============  ======================  ====================  ===================================
     unsent        FULL                    FULL, large answers   the connection with the most is
                                           are not made yet      closed
-    unfinished    RESOURCE_EXHAUSTED      RESOURCE_EXHAUSTED    RESOURCE_EXHAUSTED
+    received      RESOURCE_EXHAUSTED      closed windows, then  closed windows, then
+                                          RESOURCE_EXHAUSTED    RESOURCE_EXHAUSTED
     streams                               REFUSED_STREAM        REFUSED_STREAM
     resets, empty                         GOAWAY
     frames, pings                         ENHANCE_YOUR_CALM
@@ -78,6 +79,7 @@ Files
     assembling    DATA → messages                    figures            what is counted of each method
     sending       queues, turns, windows             liveness           pings, time-outs, farewell
     backlog       does the client read?              events             what the application gets
+    intake        windows of clients
 
     Frames, header blocks and messages are in `zetcd.http2`, which the client uses too.
 

@@ -6,6 +6,7 @@ from zetcd.errors import Code
 from zetcd.gateway.transport.grpc.connection import Connection
 from zetcd.gateway.transport.grpc.events import Call, Ending, HalfClosed, StreamMessage
 from zetcd.gateway.transport.grpc.head import REQUEST
+from zetcd.gateway.transport.grpc.intake import end_grant, holds_too_much
 from zetcd.gateway.transport.grpc.sending import count_assembling, refuse_call
 from zetcd.gateway.transport.grpc.stream import Stream
 from zetcd.http2.codes import Status
@@ -25,7 +26,7 @@ _TOO_MUCH = Status(Code.RESOURCE_EXHAUSTED, "too many unfinished messages")
 
 def take_in(connection: Connection, stream: Stream, payload: bytes) -> None:
     """Add the payload of a DATA frame to its call; complete messages become events."""
-    shared, options = connection.shared, connection.options
+    shared = connection.shared
     if stream.head.method is REQUEST:
         connection.useful_count += 1
         shared.events.append(StreamMessage(stream.token, payload))
@@ -41,10 +42,8 @@ def take_in(connection: Connection, stream: Stream, payload: bytes) -> None:
     except BadMessage as bad:
         refuse_call(connection, stream, bad.status, Ending.REFUSED)
         return
-    if (
-        connection.assembling_bytes > options.assembling_bytes_max
-        or shared.assembling_bytes > options.process_assembling_bytes_max
-    ) and stream.is_open:
+    if stream.is_open and (assembly or stream.only_message) and holds_too_much(connection):
+        shared.refusals["request-memory"] += 1
         refuse_call(connection, stream, _TOO_MUCH, Ending.REFUSED)
 
 
@@ -70,6 +69,7 @@ def _receive_message(connection: Connection, stream: Stream, message: bytes) -> 
     else:
         # It counts until the request has ended: the client decides how long that takes.
         stream.only_message = message
+        end_grant(connection, stream)
         count_assembling(connection, len(message))
 
 

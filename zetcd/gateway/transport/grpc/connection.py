@@ -5,7 +5,7 @@ State only: `receiving`, `sending` and `liveness` are the functions that change 
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, OrderedDict, deque
 from collections.abc import Mapping
 from typing import Final
 
@@ -34,23 +34,32 @@ class Shared:
         "assembling_bytes",
         "cancelled",
         "connection_timers",
+        "connections",
         "deadlines",
         "dirty",
         "events",
+        "granted",
         "head_reader",
         "holding",
+        "intake_bytes",
         "long_blocks",
         "options",
         "queued_bytes",
+        "refusals",
         "request_count",
         "serves_requests",
         "stream_count",
+        "waiting_bytes",
+        "wanting",
     )
 
     def __init__(self, options: TransportOptions, methods: Mapping[bytes, Method]) -> None:
         """Start without connections."""
         self.options = options
         self.head_reader = HeadReader(methods, options.header_list_bytes_max)
+        self.connections: dict[int, Connection] = {}
+        #: How often each limit has ended a call or a connection.
+        self.refusals: Counter[str] = Counter()
         #: What the application has not yet been told.
         self.events: list[Event] = []
         #: Calls that ended in the turn they came in: the application need not hear of them.
@@ -67,6 +76,12 @@ class Shared:
         self.stream_count = 0
         self.queued_bytes = 0
         self.assembling_bytes = 0
+        #: See `intake`: connections that want a grant, in the order of their turns, and those whose grants
+        #: count, by `Connection.granted_at`.
+        self.wanting: OrderedDict[int, Connection] = OrderedDict()
+        self.granted: OrderedDict[int, Connection] = OrderedDict()
+        self.intake_bytes = 0
+        self.waiting_bytes = 0
         #: Tokens by deadline, and numbers of connections by when they must be looked at.
         self.deadlines: TimerWheel[int] = TimerWheel()
         self.connection_timers: TimerWheel[int] = TimerWheel()
@@ -127,6 +142,13 @@ class Connection:
         #: Streams closed here while the client may still be sending; the last few.
         self.reset_ids: dict[int, None] = {}
         self.assembling_bytes = 0
+        #: See `intake`: streams that want a grant, the bytes that each grant counts, and when one last ended.
+        self.wanting: OrderedDict[int, Stream] = OrderedDict()
+        self.grants: dict[int, int] = {}
+        self.granted_at = now
+        self.intake_bytes = 0
+        #: Of whole calls that wait for the application.
+        self.waiting_bytes = 0
 
         # What goes out.
         self.output: list[bytes] = []

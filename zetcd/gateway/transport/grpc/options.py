@@ -24,21 +24,27 @@ class TransportOptions:
 
     #: Streams that one connection may have open; etcd's ``max-concurrent-streams``.
     streams_max: int = UNLIMITED_STREAMS
-    #: Streams of all connections, about 0.4 kB each here; further ones are refused.
-    process_streams_max: int = 200_000
+    #: Streams of all connections, about 0.4 kB each here; beyond it, a connection with more than its share is refused.
+    process_streams_max: int = 1_000_000
     #: Connections, about 4 kB each beside their sockets; further ones are closed at once.
-    connections_max: int = 20_000
+    connections_max: int = 100_000
 
     # --- what comes in
 
-    #: Window of a stream; what a client may send before the application takes it.
-    stream_window_bytes: int = 256 * KIB
+    #: Window of a stream; what a client may send before the application takes it (etcd: the same).
+    stream_window_bytes: int = 64 * KIB
     #: Window of a connection.
     connection_window_bytes: int = 4 * MIB
-    #: Bytes of messages that have begun and not ended, of one connection and of all. Clients send what they have to
-    #: say at once in turns, so a hundred puts of 1 MiB are all unfinished at the same time.
-    assembling_bytes_max: int = 128 * MIB
-    process_assembling_bytes_max: int = 256 * MIB
+    #: Bytes of larger requests that may be on their way, and of calls that wait for the application, of one
+    #: connection and of all. Beyond them windows stay closed; see `intake`.
+    intake_bytes_max: int = 16 * MIB
+    process_intake_bytes_max: int = 128 * MIB
+    #: A connection that finishes none of its larger requests for this long no longer holds up the others.
+    grant_timeout: float = 5.0
+    #: Bytes of requests that the application has not taken, of one connection and of all; beyond them calls are
+    #: refused. No window can stop the first 64 KiB of a call, so this is 8,192 large calls at once on one connection.
+    assembling_bytes_max: int = 512 * MIB
+    process_assembling_bytes_max: int = 1024 * MIB
     #: Bytes of a request's headers as HTTP/2 counts them (name + value + 32); announced. Proxies pass 32 to 96 KiB.
     header_list_bytes_max: int = 256 * KIB
     #: Bytes of a request's headers as they are sent, over all CONTINUATION frames.
@@ -83,7 +89,7 @@ class TransportOptions:
 
     #: Calls that a client may reset; the burst is a busy client whose deadlines end together.
     resets_per_second: float = 500.0
-    resets_burst: int = 10_000
+    resets_burst: int = 100_000
     #: Frames that carry nothing: SETTINGS, PING, PRIORITY, empty DATA, tiny WINDOW_UPDATE, unknown.
     idle_frames_per_second: float = 500.0
-    idle_frames_burst: int = 10_000
+    idle_frames_burst: int = 100_000

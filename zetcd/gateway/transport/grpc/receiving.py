@@ -14,6 +14,7 @@ from zetcd.gateway.transport.grpc.assembling import end_request, take_in
 from zetcd.gateway.transport.grpc.connection import Connection
 from zetcd.gateway.transport.grpc.events import Call, Ending, Opened
 from zetcd.gateway.transport.grpc.head import Head, Refusal, has_valid_trailers
+from zetcd.gateway.transport.grpc.intake import ask_window, open_connection_window, open_window
 from zetcd.gateway.transport.grpc.liveness import receive_ping
 from zetcd.gateway.transport.grpc.options import UNLIMITED_STREAMS
 from zetcd.gateway.transport.grpc.sending import (
@@ -265,10 +266,11 @@ def _may_open(connection: Connection, stream_id: int) -> bool:
     if connection.is_last_call_over:
         return False
     shared, options = connection.shared, connection.options
-    if (
-        len(connection.streams) >= options.streams_max
-        or shared.stream_count >= options.process_streams_max
+    if len(connection.streams) >= options.streams_max or (
+        shared.stream_count >= options.process_streams_max
+        and len(connection.streams) >= options.process_streams_max // len(shared.connections)
     ):
+        shared.refusals["streams"] += 1
         # A client that opens more than it was allowed to, again and again, floods.
         _spend_reset(connection)
         reset(connection, stream_id, ErrorCode.REFUSED_STREAM)
@@ -340,10 +342,9 @@ def _receive_data(connection: Connection, flags: int, stream_id: int, payload: b
     window = connection.receive_window - size
     if window < 0:
         raise ConnectionFault(ErrorCode.FLOW_CONTROL_ERROR, "more DATA than the window")
-    if window < options.connection_window_bytes >> 1:
-        connection.put(pack_window_update(0, options.connection_window_bytes - window))
-        window = options.connection_window_bytes
     connection.receive_window = window
+    if window < options.connection_window_bytes >> 1:
+        open_connection_window(connection)
     stream = connection.streams.get(stream_id)
     if stream is None:
         _receive_late_data(connection, stream_id)
@@ -376,6 +377,8 @@ def _receive_data(connection: Connection, flags: int, stream_id: int, payload: b
         return
     if flags & END_STREAM:
         _end_request(connection, stream)
+    elif not stream.head.method.client_streams:
+        ask_window(connection, stream)
     elif not stream.is_held:
         open_window(connection, stream)
 
@@ -391,14 +394,6 @@ def _is_whole_call(stream: Stream, payload: bytes, bytes_max: int) -> bool:
         and stream.foreign_body is None
         and int.from_bytes(payload[1:PREFIX_BYTES], "big") == len(payload) - PREFIX_BYTES
     )
-
-
-def open_window(connection: Connection, stream: Stream) -> None:
-    """Let the client send on, once half of the stream's window is used up."""
-    window = connection.options.stream_window_bytes
-    if stream.receive_window < window >> 1:
-        connection.put(pack_window_update(stream.id, window - stream.receive_window))
-        stream.receive_window = window
 
 
 def _receive_late_data(connection: Connection, stream_id: int) -> None:

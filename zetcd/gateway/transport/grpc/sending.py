@@ -16,6 +16,7 @@ from zetcd.errors import Code
 from zetcd.gateway.transport.grpc.answers import ANSWER_HEADERS, OK_TRAILERS, trailers_of
 from zetcd.gateway.transport.grpc.connection import Connection
 from zetcd.gateway.transport.grpc.events import Closed, Ending, Writable
+from zetcd.gateway.transport.grpc.intake import count_waiting, end_grant
 from zetcd.gateway.transport.grpc.stream import FOREIGN, Stream
 from zetcd.http2.codes import OK, ErrorCode, Status
 from zetcd.http2.frames import (
@@ -373,7 +374,8 @@ def forget(connection: Connection, stream: Stream) -> None:
         shared.deadlines.remove(stream.token, stream.deadline_slot)
     if stream.queued_bytes:
         drop_queue(connection, stream)
-    if stream.assembly:
+    if stream.assembly is not None:
+        end_grant(connection, stream)
         count_assembling(connection, -len(stream.assembly))
         stream.assembly = None
     if stream.only_message:
@@ -441,6 +443,8 @@ def close_connection(connection: Connection, code: ErrorCode, reason: str) -> No
     """Say GOAWAY and end everything on the connection; what is in `output` is still written."""
     if connection.is_closed:
         return
+    if code is ErrorCode.ENHANCE_YOUR_CALM:
+        connection.shared.refusals["flood"] += 1
     if connection.acks:
         release_acks(connection)
     if connection.is_http2:
@@ -460,6 +464,7 @@ def end_connection(connection: Connection, reason: str) -> None:
         forget(connection, stream)
     if connection.acks:
         release_acks(connection)
+    count_waiting(connection, -connection.waiting_bytes)
     connection.fragments.clear()
     connection.partial = b""
     shared = connection.shared

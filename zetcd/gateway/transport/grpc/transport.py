@@ -14,6 +14,15 @@ from zetcd.gateway.transport.grpc.backlog import takes_answer
 from zetcd.gateway.transport.grpc.connection import STREAM_ID_BITS, Connection, Shared
 from zetcd.gateway.transport.grpc.events import Call, Ending, Event, Opened
 from zetcd.gateway.transport.grpc.head import Method
+from zetcd.gateway.transport.grpc.intake import (
+    count_waiting,
+    expire_grants,
+    grant_windows,
+    grants_due,
+    holds_too_much,
+    open_connection_window,
+    open_window,
+)
 from zetcd.gateway.transport.grpc.liveness import (
     acks_due,
     check,
@@ -24,7 +33,7 @@ from zetcd.gateway.transport.grpc.liveness import (
 )
 from zetcd.gateway.transport.grpc.options import TransportOptions
 from zetcd.gateway.transport.grpc.preface import Protocol, protocol_of
-from zetcd.gateway.transport.grpc.receiving import open_window, receive, start_http2
+from zetcd.gateway.transport.grpc.receiving import receive, start_http2
 from zetcd.gateway.transport.grpc.sending import (
     Sent,
     answer,
@@ -77,7 +86,10 @@ class Transport:
         paths = {method.path.encode(): method for method in self.methods}
         assert len(paths) == len(self.methods), "two methods of one path"
         self._shared = Shared(self.options, paths)
-        self._connections: dict[int, Connection] = {}
+        self._connections = self._shared.connections
+        #: How often each limit has ended a call or a connection.
+        self.refusals = self._shared.refusals
+        self._now = 0.0
         self._last_number = 0
         self._is_draining = False
         #: Octets of all connections, for ``etcd_network_client_grpc_*_bytes_total``.
@@ -96,7 +108,10 @@ class Transport:
 
         ``common_name`` is that of the client's certificate, if that says who it is.
         """
-        if self._is_draining or len(self._connections) >= self.options.connections_max:
+        if self._is_draining:
+            return None
+        if len(self._connections) >= self.options.connections_max:
+            self.refusals["connections"] += 1
             return None
         self._last_number += 1
         connection = Connection(self._last_number, self._shared, now, common_name)
@@ -115,6 +130,7 @@ class Transport:
         if connection is None or connection.is_closed:
             return None
         self.received_bytes += len(octets)
+        self._now = now
         if not connection.is_http2:
             connection.greeting += octets
             protocol = protocol_of(connection.greeting)
@@ -269,6 +285,29 @@ class Transport:
                 open_window(*found)
                 self._touch(found[0])
 
+    def hold_call(self, token: int, size: int) -> bool:
+        """Note that a whole call of ``size`` bytes waits for the application; False: it is one too many."""
+        connection = self._connections.get(token >> STREAM_ID_BITS)
+        if connection is None or connection.is_closed:
+            return True
+        if holds_too_much(connection):
+            return False
+        count_waiting(connection, size)
+        return True
+
+    def release_call(self, token: int, size: int) -> None:
+        """Undo `hold_call`, also if the call is over."""
+        connection = self._connections.get(token >> STREAM_ID_BITS)
+        if connection is not None and not connection.is_closed:
+            count_waiting(connection, -size)
+            open_connection_window(connection)
+            self._touch(connection)
+
+    def calls_beside(self, token: int) -> int:
+        """Return how many calls are open on the connection of a call."""
+        connection = self._connections.get(token >> STREAM_ID_BITS)
+        return 0 if connection is None else len(connection.streams)
+
     def queued_bytes(self, token: int) -> int:
         """Return the octets that wait on a call for the client; 0 if it is over."""
         found = self._find(token)
@@ -339,6 +378,8 @@ class Transport:
         """Return what must be written, one piece for each connection; long queues in turns."""
         shared = self._shared
         self._shed()
+        if shared.wanting:
+            grant_windows(shared, self._now)
         dirty, shared.dirty = shared.dirty, {}
         outputs: list[Output] = []
         for number, connection in dirty.items():
@@ -372,6 +413,7 @@ class Transport:
             shared.deadlines.next_due(),
             shared.connection_timers.next_due(),
             acks_due(shared),
+            grants_due(shared) if shared.wanting else None,
         )
         return min((time for time in times if time is not None), default=None)
 
@@ -389,6 +431,8 @@ class Transport:
                 check(connection, now)
                 self._touch(connection)
         release_due_acks(self._shared, now)
+        self._now = now
+        expire_grants(self._shared, now)
 
     # --- figures ----------------------------------------------------------------------------------
 
@@ -432,6 +476,7 @@ class Transport:
     def _check_control_backlog(self, connection: Connection) -> None:
         """Give up a peer that asks and asks and reads nothing."""
         if connection.output_bytes > self.options.control_bytes_max and not connection.is_closed:
+            self.refusals["flood"] += 1
             end_connection(connection, "the peer does not read")
 
     def _shed(self) -> None:

@@ -6,7 +6,7 @@ State only: `reading` and `writing` are the functions that change it.
 from __future__ import annotations
 
 import sys
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Iterator, Mapping
 
 import h11
@@ -56,6 +56,8 @@ class HttpShared:
         #: Time of the call that is being served.
         self.now = 0.0
         self.is_draining = False
+        #: How often each limit has ended a call or a connection.
+        self.refusals: Counter[str] = Counter()
         #: Authentication is on.
         self.is_guarded = False
         #: Tokens by deadline, and numbers of connections by when they must be looked at.

@@ -44,14 +44,14 @@ class HttpOptions:
     # --- how many
 
     #: Connections, about 10 kB each beside their sockets; further ones are closed at once.
-    connections_max: int = 10_000
+    connections_max: int = 100_000
 
     # --- what comes in
 
     #: Bytes of a request's first line and headers.
     header_bytes_max: int = 64 * KIB
-    #: Bytes of all bodies of which the end is missing.
-    process_body_bytes_max: int = 128 * MIB
+    #: Bytes of all bodies of which the end is missing, and of calls that wait for the application.
+    process_body_bytes_max: int = 1024 * MIB
     #: Bytes that may come before the request ahead of them is answered.
     pipelined_bytes_max: int = 64 * KIB
     #: Bytes of messages that a client may send on while nobody takes them (streams of keep-alives).

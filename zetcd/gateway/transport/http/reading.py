@@ -333,6 +333,7 @@ def _take_body(connection: HttpConnection, octets: bytes) -> None:
     elif max(exchange.body_bytes, _length(exchange)) > shared.options.body_bytes_max:
         respond(connection, exchange, call_error(_TOO_LARGE, 413))
     elif shared.body_bytes + len(octets) > shared.options.process_body_bytes_max:
+        shared.refusals["request-memory"] += 1
         respond(connection, exchange, call_error(_NO_ROOM))
     else:
         exchange.body += octets
@@ -355,6 +356,7 @@ def _take_messages(
             if not exchange.is_open:
                 return
         if shared.body_bytes > shared.options.process_body_bytes_max:
+            shared.refusals["request-memory"] += 1
             _break(connection, exchange, _NO_ROOM)
     except BadJson as error:
         _break(connection, exchange, Status(Code.INVALID_ARGUMENT, str(error)))
@@ -376,6 +378,7 @@ def _take_message(connection: HttpConnection, exchange: Exchange, text: bytes) -
         exchange.held.append(message)
         exchange.held_bytes += len(message) + 64
         if exchange.held_bytes > shared.options.held_bytes_max:
+            shared.refusals["request-memory"] += 1
             _break(connection, exchange, _NO_ROOM)
 
 

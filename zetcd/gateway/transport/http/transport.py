@@ -90,6 +90,7 @@ class HttpTransport:
             has_user: over gRPC the client's certificate would say who it is.
         """
         if len(self._connections) >= self.options.connections_max:
+            self._shared.refusals["connections"] += 1
             return None
         self._shared.now = now
         self._last_number += 1
@@ -240,6 +241,26 @@ class HttpTransport:
         found = self._find(token)
         if found is not None and found[1].is_held:
             release(*found)
+
+    def hold_call(self, token: int, size: int) -> bool:
+        """Note that a whole call of ``size`` bytes waits for the application; False: it is one too many."""
+        if self._shared.body_bytes + size > self.options.process_body_bytes_max:
+            return False
+        self._shared.body_bytes += size
+        return True
+
+    def release_call(self, token: int, size: int) -> None:
+        """Undo `hold_call`, also if the call is over."""
+        self._shared.body_bytes -= size
+
+    def calls_beside(self, token: int) -> int:
+        """Return how many calls are open on the connection of a call."""
+        return 1
+
+    @property
+    def refusals(self) -> Mapping[str, int]:
+        """How often each limit has ended a call or a connection."""
+        return self._shared.refusals
 
     def queued_bytes(self, token: int) -> int:
         """Return the octets that wait for the client; 0 if the call is over."""

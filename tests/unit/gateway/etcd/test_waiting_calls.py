@@ -1,0 +1,65 @@
+"""A gateway that is full lets calls wait, and serves those who have not filled it."""
+
+from __future__ import annotations
+
+import base64
+import json
+
+from tests.unit.gateway.etcd.stage import EtcdStage
+from tests.unit.gateway.stage import options_of
+from zetcd.errors import Code
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.http2.codes import ErrorCode
+from zetcd.http2.frames import pack_rst_stream
+
+NARROW = {"batch_bytes_max": 4096, "batches_inflight_max": 1}
+
+
+def put(stage, peer, size=0):
+    return stage.begin(peer, "KV/Put", pb.PutRequest(key=b"k", value=bytes(size)))
+
+
+def revision_of(stage, peer, stream):
+    return stage.messages(peer, stream, pb.PutResponse)[0].header.revision
+
+
+def test_calls_beyond_the_limit_wait_and_a_bystander_passes_them():
+    stage = EtcdStage(options_of(pending_requests_max=5))
+    busy, bystander = stage.peer(), stage.peer()
+    streams = [put(stage, busy) for _ in range(50)]
+    late = put(stage, bystander)
+    stage.turn()
+    assert (stage.gateway.facts()["pending"], stage.gateway.facts()["waiting"]) == (6, 45)
+    stage.finish()
+    assert revision_of(stage, bystander, late) == 7
+    assert [revision_of(stage, busy, each) for each in streams] == [*range(2, 7), *range(8, 53)]
+    assert not stage.gateway.refusals()
+
+
+def test_large_writes_wait_in_turns_and_their_time_has_not_begun():
+    stage = EtcdStage(options_of(**NARROW))
+    busy, other = stage.peer(), stage.peer()
+    streams = [put(stage, busy, 5_000) for _ in range(20)]
+    late = put(stage, other, 5_000)
+    value = base64.b64encode(bytes(5_000)).decode()
+    over_http = stage.post("/v3/kv/put", json.dumps({"key": "aw==", "value": value}))
+    for _ in range(50):
+        stage.turn(1.0)
+        stage.commit()
+    assert {busy.status(each)[0] for each in streams} == {Code.OK}
+    assert revision_of(stage, other, late) < 6
+    assert int(json.loads(stage.body_of(over_http))["header"]["revision"]) < 7
+
+
+def test_a_call_that_is_cancelled_while_it_waits_never_happens():
+    stage = EtcdStage(options_of(**NARROW))
+    peer, lost = stage.peer(), stage.peer()
+    _, cancelled, last = (put(stage, peer, 5_000) for _ in range(3))
+    put(stage, lost, 5_000)
+    stage.gateway.step_calls(stage.gateway.transport.take_events(), stage.now)
+    peer.send(pack_rst_stream(cancelled, ErrorCode.CANCEL))
+    stage.gateway.transport.lost(lost.number)
+    stage.finish()
+    assert revision_of(stage, peer, last) == 3
+    assert stage.gateway.service.header().revision == 3
+    assert stage.gateway.facts()["waiting"] == 0

@@ -1,0 +1,49 @@
+"""Logs and counts the calls and connections that a gateway ends because something is full."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+import structlog
+
+from zetcd.messages.node import Figure
+from zetcd.metrics import figure
+
+#: Each limit, and what an administrator can do about it.
+_ADVICE: Final = {
+    "connections": "raise gateway.connections-max, or gateway.sessions-max for native clients",
+    "flood": "find the client that reads no answers, or sends pings or resets without end",
+    "request-memory": "raise gateway.request-memory-bytes-max",
+    "requests": "see the page on limits; native clients repeat these requests",
+    "streams": "raise gateway.streams-max or max-concurrent-streams",
+}
+#: Between two lines about one limit.
+_INTERVAL_SECONDS: Final = 5.0
+
+
+class RefusalLog:
+    """Writes one line for all refusals by a limit since its last line."""
+
+    def __init__(self) -> None:
+        """Start with nothing logged."""
+        self._logged = dict.fromkeys(_ADVICE, 0)
+        self._next = dict.fromkeys(_ADVICE, 0.0)
+
+    def write(self, refusals: Mapping[str, int], now: float) -> None:
+        """Log what is new in ``refusals``, which counts from the gateway's start."""
+        for limit, count in refusals.items():
+            if count > self._logged[limit] and now >= self._next[limit]:
+                structlog.get_logger().warning(
+                    "refused clients at a limit",
+                    limit=limit,
+                    count=count - self._logged[limit],
+                    advice=_ADVICE[limit],
+                )
+                self._logged[limit], self._next[limit] = count, now + _INTERVAL_SECONDS
+
+
+def refusal_metrics(refusals: Mapping[str, int]) -> tuple[Figure, ...]:
+    """Return a sample for each limit."""
+    name = "zetcd_gateway_refusals_total"
+    return tuple(figure(name, refusals.get(limit, 0), limit) for limit in _ADVICE)

@@ -1,0 +1,150 @@
+"""Makes clients wait, by closed windows, while too many of their requests are in memory.
+
+* A request that is larger than a stream's window needs a *grant*: a window for all the rest of it. Connections take
+  turns at grants. So a few requests arrive whole, instead of all of them half.
+* A connection whose calls wait for the application gets no new window of its own while there are many such calls.
+
+Invariants
+    - No deadlock: a window stays closed only for bytes that leave without it. Those are granted requests, which need
+      no further window of their stream, and whole calls, which the application takes in the end.
+    - `intake_bytes` is the sum of `grants` and `waiting_bytes`; that of `shared` is the sum over all connections.
+"""
+
+from __future__ import annotations
+
+from zetcd.gateway.transport.grpc.connection import Connection, Shared
+from zetcd.gateway.transport.grpc.stream import Stream
+from zetcd.http2.frames import FRAME_PAYLOAD_BYTES_MAX, pack_window_update
+from zetcd.http2.message import PREFIX, PREFIX_BYTES
+
+
+def open_window(connection: Connection, stream: Stream) -> None:
+    """Let the client send on, once half of the stream's window is used up."""
+    window = connection.options.stream_window_bytes
+    if stream.receive_window < window >> 1:
+        connection.put(pack_window_update(stream.id, window - stream.receive_window))
+        stream.receive_window = window
+
+
+def open_connection_window(connection: Connection) -> None:
+    """The same for a connection, unless its calls wait among too many."""
+    options = connection.options
+    window = options.connection_window_bytes
+    is_held = connection.waiting_bytes > 0 and (
+        connection.waiting_bytes >= options.intake_bytes_max
+        or connection.shared.intake_bytes >= options.process_intake_bytes_max
+    )
+    if connection.receive_window < window >> 1 and not is_held:
+        connection.put(pack_window_update(0, window - connection.receive_window))
+        connection.receive_window = window
+
+
+def ask_window(connection: Connection, stream: Stream) -> None:
+    """See to it that the only message of a call can arrive, now or in its turn."""
+    assembly = stream.assembly
+    if assembly is None or len(assembly) < PREFIX_BYTES:
+        open_window(connection, stream)
+    elif _size_of(stream) - len(assembly) <= stream.receive_window:
+        return
+    elif stream.id in connection.grants:
+        # Padding has used its window up.
+        _open_for_rest(connection, stream)
+    else:
+        connection.wanting[stream.id] = stream
+        connection.shared.wanting[connection.number] = connection
+        grant_windows(connection.shared, connection.now)
+
+
+def grant_windows(shared: Shared, now: float) -> None:
+    """Give grants as far as there is room, one to each connection in turn."""
+    options, has_granted = shared.options, True
+    while has_granted and shared.intake_bytes < options.process_intake_bytes_max:
+        has_granted = False
+        for connection in shared.wanting.values():
+            if connection.intake_bytes < options.intake_bytes_max:
+                _grant(connection, now)
+                has_granted = True
+                break
+
+
+def _grant(connection: Connection, now: float) -> None:
+    shared = connection.shared
+    stream = connection.wanting.popitem(last=False)[1]
+    if connection.wanting:
+        shared.wanting.move_to_end(connection.number)
+    else:
+        del shared.wanting[connection.number]
+    if connection.number not in shared.granted:
+        shared.granted[connection.number] = connection
+        connection.granted_at = now
+    size = connection.grants[stream.id] = _size_of(stream)
+    _count(connection, size)
+    _open_for_rest(connection, stream)
+    shared.dirty[connection.number] = connection
+
+
+def _size_of(stream: Stream) -> int:
+    assert stream.assembly is not None
+    length: int = PREFIX.unpack_from(stream.assembly)[1]
+    return PREFIX_BYTES + length
+
+
+def _open_for_rest(connection: Connection, stream: Stream) -> None:
+    assert stream.assembly is not None
+    window = _size_of(stream) - len(stream.assembly) + FRAME_PAYLOAD_BYTES_MAX
+    connection.put(pack_window_update(stream.id, window - stream.receive_window))
+    stream.receive_window = window
+
+
+def _count(connection: Connection, change: int) -> None:
+    connection.intake_bytes += change
+    connection.shared.intake_bytes += change
+
+
+def end_grant(connection: Connection, stream: Stream) -> None:
+    """Note that a call needs no grant any more: its message is whole, or it is over."""
+    shared = connection.shared
+    if connection.wanting.pop(stream.id, None) is not None and not connection.wanting:
+        del shared.wanting[connection.number]
+    size = connection.grants.pop(stream.id, 0)
+    if size:
+        _count(connection, -size)
+        del shared.granted[connection.number]
+        if connection.intake_bytes > connection.waiting_bytes:
+            shared.granted[connection.number] = connection
+            connection.granted_at = connection.now
+
+
+def grants_due(shared: Shared) -> float | None:
+    """Return when `expire_grants` has something to do; None: never."""
+    if shared.wanting:
+        for connection in shared.granted.values():
+            return connection.granted_at + shared.options.grant_timeout
+    return None
+
+
+def expire_grants(shared: Shared, now: float) -> None:
+    """Stop counting the grants of connections that do not use them. Their windows stay open."""
+    while (due := grants_due(shared)) is not None and due <= now:
+        connection = shared.granted.popitem(last=False)[1]
+        _count(connection, connection.waiting_bytes - connection.intake_bytes)
+        connection.grants = dict.fromkeys(connection.grants, 0)
+    grant_windows(shared, now)
+
+
+def count_waiting(connection: Connection, change: int) -> None:
+    """Keep account of whole calls that wait for the application."""
+    connection.waiting_bytes += change
+    connection.shared.waiting_bytes += change
+    _count(connection, change)
+
+
+def holds_too_much(connection: Connection) -> bool:
+    """Whether a call must be refused: closed windows have not helped, and this connection is a cause."""
+    shared, options = connection.shared, connection.options
+    own = connection.assembling_bytes + connection.waiting_bytes
+    limit = options.process_assembling_bytes_max
+    return own > options.assembling_bytes_max or (
+        shared.assembling_bytes + shared.waiting_bytes > limit
+        and own > limit // len(shared.connections)
+    )
