@@ -33,6 +33,8 @@ class Answer:
         self.has_sent = False
         self.starts_count = 0
         self.held_bytes = 0
+        #: It has held more than a small answer does, so it will again.
+        self.is_large = False
         #: When it is tried again; 0 = it does not wait.
         self.retry_at = 0.0
         #: What the client had taken when the answer was last held back.
@@ -105,6 +107,7 @@ class ReadQueue:
         self.held_bytes += size - before
         if size > _SMALL_BYTES:
             self._holders[answer] = None
+            answer.is_large = True
             if self._largest is None or size > self._largest.held_bytes:
                 self._largest = answer
         elif before > _SMALL_BYTES:
@@ -131,10 +134,16 @@ class ReadQueue:
         return self._largest is not None and not self._largest.retry_at
 
     def is_over_limit(self, answer: Answer) -> bool:
-        """Whether an answer must be refused: so many have begun at once that waiting does not help."""
+        """Whether an answer must wait without holding anything: too many have begun at once."""
         others_bytes = self.held_bytes - (0 if self._largest is None else self._largest.held_bytes)
         is_too_much = others_bytes > self._memory_bytes_max
         return is_too_much and answer.held_bytes > _SMALL_BYTES and answer is not self._largest
+
+    def lacks_room(self, answer: Answer) -> bool:
+        """Whether a large answer that holds nothing must wait before it reads."""
+        others_bytes = self.held_bytes - (0 if self._largest is None else self._largest.held_bytes)
+        is_empty = answer.held_bytes <= _SMALL_BYTES
+        return answer.is_large and is_empty and others_bytes > self._memory_bytes_max // 2
 
 
 def _held_by(answer: Answer) -> int:

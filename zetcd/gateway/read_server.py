@@ -24,7 +24,7 @@ from functools import partial
 from typing import Final, cast
 
 from zetcd.apply.alarms import load_alarms
-from zetcd.errors import Compacted, PermissionDenied, RequestTooManyRequests, ZetcdError
+from zetcd.errors import Compacted, PermissionDenied, ZetcdError
 from zetcd.gateway.auth import user_answers
 from zetcd.gateway.auth.guard import Guard
 from zetcd.gateway.gate import Gate
@@ -319,7 +319,9 @@ class ReadServer:
             request = pending.request
             # A range in key order sends what it holds instead.
             is_streamed = type(request) is RangeRequest and not needs_all_keys(request)
-            if not is_streamed and self._queue.must_wait(answer, self._replies.unsent_bytes()):
+            if self._queue.lacks_room(answer) or (
+                not is_streamed and self._queue.must_wait(answer, self._replies.unsent_bytes())
+            ):
                 if self._queue.is_largest_advancing:
                     self._extend(pending, now)
                 self._queue.add_later(answer, now)
@@ -343,8 +345,11 @@ class ReadServer:
         # Only ranges come in parts.
         answer.part = cast(RangeResponse | None, response)
         queue.hold(answer, held_bytes)
-        if queue.is_over_limit(answer):
-            raise RequestTooManyRequests(f"other reads hold {queue.held_bytes} bytes")
+        if queue.is_over_limit(answer) and not answer.has_sent:
+            # It begins again when there is room.
+            answer.slices = answer.part = None
+            answer.starts_count -= 1
+            queue.hold(answer, 0)
         self._extend(pending, now)
         return cost
 

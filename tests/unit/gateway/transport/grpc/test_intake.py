@@ -95,6 +95,7 @@ def test_a_connection_is_held_back_until_its_waiting_calls_are_taken() -> None:
     transport = Transport(methods(), SMALL)
     sender = Sender(transport, 600, size=10 * KIB)
     sender.peer.send(call(2001))
+    sender.windows[0] -= len(message(b""))
     (waiting,) = transport.take_events()
     assert transport.hold_call(waiting.token, 2 * SIZE)
     arrived = sum(len(turn(transport, [sender])) for _ in range(5))
