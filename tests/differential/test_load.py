@@ -14,7 +14,9 @@ from tests.differential.load.stories import STORIES, Story
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(2400)]
 
 
-@pytest.mark.parametrize("story", STORIES, ids=lambda story: story.name)
+@pytest.mark.parametrize(
+    "story", [each for each in STORIES if each.short], ids=lambda story: story.name
+)
 def test_zetcd_serves_what_etcd_serves(story: Story, tmp_path: Path) -> None:
     try:
         build_program("etcd")

@@ -6,6 +6,7 @@ from typing import Final
 
 from tests.mutants.consensus import CONSENSUS
 from tests.mutants.durability import DURABILITY
+from tests.mutants.handover import HANDOVER
 from tests.mutants.histories import HISTORIES
 from tests.mutants.locks import LOCKS
 from tests.mutants.lost_disks import LOST_DISKS
@@ -22,6 +23,7 @@ from tests.mutants.watches import WATCHES
 MUTANTS: Final[tuple[Mutant, ...]] = (
     *CONSENSUS,
     *DURABILITY,
+    *HANDOVER,
     *HISTORIES,
     *LOCKS,
     *ROLL_BACKS,

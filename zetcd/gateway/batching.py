@@ -178,9 +178,8 @@ class ProposalQueue:
 
     @property
     def is_backed_up(self) -> bool:
-        """Whether enough bytes wait to fill every batch that may be under way."""
-        limit = self._batch_bytes_max * self._batches_inflight_max
-        return self._waiting_bytes >= min(limit, self._bytes_max // 2)
+        """Whether enough bytes wait to fill the next batch; more would only delay small requests."""
+        return self._waiting_bytes >= self._batch_bytes_max
 
     def take(self, now: float) -> list[Propose]:
         """Return the proposals that may leave at ``now``, in monotonic seconds."""

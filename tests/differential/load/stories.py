@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 class Story(NamedTuple):
     name: str
-    #: Its size in CI, and in `make test-load`. The driver says what is counted.
+    #: Its size in CI, and in `make test-load`. The driver says what is counted. 0: CI leaves it out.
     short: int
     full: int
     members: int = 1
@@ -15,6 +15,7 @@ class Story(NamedTuple):
 
 STORIES = (
     Story("connections", short=300, full=5_000),
+    Story("small-puts", short=0, full=60_000),
     Story("large-puts", short=100, full=200),
     Story("expiring-leases", short=500, full=50_000),
     Story("rolling-restart", short=8, full=100, members=3),

@@ -10,6 +10,7 @@ import (
 
 func init() {
 	stories["connections"] = connections
+	stories["small-puts"] = smallPuts
 	stories["large-puts"] = largePuts
 	stories["expiring-leases"] = expiringLeases
 }
@@ -37,6 +38,17 @@ func connections(r *run) {
 		r.ok("get", err)
 		clients[number].Close()
 	})
+}
+
+// smallPuts: so many puts at once, on one connection.
+func smallPuts(r *run) {
+	client := r.client()
+	defer client.Close()
+	together(r.size, func(number int) {
+		_, err := client.Put(r.ctx, fmt.Sprint("/small/", number), "")
+		r.ok("put", err)
+	})
+	r.expect("keys", r.count(client, "/small/"), r.size)
 }
 
 // largePuts: so many puts of 1 MB at once, on one connection. Then the same on a connection each.

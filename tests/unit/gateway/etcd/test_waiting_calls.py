@@ -63,3 +63,17 @@ def test_a_call_that_is_cancelled_while_it_waits_never_happens():
     assert revision_of(stage, peer, last) == 3
     assert stage.gateway.service.header().revision == 3
     assert stage.gateway.facts()["waiting"] == 0
+
+
+def test_sorted_lists_that_begin_together_wait_for_memory():
+    stage = EtcdStage(options_of(read_memory_bytes_max=256 * 1024))
+    stage.fill(300, bytes(1_000))
+    by_value = pb.RangeRequest(
+        key=b"k", range_end=b"l", sort_order=2, sort_target=pb.RangeRequest.VALUE
+    )
+    peers = [stage.peer() for _ in range(12)]
+    streams = [stage.begin(peer, "KV/Range", by_value) for peer in peers]
+    stage.finish()
+    for peer, stream in zip(peers, streams, strict=True):
+        assert peer.status(stream)[0] == Code.OK
+        assert len(stage.messages(peer, stream, pb.RangeResponse)[0].kvs) == 300
