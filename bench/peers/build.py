@@ -56,6 +56,8 @@ class Program:
     module: str
     #: The package to build, as Go names it.
     package: str = "."
+    #: Further arguments of ``go build``.
+    flags: tuple[str, ...] = ()
 
 
 PROGRAMS: Final[dict[str, Program]] = {
@@ -64,6 +66,11 @@ PROGRAMS: Final[dict[str, Program]] = {
     "loadgen": Program("bench/peers/loadgen"),
     "etcdctl": Program("bench/peers/etcd", "go.etcd.io/etcd/etcdctl/v3"),
     "goclient": Program("tests/clients/go"),
+    # Most of the build is Kubernetes' types, which are hardly used: they are not optimized.
+    "apiserver": Program(
+        "tests/clients/apiserver",
+        flags=("-gcflags=k8s.io/...=-N -l -dwarf=false", "-ldflags=-s -w"),
+    ),
     "stories": Program("tests/differential/load/driver"),
 }
 
@@ -96,7 +103,8 @@ def build_program(name: str) -> Path:
         if not built.exists():
             # Appears under its name only when it is whole.
             unfinished = built.with_name(f"{built.name}.{os.getpid()}")
-            _run_go(["build", "-trimpath", "-o", str(unfinished), program.package], module)
+            arguments = ["-trimpath", *program.flags, "-o", str(unfinished), program.package]
+            _run_go(["build", *arguments], module)
             for old in PROGRAMS_DIR.glob(f"{name}-*"):
                 if old != unfinished:
                     old.unlink(missing_ok=True)

@@ -24,5 +24,5 @@ STORIES = (
     Story("watches-in-one-stream", short=10_100, full=100_000),
     Story("watches-in-many-streams", short=2_000, full=100_000),
     Story("watchers-of-a-large-value", short=20, full=1_000),
-    # Stories of lists.
+    Story("overtaken-lists", short=600, full=10_000),
 )
