@@ -10,6 +10,7 @@ ALLOWED = (
     "in the dependency group bench",
     "this system refuses perf_event_open",
     "OpenSSL is built into this Python",
+    "this machine has no IPv6",
     "these tests run under a policy of their own",
 )
 

@@ -101,8 +101,8 @@ def assert_serves(node, host):
 def _ipv6():
     try:
         socket.create_server(("::1", 0), family=socket.AF_INET6).close()
-    except OSError as error:
-        pytest.skip(f"this machine has no IPv6: {error}")
+    except OSError:
+        pytest.skip("this machine has no IPv6")
 
 
 @pytest.mark.usefixtures("_ipv6")

@@ -24,7 +24,8 @@ import zmq
 from zetcd.keys.curve import KeyOwner
 from zetcd.messages.client import FrameType
 from zetcd.name_lookup import plain_address
-from zetcd.runtime.listening import listening_endpoint
+from zetcd.runtime.flood_gate import FloodGate
+from zetcd.runtime.listening import UNREAD_FRAMES_MAX, listening_endpoint
 from zetcd.runtime.native_connections import Connections
 from zetcd.runtime.native_keys import Doorkeeper, NativeKeys
 from zetcd.runtime.sockets.calls import receive_routed, send_routed
@@ -33,8 +34,6 @@ from zetcd.runtime.sockets.pyzmq_calls import has_input, origin_of
 #: Answers one client may leave unread in its pipe; past it the gateway keeps (a few of) them
 #: itself.
 _SEND_FRAMES_MAX: Final = 1_024
-#: Requests of one client that wait unread in its pipe; TCP then pushes back on that client alone.
-_RECEIVE_FRAMES_MAX: Final = 1_024
 #: A larger frame is sent without a copy, which would hold up the turn. pyzmq frees it in a thread.
 _COPIED_BYTES_MAX: Final = 16 * 1024 * 1024
 #: Connections the kernel keeps until they are accepted: a reconnect storm of a few thousand
@@ -134,7 +133,7 @@ class ZmqClientSocket:
         self._socket = socket
         socket.setsockopt(zmq.ROUTER_MANDATORY, 1)
         socket.setsockopt(zmq.SNDHWM, _SEND_FRAMES_MAX)
-        socket.setsockopt(zmq.RCVHWM, _RECEIVE_FRAMES_MAX)
+        socket.setsockopt(zmq.RCVHWM, UNREAD_FRAMES_MAX)
         socket.setsockopt(zmq.LINGER, 0)
         socket.setsockopt(zmq.MAXMSGSIZE, frame_bytes_max)
         socket.setsockopt(zmq.HANDSHAKE_IVL, int(handshake_seconds * 1000))
@@ -151,6 +150,7 @@ class ZmqClientSocket:
         on_failure = None if self.doorkeeper is None else self.doorkeeper.handshake_failed
         #: To be polled, too.
         self.connections = Connections(context, socket, on_failure)
+        self._gate = FloodGate()
         #: Where the socket is reached, with the ports the system chose.
         self.endpoints: list[str] = []
         try:
@@ -172,6 +172,8 @@ class ZmqClientSocket:
             return self._receive_with_owners(self.doorkeeper, limit)
         messages = receive_routed(self._socket, limit, _HELLO_KIND)
         self.connections.follow(is_drained=len(messages) < limit)
+        if len(messages) == limit or self._gate.frames:
+            self._gate.note_read(len(messages), limit)
         return [
             ClientFrame(parts[0], parts[1]) if len(parts) == 2 else self._unusual(parts)
             for parts in messages
@@ -195,6 +197,8 @@ class ZmqClientSocket:
             if messages[-1][1].more:
                 self._discard_rest()
         self.connections.follow(is_drained=len(messages) < limit)
+        if len(messages) == limit or self._gate.frames:
+            self._gate.note_read(len(messages), limit)
         received = [self._with_owner(door, routing_id, part) for routing_id, part in messages]
         return [each for each in received if each is not None]
 

@@ -20,6 +20,10 @@ from zetcd.name_lookup import in_url, socket_address
 
 #: The ports of a supervisor that was killed are free once the kernel has ended its actors.
 PORT_PATIENCE_SECONDS: Final = 1.0
+#: Frames of one connection that wait unread in a ZeroMQ socket; TCP then pushes back on that sender alone.
+#: libzmq 4.3.5 aborts if a connection breaks while its queue is full and a ZMTP PING is among the next bytes.
+#: So this is far above what the protocols let a client or a member have under way.
+UNREAD_FRAMES_MAX: Final = 32_768
 _PAUSE_SECONDS: Final = 0.02
 _ANY_IPV4: Final = "0.0.0.0"  # noqa: S104 - only where a URL asks for it
 _ANY_IPV6: Final = "::"

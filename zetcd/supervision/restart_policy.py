@@ -75,8 +75,9 @@ EXPOSED: Final = frozenset(
 #: Roles that write no file: an error of the operating system that ends them came from a socket.
 _WITHOUT_WRITES: Final = EXPOSED - {ActorRole.SNAPSHOT}
 
-#: A native client can make libzmq abort the gateway (SIGABRT). That must not stop the member, however often it happens.
-_CAUSED_BY_CLIENT: Final = (ActorRole.GATEWAY, -6)
+#: A flood at the native port or the peer port can make libzmq abort the actor there (SIGABRT). That must not stop the
+#: member, however often it happens.
+_CAUSED_BY_FLOOD: Final = frozenset({(ActorRole.GATEWAY, -6), (ActorRole.RAFT, -6)})
 
 #: Exit codes after which a restart could only make it worse, or the same again.
 FATAL_EXIT_CODES: Final = frozenset(
@@ -230,8 +231,8 @@ class RestartPolicy:
         elif exit_code == ExitCode.RESTORE:
             # No failure: it starts again from a checkpoint.
             self._group_of[key].start_at = now
-        elif (key[0], exit_code) == _CAUSED_BY_CLIENT:
-            self._group_of[key].start_at = now + self._config.restart_pause_seconds_max
+        elif (key[0], exit_code) in _CAUSED_BY_FLOOD:
+            self._restart_later(key, now)
         elif entry:
             how = actor.kill_reason if phase is Phase.KILLED else _ended(exit_code)
             self._fail_entry(key, entry, how, now)

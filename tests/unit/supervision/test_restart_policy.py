@@ -223,6 +223,13 @@ def test_clients_that_make_libzmq_abort_do_not_stop_the_member(node: Node) -> No
         assert node.wait(CONFIG.restart_pause_seconds_max).start == (GATEWAY,)
 
 
+def test_a_flood_that_makes_libzmq_abort_raft_does_not_stop_the_member(node: Node) -> None:
+    for _ in range(3 * CONFIG.restarts_max):
+        assert node.exit(RAFT, -signal.SIGABRT) == Actions(gone=(RAFT,), kill=(WAL,))
+        assert node.exit(WAL, KILLED) == Actions(gone=(WAL,))
+        assert node.wait(CONFIG.restart_pause_seconds_max).start == (RAFT, WAL)
+
+
 def test_a_costly_hash_is_not_taken_for_a_stuck_actor_too_soon(node: Node) -> None:
     assert node.wait(29.0, silent=(PASSWORD,)) == Actions()
     assert node.wait(2.0, silent=(PASSWORD,)).kill == (PASSWORD,)

@@ -19,6 +19,8 @@ from typing import Final, Protocol
 import zmq
 
 from zetcd.config.urls import PEER_SCHEMES, parse_url
+from zetcd.runtime.flood_gate import FloodGate
+from zetcd.runtime.listening import UNREAD_FRAMES_MAX
 from zetcd.runtime.peers.routes import DIRECT, Channel, PeerRoutes
 from zetcd.runtime.sockets.calls import send
 from zetcd.runtime.sockets.inlet import Inlet
@@ -165,7 +167,7 @@ class _Peer:
 def peer_inbox(context: zmq.Context[zmq.Socket[bytes]], frame_bytes_max: int) -> zmq.Socket[bytes]:
     """Return a socket that receives frames of peers, to be bound."""
     socket = context.socket(zmq.PULL)
-    socket.setsockopt(zmq.RCVHWM, _URGENT_FRAMES_MAX)
+    socket.setsockopt(zmq.RCVHWM, UNREAD_FRAMES_MAX)
     socket.setsockopt(zmq.MAXMSGSIZE, frame_bytes_max)
     socket.setsockopt(zmq.HANDSHAKE_IVL, 5_000)
     socket.setsockopt(zmq.LINGER, 0)
@@ -317,6 +319,7 @@ class ZmqPeerLinks(ZmqPeerSender):
         self._inbox = peer_inbox(context, frame_bytes_max)
         routes.bind(self._inbox, listen_urls, Channel.RAFT)
         self.inlet = Inlet(self._inbox)
+        self._gate = FloodGate()
         self._rejections: dict[str, None] = {}
 
     @property
@@ -327,7 +330,10 @@ class ZmqPeerLinks(ZmqPeerSender):
     def receive(self, limit: int) -> list[PeerFrame]:
         """Return at most ``limit`` frames without waiting."""
         frames: list[PeerFrame] = []
-        for parts in self.inlet.take(limit):
+        messages = self.inlet.take(limit)
+        if len(messages) == limit or self._gate.frames:
+            self._gate.note_read(len(messages), limit)
+        for parts in messages:
             frame = self._check(parts)
             if frame is not None:
                 frames.append(frame)

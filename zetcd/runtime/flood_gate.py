@@ -1,0 +1,115 @@
+"""Makes new connections wait while the queues of a ZeroMQ socket take much memory.
+
+libzmq bounds the queue of each connection, but keeps the queue of a closed one until it is read. So a sender that
+connects, fills its queue and leaves, again and again, would take memory without end. libzmq does not tell how much
+waits. The sign is that the process grows while its socket is never empty.
+
+The kernel then drops the first packet of new connections, as it does when nobody accepts them, and their clients
+repeat it. Connections that exist are served as before.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import mmap
+import socket
+import struct
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+import structlog
+
+from zetcd.runtime.processes.process import trim_heap
+
+#: What the process may grow by while its socket is never empty.
+GROWTH_BYTES_MAX: Final = 128 * 1024 * 1024
+#: Frames between two measurements.
+_STEP_FRAMES: Final = 4_096
+_SO_ATTACH_FILTER: Final = 26
+_SO_DETACH_FILTER: Final = 27
+#: Classic BPF: load the flags of TCP; with SYN keep nothing of the packet, else all of it.
+_DROP_SYN: Final = ((0x30, 0, 0, 13), (0x45, 0, 1, 0x02), (0x06, 0, 0, 0), (0x06, 0, 0, 2**32 - 1))
+
+
+class FloodGate:
+    """Guards the TCP listeners of a process, all of which belong to one ZeroMQ socket."""
+
+    def __init__(self, growth_bytes_max: int = GROWTH_BYTES_MAX) -> None:
+        """Start open."""
+        self._growth_bytes_max = growth_bytes_max
+        #: Read since the socket was last empty.
+        self.frames = 0
+        self._first_bytes = 0
+        self.is_closed = False
+        self._listeners: list[int] = []
+        #: Once for each time that the socket is behind.
+        self._has_warned = False
+
+    def note_read(self, count: int, limit: int) -> None:
+        """Note a read of ``count`` frames; fewer than ``limit`` have left the socket empty."""
+        if count < limit:
+            self.frames = self._first_bytes = 0
+            self._has_warned = False
+            if self.is_closed:
+                trim_heap()
+                self._set(is_closed=False)
+            return
+        before, self.frames = self.frames, self.frames + count
+        if before // _STEP_FRAMES != self.frames // _STEP_FRAMES:
+            # Without a descriptor to spare, no connection is accepted anyway.
+            with suppress(OSError):
+                self._measure()
+
+    def _measure(self) -> None:
+        if self.is_closed:
+            trim_heap()
+        size = _own_bytes()
+        self._first_bytes = self._first_bytes or size
+        is_over = size - self._first_bytes > self._growth_bytes_max
+        if is_over != self.is_closed:
+            self._set(is_closed=is_over)
+
+    def _set(self, *, is_closed: bool) -> None:
+        code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *it) for it in _DROP_SYN))
+        program = struct.pack("HP", len(_DROP_SYN), ctypes.addressof(code))
+        if is_closed:
+            self._listeners = list(_listeners())
+        option = _SO_ATTACH_FILTER if is_closed else _SO_DETACH_FILTER
+        for descriptor in self._listeners:
+            # A sandbox may have no filters.
+            with suppress(OSError), _borrowed(descriptor) as listener:
+                listener.setsockopt(socket.SOL_SOCKET, option, program)
+        self.is_closed = is_closed
+        if is_closed and not self._has_warned:
+            self._has_warned = True
+            structlog.get_logger().warning(
+                "unread frames take much memory: new connections wait until they are read",
+                limit_bytes=self._growth_bytes_max,
+            )
+
+
+@contextmanager
+def _borrowed(descriptor: int) -> Iterator[socket.socket]:
+    """Yield a socket of libzmq, and leave it open; raises `OSError` if the descriptor is none."""
+    borrowed = socket.socket(fileno=descriptor)
+    try:
+        yield borrowed
+    finally:
+        borrowed.detach()
+
+
+def _listeners() -> Iterator[int]:
+    """Yield the descriptors on which this process accepts TCP connections."""
+    for path in Path("/proc/self/fd").iterdir():
+        with suppress(OSError), _borrowed(int(path.name)) as each:
+            is_tcp = each.family in (socket.AF_INET, socket.AF_INET6)
+            if is_tcp and each.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
+                yield each.fileno()
+
+
+def _own_bytes() -> int:
+    """Return the resident memory of this process without the pages of files."""
+    _, resident, shared, *_ = Path("/proc/self/statm").read_text(encoding="ascii").split()
+    return (int(resident) - int(shared)) * mmap.PAGESIZE
