@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.cluster import Cluster, client_of
+from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, client_of, wait_until
+from tests.integration.test_restart_paths import last_opened
+from zetcd.client import Client
 from zetcd.errors import ExitCode
 from zetcd.utl.main import run
 
@@ -41,3 +43,72 @@ def test_a_restore_by_exchanging_member_is_refused_until_it_is_whole(tmp_path: P
         node.start_serving()
         with client_of(cluster) as client:
             assert client.get(b"key").kvs[0].value == b"saved"
+
+
+def copy_over(source: Path, target: Path) -> None:
+    """Copy as kubeadm does: files are overwritten in place, and none is removed."""
+    ignore = shutil.ignore_patterns("run")
+    shutil.copytree(
+        source, target, ignore=ignore, copy_function=shutil.copyfile, dirs_exist_ok=True
+    )
+
+
+def roll_back(node: Node, backup: Path) -> None:
+    shutil.rmtree(node.data_dir / "member")
+    copy_over(backup, node.data_dir)
+
+
+def write_segments(client: Client) -> None:
+    for number in range(8):
+        client.put(b"later", bytes([number]) * 16_000)
+
+
+SMALL_SEGMENTS = """max-request-bytes = 16384
+[gateway]
+batch-bytes-max = 4096
+[wal]
+segment-bytes = 90112
+"""
+
+
+def test_kubeadm_rolls_a_lone_member_back_to_its_backup(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 1, SMALL_SEGMENTS) as cluster:
+        (node,) = cluster.nodes
+        with client_of(cluster) as client:
+            client.put(b"key", b"saved")
+            copy_over(node.data_dir, tmp_path / "backup")
+            write_segments(client)
+        node.stop()
+        roll_back(node, tmp_path / "backup")
+        node.start_serving()
+        assert last_opened(node)["is_trusted"] is False
+        with client_of(cluster) as client:
+            assert [kv.key for kv in client.get_prefix(b"").kvs] == [b"key"]
+            write_segments(client)
+        node.kill()
+        node.start_serving()
+        assert last_opened(node)["is_trusted"] is True
+        (aside,) = (node.data_dir / "wal").glob("overwritten-*")
+        assert any(aside.glob("*.wal"))
+
+
+def test_a_member_that_kubeadm_rolls_back_has_no_vote_until_it_is_refilled(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 3, SMALL_SEGMENTS) as cluster:
+        rolled, behind, complete = cluster.nodes
+        behind.stop()
+        with Client(rolled.endpoint, timeout=PATIENCE_SECONDS) as client:
+            client.get(b"later")
+            copy_over(rolled.data_dir, tmp_path / "backup")
+            write_segments(client)
+        complete.kill()
+        rolled.stop()
+        roll_back(rolled, tmp_path / "backup")
+        rolled.start()
+        behind.start()
+        # With its vote, these two would elect a leader that lacks the writes.
+        wait_until(lambda: rolled.actor("raft-0").facts.get("log") == "new", "it is recovering")
+        complete.start()
+        cluster.wait_serving()
+        wait_until(lambda: rolled.actor("raft-0").facts.get("log") == "counts", "it is admitted")
+        with Client(rolled.endpoint, timeout=PATIENCE_SECONDS) as client:
+            assert client.get(b"later").kvs[0].version == 8

@@ -8,6 +8,7 @@ from tests.mutants.consensus import CONSENSUS
 from tests.mutants.durability import DURABILITY
 from tests.mutants.handover import HANDOVER
 from tests.mutants.histories import HISTORIES
+from tests.mutants.lists_and_copies import LISTS_AND_COPIES
 from tests.mutants.locks import LOCKS
 from tests.mutants.lost_disks import LOST_DISKS
 from tests.mutants.mutant import Mutant
@@ -25,6 +26,7 @@ MUTANTS: Final[tuple[Mutant, ...]] = (
     *DURABILITY,
     *HANDOVER,
     *HISTORIES,
+    *LISTS_AND_COPIES,
     *LOCKS,
     *ROLL_BACKS,
     *LOST_DISKS,

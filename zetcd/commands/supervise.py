@@ -33,6 +33,8 @@ from zetcd.config.loading import holds_log, spare_runtime_dir
 from zetcd.config.native_urls import all_urls
 from zetcd.config.remarks import remarks
 from zetcd.errors import ExitCode, Problem, ZetcdError, exit_code_of, require_asserts
+from zetcd.offline.check.member_lock import MemberPaths
+from zetcd.offline.overwritten import return_to_copy
 from zetcd.runtime.clock import SystemClock
 from zetcd.runtime.files.etcd_files import refuse_data_of_etcd
 from zetcd.runtime.files.given_directories import take_directory
@@ -42,7 +44,13 @@ from zetcd.runtime.files.runtime_directory import (
     remove_runtime_dir,
     socket_directory,
 )
-from zetcd.runtime.files.stamps import Parts, refuse_mixed_parts, stamp_start, stamp_stop
+from zetcd.runtime.files.stamps import (
+    Parts,
+    is_overwritten,
+    refuse_mixed_parts,
+    stamp_start,
+    stamp_stop,
+)
 from zetcd.runtime.listening import check_listen_urls
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.native_keys import native_keys
@@ -209,6 +217,8 @@ def _supervise(
     data = DataDirectory.open(Path(config.data_dir))
     refuse_mixed_parts(_parts(config))
     take_directory(Path(config.wal_dir), "wal-dir")
+    if is_overwritten(_parts(config)):
+        return_to_copy(MemberPaths.of_config(config))
     runtime_dir = socket_directory(Path(config.runtime_dir), spare_runtime_dir(config))
     config = replace(config, runtime_dir=str(runtime_dir))
     clear_sockets(runtime_dir)

@@ -58,6 +58,7 @@ def open_store(config: Config, keys: EncryptionKeys | None = None) -> LmdbBacken
     files.make_directory(config.store_dir())
     here = lmdb_trust.witness(Path(config.store_dir()))
     backend = open_tables_of(config, files, here, open_tables)
+    lmdb_trust.add_sentinel(Path(config.store_dir()))
     names = CheckpointFiles(files, config.snapshot_dir(), config.cluster_id()).names()
     if error := missing_for_rebuild(backend, keys or NO_KEYS, names[-1].index if names else 0):
         backend.close()

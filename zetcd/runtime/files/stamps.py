@@ -6,6 +6,9 @@ that grows at each start and each stop. Earlier releases ignore the files.
 
 The stamp in ``member/`` is written first. So its number is the log's or one more, even after a crash.
 The store is stamped at a stop only: it is a cache, and is believed elsewhere only after a clean stop.
+
+An earlier copy that is copied over the directories overwrites all stamps, and removes no file. So the log's stamp
+is also the *name* of an empty file, which outlives that.
 """
 
 from __future__ import annotations
@@ -42,6 +45,8 @@ class Stamp(msgspec.Struct, frozen=True):
 #: Stands for a file that cannot be read. It proves nothing, and is written again.
 _DAMAGED: Final = Stamp("", 0, "")
 _STAMP_BYTES_MAX: Final = 1_024
+#: With id and number.
+_NAMED_STAMPS: Final = "stamp-*-*"
 
 
 class Parts(NamedTuple):
@@ -94,6 +99,17 @@ def refuse_mixed_parts(parts: Parts) -> None:
             f"{problem}. Nothing was changed. Unlike etcd, zetcd has its data in three directories, which "
             f"are copied, exchanged and removed together: {parts.member_dir}, {parts.wal_dir}, {parts.store_dir}"
         )
+
+
+def is_overwritten(parts: Parts) -> bool:
+    """Return whether an earlier copy of the same data was copied over the log's directory."""
+    log = _read(parts.log_stamp)
+    if log is None:
+        return False
+    names = (each.name.split("-") for each in parts.wal_dir.glob(_NAMED_STAMPS))
+    return any(
+        name[1] == log.id and name[2].isdecimal() and int(name[2]) > log.number for name in names
+    )
 
 
 def _problem_without_log(parts: Parts, log: Stamp | None, member: Stamp | None) -> str:
@@ -210,7 +226,7 @@ def stamp_start(parts: Parts) -> None:
 def stamp_stop(parts: Parts) -> None:
     """Note a stop, so that a copy made while the member ran is known as an earlier one."""
     log, member = _read(parts.log_stamp), _read(parts.member_stamp)
-    if log is None or log == _DAMAGED or log != member:
+    if log is None or log == _DAMAGED or log != member or is_overwritten(parts):
         # A part was exchanged under the running member. The next start must see that.
         return
     try:
@@ -225,6 +241,12 @@ def _advance(parts: Parts, log: Stamp) -> Stamp:
     stamp = msgspec.structs.replace(log, number=log.number + 1)
     _write(parts.member_stamp, stamp)
     _write(parts.log_stamp, stamp)
+    earlier = set(parts.wal_dir.glob(_NAMED_STAMPS))
+    named = parts.wal_dir / f"stamp-{stamp.id}-{stamp.number}"
+    named.touch(0o600)
+    for each in earlier - {named}:
+        each.unlink()
+    OSFileSystem().sync_directory(str(parts.wal_dir))
     return stamp
 
 

@@ -14,6 +14,9 @@ who may believe it:
 
 The marker is durable before the first page may change, and after the last page of a restored
 checkpoint is there, so no crash leaves a marker that lies.
+
+A copy that was made while the store was open has torn pages, and the marker of that time. If it is copied back over
+the directory, it also overwrites an empty file, the sentinel. The witness has the time of that file's last change.
 """
 
 from __future__ import annotations
@@ -28,6 +31,7 @@ from zetcd.scalars import Index
 
 _MARKER: Final = "trust"
 _TABLES: Final = "data.mdb"
+_SENTINEL: Final = "sentinel"
 _CLEAN: Final = "clean"
 _RESTORE: Final = "restore"
 #: Names of markers that are being written: by apply, and by any process that has seen damage meanwhile.
@@ -50,7 +54,18 @@ def witness(directory: Path) -> str:
         found = directory.stat()
     except FileNotFoundError:
         return ""
-    return f"{boot} {found.st_dev} {found.st_ino} {mount_of(directory)}"
+    place = f"{boot} {found.st_dev} {found.st_ino} {mount_of(directory)}"
+    try:
+        return f"{place} {(directory / _SENTINEL).stat().st_ctime_ns}"
+    except FileNotFoundError:
+        return place
+
+
+def add_sentinel(directory: Path) -> None:
+    """Let a copy over the directory end the trust in it; after `open_directory`."""
+    if not (directory / _SENTINEL).exists() and not is_distrusted(directory):
+        (directory / _SENTINEL).touch(0o600)
+        _write(directory, witness(directory), _OS_FILES)
 
 
 def open_directory(
@@ -124,6 +139,7 @@ def mark_open(directory: Path) -> None:
 
     Not synced: after the death of the operating system nobody believes it anyway, marker or not.
     """
+    (directory / _SENTINEL).touch(0o600)
     (directory / _MARKER).write_text(witness(directory), encoding="ascii")
 
 

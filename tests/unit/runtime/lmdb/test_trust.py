@@ -1,5 +1,6 @@
 """LMDB is believed exactly when no page of it can have been lost."""
 
+import shutil
 from pathlib import Path
 
 from zetcd.runtime.files.durable import OSFile, OSFileSystem
@@ -106,3 +107,14 @@ def test_another_directory_has_another_witness(tmp_path: Path) -> None:
     (tmp_path / "copy").mkdir()
     assert lmdb_trust.witness(tmp_path) == lmdb_trust.witness(tmp_path)
     assert lmdb_trust.witness(tmp_path) != lmdb_trust.witness(tmp_path / "copy")
+
+
+def test_a_copy_of_an_open_store_that_is_copied_back_is_not_believed(tmp_path: Path) -> None:
+    directory = tmp_path / "db"
+    directory.mkdir()
+    lmdb_trust.open_directory(directory, lmdb_trust.witness(directory))
+    lmdb_trust.add_sentinel(directory)
+    shutil.copytree(directory, tmp_path / "copy")
+    assert lmdb_trust.is_trusted(directory, lmdb_trust.witness(directory))
+    shutil.copytree(tmp_path / "copy", directory, dirs_exist_ok=True)
+    assert not lmdb_trust.is_trusted(directory, lmdb_trust.witness(directory))

@@ -1,0 +1,94 @@
+"""Lets a member start after an earlier copy of its data directory was copied over that directory.
+
+kubeadm copies the directory while the member runs. When an upgrade fails, it removes ``member/`` and copies its
+backup over the rest. The store may then have torn pages. The log ends where the copy does, and the segments that were
+begun later lie behind a gap.
+
+The member returns to the time of the copy. What it acknowledged since is gone, so it has no vote until a leader has
+refilled it. Each step may be repeated after a crash: the sign of the copy stays until the start is stamped.
+"""
+
+from __future__ import annotations
+
+import os
+from contextlib import closing, suppress
+from datetime import UTC, datetime
+from pathlib import Path
+
+import structlog
+from msgspec.structs import replace
+
+from zetcd.errors import WalCorruption
+from zetcd.offline.check.log_check import LogContent
+from zetcd.offline.check.member_lock import MemberPaths
+from zetcd.offline.rebuild import whole_log
+from zetcd.raft.lone_member import conf_after
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.history_file import read_history_state, write_history_state
+from zetcd.runtime.files.log_scan import BatchFound, LogScan, SegmentBegin, segment_names
+from zetcd.runtime.lmdb import trust as lmdb_trust
+from zetcd.wal.record import TrailerRecord
+from zetcd.wal.segment import segment_name
+
+
+def return_to_copy(paths: MemberPaths) -> None:
+    """Make the files of a member that does not run those of the copy.
+
+    Raises:
+        WalCorruption: not even the beginning of the log is whole.
+        OSError: the disk failed.
+    """
+    if paths.store_dir.is_dir():
+        lmdb_trust.distrust(paths.store_dir)
+    end = _end_before_damage(paths.wal_dir)
+    aside = "" if end is None else _cut(paths.wal_dir, *end)
+    with closing(whole_log(paths)) as log:
+        has_others = any(each != log.member_id for each in _voters(log))
+        if has_others:
+            files, directory, log_id = OSFileSystem(), str(paths.wal_dir), log.index.life.id
+            state = read_history_state(files, directory, log_id)
+            outdated = replace(state, counts_since=0, is_outdated=True)
+            write_history_state(files, directory, log_id, outdated)
+        structlog.get_logger().warning(
+            "an earlier copy was copied over the data directory: this member returns to that time",
+            last_index=log.index.last_index,
+            later_writes="come from the leader" if has_others else "are undone",
+            unused_segments=aside,
+        )
+
+
+def _end_before_damage(wal_dir: Path) -> tuple[str, int] | None:
+    """Return the segment and the offset up to which a damaged log is whole; None if there is nothing to cut."""
+    name, end = "", None
+    with suppress(WalCorruption):
+        for event in LogScan(OSFileSystem(), str(wal_dir)).events():
+            if type(event) is SegmentBegin:
+                name = segment_name(event.header.number, event.header.first_index)
+            elif type(event) is BatchFound and type(event.records[-1]) is not TrailerRecord:
+                end = name, event.batch.end.offset
+        return None
+    return end
+
+
+def _cut(wal_dir: Path, name: str, offset: int) -> str:
+    """End the log there; return the directory that has the later segments now, if there are any."""
+    files = OSFileSystem()
+    later = [each for each in segment_names(files, str(wal_dir)) if each > name]
+    aside = wal_dir / f"overwritten-{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
+    if later:
+        files.make_directory(str(aside))
+        for each in later:
+            (wal_dir / each).rename(aside / each)
+        files.sync_directory(str(aside))
+        files.sync_directory(str(wal_dir))
+    # Recovery gives a short segment its length again.
+    with (wal_dir / name).open("r+b") as segment:
+        segment.truncate(offset)
+        os.fsync(segment.fileno())
+    return str(aside) if later else ""
+
+
+def _voters(log: LogContent) -> tuple[int, ...]:
+    mark = log.index.snapshot
+    batches = log.entries(mark.index + 1, log.index.last_index + 1)
+    return conf_after(mark.conf_state, (each for batch in batches for each in batch)).voters
