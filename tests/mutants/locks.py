@@ -4,20 +4,15 @@ from __future__ import annotations
 
 from typing import Final
 
-from tests.mutants.mutant import Edit, Mutant, NamedTests
+from tests.mutants.mutant import Edit, Mutant, Seeds
 
 _LOCK: Final = "zetcd/gateway/etcd/lock.py"
-_TESTS: Final = NamedTests(
-    ("tests/unit/gateway/etcd/test_lock.py",),
-    "takes two calls with one lease, or a client that waits",
-)
 
 LOCKS: Final = (
     Mutant(
         "abandoned lock call deletes the owner's key",
         "a call that is given up deletes its key, although another call has returned it",
         (Edit(_LOCK, "(unless_first,))", "(DeleteRangeRequest(key),))"),),
-        _TESTS,
     ),
     Mutant(
         "waiter trusts its place",
@@ -27,7 +22,7 @@ LOCKS: Final = (
                 _LOCK, " if own.kvs and own.kvs[0].create_revision == place.revision else None", ""
             ),
         ),
-        _TESTS,
+        Seeds(count=150),
     ),
     Mutant(
         "server renews a waiter's lease",
@@ -40,6 +35,5 @@ LOCKS: Final = (
                 "            context.own_lease = lease\n",
             ),
         ),
-        _TESTS,
     ),
 )

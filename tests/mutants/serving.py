@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from tests.mutants.mutant import Edit, Mutant, NamedTests
+from tests.mutants.mutant import Edit, Mutant, NamedTests, Seeds
 
 _GATE: Final = "zetcd/gateway/gate.py"
 _RULE: Final = "zetcd/health/serving.py"
@@ -22,11 +22,6 @@ SERVING: Final = (
         "compares without a quorum",
         "a transaction without a range counts as serializable",
         (Edit("zetcd/mvcc/validation.py", "return bool(operations) and all(", "return all("),),
-        _named(
-            _GATE_TESTS,
-            "test_a_transaction_with_nothing_but_compares_sees_what_was_acknowledged",
-            "takes a transaction without operations at a follower",
-        ),
     ),
     Mutant(
         "read forgets its index",
@@ -64,11 +59,7 @@ SERVING: Final = (
         "empty member serves",
         "a new log counts as caught up",
         (Edit(_STANDING, " and (new_log is None or new_log.restored_revision):", ":"),),
-        _named(
-            _RAFT_TESTS,
-            "test_a_founder_serves_only_once_its_log_counts",
-            "takes a local read at a member that has lost its disk",
-        ),
+        Seeds(count=150),
     ),
     Mutant(
         "replay is served",
@@ -104,11 +95,7 @@ SERVING: Final = (
                 _GATE, "        NotCapable,\n        PermissionDenied,", "        PermissionDenied,"
             ),
         ),
-        _named(
-            _GATE_TESTS,
-            "test_an_old_member_table_refuses_no_fence",
-            "takes a fence at a member that replays the log from before an upgrade",
-        ),
+        Seeds(count=150),
     ),
     Mutant(
         "alarm of a member that is behind",

@@ -18,7 +18,6 @@ WATCHES: Final = (
         "watcher from now without a read index",
         "a follower delivers a write that was acknowledged before the watcher was created",
         (Edit(_WATCHES, "_is_from_now(request) and not stream.is_confirmed", "False"),),
-        _TESTS,
     ),
     Mutant(
         "watcher from now with an earlier read index",

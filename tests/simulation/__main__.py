@@ -25,7 +25,6 @@ def _arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.simulation", description=__doc__)
     parser.add_argument("--seed", type=int, default=1, help="first seed")
     parser.add_argument("--count", type=int, default=1, help="number of seeds")
-    parser.add_argument("--fence", action="store_true", help="with clients that fence their puts")
     parser.add_argument("--mild", action="store_true", help="with fewer kinds of trouble")
     parser.add_argument("--upgrade", action="store_true", help="from the released version on")
     parser.add_argument("--meeting", action="store_true", help="restores and second foundings")
@@ -43,7 +42,7 @@ def main() -> int:
     totals: dict[str, int] = {}
     slowest = 0.0
     started = time.monotonic()
-    kinds = [kind for kind in ("mild", "fence", "upgrade", "meeting") if getattr(arguments, kind)]
+    kinds = [kind for kind in ("mild", "upgrade", "meeting") if getattr(arguments, kind)]
     hint = "".join(f" {kind.upper()}=1" for kind in kinds)
     hint += "" if arguments.story is None else f" STORY={arguments.story}"
     for seed in range(arguments.seed, arguments.seed + arguments.count):
@@ -84,7 +83,6 @@ def _run(seed: int, arguments: argparse.Namespace) -> Result:
         is_traced=arguments.trace,
         is_mild=arguments.mild,
         is_upgraded=arguments.upgrade,
-        is_fenced=arguments.fence,
     )
 
 

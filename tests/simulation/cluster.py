@@ -7,15 +7,18 @@ within `LIVENESS_SECONDS`: every member serves a write and a read, and all store
 from __future__ import annotations
 
 import gc
+import itertools
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Final
 
+from tests.simulation.client import Client, Scene
 from tests.simulation.directories import Directories
 from tests.simulation.faults import Faults
 from tests.simulation.fencing import FencingClient
-from tests.simulation.gateway import Gateway
-from tests.simulation.history import Operation, Outcome
+from tests.simulation.history import Call, Outcome
 from tests.simulation.invariants.alarms_justified import AlarmsJustified
+from tests.simulation.invariants.answers import Answers
 from tests.simulation.invariants.answers_durable import AnswersDurable
 from tests.simulation.invariants.checkpoints_durable import CheckpointsDurable
 from tests.simulation.invariants.checkpoints_true import CheckpointsTrue
@@ -25,29 +28,31 @@ from tests.simulation.invariants.election_safety import ElectionSafety
 from tests.simulation.invariants.invariant import Invariants, require
 from tests.simulation.invariants.leader_completeness import LeaderCompleteness
 from tests.simulation.invariants.lease_never_early import LeaseNeverEarly
-from tests.simulation.invariants.linearizability import Linearizability
+from tests.simulation.invariants.linearizability import WrittenOnce
 from tests.simulation.invariants.log_matching import LogMatching
 from tests.simulation.invariants.monotonic_revisions import MonotonicRevisions
+from tests.simulation.invariants.one_owner import OneOwner
 from tests.simulation.invariants.reads_fresh import ReadsFresh
 from tests.simulation.invariants.reference import Reference
+from tests.simulation.invariants.renewed_by_client import RenewedByClient
 from tests.simulation.invariants.shadow_logs import ShadowLogs
 from tests.simulation.invariants.state_machine_safety import StateMachineSafety
 from tests.simulation.invariants.votes_up_to_date import VotesUpToDate
-from tests.simulation.invariants.watch_order import WatchOrder
-from tests.simulation.invariants.watch_progress import WatchProgress
+from tests.simulation.lockers import Locker
 from tests.simulation.membership import Membership
 from tests.simulation.network import Network
 from tests.simulation.node import SimulatedNode
+from tests.simulation.rebuilds import Rebuilds
 from tests.simulation.released_node import ReleasedNode
 from tests.simulation.upgrades import Upgrades
-from tests.simulation.watchers import Watcher
-from tests.simulation.workload import Client, Workload
+from tests.simulation.watchers import BriefWatcher, Watcher
+from tests.simulation.workload import DISARM, RandomClient
 from tests.simulation.world import World
 from zetcd.actors.apply_actor import open_applier
 from zetcd.config import ApplyConfig, Config, RaftConfig, SnapshotConfig, WalConfig
-from zetcd.messages.cluster import AlarmAction, AlarmRequest, AlarmType
-from zetcd.messages.kv import PutRequest
-from zetcd.messages.node import Proposal
+from zetcd.errors import NotSupportedForLearner
+from zetcd.messages.base import Message
+from zetcd.messages.kv import PutRequest, RangeRequest
 from zetcd.messages.raft import PeerMessage
 from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.scalars import NodeID
@@ -56,7 +61,7 @@ from zetcd.scalars import NodeID
 FAULTS_SECONDS: Final = 6.0
 LIVENESS_SECONDS: Final = 20.0
 #: Directories are lost and put back no longer after the faults; some clusters cannot bear it at all.
-DIRECTORIES_SECONDS: Final = 8.0
+DIRECTORIES_SECONDS: Final = 4.0
 #: The most that it may take to upgrade all machines.
 UPGRADES_SECONDS: Final = 60.0
 
@@ -79,7 +84,7 @@ class Result:
 class Cluster:
     """Nodes, network, clients, faults and invariants of one seed."""
 
-    def __init__(self, world: World, *, is_fenced: bool = False) -> None:
+    def __init__(self, world: World) -> None:
         self.world = world
         rng = self.world.rng("cluster")
         size = rng.choice((1, 2, 3, 3, 3, 3, 4, 5))
@@ -93,13 +98,10 @@ class Cluster:
         self.leases = LeaseNeverEarly(lambda: self.world.now, max(rates))
         places = {each.listen_peer_urls[0]: each.member_id() for each in configs}
         self.network = Network(self.world, places, self._tap)
-        self.gateways: list[Gateway] = []
         self.nodes: list[SimulatedNode] = []
         self._node_of: dict[NodeID, SimulatedNode] = {}
         logs = ShadowLogs(self.committed)
         self.reference = reference = Reference(open_applier(configs[0], MemoryBackend()))
-        self.workload = Workload(self.world, self.gateways, self.leases, clients=0)
-        watch_order, watch_progress = WatchOrder(reference), WatchProgress()
         self.invariants = Invariants(
             [
                 self.election_safety,
@@ -118,37 +120,43 @@ class Cluster:
                 Durability(self.committed, reference),
                 ReadsFresh(self.committed, lambda: self.world.step),
                 self.leases,
-                watch_order,
-                watch_progress,
-                Linearizability(self.workload.history, reference),
+                RenewedByClient(),
+                Answers(reference),
+                WrittenOnce(reference),
+                OneOwner(reference),
             ]
         )
         for config in configs:
-            gateway = Gateway(self.world, self.invariants)
             node = (ReleasedNode if self.world.is_upgraded else SimulatedNode)(
                 self.world,
                 config,
                 self.network,
                 self.invariants,
-                gateway,
                 is_founder=len(self.nodes) < size,
                 clock_rate=rates[len(self.nodes)],
             )
-            gateway.node = node
-            self.gateways.append(gateway)
             self.nodes.append(node)
             self._node_of[node.node_id] = node
-        self.workload.clients = [Client(number, self.workload) for number in range(4)]
-        self.fencers = [FencingClient(each, self.workload) for each in (11, 12) if is_fenced]
-        self.watchers = [
-            Watcher(number, self.world, self.gateways, (watch_order, watch_progress))
-            for number in range(3)
-        ]
-        self.membership = Membership(self.world, self.nodes, self.gateways, reference)
+        self._prepare_clients()
+        self.membership = Membership(self.world, self.nodes, reference)
         self._introduce()
         self.faults = Faults(self.world, self.nodes, self.network, self.invariants, reference)
         self.directories = Directories(self.world, self.nodes, reference, self.faults.boot_later)
         self.upgrades = Upgrades(self.world, self.nodes)
+
+    def _prepare_clients(self) -> None:
+        self.scene = scene = Scene(self.world, self.nodes, self.invariants, self.reference)
+        self.fencer = FencingClient(scene)
+        self.watchers = [Watcher(number, scene) for number in range(2)]
+        self.clients = [*(RandomClient(number, scene) for number in range(3)), *self.watchers]
+        # Not all at once: a run with fewer clients takes less time.
+        rng = self.world.rng("clients")
+        if rng.random() < 0.5:
+            self.clients += [Locker(number, scene) for number in range(2)]
+        if rng.random() < 0.5:
+            self.clients.append(BriefWatcher(scene))
+        if rng.random() < 0.3 or _has_former_log(self.world):
+            self.clients.append(self.fencer)
 
     def _introduce(self) -> None:
         """Tell the machines of each other."""
@@ -157,6 +165,8 @@ class Cluster:
             node.machines = self.nodes
             if self.world.is_mild:
                 node.known_peers = known_peers
+            if node.is_wanted and _has_former_log(self.world):
+                node.upgraded_at = self.world.rng(f"upgrade {node.name}").uniform(0.5, 2.0)
 
     def _tap(self, sender: NodeID, message: PeerMessage) -> None:
         self.invariants.sent(self._node_of[sender], message)
@@ -165,22 +175,22 @@ class Cluster:
         """Run both phases; raises what breaks."""
         self._found()
         self.membership.start()
-        self.workload.start()
-        for fencer in self.fencers:
-            fencer.start()
-        for watcher in self.watchers:
-            watcher.start()
+        for client in self.clients:
+            client.start()
         self.faults.start()
         self.upgrades.start()
         if not self.world.is_mild:
             self.directories.start()
+            Rebuilds(self.world, self.nodes, lambda: self.faults.is_over).start()
         self.world.run_until(FAULTS_SECONDS)
         self.membership.is_over = True
         self.faults.heal()
         healed_at = self.world.now
         # Some load goes on, so that what the faults have left is worked on; and what is still on its
         # way through the network, perhaps a change of the membership, arrives.
+        self.scene.leisure = 2.0
         self.world.run_until(healed_at + 2.0)
+        self.scene.leisure = 10.0
         if not self.upgrades.is_over:
             self._await_service(healed_at + LIVENESS_SECONDS, first=100)
             self.world.run_until(self.world.now + UPGRADES_SECONDS, lambda: self.upgrades.is_over)
@@ -189,18 +199,17 @@ class Cluster:
             self.world.run_until(healed_at + DIRECTORIES_SECONDS, lambda: not self.directories.left)
             self.directories.is_over = True
             healed_at = self.world.now
-        self.workload.is_over = True
+        self.scene.is_over = True
         for watcher in self.watchers:
             watcher.settle()
         self._await_service(healed_at + LIVENESS_SECONDS)
         self._await_calm(healed_at + LIVENESS_SECONDS)
         recovery_seconds = self.world.now - healed_at
         self.invariants.finish(self.membership.members)
-        for fencer in self.fencers:
-            fencer.check(list(self.reference.changes.values()))
+        self.fencer.check()
         return Result(
             self.world.digest,
-            self.workload.history.counts(),
+            self.scene.counts(),
             dict(sorted(self.world.counts.items())),
             len(self.election_safety.leaders),
             len(self.committed.entries),
@@ -219,12 +228,12 @@ class Cluster:
         """Wait until every member has served a write and a read, of clients numbered from ``first`` on."""
         members = self.membership.members
         for number, node in enumerate(members, first):
-            gateway = self.gateways[self.nodes.index(node)]
-            client = Client(100 + number, self.workload)
-            put = PutRequest(b"probe-%d" % number, b"%d" % number)
-            calm = AlarmRequest(AlarmAction.DEACTIVATE, 1, AlarmType.NOSPACE)
-            self._until_ok(client, gateway, (calm, put), deadline)
-            self._until_ok(client, gateway, (), deadline)
+            client = Client(f"probe {number}", self.scene, is_native=number % 2 == 0)
+            client.is_native = client.is_native or node.needs_old_rules
+            values = (b"probe-%d-%d" % (number, attempt) for attempt in itertools.count())
+            self._until_ok(client, node, lambda: DISARM, deadline)
+            self._until_ok(client, node, lambda v=values: PutRequest(b"probe", next(v)), deadline)
+            self._until_ok(client, node, lambda: RangeRequest(b"\0", b"\0"), deadline)
 
     def _await_calm(self, deadline: float) -> None:
         """Wait until all members have applied the same, and watchers have seen it."""
@@ -245,36 +254,35 @@ class Cluster:
         return all(watcher.next_revision > revision for watcher in self.watchers)
 
     def _until_ok(
-        self,
-        client: Client,
-        gateway: Gateway,
-        requests: tuple[Proposal, ...],
-        deadline: float,
+        self, client: Client, node: SimulatedNode, request: Callable[[], Message], deadline: float
     ) -> None:
-        done: list[Operation] = []
-
-        def again() -> None:
-            self.world.after(0.05, attempt)
+        calls: list[Call] = []
 
         def attempt() -> None:
-            tried = [client.perform(_fresh(requests, len(done)), gateway, settle)]
-            done.extend(tried)
+            client.ask(request(), ended, node=node)
 
-        def settle() -> None:
+        def ended(call: Call) -> None:
+            calls.append(call)
             if not is_ok():
-                again()
+                self.world.after(0.05, attempt)
 
         def is_ok() -> bool:
+            if calls and calls[-1].outcome is Outcome.OK:
+                return True
             # A change of the membership may be in the log still, and be committed only now.
-            is_member = gateway.node in self.membership.members
-            return not is_member or any(each.outcome is Outcome.OK for each in done)
+            conf = self.reference.conf_states[1]
+            if node.node_id in conf.learners:
+                return bool(calls) and isinstance(calls[-1].answer, NotSupportedForLearner)
+            return node.node_id not in conf.voters
 
         self.world.after(0.0, attempt)
-        require(
-            self.world.run_until(deadline, is_ok),
-            "liveness",
-            f"{gateway.node.name} did not serve a {'write' if requests else 'read'}",
-        )
+        is_served = self.world.run_until(deadline, is_ok)
+        require(is_served, "liveness", f"{node.name} does not serve: {calls and calls[-1]}")
+
+
+def _has_former_log(world: World) -> bool:
+    """Say whether the log begins as that of a cluster of 0.2.0 (`former_log`)."""
+    return not world.is_mild and not world.is_upgraded and world.rng("former log").random() < 0.2
 
 
 def _clock_rates(world: World, *, is_pre_vote: bool) -> list[float]:
@@ -288,16 +296,6 @@ def _clock_rates(world: World, *, is_pre_vote: bool) -> list[float]:
     if not is_pre_vote:
         rates = [0.95, 0.98, 0.99, 0.9999, 1.0001, 1.01, 1.02, 1.05]
     return world.rng("clocks").sample(rates, len(rates))
-
-
-def _fresh(requests: tuple[Proposal, ...], number: int) -> tuple[Proposal, ...]:
-    """Return the requests with values that were not used before."""
-    return tuple(
-        PutRequest(each.key, b"%b-probe-%d" % (each.value, number))
-        if isinstance(each, PutRequest)
-        else each
-        for each in requests
-    )
 
 
 def config_of(number: int, size: int, world: World) -> Config:
@@ -330,7 +328,8 @@ def config_of(number: int, size: int, world: World) -> Config:
             lease_checkpoint_interval=rng.choice((0.5, 300.0)),
             lease_expiry_interval=0.2,
         ),
-        snapshot_count=rng.choice((3, 10, 40)),
+        # Without checkpoints, a replay passes through the upgrade.
+        snapshot_count=rng.choice((3, 10, 40)) * (100 if _has_former_log(world) else 1),
         snapshot_catchup_entries=rng.choice((0, 0, 3, 30)),
         corrupt_check_time=rng.choice((0.0, 1.0)),
         snapshot=replace(
@@ -353,7 +352,6 @@ def run_seed(
     is_traced: bool = False,
     is_mild: bool = False,
     is_upgraded: bool = False,
-    is_fenced: bool = False,
 ) -> Result:
     """Run the cluster of a seed; see `World` for what else there is to choose.
 
@@ -364,6 +362,6 @@ def run_seed(
     gc.disable()
     try:
         world = World(seed, is_traced=is_traced, is_mild=is_mild, is_upgraded=is_upgraded)
-        return Cluster(world, is_fenced=is_fenced).run()
+        return Cluster(world).run()
     finally:
         gc.enable()

@@ -171,7 +171,8 @@ class Directories:
         if self.is_over:
             return
         if self._may_trouble(node):
-            node.crash(is_power_loss=True)
+            # A volume can be exchanged without a reboot.
+            node.crash(is_power_loss=self._world.rng("reboots").random() < 0.5)
             node.is_held = True
             self._put_back(node, copy, self._world.now + _DOWN_SECONDS_MAX)
         else:

@@ -14,7 +14,7 @@ from tests.simulation.link import Link
 from tests.simulation.lost_disks import can_spare
 from tests.simulation.network import Network
 from tests.simulation.node import ACTORS, SimulatedNode
-from tests.simulation.processes import GATEWAY
+from tests.simulation.processes import GATEWAYS
 from tests.simulation.world import World
 from zetcd.actors.actor import APPLY, RAFT, SNAPSHOT, WAL, WATCH
 from zetcd.messages.raft import (
@@ -26,6 +26,7 @@ from zetcd.messages.raft import (
     Vote,
     VoteResp,
 )
+from zetcd.runtime.mailbox import Address
 from zetcd.scalars import NodeID
 
 #: Share of the runs in which a disk hangs in the middle of an election.
@@ -49,6 +50,7 @@ class Faults:
     ) -> None:
         self._world = world
         self._rng = world.rng("faults")
+        self._gateways = world.rng("faults of gateways")
         self._nodes = nodes
         self._network = network
         self._invariants = invariants
@@ -122,9 +124,12 @@ class Faults:
     def _node(self) -> SimulatedNode:
         return self._rng.choice([node for node in self._nodes if node.is_wanted])
 
+    def _gateway(self) -> Address:
+        return self._gateways.choice(GATEWAYS)
+
     def _crash_actor(self) -> None:
         self._node().crash_actor(
-            self._rng.choice((RAFT, WAL, APPLY, APPLY, WATCH, SNAPSHOT, SNAPSHOT, GATEWAY))
+            self._rng.choice((RAFT, WAL, APPLY, APPLY, WATCH, SNAPSHOT, SNAPSHOT, self._gateway()))
         )
 
     def _crash_node(self) -> None:
@@ -159,7 +164,7 @@ class Faults:
             node.start()
 
     def _pause_actor(self) -> None:
-        address = self._rng.choice(ACTORS)
+        address = self._rng.choice((RAFT, WAL, APPLY, WATCH, SNAPSHOT, self._gateway()))
         self._node().pause(address, self._rng.choice((0.05, 0.5, 2.0)) * self._rng.random())
 
     def _pause_node(self) -> None:

@@ -1,89 +1,70 @@
-"""Clients that give up on their puts early, and fence them at another member."""
+"""A client that gives up on its puts early, and fences them at another member."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from functools import partial
 
-from tests.simulation.history import Operation, Outcome
+from tests.simulation.client import Client, Scene
+from tests.simulation.history import Call, Outcome
 from tests.simulation.invariants.invariant import require
-from tests.simulation.workload import Workload
-from zetcd.messages.fence import WRITE_ID, Fence, FenceResponse
-from zetcd.messages.kv import Event, PutRequest
-from zetcd.scalars import Revision
+from zetcd.errors import RetryClass
+from zetcd.messages.fence import FenceRequest, FenceResponse
+from zetcd.messages.kv import PutRequest
 
 
-class FencingClient:
-    """Puts, and fences each put that has no answer in time. Some puts wait in a paused gateway first."""
+class FencingClient(Client):
+    """Puts, and fences each put that has no answer in time. Some puts are late on their way to the gateway."""
 
-    def __init__(self, session: int, workload: Workload) -> None:
-        self._session = session
-        self._workload = workload
-        self._world = workload.world
-        self._rng = workload.world.rng(f"fencing client {session}")
-        self._request_id = 0
+    def __init__(self, scene: Scene) -> None:
+        super().__init__("fencing client", scene, is_native=True)
+        self._written = 0
         #: Value of each fenced put, with the answer to its fence.
         self._fenced: list[tuple[bytes, FenceResponse]] = []
 
     def start(self) -> None:
         """Begin after a pause."""
-        if not self._workload.is_over:
-            self._world.after(self._rng.uniform(0.02, 0.15), self._put)
+        self.later(self._put, 0.05, 0.3)
 
     def _put(self) -> None:
-        self._request_id += 1
-        gateway = self._rng.choice(self._workload.gateways)
-        put = PutRequest(b"key-0", b"fenced-%d-%d" % (self._session, self._request_id))
-        write_id = WRITE_ID.pack(self._session, 0, self._request_id)
-        fence = Fence(
-            self._session, self._request_id, self._request_id, self._workload.last_revision
-        )
-        write = Operation(
-            self._session, gateway.node.name, self._world.step, (put,), write_ids=write_id
-        )
-        self._workload.history.operations.append(write)
+        connection = self.connection
+        if self.scene.is_mixed or connection.welcome is None or not connection.welcome.fence_secret:
+            if self.rng.random() < 0.3:
+                self.move()
+            self.start()
+            return
+        self._written += 1
+        put = PutRequest(b"key-0", b"fenced-%d" % self._written)
+        secret, revision = connection.welcome.fence_secret, self.scene.reference.revision
 
-        def finished(outcome: Outcome) -> None:
-            if write.outcome is Outcome.PENDING:
-                write.outcome, write.returned = outcome, self._world.step
-                if outcome is Outcome.UNKNOWN:
-                    self._fence(fence, put.value)
-                else:
-                    self.start()
-
-        self._world.after(
-            self._rng.choice((0, 0, 0.05, 1)), lambda: gateway.propose(write, finished)
-        )
-        self._world.after(self._rng.uniform(0, 0.1), lambda: finished(Outcome.UNKNOWN))
-
-    def _fence(self, fence: Fence, value: bytes) -> None:
-        gateway = self._rng.choice(self._workload.gateways)
-        asked = Operation(self._session, gateway.node.name, self._world.step, fences=(fence,))
-
-        def finished(outcome: Outcome) -> None:
-            if asked.outcome is not Outcome.PENDING:
-                return
-            asked.outcome = outcome
-            if outcome is Outcome.OK:
-                self._fenced.append((value, asked.responses[0]))
+        def ended(call: Call) -> None:
+            if call.outcome is Outcome.UNKNOWN:
+                self._fence(FenceRequest(secret, put_id, put_id, revision), put.value)
+            else:
                 self.start()
-            elif not self._workload.is_over:
-                self._world.after(0.02, lambda: self._fence(fence, value))
 
-        if gateway.has_fences:
-            gateway.propose(asked, finished)
-        self._world.after(0.3 if gateway.has_fences else 0, lambda: finished(Outcome.UNKNOWN))
+        connection.stall(self.rng.choice((0, 0, 0.05, 1)))
+        put_id = self.ask(put, ended, self.rng.choice((0.002, 0.1)))
 
-    def check(self, changes: Sequence[tuple[Event, ...]]) -> None:
+    def _fence(self, fence: FenceRequest, value: bytes) -> None:
+        def ended(call: Call) -> None:
+            if call.outcome is Outcome.OK:
+                self._fenced.append((value, call.answer))
+            elif call.answer.retry is not RetryClass.NEVER:
+                self.later(partial(self._fence, fence, value), 0.02, 0.05)
+                return
+            self.start()
+
+        self.move()
+        self.ask(fence, ended, 0.3)
+
+    def check(self) -> None:
         """Require that each put happened before its fence or never, and as the fence has said."""
-        written: dict[bytes, Revision] = {
-            event.kv.value: event.kv.mod_revision for events in changes for event in events
-        }
         for value, answer in self._fenced:
-            revision = written.get(value, 0)
+            revision = max(self.scene.reference.written.get(value, [0]))
             said = f"{value!r} is written at {revision}, its fence says {answer}"
             require(revision <= answer.header.revision, "fence", said)
             require(not answer.is_known or bool(answer.executed) == bool(revision), "fence", said)
             known = "known" if answer.is_known else "not known"
-            self._world.note(
+            self.world.note(
                 f"fenced, {'executed' if revision else 'skipped'}, {known}", repr(value)
             )

@@ -1,56 +1,58 @@
-"""What the clients did and saw: the input of the linearizability check."""
+"""What a client asked for, when, and what came of it."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import Enum
+from typing import TYPE_CHECKING
 
-from zetcd.messages.base import Message
-from zetcd.messages.fence import Fence
-from zetcd.messages.kv import RangeResponse
-from zetcd.messages.node import Proposal
+from zetcd.errors import RetryClass, ZetcdError
+from zetcd.scalars import Index, NodeID
+
+if TYPE_CHECKING:
+    from tests.simulation.connections import Answer, Request
 
 
 class Outcome(Enum):
-    """How an operation ended for its client."""
+    """How a call ended for its client."""
 
     PENDING = "pending"
     OK = "ok"
     #: Not done, and it never will be.
     REFUSED = "refused"
-    #: No answer: it may have happened, may happen later, or never.
+    #: It may have happened, may happen later, or never.
     UNKNOWN = "unknown"
 
 
 @dataclass(slots=True, eq=False)
-class Operation:
-    """A batch of mutations, or a linearizable read of all keys."""
+class Call:
+    """One request of a client."""
 
-    client: int
+    request: Request
     node: str
-    #: World steps; what returned before another was invoked must come before it.
-    invoked: int
-    #: Empty: a read.
-    requests: tuple[Proposal, ...] = ()
-    returned: int | None = None
-    outcome: Outcome = Outcome.PENDING
-    #: One per request.
-    responses: tuple[Message, ...] = ()
-    read: RangeResponse | None = None
-    #: As in `ProposalBatch`.
-    write_ids: bytes = b""
-    fences: tuple[Fence, ...] = ()
+    node_id: NodeID
+    is_native: bool
+    #: The member runs the released version, whose known faults cannot be fixed.
+    is_released: bool
+    #: True time when it was sent.
+    began: float
+    #: The highest index that was committed then: a linearizable call takes effect there or later.
+    first_index: Index
+    #: The member has a new disk, and has not yet reached this index, which was committed before; 0 = it has.
+    lacked_index: Index
+    answer: Answer | None = None
 
+    @property
+    def outcome(self) -> Outcome:
+        if self.answer is None:
+            return Outcome.PENDING
+        if not isinstance(self.answer, ZetcdError):
+            return Outcome.OK
+        return Outcome.UNKNOWN if self.answer.retry is RetryClass.AMBIGUOUS else Outcome.REFUSED
 
-@dataclass(slots=True)
-class History:
-    """Every operation, in the order of invocation."""
-
-    operations: list[Operation] = field(default_factory=list)
-
-    def counts(self) -> dict[str, int]:
-        """Return how many operations had which outcome."""
-        return {
-            each.value: sum(operation.outcome is each for operation in self.operations)
-            for each in Outcome
-        }
+    def __str__(self) -> str:
+        protocol = "native" if self.is_native else "gRPC"
+        return (
+            f"{self.request!r:.2000} ({protocol}, {self.node}, sent at {self.began:.6f} "
+            f"after index {self.first_index}) was answered by {self.answer!r:.900}"
+        )

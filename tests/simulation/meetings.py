@@ -17,8 +17,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from tests.simulation.cluster import LIVENESS_SECONDS, Result, config_of
-from tests.simulation.gateway import Gateway
-from tests.simulation.history import Operation, Outcome
+from tests.simulation.connections import Answer, NativeConnection
 from tests.simulation.invariants.durable_member import LOG_DIRECTORY, durable_log
 from tests.simulation.invariants.invariant import Invariant, Invariants, Observed, require
 from tests.simulation.link import Link
@@ -29,7 +28,8 @@ from tests.simulation.store import SimulatedStore, StoreSource, packed_tables, u
 from tests.simulation.world import World
 from zetcd.apply import Applier, Identity
 from zetcd.apply.tables import refound
-from zetcd.messages.codec import encode
+from zetcd.errors import ZetcdError
+from zetcd.messages.base import Message
 from zetcd.messages.kv import PutRequest, RangeRequest
 from zetcd.messages.raft import (
     FOUNDING_TERM,
@@ -94,14 +94,12 @@ class Meeting:
         places = {each.listen_peer_urls[0]: each.member_id() for each in configs}
         self.network = Network(world, places, lambda _sender, _message: None)
         self.nodes: list[SimulatedNode] = []
-        self._gateways: dict[str, Gateway] = {}
         for number, config in enumerate(configs):
-            gateway = self._gateways[config.name] = Gateway(world, invariants)
-            gateway.node = SimulatedNode(
-                world, config, self.network, invariants, gateway, is_founder=number < founders
+            node = SimulatedNode(
+                world, config, self.network, invariants, is_founder=number < founders
             )
-            gateway.node.machines, gateway.node.may_yield = self.nodes, True
-            self.nodes.append(gateway.node)
+            node.machines, node.may_yield = self.nodes, True
+            self.nodes.append(node)
         self.era = b"first"
         #: Keys that every linearizable read must have.
         self.promised: set[bytes] = set()
@@ -117,44 +115,49 @@ class Meeting:
 
     def begin_put(
         self, node: SimulatedNode, *, is_promised: bool = True, size: int = 1
-    ) -> Operation:
+    ) -> list[Answer]:
         self._written += 1
         key = b"%b/%d" % (self.era, self._written)
-        operation = Operation(0, node.name, self.world.step, (PutRequest(key, b"v" * size),))
-        promised = self.promised
+        promised = self.promised if is_promised else set()
+        return self._begin(node, PutRequest(key, b"v" * size), lambda: promised.add(key))
 
-        def finished(outcome: Outcome) -> None:
-            operation.outcome = outcome
-            self.world.note("result", f"put {key!r} {node.name} {outcome.value}")
-            if outcome is Outcome.OK and is_promised:
-                promised.add(key)
+    def _begin(
+        self, node: SimulatedNode, request: Message, on_success: Callable[[], None] = lambda: None
+    ) -> list[Answer]:
+        """Send a request on a connection of its own; return the list that gets its answer."""
+        answers: list[Answer] = []
+        connection = NativeConnection(node)
 
-        self._gateways[node.name].propose(operation, finished)
-        return operation
+        def ended(answer: Answer) -> None:
+            answers.append(answer)
+            connection.close()
+            self.world.note("result", f"{request!r:.40} {node.name} {type(answer).__name__}")
+            if not isinstance(answer, ZetcdError):
+                on_success()
+
+        connection.call(request, ended)
+        return answers
 
     def put(self, node: SimulatedNode, *, is_promised: bool = True) -> bool:
         return self._is_ok(self.begin_put(node, is_promised=is_promised))
 
     def read(self, node: SimulatedNode) -> bool:
         """Read linearizably; return whether there was an answer, which must have all that is promised."""
-        operation, promised = Operation(0, node.name, self.world.step), set(self.promised)
-        self._gateways[node.name].read(
-            operation, lambda outcome: setattr(operation, "outcome", outcome)
-        )
-        if not self._is_ok(operation):
+        promised, answers = set(self.promised), self._begin(node, _ALL_KEYS)
+        if not self._is_ok(answers):
             return False
-        lost = promised - {each.key for each in operation.read.kvs}
+        lost = promised - {each.key for each in answers[0].kvs}
         require(
             not lost, "durability", f"a read at {node.name} lacks the acknowledged {sorted(lost)}"
         )
         return True
 
-    def _is_ok(self, operation: Operation) -> bool:
-        if operation.outcome is Outcome.PENDING:
-            self.wait(_PATIENCE_SECONDS, lambda: operation.outcome is not Outcome.PENDING)
-        if operation.outcome is not Outcome.OK:
-            self.wait(0.05)
-        return operation.outcome is Outcome.OK
+    def _is_ok(self, answers: list[Answer]) -> bool:
+        is_ok = self.wait(_PATIENCE_SECONDS, lambda: bool(answers))
+        if is_ok and not isinstance(answers[0], ZetcdError):
+            return True
+        self.wait(0.05)
+        return False
 
     def until(self, what: str, attempt: Callable[[], bool]) -> None:
         deadline = self.world.now + LIVENESS_SECONDS
@@ -175,7 +178,7 @@ class Meeting:
 
     def change(self, node: SimulatedNode, change: ConfChange) -> None:
         self.world.note("change", f"{change.type.name} {change.node_id:x}")
-        self._gateways[node.name].propose_change(encode(change))
+        node.propose_change(change)
 
     def add(self, new: SimulatedNode) -> None:
         def attempt() -> bool:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from tests.simulation.gateway import Gateway
 from tests.simulation.invariants.durable_member import durable_log
 from tests.simulation.invariants.reference import Reference
 from tests.simulation.lost_disks import is_whole
@@ -30,14 +29,12 @@ class Membership:
         self,
         world: World,
         nodes: list[SimulatedNode],
-        gateways: list[Gateway],
         reference: Reference,
     ) -> None:
         """Change the membership of ``nodes``, some of which are not members yet."""
         self._world = world
         self._rng = world.rng("membership")
         self._nodes = nodes
-        self._gateways = gateways
         self._reference = reference
         self._pause_mean = self._rng.choice((0.2, 0.7))
         self._is_used = self._rng.random() < 0.5
@@ -67,7 +64,7 @@ class Membership:
         for node in self._nodes:
             if node in members and not node.is_wanted:
                 node.is_wanted = True
-                if not node.is_up:
+                if not node.is_up and not node.is_held:
                     node.start()
             elif members and node not in members and node.is_wanted and self._is_known_gone(node):
                 node.is_wanted = False
@@ -100,10 +97,10 @@ class Membership:
         if self.is_over:
             return
         change = self._change()
-        gateways = [each for each in self._gateways if each.is_alive]
-        if change is not None and gateways:
+        nodes = [each for each in self._nodes if each.ports]
+        if change is not None and nodes:
             self._world.note("change", f"{change.type.name} {change.node_id:x}")
-            self._rng.choice(gateways).propose_change(encode(change))
+            self._rng.choice(nodes).propose_change(change)
         self._world.after(self._rng.expovariate(1 / self._pause_mean), self._next)
 
     def _change(self) -> ConfChange | None:
@@ -113,6 +110,9 @@ class Membership:
         # A member that was removed never comes back: not its id, and not what is on its disk.
         gone = self._reference.removed_ids
         outside = [node for node in self._nodes if node not in members and node.node_id not in gone]
+        if not all(node.is_released for node in members):
+            # The upgrade may be complete by the time it joins, and then it is refused.
+            outside = [node for node in outside if not node.needs_old_rules]
         draw = self._rng.random()
         voters = [node for node in members if node.node_id in conf.voters]
         if len(voters) == 2 and any(node.has_lost_disk for node in voters):

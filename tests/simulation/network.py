@@ -16,6 +16,7 @@ from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.raft import ForwardProposal, PeerMessage
 from zetcd.runtime.peers.links import KIND_RAFT, PeerFrame
 from zetcd.scalars import NodeID
+from zetcd.version import LOG_VERSION
 
 _PEER: Final = UnionDecoder(PeerMessage)
 #: One frame in so many comes late: after elections, and perhaps to another process than it was sent to.
@@ -35,6 +36,8 @@ class Network:
         self._rng = world.rng("network")
         self._late_rng = world.rng("late frames")
         self._tap = tap
+        #: Who runs the released version, whose frames name none.
+        self.released: set[NodeID] = set()
         #: Which machine has a URL.
         self.places = places
         self.node_ids = sorted(places.values())
@@ -59,6 +62,9 @@ class Network:
             self._tap(sender, message)
             self.snares = [snare for snare in self.snares if not snare(sender, message)]
         link, rng = self.links[sender, to], self._rng
+        frame = PeerFrame(
+            sender, kind, memoryview(body), 0 if sender in self.released else LOG_VERSION
+        )
         if to not in self._ends and rng.random() < 0.5:
             return False
         if link.is_cut or rng.random() < link.loss:
@@ -69,28 +75,30 @@ class Network:
         copies = 2 if is_twice else 1
         for _ in range(copies):
             if not self._world.is_mild and self._late_rng.random() < _LATE_SHARE:
-                self._transmit_late(sender, to, kind, body)
+                self._transmit_late(frame, to)
                 continue
             delay = rng.uniform(link.delay_min, link.delay_max)
-            self._world.after(delay, lambda: self._arrive(sender, to, kind, body))
+            self._world.after(delay, lambda: self._arrive(frame, to))
         return True
 
-    def _transmit_late(self, sender: NodeID, to: NodeID, kind: int, body: bytes) -> None:
+    def _transmit_late(self, frame: PeerFrame, to: NodeID) -> None:
         """Keep a frame for seconds somewhere on its way."""
         meant_for = self._ends.get(to)
 
         def arrive() -> None:
             is_other = self._ends.get(to) is not meant_for
-            self._world.note("outlived" if is_other else "late", f"frame {sender:x} to {to:x}")
-            self._arrive(sender, to, kind, body)
+            self._world.note(
+                "outlived" if is_other else "late", f"frame {frame.sender:x} to {to:x}"
+            )
+            self._arrive(frame, to)
 
         self._world.after(self._late_rng.uniform(*_LATE_SECONDS), arrive)
 
-    def _arrive(self, sender: NodeID, to: NodeID, kind: int, body: bytes) -> None:
+    def _arrive(self, frame: PeerFrame, to: NodeID) -> None:
         end = self._ends.get(to)
-        if end is not None and not self.links[sender, to].is_cut:
-            self._world.note_bytes(body)
-            end.frames.append(PeerFrame(sender, kind, memoryview(body)))
+        if end is not None and not self.links[frame.sender, to].is_cut:
+            self._world.note_bytes(frame.body)
+            end.frames.append(frame)
             end.wake()
 
     def heal(self) -> None:

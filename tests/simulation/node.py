@@ -8,34 +8,56 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Final, NamedTuple, Protocol
+from pathlib import Path
+from typing import Final, NamedTuple
 
 import lmdb
 import zmq
 
 from tests.simulation.disk import Killed, after_power_loss
+from tests.simulation.former_log import as_of_0_2
+from tests.simulation.gateways import (
+    GatewayMailbox,
+    Port,
+    etcd_gateway,
+    native_gateway,
+    without_lmdb,
+)
 from tests.simulation.invariants.durable_member import durable_log
 from tests.simulation.invariants.invariant import Invariants, require
 from tests.simulation.joining import Questions
 from tests.simulation.network import Network, SimulatedLinks, SimulatedSender
-from tests.simulation.processes import GATEWAY, Post, Process
+from tests.simulation.processes import ETCD_GATEWAY, GATEWAY, GATEWAYS, Post, Process
 from tests.simulation.snapshot_network import SimulatedFetcher, SimulatedListener
-from tests.simulation.store import SimulatedStore, StoreFile, StoreSource
+from tests.simulation.store import SimulatedStore, StoreFile, StoreSource, unpack_tables
 from tests.simulation.world import NodeClock, World
 from zetcd.actors import apply_actor, raft_actor, snapshot_actor, wal_actor, watch_actor
 from zetcd.actors.actor import APPLY, RAFT, SNAPSHOT, SUPERVISOR, WAL, WATCH, Actor
 from zetcd.actors.apply.store_opening import open_tables_of
+from zetcd.actors.gateway import node_side
 from zetcd.actors.log_release import ReleaseOptions
 from zetcd.actors.run import ActorSetting
+from zetcd.actors.snapshot import client_snapshots
 from zetcd.actors.snapshot.checkpointer import CheckpointPauses
 from zetcd.apply import Applier
 from zetcd.config import Config
 from zetcd.config.tree import MemberIdentity
-from zetcd.errors import DiskFailed, ExitCode, NothingToRestore, ZetcdError
+from zetcd.errors import DiskFailed, ExitCode, NotCapable, NothingToRestore, ZetcdError
 from zetcd.membership import Found
 from zetcd.messages.base import Message
+from zetcd.messages.client import WATCH_CREDIT_INITIAL
 from zetcd.messages.codec import encode
-from zetcd.messages.node import ActorGone, LeaderInfo, MemberTable, ProposalBatch, Role, Shutdown
+from zetcd.messages.node import (
+    ActorGone,
+    ApplyWait,
+    LeaderInfo,
+    LeaderRequest,
+    MemberTable,
+    Propose,
+    Role,
+    Shutdown,
+)
+from zetcd.messages.raft import ConfChange, EntryType
 from zetcd.messages.snapshot import CheckpointMark, CheckpointMarked, SnapshotFetched
 from zetcd.messages.storage import StorageAppend, StorageApply, WalState
 from zetcd.runtime.files.checkpoints import CheckpointFiles
@@ -53,49 +75,28 @@ _GROUPS: Final = {
     APPLY: (APPLY,),
     WATCH: (WATCH,),
     SNAPSHOT: (SNAPSHOT,),
-    GATEWAY: (GATEWAY,),
+    **{each: (each,) for each in GATEWAYS},
 }
 _NEIGHBOURS: Final = {
-    RAFT: (SUPERVISOR, WAL, APPLY, WATCH, SNAPSHOT, GATEWAY),
+    RAFT: (SUPERVISOR, WAL, APPLY, WATCH, SNAPSHOT, *GATEWAYS),
     WAL: (SUPERVISOR, RAFT, SNAPSHOT),
-    APPLY: (SUPERVISOR, RAFT, WATCH, SNAPSHOT, GATEWAY),
-    SNAPSHOT: (SUPERVISOR, RAFT, WAL, APPLY),
-    WATCH: (SUPERVISOR, RAFT, APPLY, GATEWAY),
-    GATEWAY: (SUPERVISOR, RAFT, APPLY, WATCH),
+    APPLY: (SUPERVISOR, RAFT, WATCH, SNAPSHOT, *GATEWAYS),
+    SNAPSHOT: (SUPERVISOR, RAFT, WAL, APPLY, *GATEWAYS),
+    WATCH: (SUPERVISOR, RAFT, APPLY, *GATEWAYS),
+    **dict.fromkeys(GATEWAYS, (SUPERVISOR, RAFT, APPLY, WATCH, SNAPSHOT)),
 }
 #: Every actor of a node.
 ACTORS: Final = tuple(_GROUPS)
-_NEVER: Final = float("inf")
 _LOG_DIRECTORY: Final = "/wal"
 #: The actors' setting wants one; no socket is ever made from it.
 _CONTEXT: Final[zmq.Context[zmq.Socket[bytes]]] = zmq.Context()
 
 
-class Endpoint(Protocol):
-    """The clients of a node, in the place of its gateway."""
-
-    def connect(self, mailbox: MemoryMailbox) -> None:
-        """Serve through a new incarnation, which knows nothing of the one before."""
-        ...
-
-    def close(self) -> None:
-        """Stop serving: the process is gone, and whatever was under way has an unknown outcome."""
-        ...
-
-    def turn(self) -> None:
-        """Take what has arrived."""
-        ...
-
-    def wait_seconds(self) -> float:
-        """Return the seconds until there is something to do without input."""
-        ...
-
-
 #: Seconds that an orderly stop may take, and between two looks at how far it is.
 _DRAIN_SECONDS: Final = 1.0
 _STOP_LOOK_SECONDS: Final = 0.01
-#: Clients know no orderly end: they always take too long to stop.
-_KILLED_AT_STOP: Final = (GATEWAY,)
+#: Seconds that a turn of apply takes during a long replay, at most.
+_SLOW_APPLY_SECONDS: Final = 0.2
 
 
 class DiskCopy(NamedTuple):
@@ -124,7 +125,6 @@ class SimulatedNode:
         config: Config,
         network: Network,
         invariants: Invariants,
-        endpoint: Endpoint,
         *,
         is_founder: bool = True,
         clock_rate: float = 1.0,
@@ -133,7 +133,6 @@ class SimulatedNode:
         self.config = config
         self.name = config.name
         self.node_id = config.member_id()
-        self.endpoint = endpoint
         self._network = network
         self._invariants = invariants
         self._rng = world.rng(f"node {self.name}")
@@ -182,14 +181,34 @@ class SimulatedNode:
         #: Newest term that it led.
         self.led_term: Term = 0
         #: With which a watch stream begins: little, so that it runs out.
-        self.credit_initial = self._rng.choice(((3, 1 << 20), (40, 4096), (1024, 1 << 22)))
+        self.credit_initial = (self._rng.choice((3, 40, 1024)), WATCH_CREDIT_INITIAL[1])
+        self._prepare_gateways()
+
+    def _prepare_gateways(self) -> None:
+        #: Of the gateways that live.
+        self.ports: dict[Address, Port] = {}
+        #: When apply opened the store last.
+        self.store_opened_at = 0.0
+        #: For so long the next apply is slow.
+        self.slow_replay_seconds = 0.0
+        self._slow_until = 0.0
+        #: Told when a gateway asks apply to say when an index is applied.
+        self.on_apply_wait: Callable[[SimulatedNode, Address], None] | None = None
+        #: Until then it publishes the log version of 0.2.0.
+        self.upgraded_at = 0.0
 
     # --- time ---------------------------------------------------------------------------------
+
+    @property
+    def is_replaying_slowly(self) -> bool:
+        return self.world.now < self._slow_until
 
     def latency(self, address: Address) -> float:
         """Return how long ``address`` takes to get to its next turn."""
         if address == WAL:
             return self._rng.uniform(0.0001, self.disk_seconds)
+        if address == APPLY and self.is_replaying_slowly:
+            return self._rng.uniform(0.0, _SLOW_APPLY_SECONDS)
         return self._rng.uniform(0.00002, 0.0003)
 
     def wake(self, address: Address) -> None:
@@ -198,11 +217,16 @@ class SimulatedNode:
         if process is not None:
             process.wake(self.world.now + self.latency(address))
 
-    def wake_gateway(self, time: float) -> None:
-        """Let the gateway take a turn at ``time``, infinity = never."""
+    def proposed_by_apply(self, message: Propose) -> Propose:
+        """Return a proposal of apply as it reaches raft."""
+        return as_of_0_2(message) if self.world.now < self.upgraded_at else message
+
+    def propose_change(self, change: ConfChange) -> None:
+        """Propose a change of the membership, past the leader's rules; the member table shows what came of it."""
         process = self.processes.get(GATEWAY)
-        if process is not None and time < _NEVER:
-            process.wake(time + self.latency(GATEWAY))
+        if process is not None:
+            # No batch of the gateway has the id 0.
+            process.mailbox.send(RAFT, Propose(0, encode(change), EntryType.CONF_CHANGE))
 
     def saw(self, sender: Address, to: Address, message: Message) -> None:
         """Show what actors say to each other to the invariants."""
@@ -216,6 +240,10 @@ class SimulatedNode:
             if message.role is Role.LEADER:  # type: ignore[attr-defined]
                 self.led_term = message.term  # type: ignore[attr-defined]
             self._invariants.leader(self, message)  # type: ignore[arg-type]
+        elif kind is LeaderRequest:
+            self._invariants.asked_leader(self, message)  # type: ignore[arg-type]
+        elif kind is ApplyWait and self.on_apply_wait is not None:
+            self.on_apply_wait(self, sender)
         elif kind is WalState:
             self._invariants.recovered(self, message)  # type: ignore[arg-type]
         elif kind is CheckpointMark:
@@ -275,14 +303,14 @@ class SimulatedNode:
         self._start_actors()
 
     def _start_actors(self) -> None:
-        order = [*ACTORS]
+        order = [each for each in ACTORS if each != ETCD_GATEWAY or not self.is_released]
         self._rng.shuffle(order)
         for address in order:
             self._start_later(address, self._rng.uniform(0, 0.02))
 
     def _start_supervisor(self) -> None:
         mailbox = self._mailbox(SUPERVISOR)
-        process = Process(self, SUPERVISOR, lambda: _discard(mailbox))
+        process = Process(self, mailbox, lambda: _discard(mailbox))
         self.processes[SUPERVISOR] = process
         self._supervisor = mailbox
 
@@ -298,12 +326,15 @@ class SimulatedNode:
 
     def _mailbox(self, address: Address) -> MemoryMailbox:
         self._incarnation += 1
+        if address in GATEWAYS:
+            return GatewayMailbox(
+                self._post, address, self._incarnation, self.world, self._invariants
+            )
         return MemoryMailbox(self._post, address, self._incarnation)
 
     def _start_actor(self, address: Address) -> None:
         mailbox = self._mailbox(address)
         setting = ActorSetting(self.config, self.clock, mailbox, _CONTEXT)
-        actor: Actor | None = None
         try:
             if address == RAFT:
                 actor = self._raft(setting)
@@ -316,7 +347,8 @@ class SimulatedNode:
             elif address == SNAPSHOT:
                 actor = self._snapshot(setting)
             else:
-                self.endpoint.connect(mailbox)
+                self.ports[address] = Port(self.world, lambda: self.wake(address))
+                actor = self._gateway(setting, self.ports[address])
         except (Killed, OSError, DiskFailed, lmdb.Error) as reason:
             self._post.remove(address)
             self.failed(address, reason)
@@ -324,8 +356,10 @@ class SimulatedNode:
         except NothingToRestore as reason:
             self.give_up(reason)
             return
-        turn = self.endpoint.turn if actor is None else actor.turn
-        process = Process(self, address, turn)
+        # Nobody reads the reports, and making them takes long.
+        actor.facts = actor.figures = tuple
+        actor.quiet_seconds = float("inf")
+        process = Process(self, mailbox, actor.turn)
         process.actor = actor
         self.processes[address] = process
         for neighbour in _NEIGHBOURS[address]:
@@ -338,9 +372,22 @@ class SimulatedNode:
         )
         return raft_actor.RaftActor(setting, self._links, self._rng, 1 + int(self.world.now * 1000))
 
-    def encoded(self, batch: ProposalBatch) -> bytes:
-        """Return a batch as the gateways of this machine write it."""
-        return encode(batch)
+    def _gateway(self, setting: ActorSetting, port: Port) -> Actor:
+        build = native_gateway if setting.mailbox.address == GATEWAY else etcd_gateway
+        actor = build(setting, port)
+        actor.turn = without_lmdb(actor.turn, node_side, self._open_for_gateway)
+        return actor
+
+    def _open_for_gateway(self, *_where: object, **_how: object) -> SimulatedStore:
+        store = self.open_store()
+        if store is None:
+            raise NotCapable("there is no store yet")
+        return store
+
+    def _open_copy(self, path: Path, **_how: object) -> SimulatedStore:
+        copy = SimulatedStore()
+        unpack_tables(self.disk.content_of(str(path)), copy)
+        return copy
 
     def log_options(self) -> LogOptions:
         """Return how this node stores its log."""
@@ -375,6 +422,8 @@ class SimulatedNode:
         )
         applier = apply_actor.open_applier(self.config, store)
         self.world.note("store", f"{self.name} opened at {applier.state.consistent_index}")
+        self.store_opened_at = self.world.now
+        self._slow_until, self.slow_replay_seconds = self.world.now + self.slow_replay_seconds, 0.0
         return apply_actor.ApplyActor(setting, store, applier, self.disk)
 
     def _snapshot(self, setting: ActorSetting) -> snapshot_actor.SnapshotActor:
@@ -390,7 +439,7 @@ class SimulatedNode:
         network = self._network.snapshots
         self._listener = SimulatedListener(network, self.node_id, self._host, port, wake)
         fetcher = SimulatedFetcher(network, self.node_id, wake)
-        return snapshot_actor.SnapshotActor(
+        actor = snapshot_actor.SnapshotActor(
             setting,
             self._rng,
             files,
@@ -399,6 +448,8 @@ class SimulatedNode:
             fetcher=fetcher,
             pauses=CheckpointPauses(look=0.2, after_failure=1.0, mark_again=0.5),
         )
+        actor.turn = without_lmdb(actor.turn, client_snapshots, self._open_copy)
+        return actor
 
     def _open_source(self) -> snapshot_actor.OpenedStore | None:
         store = self.open_store()
@@ -460,7 +511,7 @@ class SimulatedNode:
 
     def crash_actor(self, address: Address) -> None:
         """Kill an actor; the supervisor kills who shares its fate, and starts them again."""
-        if not self.is_up:
+        if not self.is_up or (address == ETCD_GATEWAY and self.is_released):
             return
         self.world.note("crash", f"{self.name} {address}")
         if self._plan is not None:
@@ -498,8 +549,8 @@ class SimulatedNode:
         if process is None:
             return
         process.is_alive = False
-        if address == GATEWAY:
-            self.endpoint.close()
+        if address in GATEWAYS:
+            self.ports.pop(address).close()
         incarnation = self._post.incarnation(address)
         self._post.remove(address)
         if address != SUPERVISOR:
@@ -602,12 +653,7 @@ class SimulatedNode:
         if plan is not self._plan:
             return
         for request in plan.advance(self.world.now):
-            address = Address(*request.actor)
-            if address in _KILLED_AT_STOP:
-                self._bury(address)
-                plan.exited(request.actor)
-            else:
-                self._supervisor.send(address, Shutdown(request.drain_seconds))
+            self._supervisor.send(Address(*request.actor), Shutdown(request.drain_seconds))
         for actor in plan.to_kill(self.world.now):
             self._bury(Address(*actor))
             plan.exited(actor)

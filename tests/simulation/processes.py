@@ -9,16 +9,19 @@ import lmdb
 
 from tests.simulation.disk import Killed
 from zetcd.actors import raft_actor
-from zetcd.actors.actor import Actor
+from zetcd.actors.actor import APPLY, Actor
 from zetcd.errors import DiskFailed, ForeignHistory
 from zetcd.messages.base import Message
-from zetcd.messages.node import ActorRole
+from zetcd.messages.node import ActorRole, Propose
+from zetcd.messages.storage import StorageApply
 from zetcd.runtime.mailbox import Address, MemoryMailbox, MemoryPost
 
 if TYPE_CHECKING:
     from tests.simulation.node import SimulatedNode
 
 GATEWAY: Final = Address(ActorRole.GATEWAY)
+ETCD_GATEWAY: Final = Address(ActorRole.ETCD_GATEWAY)
+GATEWAYS: Final = (GATEWAY, ETCD_GATEWAY)
 _NEVER: Final = float("inf")
 #: Pipes stall now and then, so that what one actor says to two arrives in any order.
 _STALL_CHANCE: Final = 0.005
@@ -44,11 +47,16 @@ class Post(MemoryPost):
         self._starts += 1
 
     def deliver(self, sender: MemoryMailbox, to: Address, meant_for: int, message: Message) -> None:
+        if sender.address == APPLY and type(message) is Propose:
+            message = self._node.proposed_by_apply(message)
         self._node.saw(sender.address, to, message)
         world, pipe = self._node.world, (sender.address, sender.incarnation, to)
         until = self._stalled.get(pipe, 0.0)
         if until <= world.now and self._rng.random() < _STALL_CHANCE:
             until = self._stalled[pipe] = world.now + self._rng.choice(_STALL_SECONDS)
+        elif type(message) is StorageApply and self._node.is_replaying_slowly:
+            # As if there were much more to execute.
+            until = self._stalled[pipe] = max(until, world.now + self._rng.uniform(0.0, 0.6))
         starts = self._starts
 
         def arrive() -> None:
@@ -70,9 +78,12 @@ class Post(MemoryPost):
 class Process:
     """Something that takes turns."""
 
-    def __init__(self, node: SimulatedNode, address: Address, turn: Callable[[], None]) -> None:
+    def __init__(
+        self, node: SimulatedNode, mailbox: MemoryMailbox, turn: Callable[[], None]
+    ) -> None:
         self._node = node
-        self.address = address
+        self.mailbox = mailbox
+        self.address = mailbox.address
         self._turn = turn
         self.actor: Actor | None = None
         self.paused_until = 0.0
@@ -114,5 +125,3 @@ class Process:
             clock = self._node.clock
             seconds = min(self.actor.wait_seconds(clock.now()) / clock.rate, 0.5)
             self.wake(self._node.world.now + seconds + self._node.latency(self.address))
-        elif self.address == GATEWAY:
-            self._node.wake_gateway(self._node.world.now + self._node.endpoint.wait_seconds())

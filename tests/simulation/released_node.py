@@ -8,8 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import fields, is_dataclass, replace
+from importlib import import_module
+from types import SimpleNamespace
 
 from tests.compatibility.released_modules import released_module
+from tests.simulation.gateways import Port
 from tests.simulation.invariants.durable_member import LOG_DIRECTORY
 from tests.simulation.network import SimulatedLinks, SimulatedSender
 from tests.simulation.node import SimulatedNode
@@ -18,6 +21,7 @@ from tests.simulation.released_wire import (
     ReleasedFetcher,
     ReleasedListener,
     ReleasedMailbox,
+    ReleasedSocket,
     counterpart,
     todays_errors,
 )
@@ -25,8 +29,7 @@ from tests.simulation.store import StoreSource
 from zetcd.actors.actor import APPLY, RAFT, SNAPSHOT, SUPERVISOR
 from zetcd.actors.run import ActorSetting
 from zetcd.messages.base import Message
-from zetcd.messages.codec import encode
-from zetcd.messages.node import LeaderInfo, MemberTable, ProposalBatch
+from zetcd.messages.node import LeaderInfo, MemberTable
 from zetcd.messages.snapshot import SnapshotFetched
 from zetcd.runtime.files.checkpoints import TablesDescription
 from zetcd.runtime.mailbox import Address
@@ -68,12 +71,29 @@ class ReleasedNode(SimulatedNode):
             version = "released" if other.is_released else "today's"
             self.world.note(f"{version} {does}", f"{other.name} {self.name}")
 
-    def encoded(self, batch: ProposalBatch) -> bytes:
-        return encode(counterpart(batch)) if self.is_released else super().encoded(batch)
+    def _gateway(self, setting: ActorSetting, port: Port) -> Released:
+        if not self.is_released:
+            return super()._gateway(setting, port)
+        actors, setting = released_module("actors.gateway_actor"), _setting(setting)
+        # It reads its version from the package, whose name is another one here.
+        actors.zetcd = import_module(actors.__name__.partition(".")[0])
+        mailbox, clock = setting.mailbox, setting.clock
+        options = actors.gateway_options(setting.config, mailbox.address, mailbox.incarnation)
+        return _built(
+            lambda: actors.GatewayActor(
+                mailbox,
+                clock,
+                core=actors.NativeGateway(options, clock.now()),
+                socket=ReleasedSocket(port),
+                stores=SimpleNamespace(open=self.open_store, close=lambda: None),
+            )
+        )
 
     def _raft(self, setting: ActorSetting) -> Released:
         if not self.is_released:
+            self._network.released.discard(self.node_id)
             return super()._raft(setting)
+        self._network.released.add(self.node_id)
         self._links = SimulatedLinks(
             self._network, self.node_id, self.known_peers, lambda: self.wake(RAFT)
         )

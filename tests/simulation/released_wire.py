@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 
 from tests.compatibility.released_modules import PACKAGE, released_module
+from tests.simulation.gateways import NativeSocket
 from tests.simulation.snapshot_network import SimulatedFetcher, SimulatedListener
 from zetcd import errors
 from zetcd.messages.base import Message
@@ -71,6 +72,17 @@ class ReleasedMailbox:
     def receive(self, limit: int) -> list[Received]:
         received = self._mailbox.receive(limit)
         return [each._replace(message=counterpart(each.message)) for each in received]
+
+
+class ReleasedSocket(NativeSocket):
+    """The socket of a gateway of the released version."""
+
+    def receive(self, limit: int) -> list[Released]:
+        return [each[:2] for each in super().receive(limit)]
+
+    def send(self, routing_id: bytes, frame: bytes) -> Released:
+        results = released_module("runtime.client_socket").SendResult
+        return results(super().send(routing_id, frame))
 
 
 class ReleasedListener(SimulatedListener):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,7 @@ import pytest
 from tests.compatibility import released
 from tests.compatibility.record import REVISION
 from tests.simulation.cluster import run_seed
+from tests.simulation.invariants.answers import MODELS
 from tests.simulation.meetings import STORIES, run_meeting
 from tests.simulation.quiet import quiet_log
 
@@ -20,8 +22,8 @@ pytestmark = pytest.mark.simulation
 ROOT = Path(__file__).parents[2]
 REGRESSIONS = Path(__file__).with_name("regressions.txt")
 #: Seeds in groups, so that progress shows; large enough that every kind of fault is in each.
-_GROUP = 30
-_GROUPS = 6
+_GROUP = 40
+_GROUPS = 4
 _FIRST = 1
 #: Seeds of each story of two histories.
 _MEETINGS = 5
@@ -29,7 +31,6 @@ _KINDS = (
     "change",
     "checkpoint",
     "chunk",
-    "compacted",
     "copy",
     "crash",
     "cut",
@@ -52,12 +53,10 @@ _KINDS = (
     "snare",
     "stopped",
     "unknown",
-    "watch resumed",
+    "rebuild",
 )
-#: Seeds with clients that fence.
-_FENCES = range(1, 7)
 #: Seeds of rolling upgrades: at least so many run, and more until all that must happen has happened.
-_UPGRADES = range(39, 99)
+_UPGRADES = range(53, 113)
 _UPGRADES_MIN = 8
 _UPGRADE_KINDS = ("released leads", "today's leads", "released sends", "upgraded", "rolled back")
 
@@ -68,14 +67,15 @@ def regressions() -> list[tuple[int, str]]:
     return [(int(words[0]), words[1]) for words in lines if words and words[0] != "#"]
 
 
+@cache
 def run(seed: int, kind: str = "") -> dict[str, int]:
     """Run one seed; a failure names the command that replays it."""
-    is_mild, is_upgraded, is_fenced = kind == "mild", kind == "upgrade", kind == "fence"
+    is_mild, is_upgraded = kind == "mild", kind == "upgrade"
     try:
         with quiet_log():
-            result = run_seed(seed, is_mild=is_mild, is_upgraded=is_upgraded, is_fenced=is_fenced)
+            result = run_seed(seed, is_mild=is_mild, is_upgraded=is_upgraded)
     except BaseException as error:
-        hint = f" {kind.upper()}=1" if is_mild or is_upgraded or is_fenced else ""
+        hint = f" {kind.upper()}=1" if is_mild or is_upgraded else ""
         error.add_note(f"replay: make sim SEED={seed}{hint}")
         raise
     return {**result.counts, **result.operations}
@@ -99,12 +99,20 @@ def test_promises_hold(group: int, seed: int | None) -> None:
 
 
 @pytest.mark.timeout(600)
-def test_a_fenced_put_happens_before_its_fence_or_never(seed: int | None) -> None:
-    kinds: set[str] = set()
-    for number in _FENCES if seed is None else (seed,):
-        kinds.update(run(number, "fence"))
-    if seed is None:
-        assert {"fenced, executed, known", "fenced, skipped, known", "restore"} <= kinds
+def test_each_call_that_has_a_model_is_drawn_and_answered() -> None:
+    """The seeds are those of the groups above, so they have run already."""
+    missing = {getattr(kind, "__name__", kind) for kind in MODELS}
+    missing |= {
+        "WatchCreateRequest",
+        "compacted",
+        "fenced, executed, known",
+        "fenced, skipped, known",
+    }
+    for number in range(_FIRST, _FIRST + _GROUPS * _GROUP):
+        missing -= {kind.removeprefix("native ").removeprefix("gRPC ") for kind in run(number)}
+        if not missing:
+            break
+    assert not missing
 
 
 @pytest.mark.timeout(600)

@@ -1,133 +1,136 @@
-"""Clients that watch all keys from the first revision on, across every reconnect."""
+"""Clients that watch: all keys from the first revision on across every reconnect, or anything for a moment."""
 
 from __future__ import annotations
 
-from typing import Final
+from functools import partial
 
-from tests.simulation.gateway import Gateway, WatchSession
+from tests.simulation.client import Client, Scene
+from tests.simulation.connections import Answer, Connection
+from tests.simulation.draws import Draws
 from tests.simulation.invariants.watch_order import WatchOrder
-from tests.simulation.invariants.watch_progress import WatchProgress
-from tests.simulation.world import World
-from zetcd.gateway.watches.position import StreamPosition
-from zetcd.messages.codec import decoder_of
+from zetcd.messages.codec import encode
 from zetcd.messages.watch import (
+    WatchCancelRequest,
     WatchCreateRequest,
     WatchCredit,
     WatchProgressRequest,
     WatchResponse,
 )
 
-_RESPONSE: Final = decoder_of(WatchResponse)
-_STREAM: Final = 1
 
+class _Watch:
+    """One watcher on a stream of its own, with the check of what it gets."""
 
-class Watcher:
-    """One client; goes on by revision, at any member, whenever its session is lost."""
-
-    def __init__(
-        self,
-        number: int,
-        world: World,
-        gateways: list[Gateway],
-        invariants: tuple[WatchOrder, WatchProgress],
-    ) -> None:
-        self._number = number
-        self._world = world
-        self._gateways = gateways
-        self._order, self._progress = invariants
-        self._rng = world.rng(f"watcher {number}")
-        self._gateway = self._rng.choice(gateways)
-        self._sessions = 0
-        self._sequence = 0
+    def __init__(self, client: Client, request: WatchCreateRequest) -> None:
+        self.connection: Connection = client.connection
+        call = client.begin(request, self.connection.node)
+        self.order = WatchOrder(client.scene.reference, call)
+        self.id = 0
         #: Messages and bytes received, and not yet granted again.
-        self._owed = 0
-        self._owed_bytes = 0
+        self._owed = self._owed_bytes = 0
+
+    def received(self, response: WatchResponse, now: float) -> None:
+        self.order.received(response, now)
+        self._owed += 1
+        self._owed_bytes += len(encode(response))
+
+    def grant(self) -> None:
+        """Give back the credit of everything received."""
+        if self._owed:
+            self.connection.tell_watch(WatchCredit(self.id, self._owed, self._owed_bytes))
+            self._owed = self._owed_bytes = 0
+
+
+class Watcher(Client):
+    """Watches all keys; continues by revision, at any member, whenever its stream is lost."""
+
+    def __init__(self, number: int, scene: Scene) -> None:
+        super().__init__(f"watcher {number}", scene, is_native=number != 1)
+        self._watch: _Watch | None = None
         #: Everything before it was delivered.
         self.next_revision = 1
-        #: Stays where it is, unless its session is lost.
-        self.is_settled = False
+        #: Stays where it is, unless its stream is lost.
+        self._is_settled = False
         #: Seconds after which it gives back what it owes, at the latest: until then it may run out.
-        self._grant_seconds = self._rng.choice((0.05, 0.3, 1.0))
-
-    def settle(self) -> None:
-        """Stay here from now on, and take everything as it comes."""
-        self.is_settled = True
-        self._grant(self._session)
+        self._grant_seconds = self.rng.choice((0.05, 0.3, 1.0))
 
     def start(self) -> None:
         """Connect, and move to another member now and then."""
         self._connect()
-        self._world.after(self._rng.uniform(0.5, 3.0), self._move)
+        self.world.after(self.rng.uniform(0.5, 3.0), self._wander)
 
-    def _move(self) -> None:
-        if not self.is_settled:
-            self._gateway.leave(self._session)
-            self._gateway = self._rng.choice(self._gateways)
-            self._sessions += 1
+    def settle(self) -> None:
+        """Stay here from now on, and take everything as it comes."""
+        self._is_settled = True
+        if self._watch is not None:
+            self._watch.grant()
+
+    def _wander(self) -> None:
+        if not self._is_settled:
             # Sometimes long enough that what follows is compacted meanwhile.
-            self._world.after(self._rng.choice((0.0, 0.0, 0.3, 1.5)), self._connect)
-            self._world.after(self._rng.uniform(1.5, 4.0), self._move)
+            self._leave(self.rng.choice((0.0, 0.0, 0.3, 1.5)))
+            self.world.after(self.rng.uniform(1.5, 4.0), self._wander)
 
-    @property
-    def _session(self) -> int:
-        return (self._number + 1) * 1_000_000 + self._sessions
+    def _leave(self, seconds: float) -> None:
+        watch, self._watch = self._watch, None
+        if watch is not None:
+            watch.connection.abandon(watch.id)
+            self.world.after(seconds, self._connect)
 
     def _connect(self) -> None:
-        """Open a new session; if that fails, try again soon."""
-        self._sessions += 1
-        self._sequence = 0
-        self._owed = self._owed_bytes = 0
-        session = self._session
-        create = WatchCreateRequest(
-            _STREAM, b"\0", b"\0", start_revision=self.next_revision, progress_notify=True
-        )
+        self.move()
+        request = WatchCreateRequest(0, b"\0", b"\0", self.next_revision, progress_notify=True)
+        watch = self._watch = _Watch(self, request)
+        watch.id = watch.connection.call(request, partial(self._receive, watch))
 
-        def received(body: bytes) -> None:
-            if session == self._session:
-                self._receive(body)
-
-        def lost() -> None:
-            if session == self._session:
-                self._world.after(self._rng.uniform(0.01, 0.2), retry)
-
-        def retry() -> None:
-            if session == self._session:
-                if not self._gateway.node.is_wanted:
-                    self._gateway = self._rng.choice(self._gateways)
-                self._connect()
-
-        stream = StreamPosition(_STREAM)
-        stream.credit_messages, stream.credit_bytes = self._gateway.node.credit_initial
-        watcher = WatchSession(stream, received, lost)
-        self._gateway.watch(session, create, watcher)
-
-    def _receive(self, body: bytes) -> None:
-        response = _RESPONSE.decode(body)
-        self._sequence += 1
-        self._order.received(self._number, self._sequence, response)
-        self._progress.received(self._number, self._sequence, response)
-        if response.canceled:
-            self._order.canceled(self._number, self.next_revision, response)
-            self._world.note("compacted", f"watcher {self._number}")
-            self.next_revision = response.compact_revision
-            self._gateway.leave(self._session)
-            self._connect()
+    def _receive(self, watch: _Watch, response: Answer) -> None:
+        if watch is not self._watch:
             return
-        if not response.created:
-            self.next_revision = max(self.next_revision, response.header.revision + 1)
+        if not isinstance(response, WatchResponse):
+            self._leave(self.rng.uniform(0.01, 0.2))
+            return
+        watch.received(response, self.world.now)
+        self.next_revision = watch.order.next_revision
+        if response.canceled:
+            self.world.note("compacted", self.name)
+            self._leave(0.0)
+            return
         # Not always at once: a watcher without credit falls behind and is caught up.
-        self._owed += 1
-        self._owed_bytes += len(body)
-        session = self._session
-        if self.is_settled or self._rng.random() < 0.3:
-            self._grant(session)
+        if self._is_settled or self.rng.random() < 0.3:
+            watch.grant()
         else:
-            self._world.after(self._grant_seconds, lambda: self._grant(session))
-        if self._rng.random() < 0.05:
-            self._gateway.ask_progress(self._session, WatchProgressRequest(_STREAM))
+            self.world.after(self._grant_seconds, watch.grant)
+        if self.rng.random() < 0.05:
+            watch.connection.tell_watch(WatchProgressRequest(watch.id))
 
-    def _grant(self, session: int) -> None:
-        """Give back the credit of everything received."""
-        if session == self._session and self._owed:
-            self._gateway.grant(session, WatchCredit(_STREAM, self._owed, self._owed_bytes))
-            self._owed = self._owed_bytes = 0
+
+class BriefWatcher(Client):
+    """Draws a watch with any options, cancels it soon, and draws the next one."""
+
+    def __init__(self, scene: Scene) -> None:
+        super().__init__("brief watcher", scene, is_native=scene.world.seed % 2 == 0)
+        self._draws = Draws(self.name, self.rng, scene.reference)
+
+    def start(self) -> None:
+        """Begin after a pause."""
+        self.later(self._watch, 0.1, 0.5)
+
+    def _watch(self) -> None:
+        self.move()
+        request = self._draws.watch()
+        watch = _Watch(self, request)
+        watch.id = watch.connection.call(request, partial(self._receive, watch))
+        self.world.after(1.5, partial(watch.connection.abandon, watch.id))
+        self.start()
+
+    def _receive(self, watch: _Watch, response: Answer) -> None:
+        if not isinstance(response, WatchResponse):
+            return
+        watch.received(response, self.world.now)
+        watch.grant()
+        if response.created:
+            protocol = "native" if self.is_native else "gRPC"
+            self.world.note(f"{protocol} WatchCreateRequest", watch.connection.node.name)
+            cancel = WatchCancelRequest(watch.id, response.watch_id)
+            seconds = self.rng.choice((0.0, 0.1, 0.5))
+            self.world.after(seconds, partial(watch.connection.tell_watch, cancel))

@@ -1,178 +1,155 @@
-"""The clients: batches of puts, deletes, transactions, leases, and linearizable reads.
-
-They use the gateways of all nodes.
-"""
+"""Clients that draw from all calls on keys, leases and the cluster, in either protocol."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from typing import Final
 
-from tests.simulation.gateway import Gateway
-from tests.simulation.history import History, Operation, Outcome
-from tests.simulation.invariants.lease_never_early import LeaseNeverEarly
-from tests.simulation.world import World
-from zetcd.messages.cluster import AlarmAction, AlarmRequest, AlarmType
-from zetcd.messages.kv import (
-    CompactionRequest,
-    Compare,
-    CompareResult,
-    CompareTarget,
-    DeleteRangeRequest,
-    PutRequest,
-    PutResponse,
-    RangeRequest,
-    TxnRequest,
+from tests.simulation.client import Client, Scene
+from tests.simulation.connections import EtcdRequest, Request
+from tests.simulation.draws import Draws
+from tests.simulation.history import Call, Outcome
+from tests.simulation.invariants.answers import RANGE_STREAM
+from zetcd.client.grpc import protobuf
+from zetcd.client.grpc.methods import SNAPSHOT
+from zetcd.errors import LeaseNotFound, NoSpace
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.messages.browse import ChildrenRequest, HistoryRequest, LeasePageRequest
+from zetcd.messages.cluster import (
+    AlarmAction,
+    AlarmRequest,
+    AlarmType,
+    HashKVRequest,
+    MemberListRequest,
+    MoveLeaderRequest,
+    SnapshotReadRequest,
+    StatusRequest,
 )
-from zetcd.messages.lease import LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest
-from zetcd.messages.node import Proposal
-from zetcd.scalars import LeaseID, Revision
+from zetcd.messages.kv import CompactionRequest, PutTTLRequest
+from zetcd.messages.lease import (
+    LeaseGrantRequest,
+    LeaseGrantResponse,
+    LeaseKeepAliveRequest,
+    LeaseKeepAliveResponse,
+    LeaseLeasesRequest,
+    LeaseRevokeRequest,
+    LeaseTimeToLiveRequest,
+)
+from zetcd.scalars import LeaseID
 
-#: Few, so that operations meet.
-_KEYS: Final = tuple(b"key-%d" % number for number in range(6))
-_READ_SHARES: Final = (0.35, 0.95, 0.1, 0.35)
+#: Turns off the alarm that clients turn on.
+DISARM: Final = AlarmRequest(AlarmAction.DEACTIVATE, 1, AlarmType.NOSPACE)
+#: One client does little but read, so that it continues where no write comes through.
+_READ_SHARES: Final = (0.35, 0.95, 0.1)
+_LEASES_MAX: Final = 3
+
+#: How often each kind of request is drawn.
+Menu = list[tuple[float, Callable[[], Request]]]
 
 
-class Client:
-    """Does one thing after the other, at any node; gives up after a while and goes on."""
+class RandomClient(Client):
+    """Makes one call after the other, or a few at once; gives up after a while and moves."""
 
-    def __init__(self, number: int, workload: Workload) -> None:
-        self._number = number
-        self._workload = workload
-        self._rng = workload.world.rng(f"client {number}")
-        self._written = 0
-        self._gateway = self._rng.choice(workload.gateways)
+    def __init__(self, number: int, scene: Scene) -> None:
+        is_native = (scene.world.seed + number) % 2 == 0
+        super().__init__(f"client {number}", scene, is_native=is_native)
         self._leases: list[LeaseID] = []
-        #: One client does little but read, so that it goes on where no write comes through.
+        self._draws = Draws(f"{number}", self.rng, scene.reference, self._leases)
         self._read_share = _READ_SHARES[number % len(_READ_SHARES)]
+        self._reads, self._writes = self._read_menu(), self._write_menu()
+        self._open_count = 0
+
+    def _read_menu(self) -> Menu:
+        draws = self._draws
+        return [
+            (50, draws.range),
+            (25, draws.reading_txn),
+            (4, self._streamed_range),
+            (3, lambda: LeaseTimeToLiveRequest(self._lease(), draws.chance(0.5))),
+            (2, LeaseLeasesRequest),
+            (2, lambda: MemberListRequest(draws.chance(0.7))),
+            (2, AlarmRequest),
+            (1, StatusRequest),
+            (1, lambda: HashKVRequest(draws.revision() if draws.chance(0.7) else 0)),
+            (1, self._snapshot),
+            (1, lambda: ChildrenRequest(b"key-", serializable=draws.chance(0.3))),
+            (1, lambda: HistoryRequest(draws.key(), limit=3, serializable=draws.chance(0.3))),
+            (1, lambda: LeasePageRequest(serializable=draws.chance(0.3))),
+        ]
+
+    def _write_menu(self) -> Menu:
+        draws = self._draws
+        return [
+            (48, draws.put),
+            (25, draws.txn),
+            (9, draws.delete),
+            (9, self._grant_or_revoke),
+            (2, self._put_with_ttl),
+            (5, lambda: CompactionRequest(draws.revision(), physical=draws.chance(0.5))),
+            (0.3, lambda: AlarmRequest(AlarmAction.ACTIVATE, 1, AlarmType.NOSPACE)),
+            (1, lambda: MoveLeaderRequest(self.rng.choice(self.scene.nodes[:3]).node_id)),
+        ]
 
     def start(self) -> None:
         """Begin after a pause."""
-        self._workload.world.after(self._rng.uniform(0.02, 0.15), self._next)
+        self.later(self._next)
 
     def _next(self) -> None:
-        workload = self._workload
-        if workload.is_over:
-            return
-        if self._rng.random() < 0.1:
-            self._gateway = self._rng.choice(workload.gateways)
-        if self._leases and self._rng.random() < 0.2:
-            self._renew(self._rng.choice(self._leases))
-        is_read = self._rng.random() < self._read_share
-        self.perform(() if is_read else self._requests(), self._gateway, self.start)
+        if self.rng.random() < 0.1:
+            self.move()
+        if self._leases and self.rng.random() < 0.2:
+            self.ask(LeaseKeepAliveRequest(self._lease()), self._note)
+        is_read = self.rng.random() < self._read_share
+        weights, makers = zip(*(self._reads if is_read else self._writes), strict=True)
+        self._open_count = self.rng.choice((1, 1, 1, 1, 2, 4))
+        for make in self.rng.choices(makers, weights, k=self._open_count):
+            self.ask(make(), self._ended)
 
-    def perform(
-        self, requests: tuple[Proposal, ...], gateway: Gateway, then: Callable[[], None]
-    ) -> Operation:
-        """Do one operation; ``then`` is called when it has ended or taken too long."""
-        world = self._workload.world
-        operation = Operation(self._number, gateway.node.name, world.step, requests)
-        self._workload.history.operations.append(operation)
-        asked_at = world.now
+    def _ended(self, call: Call) -> None:
+        self._note(call)
+        self._open_count -= 1
+        if not self._open_count:
+            if call.outcome is not Outcome.OK and self.rng.random() < 0.5:
+                self.move()
+            self.start()
 
-        def finished(outcome: Outcome) -> None:
-            if operation.outcome is not Outcome.PENDING:
-                return
-            operation.outcome = outcome
-            operation.returned = world.step
-            world.note("result", f"client {self._number} {gateway.node.name} {outcome.value}")
-            if outcome is Outcome.OK:
-                self._note(operation, asked_at)
-            elif operation.requests or self._rng.random() < 0.5:
-                self._gateway = self._rng.choice(self._workload.gateways)
-            then()
+    def _note(self, call: Call) -> None:
+        answer = call.answer
+        if isinstance(answer, LeaseGrantResponse):
+            self._leases.append(answer.id)
+        elif isinstance(answer, LeaseKeepAliveResponse) and answer.ttl <= 0:
+            self._leases[:] = [each for each in self._leases if each != answer.id]
+        elif isinstance(answer, LeaseNotFound):
+            del self._leases[:1]
+        elif isinstance(answer, NoSpace) and self.rng.random() < 0.3:
+            self.ask(DISARM)
 
-        if requests:
-            gateway.propose(operation, finished)
-        else:
-            gateway.read(operation, finished)
-        world.after(self._rng.uniform(0.5, 2.0), lambda: finished(Outcome.UNKNOWN))
-        return operation
+    def _lease(self) -> LeaseID:
+        return self.rng.choice(self._leases or [1])
 
-    def _requests(self) -> tuple[Proposal, ...]:
-        return tuple(self._request() for _ in range(self._rng.choice((1, 1, 1, 2, 4))))
+    def _grant_or_revoke(self) -> Request:
+        if self._leases and (len(self._leases) >= _LEASES_MAX or self.rng.random() < 0.2):
+            return LeaseRevokeRequest(self._leases.pop())
+        lease = self.scene.next_lease_id() if self.rng.random() < 0.7 else 0
+        return LeaseGrantRequest(self.rng.randint(1, 4), lease)
 
-    def _put(self, lease: LeaseID = 0) -> PutRequest:
-        self._written += 1
-        value = b"%d-%d" % (self._number, self._written)
-        size = self._rng.choice((0, 0, 0, 0, 1500))
-        return PutRequest(self._rng.choice(_KEYS), value.ljust(size, b"."), lease)
+    def _put_with_ttl(self) -> Request:
+        draws = self._draws
+        if not self.is_native or self.scene.is_mixed:
+            return draws.put()
+        return PutTTLRequest(draws.key(), draws.value(), self.rng.randint(1, 4), draws.chance(0.5))
 
-    def _request(self) -> Proposal:
-        draw = self._rng.random()
-        if draw < 0.02:
-            revision = max(1, self._workload.last_revision - self._rng.choice((0, 3, 30)))
-            return CompactionRequest(revision, physical=self._rng.random() < 0.5)
-        if draw < 0.03:
-            # On, by whoever, rarely; off again soon.
-            is_on = self._rng.random() < 0.3
-            action = AlarmAction.ACTIVATE if is_on else AlarmAction.DEACTIVATE
-            return AlarmRequest(action, 1, AlarmType.NOSPACE)
-        if draw < 0.12:
-            return DeleteRangeRequest(self._rng.choice(_KEYS))
-        if draw < 0.35:
-            put = self._put()
-            known = self._workload.last_mod_revision.get(put.key, 0)
-            compare = Compare(CompareResult.EQUAL, CompareTarget.MOD, put.key, known)
-            return TxnRequest((compare,), (put,), (RangeRequest(put.key),))
-        if draw < 0.42 and len(self._leases) < 3:
-            lease = self._workload.next_lease_id()
-            self._leases.append(lease)
-            return LeaseGrantRequest(self._rng.randint(1, 4), lease)
-        if draw < 0.5 and self._leases:
-            return self._put(self._rng.choice(self._leases))
-        if draw < 0.52 and self._leases:
-            lease = self._leases.pop()
-            self._workload.leases.given_up[lease] = None
-            return LeaseRevokeRequest(lease)
-        return self._put()
+    def _streamed_range(self) -> Request:
+        request = self._draws.range(is_plain=True)
+        if self.is_native:
+            return request
+        message = pb.RangeRequest.FromString(protobuf.encode(request))
+        return EtcdRequest(RANGE_STREAM, message, pb.RangeStreamResponse)
 
-    def _note(self, operation: Operation, asked_at: float) -> None:
-        for response in operation.responses:
-            if isinstance(response, LeaseGrantResponse):
-                self._workload.leases.renewed(response.id, asked_at, response.ttl)
-            elif isinstance(response, PutResponse):
-                self._workload.last_revision = response.header.revision
-        if operation.read is not None:
-            for kv in operation.read.kvs:
-                self._workload.last_mod_revision[kv.key] = kv.mod_revision
-
-    def _renew(self, lease: LeaseID) -> None:
-        asked_at = self._workload.world.now
-
-        def renewed(ttl: int) -> None:
-            if ttl > 0:
-                self._workload.leases.renewed(lease, asked_at, ttl)
-            elif lease in self._leases:
-                self._leases.remove(lease)
-
-        self._gateway.renew(lease, renewed)
-
-
-class Workload:
-    """All clients and what they did."""
-
-    def __init__(
-        self, world: World, gateways: list[Gateway], leases: LeaseNeverEarly, *, clients: int
-    ) -> None:
-        self.world = world
-        self.gateways = gateways
-        self.leases = leases
-        self.history = History()
-        self.is_over = False
-        #: Known to all clients, so that compares sometimes hold.
-        self.last_mod_revision: dict[bytes, int] = {}
-        #: As some client saw it last.
-        self.last_revision: Revision = 1
-        self._lease_id = 0
-        self.clients = [Client(number, self) for number in range(clients)]
-
-    def next_lease_id(self) -> LeaseID:
-        """Return an id that nobody has used."""
-        self._lease_id += 1
-        return self._lease_id
-
-    def start(self) -> None:
-        """Let every client begin."""
-        for client in self.clients:
-            client.start()
+    def _snapshot(self) -> Request:
+        if self.scene.is_mixed:
+            # The released version makes it with LMDB.
+            return StatusRequest()
+        if self.is_native:
+            return SnapshotReadRequest()
+        return EtcdRequest(SNAPSHOT, pb.SnapshotRequest(), pb.SnapshotResponse)

@@ -10,7 +10,7 @@ from tests.simulation.invariants.invariant import Invariant, Observed, require
 from tests.simulation.invariants.reference import Reference
 from zetcd.mvcc.state import load_state
 from zetcd.raft.quorum import has_majority
-from zetcd.scalars import Index, NodeID, Term
+from zetcd.scalars import Index, Term
 
 
 class Durability(Invariant):
@@ -21,7 +21,7 @@ class Durability(Invariant):
         self._reference = reference
         self._acknowledged: Index = 0
 
-    def acknowledged(self, origin: NodeID, batch: bytes) -> None:
+    def acknowledged(self, batch: bytes) -> None:
         index = self._committed.index_of.get(batch)
         require(index is not None, "durability", "a batch was answered that is not committed")
         assert index is not None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import NamedTuple
+from weakref import WeakKeyDictionary
 
 from tests.simulation.disk import only_what_is_sure
 from tests.simulation.invariants.invariant import Observed
@@ -59,6 +60,18 @@ class DurableLog(NamedTuple):
 def durable_log(node: Observed, disk: MemoryFileSystem | None = None) -> DurableLog:
     """Return the log that is sure to be on a member's disk."""
     disk = only_what_is_sure(node.disk, LOG_DIRECTORY) if disk is None else disk
+    names = disk.list_names(LOG_DIRECTORY)
+    files = [(name, disk.content_of(f"{LOG_DIRECTORY}/{name}")) for name in names]
+    if node not in _LAST_READ or _LAST_READ[node][0] != files:
+        _LAST_READ[node] = (files, _recovered(node, disk))
+    return _LAST_READ[node][1]
+
+
+#: Recovery takes long, and mostly the disk is as it was.
+_LAST_READ: WeakKeyDictionary[Observed, tuple[object, DurableLog]] = WeakKeyDictionary()
+
+
+def _recovered(node: Observed, disk: MemoryFileSystem) -> DurableLog:
     log = open_log(disk, LOG_DIRECTORY, node.log_options())
     state = log.state()
     log.close()

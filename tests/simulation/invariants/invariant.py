@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Protocol
 
+from tests.simulation.history import Call
 from tests.simulation.world import Violation
 from zetcd.apply import Applier
 from zetcd.config import Config
-from zetcd.messages.node import LeaderInfo
+from zetcd.messages.node import LeaderInfo, LeaderRequest
 from zetcd.messages.raft import PeerMessage, SnapshotMetadata
 from zetcd.messages.snapshot import CheckpointMarked
 from zetcd.messages.storage import StorageAppend, StorageApply, WalState
@@ -64,11 +65,20 @@ class Invariant:
     def applied(self, node: Observed, applier: Applier) -> None:
         """Apply took a turn."""
 
-    def acknowledged(self, origin: NodeID, batch: bytes) -> None:
-        """A client was told the results of a batch."""
+    def acknowledged(self, batch: bytes) -> None:
+        """A gateway got the results of a batch."""
+
+    def called(self, call: Call) -> None:
+        """A client sent a request."""
+
+    def answered(self, call: Call) -> None:
+        """A call has ended for its client, in whichever way."""
+
+    def asked_leader(self, node: Observed, message: LeaderRequest) -> None:
+        """A gateway sent questions for the leader's lessor."""
 
     def read_confirmed(self, asked_at: int, index: Index) -> None:
-        """A linearizable read that a client asked for at a step may be answered with the store at ``index``."""
+        """A read index that a gateway asked for at a step is ``index``."""
 
     def disk_lost(self, node: Observed) -> None:
         """Whatever a node had on its disk is gone."""
@@ -89,6 +99,10 @@ class Invariants(Invariant):
         self._append = [i.append for i in self._all if type(i).append is not Invariant.append]
         self._commit = [i.commit for i in self._all if type(i).commit is not Invariant.commit]
         self._sent = [i.sent for i in self._all if type(i).sent is not Invariant.sent]
+        self._called = [i.called for i in self._all if type(i).called is not Invariant.called]
+        self._answered = [
+            i.answered for i in self._all if type(i).answered is not Invariant.answered
+        ]
         self._applied = [i.applied for i in self._all if type(i).applied is not Invariant.applied]
 
     def append(self, node: Observed, message: StorageAppend) -> None:
@@ -106,6 +120,18 @@ class Invariants(Invariant):
     def applied(self, node: Observed, applier: Applier) -> None:
         for each in self._applied:
             each(node, applier)
+
+    def called(self, call: Call) -> None:
+        for each in self._called:
+            each(call)
+
+    def answered(self, call: Call) -> None:
+        for each in self._answered:
+            each(call)
+
+    def asked_leader(self, node: Observed, message: LeaderRequest) -> None:
+        for each in self._all:
+            each.asked_leader(node, message)
 
     def offered(self, node: Observed, snapshot: SnapshotMetadata) -> None:
         for each in self._all:
@@ -127,9 +153,9 @@ class Invariants(Invariant):
         for each in self._all:
             each.recovered(node, message)
 
-    def acknowledged(self, origin: NodeID, batch: bytes) -> None:
+    def acknowledged(self, batch: bytes) -> None:
         for each in self._all:
-            each.acknowledged(origin, batch)
+            each.acknowledged(batch)
 
     def read_confirmed(self, asked_at: int, index: Index) -> None:
         for each in self._all:

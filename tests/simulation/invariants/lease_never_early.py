@@ -7,8 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from tests.simulation.history import Call
 from tests.simulation.invariants.invariant import Invariant, Observed, require
 from zetcd.apply import Applier
+from zetcd.messages.lease import (
+    LeaseGrantResponse,
+    LeaseKeepAliveResponse,
+    LeaseRevokeRequest,
+    LeaseTimeToLiveResponse,
+)
 from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.scalars import LeaseID, NodeID
 
@@ -22,6 +29,7 @@ class LeaseNeverEarly(Invariant):
         self._fastest_clock = fastest_clock
         #: When each lease may end at the earliest.
         self._ends: dict[LeaseID, float] = {}
+        self._granted_at: dict[LeaseID, float] = {}
         #: Which leases each store had when it was last looked at.
         self._seen: dict[NodeID, tuple[MemoryBackend, tuple[LeaseID, ...]]] = {}
         #: When a lease was first seen to have ended.
@@ -29,8 +37,24 @@ class LeaseNeverEarly(Invariant):
         #: Leases whose holders have asked for their end.
         self.given_up: dict[LeaseID, None] = {}
 
+    def called(self, call: Call) -> None:
+        if isinstance(call.request, LeaseRevokeRequest):
+            self.given_up[call.request.id] = None
+
+    def answered(self, call: Call) -> None:
+        answer = call.answer
+        if isinstance(answer, LeaseGrantResponse | LeaseKeepAliveResponse) and answer.ttl > 0:
+            self.renewed(answer.id, call.began, answer.ttl)
+        elif isinstance(answer, LeaseKeepAliveResponse | LeaseTimeToLiveResponse):
+            is_gone = answer.ttl < 0 or isinstance(answer, LeaseKeepAliveResponse)
+            # Of a lease that was granted before the question.
+            if is_gone and self._granted_at.get(answer.id, call.began) < call.began:
+                self.ended.setdefault(answer.id, self._now())
+                self._check(answer.id)
+
     def renewed(self, lease: LeaseID, asked_at: float, ttl: float) -> None:
         """Note that a holder was told that its lease lives for ``ttl`` more seconds."""
+        self._granted_at.setdefault(lease, self._now())
         self._ends[lease] = max(self._ends.get(lease, 0.0), asked_at + ttl / self._fastest_clock)
         self._check(lease)
 

@@ -10,20 +10,20 @@ from collections.abc import Callable
 
 from tests.simulation.invariants.committed_immutable import CommittedImmutable
 from tests.simulation.invariants.invariant import Invariant, require
-from zetcd.scalars import Index, NodeID
+from zetcd.scalars import Index
 
 
 class ReadsFresh(Invariant):
     """Remembers when the highest acknowledged index rose."""
 
     def __init__(self, committed: CommittedImmutable, step: Callable[[], int]) -> None:
-        """Count time with ``step``, as operations do."""
+        """Count time with ``step``, as gateways do."""
         self._committed = committed
         self._step = step
         self._steps: list[int] = []
         self._indexes: list[Index] = [0]
 
-    def acknowledged(self, origin: NodeID, batch: bytes) -> None:
+    def acknowledged(self, batch: bytes) -> None:
         index = self._committed.index_of[batch]
         if index > self._indexes[-1]:
             self._steps.append(self._step())

@@ -7,13 +7,31 @@ what all other invariants about answers and watches compare with.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
+from tests.simulation.invariants.durable_member import LOG_DIRECTORY
 from tests.simulation.invariants.invariant import Invariant, Observed, require
 from zetcd.apply import Applier
-from zetcd.messages.kv import Event
+from zetcd.messages.kv import Event, EventType, KeyValue
+from zetcd.messages.node import LeaderInfo, Role
 from zetcd.messages.raft import Append, ConfState, EntryType, LogEntry, PeerMessage
 from zetcd.messages.storage import StorageAppend, StorageApply
-from zetcd.scalars import Index, NodeID, Revision, Term
+from zetcd.scalars import Index, LeaseID, NodeID, Revision, Term
+
+Keys = dict[bytes, KeyValue]
+
+
+class Moment(NamedTuple):
+    """The state after one index, but for the keys."""
+
+    revision: Revision = 1
+    compact_revision: Revision = 0
+    leases: frozenset[LeaseID] = frozenset()
+    #: Id of each member, and whether it is a learner.
+    members: tuple[tuple[NodeID, bool], ...] = ()
+    #: The lowest that a member has published.
+    log_version: int = 0
+    has_alarm: bool = False
 
 
 class Reference(Invariant):
@@ -24,6 +42,16 @@ class Reference(Invariant):
         self._applier = applier
         #: What each revision changed.
         self.changes: dict[Revision, tuple[Event, ...]] = {}
+        #: The keys at each revision; the first one is 1.
+        self.keys: list[Keys] = [{}, {}]
+        #: The revisions at which each value was put.
+        self.written: dict[bytes, list[Revision]] = {}
+        #: By index.
+        self.moments = [Moment()]
+        #: For each member with a new disk that has not reached it yet, the index at which it lost the old one.
+        self.lacked: dict[NodeID, Index] = {}
+        #: Everybody who has led.
+        self.leaders: set[NodeID] = set()
         #: Term and revision after each index, and the membership there.
         self._states: dict[Index, tuple[Term, Revision, ConfState]] = {}
         #: Membership before the newest change, and now.
@@ -39,14 +67,14 @@ class Reference(Invariant):
         return self._applier.state.current_revision
 
     @property
+    def index(self) -> Index:
+        """Highest index that some member knows to be committed."""
+        return len(self.moments) - 1
+
+    @property
     def removed_ids(self) -> tuple[NodeID, ...]:
         """Who is a member no more."""
         return tuple(each.id for each in self._applier.removed)
-
-    @property
-    def compact_revision(self) -> Revision:
-        """History before it may be gone."""
-        return self._applier.state.compact_revision
 
     @property
     def has_open_change(self) -> bool:
@@ -70,11 +98,46 @@ class Reference(Invariant):
         fresh = [entry for entry in message.entries if entry.index > known]
         for entry in fresh:
             output = self._applier.apply_entries((entry,), 0.0)
-            self.changes.update((each.revision, each.events) for each in output.revisions)
+            for each in output.revisions:
+                self._note_revision(each.revision, each.events)
+            self.moments.append(self._moment())
+            assert self.index == entry.index
             self._states[entry.index] = (entry.term, self.revision, self._applier.conf_state)
             if self._applier.conf_state != self.conf_states[1]:
                 self.conf_states = (self.conf_states[1], self._applier.conf_state)
                 self.conf_index = entry.index
+
+    def _note_revision(self, revision: Revision, events: tuple[Event, ...]) -> None:
+        assert revision == len(self.keys)
+        self.changes[revision] = events
+        keys = dict(self.keys[-1])
+        for event in events:
+            keys.pop(event.kv.key, None)
+            if event.type is EventType.PUT:
+                keys[event.kv.key] = event.kv
+                self.written.setdefault(event.kv.value, []).append(revision)
+        self.keys.append(keys)
+
+    def _moment(self) -> Moment:
+        applier = self._applier
+        members = applier.members
+        published = [applier.published_version(each.id) for each in members if each.native_urls]
+        return Moment(
+            self.revision,
+            applier.state.compact_revision,
+            frozenset(applier.lessor.leases),
+            tuple((each.id, each.is_learner) for each in members),
+            min(published, default=0),
+            bool(applier.alarms.active),
+        )
+
+    def leader(self, node: Observed, message: LeaderInfo) -> None:
+        if message.role is Role.LEADER:
+            self.leaders.add(node.node_id)
+
+    def disk_lost(self, node: Observed) -> None:
+        is_empty = not node.disk.list_names(LOG_DIRECTORY)
+        self.lacked[node.node_id] = self.index if is_empty else 0
 
     def at(self, index: Index) -> tuple[Term, Revision, ConfState]:
         """Return term, revision and membership after an index; none of them if nobody has got so far."""
@@ -82,6 +145,8 @@ class Reference(Invariant):
 
     def applied(self, node: Observed, applier: Applier) -> None:
         index, revision = applier.state.consistent_index, applier.state.current_revision
+        if index >= self.lacked.get(node.node_id, 0):
+            self.lacked[node.node_id] = 0
         if index:
             wanted = self.at(index)[1]
             require(

@@ -1,75 +1,97 @@
-"""A watcher gets every event once, in the order of revisions, however often it reconnects.
+"""A watcher gets every event that it asked for once, in the order of revisions.
 
 Only history that was compacted may be missing, and only after the watcher was told so.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from typing import Final
 
-from tests.simulation.invariants.invariant import Invariant, Observed, require
+from tests.property.store_model import in_range
+from tests.simulation.history import Call
+from tests.simulation.invariants.invariant import require
 from tests.simulation.invariants.reference import Reference
-from zetcd.messages.kv import Event
-from zetcd.messages.watch import WatchResponse
+from zetcd.messages.kv import Event, EventType
+from zetcd.messages.watch import WatchFilter, WatchResponse
 from zetcd.scalars import Revision
 
-_NAME = "watch order"
+#: A watch from now may start from what its member has, if it got no read index within so many true seconds.
+_LOCAL_START_SECONDS: Final = 1.0
+_FILTER_OF: Final = {EventType.PUT: WatchFilter.NOPUT, EventType.DELETE: WatchFilter.NODELETE}
 
 
-class WatchOrder(Invariant):
-    """Keeps what each watcher of all keys was sent."""
+class WatchOrder:
+    """Compares each response to one watcher with the history of the reference."""
 
-    def __init__(self, reference: Reference) -> None:
-        """Compare with the history of ``reference``."""
+    def __init__(self, reference: Reference, call: Call) -> None:
         self._reference = reference
-        self.events: dict[int, list[Event]] = {}
-        #: Revisions [first, end) that each watcher was told it cannot have.
-        self._gaps: dict[int, list[tuple[Revision, Revision]]] = {}
+        self._call = call
+        self._request = call.request
+        self._sequence = 0
+        #: The highest revision in a header so far.
+        self._told: Revision = 0
+        #: Everything before it was delivered.
+        self.next_revision: Revision = call.request.start_revision
 
-    def received(self, watcher: int, sequence: int, response: WatchResponse) -> None:
-        """Take one response in; it is the one with this number of its session."""
-        require(
-            response.sequence == sequence,
-            _NAME,
-            f"watcher {watcher} expects response {sequence} and got {response}",
-        )
-        events = self.events.setdefault(watcher, [])
-        last = events[-1].kv.mod_revision if events else 0
-        for event in response.events:
-            revision = event.kv.mod_revision
-            is_first = event is response.events[0]
-            require(
-                last < revision <= response.header.revision or (last == revision and not is_first),
-                _NAME,
-                f"watcher {watcher} got revision {revision} after {last}",
-            )
-            last = revision
-        events.extend(response.events)
+    def received(self, response: WatchResponse, now: float) -> None:
+        """Take one response in."""
+        self._call.answer = response
+        self._sequence += 1
+        self._require(response.sequence == self._sequence, "watch order", "a response is missing")
+        if response.compact_revision:
+            is_gone = self.next_revision < response.compact_revision
+            is_true = response.compact_revision <= self._reference.moments[-1].compact_revision
+            self._require(is_gone and is_true, "watch order", "that history is not compacted")
+            self.next_revision = response.compact_revision
+            return
+        revision = response.header.revision
+        self._require(revision <= self._reference.revision, "watch order", "no such revision")
+        if response.created:
+            self._created(revision, now)
+        elif response.canceled:
+            is_late = revision >= self._told or self._call.is_released
+            self._require(is_late, "watch revisions", f"revision {self._told} was told before")
+        else:
+            self._delivered(response.events, revision)
+        self._told = max(self._told, revision)
 
-    def canceled(self, watcher: int, next_revision: Revision, response: WatchResponse) -> None:
-        """Take in that a watcher was ended, which stood before ``next_revision``."""
-        end = response.compact_revision
-        require(
-            next_revision < end <= self._reference.compact_revision,
-            _NAME,
-            f"watcher {watcher} at revision {next_revision} was told {response}, "
-            f"compacted was {self._reference.compact_revision}",
-        )
-        self._gaps.setdefault(watcher, []).append((next_revision, end))
+    def _created(self, revision: Revision, now: float) -> None:
+        call, moments = self._call, self._reference.moments
+        if self._request.start_revision:
+            return
+        self.next_revision = revision + 1
+        if call.is_released:
+            return
+        is_caught_up = revision >= moments[call.lacked_index].revision
+        self._require(is_caught_up, "caught up", "the member has not caught up yet")
+        is_fresh = revision >= moments[call.first_index].revision
+        may_be_local = now - call.began >= _LOCAL_START_SECONDS
+        self._require(is_fresh or may_be_local, "watch from now", "it starts in the past")
 
-    def finish(self, nodes: Sequence[Observed]) -> None:
-        changes = self._reference.changes
-        for watcher, events in self.events.items():
-            gaps = self._gaps.get(watcher, [])
-            wanted = [
-                event
-                for revision in sorted(changes)
-                if not any(first <= revision < end for first, end in gaps)
-                for event in changes[revision]
-            ]
-            require(
-                events == wanted,
-                _NAME,
-                f"watcher {watcher} got {len(events)} events that are not the {len(wanted)} of the "
-                f"history; compacted meanwhile: {gaps}",
-            )
+    def _delivered(self, events: tuple[Event, ...], revision: Revision) -> None:
+        """Require that these are all events up to ``revision``; none in a progress notification."""
+        wanted = [
+            event
+            for each in range(self.next_revision, revision + 1)
+            for event in self._reference.changes.get(each, ())
+            if in_range(event.kv.key, self._request.key, self._request.range_end)
+            and _FILTER_OF[event.type] not in self._request.filters
+        ]
+        is_same = [(each.type, each.kv) for each in events] == [(e.type, e.kv) for e in wanted]
+        name = "watch order" if events else "watch progress"
+        self._require(is_same, name, f"from {self.next_revision} on there are {len(wanted)} events")
+        for event in events:
+            self._require(self._has_previous(event), name, "the previous value is wrong")
+        self.next_revision = max(self.next_revision, revision + 1)
+
+    def _has_previous(self, event: Event) -> bool:
+        reference, revision = self._reference, event.kv.mod_revision
+        if not self._request.prev_kv:
+            return event.prev_kv is None
+        if event.prev_kv is None and revision <= reference.moments[-1].compact_revision:
+            return True
+        return event.prev_kv == reference.keys[revision - 1].get(event.kv.key)
+
+    def _require(self, holds: bool, name: str, text: str) -> None:
+        if not holds:
+            require(holds, name, f"{text}: {self._call}")

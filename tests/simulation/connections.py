@@ -1,0 +1,268 @@
+"""The clients' ends of connections: calls become frames of the native protocol, or bytes of gRPC."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final, NamedTuple
+
+from google.protobuf.message import Message as ProtoMessage
+from msgspec.structs import replace
+
+from tests.simulation.node import SimulatedNode
+from tests.simulation.processes import ETCD_GATEWAY, GATEWAY
+from zetcd.client.grpc import connection as grpc
+from zetcd.client.grpc import protobuf
+from zetcd.client.grpc.methods import METHODS, WATCH, error_body
+from zetcd.errors import Code, NotConnected, UnknownOutcome, ZetcdError, from_wire
+from zetcd.messages.base import Message
+from zetcd.messages.client import (
+    FENCE,
+    HEADER_BYTES,
+    ClientHello,
+    ErrorBody,
+    FrameType,
+    UnaryResponse,
+    Welcome,
+    pack_frame,
+    unpack_header,
+)
+from zetcd.messages.codec import UnionDecoder, encode
+from zetcd.messages.kv import ResponseHeader
+from zetcd.messages.watch import (
+    WatchCancelRequest,
+    WatchCloseRequest,
+    WatchCreateRequest,
+    WatchCredit,
+    WatchProgressRequest,
+    WatchResponse,
+)
+from zetcd.runtime.mailbox import Address
+from zetcd.varint import number_field, octets_field
+
+_BODIES: Final = UnionDecoder(UnaryResponse | ErrorBody | Welcome | WatchResponse)
+#: Fields of etcd's WatchRequest.
+_CREATE, _CANCEL, _PROGRESS = 1, 2, 3
+
+
+class EtcdRequest(NamedTuple):
+    """A call that only the etcd API has; its answer is the list of its messages."""
+
+    path: str
+    message: ProtoMessage
+    response: type[ProtoMessage]
+    #: The server never ends it: the first message is the answer.
+    is_endless: bool = False
+
+
+Request = Message | EtcdRequest
+Answer = Message | list[ProtoMessage] | ZetcdError
+#: Takes the answer to a call, or each response of a watch and then the error that ends it.
+Listener = Callable[[Answer], None]
+
+
+def _error(body: ErrorBody) -> ZetcdError:
+    return from_wire(body.number, body.code, body.text, body.retry, body.detail)
+
+
+class Connection:
+    """One connection to a gateway; a subclass knows its protocol."""
+
+    gateway: Address
+
+    def __init__(self, node: SimulatedNode) -> None:
+        self.node = node
+        self._world = node.world
+        port = node.ports.get(self.gateway)
+        self._to_port = None if port is None else port.connect(self._arrive)
+        self._listeners: dict[int, Listener] = {}
+        self._stalled_until = -1.0
+
+    @property
+    def is_open(self) -> bool:
+        return self._to_port is not None
+
+    def call(self, request: Request, listener: Listener) -> int:
+        """Send a request, or open a watch; return the id of the call."""
+        if not self.is_open:
+            self._world.after(0.0, partial(listener, NotConnected()))
+            return 0
+        call_id = self._begin(request)
+        self._listeners[call_id] = listener
+        return call_id
+
+    def abandon(self, call_id: int) -> None:
+        """Tell the gateway that nobody waits for a call any more."""
+        if self._listeners.pop(call_id, None) is not None:
+            self._cancel(call_id)
+
+    def stall(self, seconds: float) -> None:
+        """Let the network hold back what the client sends from now on."""
+        self._stalled_until = max(self._stalled_until, self._world.now + seconds)
+
+    def close(self) -> None:
+        """End the connection, and with it all calls."""
+        self._write(None)
+        self._to_port = None
+        listeners, self._listeners = self._listeners, {}
+        for listener in listeners.values():
+            listener(UnknownOutcome("the connection has ended"))
+
+    def _write(self, content: bytes | None) -> None:
+        if self._to_port is None:
+            return
+        if self._stalled_until < self._world.now:
+            self._to_port(content)
+        else:
+            self._world.at(self._stalled_until, partial(self._to_port, content))
+
+    def _arrive(self, content: bytes | None) -> None:
+        if content is None:
+            self.close()
+        elif self._to_port is not None:
+            self._receive(content)
+
+    def _tell(self, call_id: int, answer: Answer) -> None:
+        listener = self._listeners.get(call_id)
+        if listener is not None:
+            if type(answer) is not WatchResponse:
+                del self._listeners[call_id]
+            listener(answer)
+
+    def _begin(self, request: Request) -> int:
+        raise NotImplementedError
+
+    def _cancel(self, call_id: int) -> None:
+        raise NotImplementedError
+
+    def _receive(self, content: bytes) -> None:
+        raise NotImplementedError
+
+    def tell_watch(self, request: WatchCancelRequest | WatchProgressRequest | WatchCredit) -> None:
+        """Send a further message of the watch whose call has the id ``request.stream_id``."""
+        raise NotImplementedError
+
+
+class NativeConnection(Connection):
+    """A session of the native protocol."""
+
+    gateway = GATEWAY
+
+    def __init__(self, node: SimulatedNode) -> None:
+        super().__init__(node)
+        self.welcome: Welcome | None = None
+        self._last_id = 0
+        self._watches: set[int] = set()
+        self._write(pack_frame(FrameType.HELLO, 0, encode(ClientHello(features=(FENCE,)))))
+
+    def _begin(self, request: Request) -> int:
+        self._last_id += 1
+        kind = FrameType.REQ
+        if type(request) is WatchCreateRequest:
+            kind, request = FrameType.WATCH, replace(request, stream_id=self._last_id)
+            self._watches.add(self._last_id)
+        self._write(pack_frame(kind, self._last_id, encode(request)))
+        return self._last_id
+
+    def _cancel(self, call_id: int) -> None:
+        if call_id in self._watches:
+            self._write(pack_frame(FrameType.WATCH, call_id, encode(WatchCloseRequest(call_id))))
+        else:
+            self._write(pack_frame(FrameType.CANCEL, call_id))
+
+    def tell_watch(self, request: WatchCancelRequest | WatchProgressRequest | WatchCredit) -> None:
+        kind = FrameType.CREDIT if type(request) is WatchCredit else FrameType.WATCH
+        if request.stream_id in self._listeners:
+            self._write(pack_frame(kind, request.stream_id, encode(request)))
+
+    def _receive(self, content: bytes) -> None:
+        kind, _, call_id, _ = unpack_header(content)
+        if kind == FrameType.PING:
+            self._write(pack_frame(FrameType.PONG, call_id))
+        elif kind == FrameType.GOAWAY or (kind == FrameType.ERR and not call_id):
+            self.close()
+        elif kind == FrameType.WELCOME:
+            self.welcome = _BODIES.decode(content[HEADER_BYTES:])
+        else:
+            body = _BODIES.decode(content[HEADER_BYTES:])
+            self._tell(call_id, _error(body) if type(body) is ErrorBody else body)
+
+
+class GrpcConnection(Connection):
+    """A connection to the etcd API."""
+
+    gateway = ETCD_GATEWAY
+
+    def __init__(self, node: SimulatedNode) -> None:
+        super().__init__(node)
+        self._http = grpc.Connection(authority=node.name, scheme="http", agent="simulation")
+        #: The request of each call, and the messages that it got.
+        self._calls: dict[int, tuple[Request, list[bytes]]] = {}
+        self._is_leaving = False
+
+    @property
+    def is_open(self) -> bool:
+        return super().is_open and not self._is_leaving
+
+    def _begin(self, request: Request) -> int:
+        if type(request) is EtcdRequest:
+            call_id = self._http.call(request.path, request.message.SerializeToString(), {})
+        elif type(request) is WatchCreateRequest:
+            message = octets_field(_CREATE, protobuf.encode(request))
+            call_id = self._http.call(WATCH, message, {}, ends=False)
+        else:
+            call_id = self._http.call(METHODS[type(request)][0], protobuf.encode(request), {})
+        self._calls[call_id] = (request, [])
+        self._flush()
+        return call_id
+
+    def _cancel(self, call_id: int) -> None:
+        self._http.cancel(call_id)
+        self._flush()
+
+    def tell_watch(self, request: WatchCancelRequest | WatchProgressRequest | WatchCredit) -> None:
+        if type(request) is WatchCancelRequest:
+            self._http.send(
+                request.stream_id, octets_field(_CANCEL, number_field(1, request.watch_id))
+            )
+        elif type(request) is WatchProgressRequest:
+            self._http.send(request.stream_id, octets_field(_PROGRESS, b""))
+        self._flush()
+
+    def _flush(self) -> None:
+        if self._http.output:
+            self._write(bytes(self._http.output))
+            self._http.output.clear()
+
+    def _receive(self, content: bytes) -> None:
+        for event in self._http.receive(content):
+            if type(event) is grpc.Received:
+                self._on_message(*event)
+            elif type(event) is grpc.Ended:
+                self._tell(event.stream_id, self._answer(event))
+            elif type(event) is grpc.Leaving:
+                self._is_leaving = True
+        self._flush()
+
+    def _on_message(self, call_id: int, message: bytes) -> None:
+        request, messages = self._calls[call_id]
+        messages.append(message)
+        if type(request) is WatchCreateRequest:
+            response = protobuf.decode(WatchResponse, message)
+            # Beside events, etcd's header is the store's revision, and promises nothing.
+            last = response.events[-1].kv.mod_revision if response.events else 0
+            header = ResponseHeader(last or response.header.revision, 0)
+            self._tell(call_id, replace(response, sequence=len(messages), header=header))
+        elif type(request) is EtcdRequest and request.is_endless:
+            self._cancel(call_id)
+            self._tell(call_id, [request.response.FromString(message)])
+
+    def _answer(self, end: grpc.Ended) -> Answer:
+        request, messages = self._calls.pop(end.stream_id)
+        if end.status.code is not Code.OK:
+            return _error(error_body(end.status, is_untouched=end.is_untouched))
+        if type(request) is EtcdRequest:
+            return [request.response.FromString(each) for each in messages]
+        if not messages or type(request) is WatchCreateRequest:
+            return UnknownOutcome("the stream has ended")
+        return protobuf.decode(METHODS[type(request)][1], messages[0])
