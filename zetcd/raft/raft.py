@@ -165,9 +165,7 @@ class Raft:
         self.election_timeout: Ticks = self._draw_election_timeout()
         #: Waited beyond ``election_timeout``, for a member that has the better log; see `election`.
         self.deference: Ticks = 0
-
-        # --- candidate ---
-        #: Answers so far, the own one included once it counts.
+        #: Candidate only: answers so far, the own one included once it counts.
         self.votes: dict[NodeID, bool] = {}
 
         # --- leader ---
