@@ -125,7 +125,7 @@ def test_metadata(channel: grpc.Channel) -> None:
 
 def test_metadata_too_large_is_refused(channel: grpc.Channel) -> None:
     call = unary(channel)
-    metadata = (("a", "x" * 20_000),)
+    metadata = (("a", "x" * 270_000),)
     code, _ = code_of(lambda: call(b"", metadata=metadata, timeout=PATIENCE))
     assert code is grpc.StatusCode.RESOURCE_EXHAUSTED
     assert call(b"still here", timeout=PATIENCE) == b"still here"
