@@ -77,7 +77,7 @@ class Gateway:
 
     def refusals(self) -> Counter[str]:
         """Return how often each limit has ended a call or a connection."""
-        return Counter(requests=self.service.failures.overload_count)
+        return Counter(requests=self.service.failures.overload_count) + self.watches.refusals
 
     def facts(self) -> dict[str, int]:
         """Return figures for status."""

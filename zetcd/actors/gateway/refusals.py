@@ -16,7 +16,10 @@ _ADVICE: Final = {
     "flood": "find the client that reads no answers, or sends pings or resets without end",
     "request-memory": "raise gateway.request-memory-bytes-max",
     "requests": "see the page on limits; native clients repeat these requests",
+    "slow-clients": "find the clients that do not read their events or answers",
     "streams": "raise gateway.streams-max or max-concurrent-streams",
+    "watch-requests": "find the client that sends watch requests without end",
+    "watches": "raise gateway.session-watches-max or gateway.watches-max",
 }
 #: Between two lines about one limit.
 _INTERVAL_SECONDS: Final = 5.0

@@ -1,4 +1,4 @@
-"""Logs wrong passwords, invalid tokens and exceeded limits, with user and address, at a limited rate."""
+"""Logs wrong passwords and invalid tokens, with user and address, at a limited rate."""
 
 from __future__ import annotations
 
@@ -33,7 +33,6 @@ class FailureLog:
         # Separate, so that tokens that expire together do not hide wrong passwords.
         self._passwords = Complaints()
         self._tokens = Complaints()
-        self._limits = Complaints()
         #: Requests that were refused because too many others waited.
         self.overload_count = 0
 
@@ -65,16 +64,6 @@ class FailureLog:
             self._tokens.tell(
                 "invalid auth token", reason, now, whose, user=user, remote_addr=address
             )
-
-    def over_limit(
-        self, call: int, credentials: Credentials, error: ZetcdError, now: float
-    ) -> None:
-        """Log that a limit of the gateway has refused a call or ended it."""
-        protocol, address = self.origin_of(call, credentials)
-        whose, detail = _host(protocol, address), error.detail
-        self._limits.tell(
-            "a client is over a limit", error.text, now, whose, detail=detail, remote_addr=address
-        )
 
 
 def _host(protocol: str, address: str) -> str:

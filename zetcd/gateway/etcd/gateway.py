@@ -56,7 +56,7 @@ from zetcd.gateway.etcd.waiting_calls import WaitingCalls
 from zetcd.gateway.etcd.watch_calls import WatchCalls
 from zetcd.gateway.gateway import Gateway
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.pending import NOTHING, Credentials, Pending, begun_nothing
+from zetcd.gateway.pending import Credentials, Pending, begun_nothing
 from zetcd.gateway.transport.grpc import (
     Call,
     Closed,
@@ -251,8 +251,7 @@ class EtcdGateway(Gateway):
 
     def _end_slow_call(self, token: int, error: ZetcdError) -> None:
         """End a call whose client does not read."""
-        self.service.limits.refused_count += 1
-        self.service.failures.over_limit(token, NOTHING, error, self._now)
+        self.watches.refusals["slow-clients"] += 1
         self._end_call(token, error)
 
     def _end_call(self, token: int, error: ZetcdError) -> None:

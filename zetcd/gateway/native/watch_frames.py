@@ -156,7 +156,7 @@ class WatchFrames:
         while self.waiting_bytes > FRAME_BYTES_MAX:
             slowest = max(self._sending, key=lambda each: each.frame_bytes)
             error = ClientTooSlow(f"more than {FRAME_BYTES_MAX} bytes of events wait")
-            self._watches.note_refusal(slowest, error)
+            self._watches.refusals["slow-clients"] += 1
             slowest.fail(error)
 
     def _take_of(self, client: _Client, frames: list[tuple[bytes, bytes]]) -> None:

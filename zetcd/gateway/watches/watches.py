@@ -8,7 +8,7 @@ Invariants
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Iterator
 from functools import partial
 from typing import Final
@@ -79,6 +79,8 @@ class Watches:
         self.has_room = True
         self.watchers_count = 0
         self.delivered_count = 0
+        #: How often each limit has refused a watcher or ended a stream.
+        self.refusals: Counter[str] = Counter()
 
     # --- sessions and streams ---------------------------------------------------------------------
 
@@ -150,7 +152,7 @@ class Watches:
             error = RequestTooManyRequests(
                 f"more than {HELD_BYTES_MAX} bytes of watch requests wait"
             )
-            self.note_refusal(session, error)
+            self.refusals["watch-requests"] += 1
             session.fail(error)
 
     def replace(self, stream: Stream, request: WatchCreateRequest) -> Stream:
@@ -248,7 +250,7 @@ class Watches:
         session = stream.session
         refusal = self._refusal_by_count(session)
         if refusal is not None:
-            self.note_refusal(session, refusal)
+            self.refusals["watches"] += 1
             self._decided(stream, request, refusal)
             return
         then = partial(self._decided, stream, request)
@@ -271,11 +273,6 @@ class Watches:
                 f"{self.watchers_count} watches are open at this gateway, which is [gateway] watches-max"
             )
         return None
-
-    def note_refusal(self, session: WatchSession, error: ZetcdError) -> None:
-        """Log and count that a limit has refused a watcher or ended a session."""
-        self._service.limits.refused_count += 1
-        self._service.failures.over_limit(session.call, session.credentials, error, self._now)
 
     def _decided(
         self, stream: Stream, request: WatchCreateRequest, verdict: Caller | ZetcdError

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from structlog.testing import capture_logs
 
 from tests.unit.gateway.auth.test_guard import ENABLE, GRANT, SCENE
 from tests.unit.gateway.stage import TERM
@@ -33,10 +32,6 @@ MANY = 2_500
 @pytest.fixture(params=[NativeStage, GrpcStage])
 def kind(request):
     return request.param
-
-
-def refused_count(stage):
-    return stage.gateway.service.limits.refused_count
 
 
 # --- bursts -----------------------------------------------------------------------------------------
@@ -106,13 +101,12 @@ def test_too_many_waiting_requests_end_only_the_session_with_the_most(kind, monk
     monkeypatch.setattr(watches, "HELD_BYTES_MAX", 100_000)
     stage = kind()
     crowd, other = stage.client(), stage.client()
-    with capture_logs() as lines:
-        crowd.send(create(bytes(90_000)))
-        other.send(create(bytes(20_000)))
-        stage.run()
+    crowd.send(create(bytes(90_000)))
+    other.send(create(bytes(20_000)))
+    stage.run()
     assert (crowd.read(), crowd.has_ended) == ([], True)
     assert (len(other.read()), other.has_ended) == (1, False)
-    assert (refused_count(stage), len(lines)) == (1, 1)
+    assert stage.gateway.refusals() == {"watch-requests": 1}
 
 
 def open_streams(stage, client, count):
@@ -146,7 +140,7 @@ def test_too_many_waiting_events_end_only_the_native_session_with_the_most(monke
     stage.run()
     assert len(crowd.read()) < 100
     assert (len(other.read()), crowd.has_ended, other.has_ended) == (2, True, False)
-    assert refused_count(stage) == 1
+    assert stage.gateway.refusals() == {"slow-clients": 1}
 
 
 def test_watch_is_held_back_only_while_clients_read_what_waits():
@@ -160,19 +154,17 @@ def test_watch_is_held_back_only_while_clients_read_what_waits():
 # --- limits, permissions, restarts ------------------------------------------------------------------
 
 
-def test_a_watcher_too_many_is_refused_logged_and_counted(kind):
+def test_a_watcher_too_many_is_refused_and_counted(kind):
     stage = kind(session_watches_max=2)
     crowd, other = stage.client(), stage.client()
-    with capture_logs() as lines:
-        crowd.send(create(), create(), create())
-        other.send(create())
-        stage.run()
+    crowd.send(create(), create(), create())
+    other.send(create())
+    stage.run()
     told = ["created", "created"] + (["refused"] if kind is GrpcStage else [])
     assert [each.what for each in crowd.read()] == told
     assert crowd.has_ended == (kind is NativeStage)
     assert [each.what for each in other.read()] == ["created"]
-    assert refused_count(stage) == 1
-    assert "session-watches-max" in lines[0]["detail"]
+    assert stage.gateway.refusals() == {"watches": 1}
 
 
 def test_a_watcher_that_loses_its_permission_while_it_is_created_gets_no_event(kind):
