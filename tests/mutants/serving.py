@@ -33,11 +33,7 @@ SERVING: Final = (
                 "return False",
             ),
         ),
-        _named(
-            _GATE_TESTS,
-            "test_a_read_keeps_its_index_while_the_store_is_rebuilt",
-            "takes a store that is replaced between a read index and its read",
-        ),
+        Seeds(count=150),
     ),
     Mutant(
         "snapshot forgets its index",
