@@ -141,14 +141,7 @@ class Connection:
         self.skipped: deque[tuple[int, int]] = deque(maxlen=32)
         #: Streams closed here while the client may still be sending; the last few.
         self.reset_ids: dict[int, None] = {}
-        self.assembling_bytes = 0
-        #: See `intake`: streams that want a grant, the bytes that each grant counts, and when one last ended.
-        self.wanting: OrderedDict[int, Stream] = OrderedDict()
-        self.grants: dict[int, int] = {}
-        self.granted_at = now
-        self.intake_bytes = 0
-        #: Of whole calls that wait for the application.
-        self.waiting_bytes = 0
+        self._start_intake(now)
 
         # What goes out.
         self.output: list[bytes] = []
@@ -190,6 +183,17 @@ class Connection:
         self.useful_count = 0
         self.resets = Allowance(options.resets_per_second, options.resets_burst)
         self.idle_frames = Allowance(options.idle_frames_per_second, options.idle_frames_burst)
+
+    def _start_intake(self, now: float) -> None:
+        """Start without bytes of requests."""
+        self.assembling_bytes = 0
+        #: See `intake`: streams that want a grant, the bytes that each grant counts, and when one last ended.
+        self.wanting: OrderedDict[int, Stream] = OrderedDict()
+        self.grants: dict[int, int] = {}
+        self.granted_at = now
+        self.intake_bytes = 0
+        #: Of whole calls that wait for the application.
+        self.waiting_bytes = 0
 
     def token_of(self, stream_id: int) -> int:
         """Return the token of a stream."""
