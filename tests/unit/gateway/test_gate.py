@@ -58,6 +58,8 @@ from zetcd.messages.node import (
     ProposalBatch,
     Propose,
     RaftStatusRequest,
+    ReadIndex,
+    ReadIndexResult,
     Role,
 )
 from zetcd.messages.raft import EntryType, LogEntry
@@ -142,19 +144,18 @@ def test_a_transaction_with_nothing_but_compares_sees_what_was_acknowledged(stag
 
 def test_a_read_keeps_its_index_while_the_store_is_rebuilt(stage):
     old, new = entry_of(PutRequest(b"a", b"old")), entry_of(PutRequest(b"a", b"new"))
-    stage.commit(old, new)
-    service = stage.gateway.service
-    service.set_backend(None)
-    read = stage.request(RangeRequest(b"a"))
-    stage.confirm()
-    txn = stage.request(TxnRequest((), (RangeRequest(b"a"),)))
-    stage.confirm()
+    stage.commit(old)
+    read = stage.request_and_turn(RangeRequest(b"a"))
+    [question] = stage.taken(ReadIndex)
+    stage.step_node(ReadIndexResult(question.request_id, 2))
+    stage.turn()
+    stage.commit(new)
+    # The read is let through, and the store is replaced before its turn.
+    stage.reach()
     rebuild = Rebuild(stage)
     rebuild.replay(old)
-    assert not stage.has_answer(txn)
+    assert not stage.has_answer(read)
     rebuild.replay(new)
-    stage.confirm()
-    assert stage.answer(txn).responses[0].kvs[0].value == b"new"
     assert stage.answer(read).kvs[0].value == b"new"
 
 
