@@ -1,6 +1,7 @@
 """Watches on real processes: a burst over the native protocol, and "from now" at a follower.
 
-``ZETCD_WATCHES=100000`` runs the bursts at their full size. Those over gRPC are in `tests/differential/load`.
+``ZETCD_WATCHES=100000`` and ``--timeout=0`` run the bursts at their full size.
+Those over gRPC are in `tests/differential/load`.
 """
 
 from __future__ import annotations

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from typing import Final
 
 from zetcd.errors import ZetcdError
@@ -103,8 +104,9 @@ class WatchSession:
         self.call = call
         self.connection = connection
         self.streams: dict[int, Stream] = {}
-        #: Streams whose next request can be taken, next first.
-        self.due: dict[Stream, None] = {}
+        #: Streams whose next request can be taken, next first. A plain dictionary finds its first entry slowly
+        #: after many deletions.
+        self.due: OrderedDict[Stream, None] = OrderedDict()
         #: Of all its streams.
         self.watchers_count = 0
         self.held_bytes = 0

@@ -8,7 +8,7 @@ Invariants
 
 from __future__ import annotations
 
-from collections import Counter, deque
+from collections import Counter, OrderedDict, deque
 from collections.abc import Iterator
 from functools import partial
 from typing import Final
@@ -65,7 +65,7 @@ class Watches:
         self._last_session = options.incarnation << 32
         self._sessions: dict[int, WatchSession] = {}
         #: Sessions with a stream whose next request can be taken, next first.
-        self._due: dict[WatchSession, None] = {}
+        self._due: OrderedDict[WatchSession, None] = OrderedDict()
         self._held_bytes = 0
         self._to_watch: deque[ToWatch] = deque()
         #: Streams with credit that watch has not been told of.
