@@ -23,9 +23,6 @@ Worked example
     came in between asks for the committed index, opens a view of the store, finds it applied, and
     reads.
 
-    CPU of the gateway for one put: about 7 us in the core, 15 us with the sockets
-    (bench/micro/gateway_put.py).
-
 When something dies
     raft or apply   what was proposed gets "request timed out", ambiguous: it may have happened
     the leader      the same, but only for proposals that its successor does not have. A marker goes through
