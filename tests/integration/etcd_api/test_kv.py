@@ -107,6 +107,7 @@ def test_refusals_have_etcds_codes_and_texts(client: EtcdClient) -> None:
     cases: list[tuple[str, Message, grpc.StatusCode, str]] = [
         ("KV.Put", pb.PutRequest(), invalid, "key is not provided"),
         ("KV.Range", pb.RangeRequest(), invalid, "key is not provided"),
+        ("KV.Range", pb.RangeRequest(sort_target=9), invalid, "key is not provided"),
         ("KV.Range", unsorted, invalid, "invalid sort option"),
         ("KV.Put", pb.PutRequest(key=b"none", ignore_value=True), invalid, "key not found"),
         ("KV.Put", pb.PutRequest(key=b"k", lease=12345), not_found, "requested lease not found"),

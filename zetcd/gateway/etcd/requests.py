@@ -132,11 +132,12 @@ def range_request(message: pb.RangeRequest) -> RangeRequest:
 
     Raises:
         InvalidSortOption: order or target are not etcd's.
+        EmptyKey: there is no key either; etcd names that first.
     """
     order = _SORT_ORDERS.get(message.sort_order)
     target = _SORT_TARGETS.get(message.sort_target)
     if order is None or target is None:
-        raise InvalidSortOption
+        raise InvalidSortOption if message.key else EmptyKey
     return RangeRequest(
         message.key,
         message.range_end,
