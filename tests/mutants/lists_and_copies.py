@@ -40,4 +40,10 @@ LISTS_AND_COPIES: Final = (
         (Edit("zetcd/offline/overwritten.py", "is_outdated=True", "is_outdated=False"),),
         NamedTests(("tests/integration/test_runbooks.py",), _COPIES),
     ),
+    Mutant(
+        "checkpoint beyond the copy",
+        "an only member that was rolled back to a copy starts from a later checkpoint",
+        (Edit("zetcd/offline/overwritten.py", "_move_later_checkpoints(paths, log)", "pass"),),
+        NamedTests(("tests/unit/offline/test_overwritten.py",), _COPIES),
+    ),
 )

@@ -23,6 +23,7 @@ from zetcd.offline.check.log_check import LogContent
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.rebuild import whole_log
 from zetcd.raft.lone_member import conf_after
+from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history_state, write_history_state
 from zetcd.runtime.files.log_scan import BatchFound, LogScan, SegmentBegin, segment_names
@@ -49,6 +50,8 @@ def return_to_copy(paths: MemberPaths) -> None:
             state = read_history_state(files, directory, log_id)
             outdated = replace(state, counts_since=0, is_outdated=True)
             write_history_state(files, directory, log_id, outdated)
+        else:
+            _move_later_checkpoints(paths, log)
         structlog.get_logger().warning(
             "an earlier copy was copied over the data directory: this member returns to that time",
             last_index=log.index.last_index,
@@ -72,20 +75,35 @@ def _end_before_damage(wal_dir: Path) -> tuple[str, int] | None:
 
 def _cut(wal_dir: Path, name: str, offset: int) -> str:
     """End the log there; return the directory that has the later segments now, if there are any."""
-    files = OSFileSystem()
-    later = [each for each in segment_names(files, str(wal_dir)) if each > name]
-    aside = wal_dir / f"overwritten-{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
-    if later:
-        files.make_directory(str(aside))
-        for each in later:
-            (wal_dir / each).rename(aside / each)
-        files.sync_directory(str(aside))
-        files.sync_directory(str(wal_dir))
+    later = [each for each in segment_names(OSFileSystem(), str(wal_dir)) if each > name]
+    aside = _move_aside(wal_dir, later, wal_dir)
     # Recovery gives a short segment its length again.
     with (wal_dir / name).open("r+b") as segment:
         segment.truncate(offset)
         os.fsync(segment.fileno())
-    return str(aside) if later else ""
+    return aside
+
+
+def _move_later_checkpoints(paths: MemberPaths, log: LogContent) -> None:
+    """Keep the store from being rebuilt beyond a log that nobody refills: it would skip the next writes."""
+    directory = paths.checkpoint_dir
+    names = CheckpointFiles(OSFileSystem(), str(directory), log.cluster_id).names()
+    later = [str(each) for each in names if each.index > log.index.last_index]
+    _move_aside(directory, later, directory.parent)
+
+
+def _move_aside(directory: Path, names: list[str], parent: Path) -> str:
+    """Move files into a new directory below ``parent``; return it, if there are any."""
+    if not names:
+        return ""
+    files = OSFileSystem()
+    aside = parent / f"overwritten-{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
+    files.make_directory(str(aside))
+    for each in names:
+        (directory / each).rename(aside / each)
+    files.sync_directory(str(aside))
+    files.sync_directory(str(directory))
+    return str(aside)
 
 
 def _voters(log: LogContent) -> tuple[int, ...]:

@@ -1,0 +1,25 @@
+"""A member returns to a copy that was copied over its directory, also if later checkpoints are still there."""
+
+from __future__ import annotations
+
+from tests.unit.offline.test_lone_member import MEMBERS, files_of, log_of
+from zetcd.offline.overwritten import return_to_copy
+
+
+def test_an_only_member_does_not_start_from_a_checkpoint_beyond_its_log(tmp_path):
+    log = log_of(MEMBERS[0])
+    files = files_of(tmp_path, log[:10])
+    copied, later = files.write_checkpoint(log[:10]), files.write_checkpoint(log)
+    for _ in range(2):
+        return_to_copy(files.paths)
+        assert list(files.paths.checkpoint_dir.iterdir()) == [copied]
+    (kept,) = files.paths.data_dir.glob("member/overwritten-*/*")
+    assert kept.name == later.name
+
+
+def test_a_member_that_a_leader_refills_keeps_such_a_checkpoint(tmp_path):
+    log = log_of(*MEMBERS)
+    files = files_of(tmp_path, log[:10])
+    later = files.write_checkpoint(log)
+    return_to_copy(files.paths)
+    assert later.exists()
