@@ -57,6 +57,7 @@ AGAIN_SECONDS: Final = 0.05
 CALLERS_MAX: Final = 256
 #: Bytes that a request costs in a queue beside its body.
 _REQUEST_OVERHEAD_BYTES: Final = 64
+_SMALL_BYTES: Final = SMALL_REQUEST_BYTES + _REQUEST_OVERHEAD_BYTES
 
 
 _PASSING_REFUSALS: Final = (NoLeader.number, RequestTooManyRequests.number)
@@ -145,6 +146,8 @@ class ProposalQueue:
         self._relay_seconds = options.election_timeout_seconds
         self._waiting: deque[tuple[Pending, int]] = deque()
         self._waiting_bytes = 0
+        #: The part of them that is not of small requests.
+        self._large_bytes = 0
         self._batches: dict[int, _Batch] = {}
         self._slots_used = 0
         self._wait = wait
@@ -174,12 +177,14 @@ class ProposalQueue:
         size = pending.body_bytes + _REQUEST_OVERHEAD_BYTES
         self._waiting.append((pending, size))
         self._waiting_bytes += size
+        if size > _SMALL_BYTES:
+            self._large_bytes += size
         self._wait.arrived()
 
     @property
     def is_backed_up(self) -> bool:
-        """Whether enough bytes wait to fill the next batch; more would only delay small requests."""
-        return self._waiting_bytes >= self._batch_bytes_max
+        """Whether large requests fill the next batch. Small ones do not count: they may never stop coming."""
+        return self._large_bytes >= self._batch_bytes_max
 
     def take(self, now: float) -> list[Propose]:
         """Return the proposals that may leave at ``now``, in monotonic seconds."""
@@ -235,6 +240,8 @@ class ProposalQueue:
                 break
             waiting.popleft()
             self._waiting_bytes -= size
+            if size > _SMALL_BYTES:
+                self._large_bytes -= size
             if pending.is_open:
                 if pending.caller is not None:
                     has_callers = True
@@ -346,6 +353,8 @@ class ProposalQueue:
             size = len(encode(pending.request)) + _REQUEST_OVERHEAD_BYTES
             self._waiting.appendleft((pending, size))
             self._waiting_bytes += size
+            if size > _SMALL_BYTES:
+                self._large_bytes += size
 
     def leader_known(self, *, is_known: bool) -> None:
         """Note whether somebody leads."""
@@ -362,6 +371,7 @@ class ProposalQueue:
                 pending, size = self._waiting.popleft()
                 self._waiting_bytes -= size
                 self._replies.fail(pending, error)
+            self._large_bytes = 0
 
     def leader_changed(self, term: Term) -> None:
         """Note a new term; what was proposed before may be lost and must not hold up what comes.
@@ -421,6 +431,7 @@ class ProposalQueue:
             # Nobody takes them from the queue meanwhile.
             self._waiting = deque(each for each in self._waiting if each[0].is_open)
             self._waiting_bytes = sum(size for _, size in self._waiting)
+            self._large_bytes = sum(size for _, size in self._waiting if size > _SMALL_BYTES)
 
     @property
     def waiting_count(self) -> int:
@@ -438,3 +449,4 @@ class ProposalQueue:
         assert self._slots_used == holders
         assert self._slots_used <= self._batches_inflight_max
         assert self._waiting_bytes == sum(size for _, size in self._waiting)
+        assert self._large_bytes == sum(size for _, size in self._waiting if size > _SMALL_BYTES)

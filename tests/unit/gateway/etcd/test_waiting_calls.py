@@ -51,6 +51,23 @@ def test_large_writes_wait_in_turns_and_their_time_has_not_begun():
     assert int(json.loads(stage.body_of(over_http))["header"]["revision"]) < 7
 
 
+def test_a_large_write_does_not_wait_until_small_ones_stop_coming():
+    stage = EtcdStage(options_of(**NARROW))
+    busy, other = stage.peer(), stage.peer()
+    for _ in range(20):
+        put(stage, busy, 900)
+    stage.turn()
+    late = put(stage, other, 2_000)
+    for _ in range(10):
+        stage.turn(0.1)
+        stage.commit()
+        # As many as one batch has taken.
+        for _ in range(4):
+            put(stage, busy, 900)
+    assert stage.has_ended(other, late)
+    assert revision_of(stage, other, late) == 22
+
+
 def test_a_call_that_is_cancelled_while_it_waits_never_happens():
     stage = EtcdStage(options_of(**NARROW))
     peer, lost = stage.peer(), stage.peer()
