@@ -53,4 +53,10 @@ WATCHES: Final = (
         ),
         _TESTS,
     ),
+    Mutant(
+        "event after a revocation at a member that is behind",
+        "a watcher that cannot be authorized during a replay gets its events",
+        (Edit(_WATCHES, "obstacle is not None and body.events != NO_EVENTS", "False"),),
+        _TESTS,
+    ),
 )

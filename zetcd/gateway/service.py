@@ -138,7 +138,7 @@ class Service:
         self.leader_absence = LeaderAbsence(options.election_timeout_seconds)
         #: apply works on a long entry.
         self.is_apply_busy = False
-        #: The store was replaced, and could not be read since.
+        #: The store was replaced or fell behind, and could not be read since.
         self._was_unreadable = True
 
     # --- requests -------------------------------------------------------------------------------
@@ -371,6 +371,7 @@ class Service:
         if before.leader and not info.leader and info.term > before.term:
             self.leader_absence.expect_successor(now)
         self.standing.note_raft(info)
+        self._was_unreadable |= not self._is_readable()
         self.gate.changed()
         if before.leader and info.leader != before.leader:
             self._timeouts.leader_lost_at = now

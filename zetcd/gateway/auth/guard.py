@@ -23,7 +23,6 @@ from zetcd.gateway.auth.identity import ANONYMOUS, Authenticator
 from zetcd.gateway.gate import Gate, unconfirmed
 from zetcd.gateway.pending import Credentials, begun_nothing
 from zetcd.gateway.request_kinds import Authorized, is_status, kinds_with
-from zetcd.health.serving import Need
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
 from zetcd.mvcc.backend import Backend, ReadTransaction
@@ -192,9 +191,6 @@ class Guard:
 
         A caller that began while authentication was off is identified by its credentials.
         """
-        if self._gate.standing.obstacle(Need.READING) is not None:
-            # An old store may lack a permission. `Service` has everybody authorized again afterwards.
-            return None
         try:
             if caller is ANONYMOUS:
                 caller = self.caller_of(credentials, now)

@@ -23,7 +23,7 @@ from zetcd.errors import (
 )
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.service import Service
-from zetcd.gateway.watches.body import decode_body
+from zetcd.gateway.watches.body import NO_EVENTS, decode_body
 from zetcd.gateway.watches.position import Watcher
 from zetcd.gateway.watches.read_index import SharedReadIndex
 from zetcd.gateway.watches.session import Held, Request, Stream, WatchSession, bytes_of
@@ -333,6 +333,11 @@ class Watches:
             if body.canceled:
                 self._count_watchers(stream, -1)
             elif watcher.auth_version != self._auth_version and not body.created:
+                obstacle = self._service.standing.obstacle(Need.READING)
+                if obstacle is not None and body.events != NO_EVENTS and not watcher.is_revoked:
+                    # It cannot be authorized here now. Its client resumes at another member, or later.
+                    session.fail(self._service.standing.refusal(obstacle))
+                    break
                 self._authorize(stream, body.watch_id, watcher)
             if not watcher.is_revoked:
                 session.send(stream, body, encoded)
@@ -373,6 +378,9 @@ class Watches:
     def _authorize(self, stream: Stream, watch_id: WatchID, watcher: Watcher) -> None:
         """End a watcher that has lost its permission."""
         if watcher.auth_version == self._auth_version or watcher.is_revoked or not stream.is_open:
+            return
+        if self._service.standing.obstacle(Need.READING) is not None:
+            # An old store may lack a permission. `Service` has everybody authorized again afterwards.
             return
         watcher.auth_version = self._auth_version
         session = stream.session

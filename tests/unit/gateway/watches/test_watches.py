@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.gateway.auth.test_guard import ENABLE, GRANT, SCENE
-from tests.unit.gateway.stage import TERM
+from tests.unit.gateway.stage import NODE, TERM
 from tests.unit.gateway.transport.grpc.peer import data, header_block, headers, message
 from tests.unit.gateway.watches.stage import GrpcStage, NativeStage, cancel, create
 from zetcd.errors import Code
@@ -14,7 +14,7 @@ from zetcd.gateway.native import watch_frames
 from zetcd.gateway.watches import watches
 from zetcd.gateway.watches.pacing import WAITING_BYTES_MAX, Pacing
 from zetcd.http2.frames import WINDOW_UPDATE
-from zetcd.messages.auth import RoleRevokePermissionRequest
+from zetcd.messages.auth import RoleAddRequest, RoleRevokePermissionRequest
 from zetcd.messages.client import FrameType, pack_frame
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutRequest
@@ -276,3 +276,39 @@ def test_observe_ends_without_a_leader_if_it_has_asked_for_one(elected):
     elected.turn(3.1)
     assert needy.status(1) == (Code.UNAVAILABLE, "etcdserver: no leader")
     assert not elected.has_ended(patient, 1)
+
+
+def behind_with_a_watcher(kind):
+    """Raft has restarted, and knows of entries that apply has not executed yet."""
+    stage = kind()
+    stage.change_users(*SCENE, GRANT, ENABLE)
+    client = stage.client(stage.token_of("al"))
+    client.send(create())
+    stage.run()
+    assert [each.what for each in client.read()] == ["created"]
+    stage.step_node(LeaderInfo(TERM, NODE, Role.LEADER, serves_from=stage.index + 3))
+    return stage, client
+
+
+def test_a_member_that_is_behind_shows_no_event_after_a_revocation(kind):
+    stage, client = behind_with_a_watcher(kind)
+    stage.change_users(REVOKE)
+    stage.store([PUT])
+    stage.run(has_quorum=False)
+    assert not client.read()
+    assert client.has_ended
+
+
+@pytest.mark.parametrize("is_revoked", [True, False])
+def test_watchers_are_authorized_again_when_the_member_has_caught_up(kind, is_revoked):
+    stage, client = behind_with_a_watcher(kind)
+    stage.change_users(REVOKE if is_revoked else RoleAddRequest("new"))
+    stage.run(has_quorum=False)
+    assert stage.watchers_count == 1
+    for _ in range(2):
+        stage.store([PutRequest(b"other")])
+    stage.run()
+    assert stage.watchers_count == (not is_revoked)
+    stage.store([PUT])
+    stage.run()
+    assert any(each.events for each in client.read()) != is_revoked
