@@ -64,7 +64,7 @@ class Gateway:
         raise NotImplementedError
 
     def say_goodbye(self) -> None:
-        """End everything that clients have open: the member stops."""
+        """End everything that clients have open: the member stops, or serves no data any more."""
         raise NotImplementedError
 
     def wake_at(self) -> float:

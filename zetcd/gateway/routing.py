@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from zetcd.auth import has_budget, is_extended
 from zetcd.errors import (
     CannotEncrypt,
+    NotCapable,
     Unhealthy,
 )
 from zetcd.gateway import checks
@@ -36,6 +37,7 @@ from zetcd.messages.cluster import (
     AlarmAction,
     AlarmRequest,
     DefragmentRequest,
+    DowngradeAction,
     DowngradeRequest,
     DowngradeResponse,
     HealthRequest,
@@ -166,15 +168,18 @@ class Routing:
         self._propose(pending)
 
     def _downgrade(self, pending: Pending) -> None:
-        members = self._to.members
-        proposal = proposal_for(cast(DowngradeRequest, pending.request), members)
-        if proposal is None:
+        request, members = cast(DowngradeRequest, pending.request), self._to.members
+        proposal = proposal_for(request, members)
+        if proposal is not None:
+            pending.request = proposal
+            self._propose(pending)
+        elif pending.is_confirmed or request.action is DowngradeAction.VALIDATE:
             header = ResponseHeader(0, self._to.info.term)
             is_enabled = members.cluster_version.is_downgrade
             self._replies.answer(pending, DowngradeResponse(header, is_enabled))
         else:
-            pending.request = proposal
-            self._propose(pending)
+            refusal = NotCapable("by its member table, nothing has to change")
+            self._to.gate.repeat_confirmed(pending, refusal, self._downgrade)
 
     def _fence(self, pending: Pending) -> None:
         """Propose a fence. An error that is not SAFE makes the client give its guarantee up."""

@@ -28,6 +28,8 @@ from zetcd.messages.auth import UserListRequest
 from zetcd.messages.browse import ChildrenRequest
 from zetcd.messages.client import ErrorBody, FrameType, pack_frame
 from zetcd.messages.cluster import (
+    DowngradeAction,
+    DowngradeRequest,
     HashKVRequest,
     MemberRemoveRequest,
     SnapshotReadRequest,
@@ -272,6 +274,14 @@ def test_a_member_that_serves_no_data_is_alive_and_not_ready(serves_from, contra
     assert b'"health":"true"' in probe(stage, "/health?serializable=true")
 
 
+def test_a_contradicted_member_that_has_ended_its_streams_is_not_stopping():
+    stage = EtcdStage()
+    stage.step_node(LeaderInfo(TERM, 0, Role.FOLLOWER, contradiction="it has other entries"))
+    stage.gateway.say_goodbye()
+    assert probe(stage, "/livez") == b"ok\n"
+    assert b"other entries" in probe(stage, "/readyz/serializable_read")
+
+
 # --- users and roles of a store that is rebuilt -----------------------------------------------------
 
 
@@ -325,6 +335,22 @@ def test_without_a_quorum_no_refusal_of_a_fence_is_final():
 def test_a_repeated_step_checks_the_versions_again(stage):
     stage.step_node(members_of(2, 2, 2))
     assert stage.do(LimitSetRequest(Limit("al", request_keys=5))).number == NotCapable.number
+
+
+def test_an_old_member_table_does_not_say_that_no_downgrade_is_needed(stage):
+    stage.step_node(members_of(4, 4, 3))
+    asked = stage.request_and_turn(DowngradeRequest(DowngradeAction.ENABLE, "0.3"))
+    stage.step_node(members_of(4, 4, 4))
+    stage.settle()
+    assert stage.answer(asked).is_enabled
+
+
+def test_without_a_quorum_no_downgrade_is_canceled():
+    stage = Stage(has_leader=False)
+    stage.step_node(members_of(4, 4, 4))
+    stage.hello()
+    asked = stage.request_and_turn(DowngradeRequest(DowngradeAction.CANCEL))
+    assert stage.error(asked).number == Unhealthy.number
 
 
 def test_a_member_that_has_not_applied_a_compaction_raises_no_alarm():

@@ -311,6 +311,7 @@ class GatewayActor(Actor, Generic[G]):
             self._open_store(now)
         self.perform(now)
         if self.is_draining and (self._core.is_idle or now >= self._stop_at):
+            self._core.service.drain()
             self._core.say_goodbye()
             self.perform(now)
             if self._audit_feed is not None:

@@ -550,8 +550,7 @@ class EtcdGateway(Gateway):
         return self.transport.is_drained
 
     def say_goodbye(self) -> None:
-        """End every stream: the member stops."""
-        self.service.drain()
+        """End every stream; its client resumes at another member."""
         for token in self._streams():
             self._end_stream(token, Stopped())
 
