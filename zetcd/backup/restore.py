@@ -154,7 +154,11 @@ def naming_the_last_good(replay: ArchiveReplay, wanted: Revision | None = None) 
 def _check_end(replay: ArchiveReplay, point: Point, *, is_whole: bool) -> None:
     reached = replay.state.current_revision
     if point.revision is not None and reached < point.revision:
-        assert is_whole, "a revision is never left out"
+        if not is_whole:
+            raise NotArchived(
+                f"force-new-cluster has skipped revision {point.revision}. "
+                f"The last one before that is {reached}: --to-revision {reached}"
+            )
         raise NotArchived(
             f"the archive ends at revision {reached}, before revision {point.revision}, or has a gap there: "
             "zetcd backup list shows what it has"

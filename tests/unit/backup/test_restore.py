@@ -22,7 +22,7 @@ from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.backup.verify import verify
 from zetcd.config.loading import founder_from_table
 from zetcd.errors import ArchiveMismatch, CorruptArchive, DataDirMismatch, NotArchived
-from zetcd.messages.kv import PutRequest
+from zetcd.messages.kv import PutRequest, RevisionBumpRequest
 from zetcd.messages.lease import LeaseGrantRequest
 from zetcd.offline.check.replay import hash_of
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -135,6 +135,17 @@ def test_what_is_not_there_is_told(tmp_path: Path, history: History) -> None:
         NotArchived, match=f"ends at revision {history.revision}, before revision 999"
     ):
         at(stored, tmp_path / "x", Target(revision=999))
+
+
+def test_a_revision_that_a_forced_cluster_skipped_is_told(tmp_path: Path, history: History) -> None:
+    stored = archive_of(tmp_path / "archive")
+    for request in (PutRequest(b"a"), RevisionBumpRequest(1000), PutRequest(b"b")):
+        history.execute(request)
+    archive(history, stored)
+    with pytest.raises(NotArchived, match=r"skipped revision 500.*--to-revision 2\b"):
+        at(stored, tmp_path / "x", Target(revision=500))
+    with closing(at(stored, tmp_path / "y", Target(revision=1003))) as replay:
+        assert replay.state.current_revision == 1003
 
 
 def test_a_log_that_did_not_wait_leaves_a_gap_and_a_new_base(
