@@ -26,6 +26,11 @@ class LeaderAbsence:
         """Whether this member has said that it knows no leader."""
         return not self._has_leader
 
+    @property
+    def has_lasted(self) -> bool:
+        """Whether `is_due` has said so in this absence."""
+        return not self._has_leader and self.due_at == float("inf")
+
     def note(self, now: float, *, has_leader: bool) -> None:
         """Note whether this member knows a leader."""
         if has_leader != self._has_leader:

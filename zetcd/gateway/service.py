@@ -422,8 +422,11 @@ class Service:
 
     @property
     def is_backed_up(self) -> bool:
-        """Whether so many bytes wait to be proposed that large requests should wait outside."""
-        return self._to.proposals.is_backed_up
+        """Whether so many bytes wait to be proposed that large requests should wait outside.
+
+        Not after a long time without a leader: each would wait for the time-outs of all before it.
+        """
+        return self._to.proposals.is_backed_up and not self.leader_absence.has_lasted
 
     @property
     def has_leader(self) -> bool:

@@ -11,6 +11,7 @@ from zetcd.errors import Code
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.http2.codes import ErrorCode
 from zetcd.http2.frames import pack_rst_stream
+from zetcd.messages.node import LeaderInfo, Role
 
 NARROW = {"batch_bytes_max": 4096, "batches_inflight_max": 1}
 
@@ -94,3 +95,15 @@ def test_sorted_lists_that_begin_together_wait_for_memory():
     for peer, stream in zip(peers, streams, strict=True):
         assert peer.status(stream)[0] == Code.OK
         assert len(stage.messages(peer, stream, pb.RangeResponse)[0].kvs) == 300
+
+
+def test_without_a_leader_large_writes_time_out_together_and_a_large_read_is_answered():
+    stage = EtcdStage(options_of(**NARROW))
+    stage.step_node(LeaderInfo(6, 0, Role.FOLLOWER))
+    peer = stage.peer()
+    streams = [put(stage, peer, 5_000) for _ in range(10)]
+    read = stage.begin(peer, "KV/Range", pb.RangeRequest(key=bytes(2_000), serializable=True))
+    for _ in range(15):
+        stage.turn(1.0)
+    assert all(stage.has_ended(peer, each) for each in streams)
+    assert peer.status(read)[0] == Code.OK
