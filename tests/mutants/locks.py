@@ -17,11 +17,7 @@ LOCKS: Final = (
     Mutant(
         "waiter trusts its place",
         "a waiter becomes the owner when the older keys are gone, although its own is gone too",
-        (
-            Edit(
-                _LOCK, " if own.kvs and own.kvs[0].create_revision == place.revision else None", ""
-            ),
-        ),
+        (Edit(_LOCK, "    if _has(own, place):\n", "    if own.header.revision:\n"),),
         Seeds(count=150),
     ),
     Mutant(

@@ -9,8 +9,8 @@ Calls with one lease share one key, at whichever members they run, and none know
 Invariants
     - A call that is abandoned removes the key only while an older key exists. Until then no call can
       have returned it as the owner's (`leave_queue`).
-    - A call returns a key only after it has seen that key first in the queue. If another call has
-      removed it meanwhile, this one queues again.
+    - A call returns a key only after it has seen that key first in the queue. If it was removed while
+      it waited, the call queues again; if it was first and is gone, it was unlocked, and the call fails.
     - Only the client renews a lease that it brought.
 """
 
@@ -31,6 +31,7 @@ from zetcd.messages.kv import (
     CompareTarget,
     DeleteRangeRequest,
     DeleteRangeResponse,
+    Event,
     PutRequest,
     RangeRequest,
     RangeResponse,
@@ -105,7 +106,7 @@ def acquire(
     """Wait until the key of ``lease`` is the first below ``name``; ``value`` None: any value will do.
 
     Raises:
-        MutexSessionExpired: the lease ended while the call waited.
+        MutexSessionExpired: the lease ended while the call waited, or the key was unlocked.
     """
     prefix = name + b"/"
     if not lease:
@@ -147,7 +148,7 @@ def _enqueue(prefix: bytes, value: bytes, lease: LeaseID) -> Generator[Step, Out
 def _wait_for_turn(
     prefix: bytes, place: Place, value: bytes | None
 ) -> Generator[Step, Outcome, ResponseHeader | None]:
-    """Return a header at which the key is the first and has ``value``; None: the key is gone."""
+    """Return a header at which the key is the first and has ``value``; None: it has left the queue."""
     header = place.header
     if value is not None and value != place.value:
         replaced = yield from replace_value(place.key, place.revision, value, place.lease)
@@ -156,13 +157,26 @@ def _wait_for_turn(
         header = replaced.header
     if place.is_first:
         return header
-    yield from _wait_for_older(prefix, place.revision)
+    turn = yield from _wait_for_older(prefix, place.revision)
     own = cast(RangeResponse, (yield RangeRequest(place.key)))
-    return own.header if own.kvs and own.kvs[0].create_revision == place.revision else None
+    if _has(own, place):
+        return own.header
+    with suppress(Compacted):
+        if turn and not _has(
+            cast(RangeResponse, (yield RangeRequest(place.key, revision=turn))), place
+        ):
+            return None
+    # Another call may have held the lock and released it. This one must not take it again behind its client's back.
+    raise MutexSessionExpired
 
 
-def _wait_for_older(prefix: bytes, revision: Revision) -> Generator[Step, Outcome, None]:
-    """Wait until every key that is older than ``revision`` is gone."""
+def _has(response: RangeResponse, place: Place) -> bool:
+    return bool(response.kvs) and response.kvs[0].create_revision == place.revision
+
+
+def _wait_for_older(prefix: bytes, revision: Revision) -> Generator[Step, Outcome, Revision]:
+    """Wait until every key that is older than ``revision`` is gone; return the last deletion seen, 0 = none."""
+    deleted = 0
     youngest_before = RangeRequest(
         prefix,
         prefix_end(prefix),
@@ -174,7 +188,7 @@ def _wait_for_older(prefix: bytes, revision: Revision) -> Generator[Step, Outcom
     while True:
         response = cast(RangeResponse, (yield youngest_before))
         if not response.kvs:
-            return
+            return deleted
         watch = WatchCreateRequest(
             STREAM,
             response.kvs[0].key,
@@ -183,7 +197,7 @@ def _wait_for_older(prefix: bytes, revision: Revision) -> Generator[Step, Outcom
         )
         # Any event is the key's deletion. If a compaction hides it, the next read shows it.
         with suppress(Compacted):
-            yield Await(watch)
+            deleted = cast(tuple[Event, ...], (yield Await(watch)))[0].kv.mod_revision
 
 
 def lock(request: v3lock_pb2.LockRequest, responses: Responses, context: RecipeContext) -> Steps:

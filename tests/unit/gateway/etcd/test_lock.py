@@ -46,10 +46,12 @@ class Queue(EtcdStage):
         found = self.call("KV/Range", pb.RangeRequest(key=b"n/", range_end=b"n0"), pb.RangeResponse)
         return [each.key for each in sorted(found.kvs, key=lambda kv: kv.create_revision)]
 
-    def release(self, key, **response):
-        """Delete a key, and tell those who watch it."""
+    def release(self, key, *then, **response):
+        """Delete a key, execute the requests ``then``, and tell those who watch the key."""
         self.store([DeleteRangeRequest(key)])
-        response = response or {"events": (Event(EventType.DELETE, KeyValue(key, 0, 7)),)}
+        deleted = KeyValue(key, 0, self.applier.state.current_revision)
+        self.store(then)
+        response = response or {"events": (Event(EventType.DELETE, deleted),)}
         for sent in [each for each in self.to_watch if isinstance(each, WatchForward)]:
             if isinstance(sent.request, WatchCreateRequest) and sent.request.key == key:
                 self.to_watch.remove(sent)
@@ -140,6 +142,14 @@ def test_a_waiter_whose_lease_has_ended_does_not_become_the_owner(queue):
     queue.store([LeaseRevokeRequest(2)])
     queue.release(b"n/1")
     assert queue.client.status(waiter)[1] == MutexSessionExpired.text
+
+
+def test_a_late_call_does_not_take_the_lock_again_that_its_retry_has_released(queue):
+    queue.join(1)
+    late = queue.join(2)
+    queue.release(b"n/1", DeleteRangeRequest(b"n/2"))
+    assert queue.client.status(late)[1] == MutexSessionExpired.text
+    assert queue.keys() == []
 
 
 def test_a_compaction_does_not_end_a_wait(queue):
