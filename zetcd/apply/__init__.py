@@ -38,7 +38,7 @@ Files
     output           what an actor gets back            alarms          what an alarm forbids
     auth_tables      users, roles and limits            encrypted_entries  entries in clear
     fences           writes that must do nothing        recent_writes    which writes were executed
-    later_entries    entries that need a later version
+    later_entries    entries that need a later version  cluster_version  whose formats are written
     limits           keys and leases that may be there  backlog          leases that wait for an entry
 
 Not implemented

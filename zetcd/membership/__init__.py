@@ -18,6 +18,7 @@ How it works
     `joining` finds a new node in a running cluster's member list, `same_places` compares URLs for it, and
     `publication` says when a member tells the others its name and client URLs: until they know, it serves nobody.
     `versions` decides which version each member counts as, so that no entry is proposed that one cannot execute.
+    `cluster_version` decides whose formats the cluster writes.
 
 Worked example
     >>> from zetcd.messages.cluster import Member

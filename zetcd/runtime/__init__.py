@@ -14,6 +14,7 @@ Files
     client_listeners  sockets of the etcd API       processes    forking, signals
     listening         whether a port is free        tls          certificates and encryption
     memory_backend    the store in memory           sockets      the ZeroMQ calls of a turn
+    flood_gate        makes new connections wait while a socket's queues take much memory
     jwt_keys          tokens that are signed with keys in files
     native_connections  which connection a native client's routing id belongs to
     native_keys       keys of the native port, and who may connect

@@ -107,9 +107,9 @@ def test_a_directory_that_root_has_restored_is_waited_for() -> None:
             with pytest.raises(DataDirMismatch, match="run this as the member's user"):
                 turn_as_nobody(new)
             assert turn_as_nobody(begun) == POLL_SECONDS
-            begun.turn(is_last=False)
-        events = [each["event"] for each in logs]
-        assert events.index("cannot archive; will try again") < events.index("archiving again")
+            # The last turn raises unless everything is archived.
+            begun.turn(is_last=True)
+        assert any("cannot read the log" in each.get("error", "") for each in logs)
 
 
 def test_a_change_is_archived_in_time(tmp_path: Path) -> None:

@@ -4,6 +4,8 @@ How it works
     setting         the options that the core gets from the configuration
     proposals       what is proposed: one call of the core a round
     gathering       when the leader lets proposals wait for each other
+    deferred        proposals of followers that the leader cannot append now
+    standing        what raft contributes to the rule of who may answer
     reads           reads and lease questions, which wait until a quorum has confirmed the leader
     apply_feed      when committed entries go to apply
     answer_route    the way of an answer back to the gateway that asked, at any member

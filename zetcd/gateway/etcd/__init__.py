@@ -48,6 +48,7 @@ Files
     auth_messages   translates messages about users and roles
     key_messages    writes keys, events and the operations of transactions
     large_responses translates long lists in slices
+    waiting_calls   calls that wait until the gateway has room
     own_calls       the calls that etcd lacks       console               its files
     proto           etcd's protobuf messages
 

@@ -46,7 +46,8 @@ def test_campaigns_fill_proposals_by_their_size():
     for number in range(20):
         stage.begin(peer, CAMPAIGN, campaign(number, 90_000))
     stage.turn()
-    assert {len(each.data) // 90_000 for each in stage.proposals()} == {2}
+    # The campaigns behind the first full batch wait outside.
+    assert [len(each.data) // 90_000 for each in stage.proposals()] == [2, 1]
 
 
 def test_waiting_locks_leave_room_for_other_calls():
