@@ -40,7 +40,7 @@ def _contexts(
     command: click.Command, name: str, parent: click.Context | None = None
 ) -> Iterator[click.Context]:
     """Yield every command that does something itself."""
-    context = click.Context(command, parent, name)
+    context = click.Context(command, parent, name, **command.context_settings)
     if not isinstance(command, click.Group):
         yield context
         return
