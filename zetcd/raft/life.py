@@ -3,7 +3,7 @@
 A member that has lost its disk comes back under its old id with an empty log. It has forgotten its votes and
 the entries that it acknowledged. Were it to vote, it could elect a leader without them. So every new log has a
 random id, its *life*, and is *mute*: it takes what a leader sends, but does not campaign, vote, acknowledge
-entries or confirm reads. There are two ways out; docs/decisions/0093-a-new-log-is-mute.md has the proofs.
+entries or confirm reads. There are two ways out; docs/decisions/0093-a-new-log-has-no-vote.md has the proofs.
 
 Founding
     The log holds nothing but the founders. It asks each of the others, and counts when *all* have accepted it.
