@@ -51,8 +51,8 @@ from zetcd.runtime.processes.service_notify import notify
 from zetcd.runtime.processes.spawner import EventKind, Spawner, SpawnerEvent
 from zetcd.runtime.processes.stop_signals import arrived
 from zetcd.supervision.control import ControlServer
-from zetcd.supervision.figures import archive_figures, node_figures
 from zetcd.supervision.health import NodeHealth, verdict_figures
+from zetcd.supervision.metrics import archive_figures, node_figures
 from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.overview import NodeOverview
 from zetcd.supervision.processes import ProcessTable

@@ -13,7 +13,7 @@ from cryptography import x509
 from zetcd import __version__
 from zetcd.commands.backup.commands import backup_group
 from zetcd.config import parse_config
-from zetcd.config.remarks import remarks
+from zetcd.config.warnings import remarks
 from zetcd.operator.manifests import KEEP_ARCHIVING
 
 pytestmark = pytest.mark.charts

@@ -24,9 +24,9 @@ from zetcd.config import (
 )
 from zetcd.config.auto_compaction import parse_retention
 from zetcd.config.loading import SOCKET_PATH_BYTES_MAX
-from zetcd.config.remarks import remarks
 from zetcd.config.sections import GIB, MIB
 from zetcd.config.urls import format_initial_cluster, parse_initial_cluster, parse_url
+from zetcd.config.warnings import remarks
 
 EXAMPLES = sorted((Path(__file__).parents[2] / "examples").glob("*.toml"))
 THREE = "node0=tcp://127.0.0.1:2380,node1=tcp://127.0.0.1:2390,node2=tcp://127.0.0.1:2400"

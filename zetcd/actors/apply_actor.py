@@ -32,11 +32,11 @@ from zetcd.actors.apply.alarm_log import AlarmLog
 from zetcd.actors.apply.answers import Answers
 from zetcd.actors.apply.auth_log import say_auth_changes
 from zetcd.actors.apply.entry_mark import EntryMark
-from zetcd.actors.apply.figures import ApplyFigures
 from zetcd.actors.apply.leader_duties import LeaderDuties
 from zetcd.actors.apply.long_entry import Interrupted, LongEntry
 from zetcd.actors.apply.maintenance import Maintenance, Store
 from zetcd.actors.apply.members import Members
+from zetcd.actors.apply.metrics import ApplyFigures
 from zetcd.actors.apply.proposer import Proposer
 from zetcd.actors.apply.store_encryption import StoreEncryption, encryption_of
 from zetcd.actors.apply.store_opening import open_store

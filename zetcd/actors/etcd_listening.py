@@ -30,7 +30,7 @@ from zetcd.runtime.tls.contexts import (
     server_side,
 )
 from zetcd.runtime.tls.renewal import renewals
-from zetcd.telemetry.complaints import Complaints
+from zetcd.telemetry.rate_limited_log import Complaints
 
 _REJECTED: Final = "rejected connection on client endpoint"
 

@@ -30,8 +30,8 @@ from zetcd.messages.node import (
     PasswordHashed,
     Shutdown,
 )
-from zetcd.metrics.figures import histogram_figure
 from zetcd.metrics.histogram import Histogram
+from zetcd.metrics.samples import histogram_figure
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.mailbox import Address, Mailbox
 from zetcd.runtime.processes.workers import Workers, usable_cores

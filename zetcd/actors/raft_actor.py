@@ -19,12 +19,12 @@ import structlog
 from zetcd.actors.actor import APPLY, SNAPSHOT, SUPERVISOR, WAL, WATCH, Actor, gateway_addresses
 from zetcd.actors.raft.answer_route import AnswerRoute
 from zetcd.actors.raft.apply_feed import ApplyFeed
-from zetcd.actors.raft.figures import RaftFigures, status_answer
 from zetcd.actors.raft.health import HealthExchange
 from zetcd.actors.raft.history_log import HistoryLog
 from zetcd.actors.raft.liveness import LivenessCheck
 from zetcd.actors.raft.log_release import RaftLogRelease
 from zetcd.actors.raft.member_changes import MemberChanges
+from zetcd.actors.raft.metrics import RaftFigures, status_answer
 from zetcd.actors.raft.new_log import NewLogNotice
 from zetcd.actors.raft.peers import Peers
 from zetcd.actors.raft.proposals import Proposals

@@ -26,8 +26,8 @@ Encryption
 
 Files
     object_names  names of the objects             committed     which entries of a log on disk are committed
-    piece         the format of a segment          schedule      when a segment or a base backup is due
-    cover         what can be restored, and how    sightings     how far the log was at which time
+    segment       the format of a segment          schedule      when a segment or a base backup is due
+    cover         what can be restored, and how    timestamps    how far the log was at which time
     splitting     an entry, request by request     hold          what the log must keep for the archive
     times         times as they are printed        retention     what may be pruned
     joining       which segments become one        named_points  marks: points with a name

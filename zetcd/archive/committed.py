@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from zetcd.archive.sightings import Applied
+from zetcd.archive.timestamps import Applied
 from zetcd.scalars import Index, Term
 from zetcd.wal.log_index import LogIndex
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from zetcd.archive.object_names import BaseName, PieceName, parse_base, parse_piece, short
-from zetcd.archive.piece import DIGEST_AT_START
+from zetcd.archive.segment import DIGEST_AT_START
 from zetcd.scalars import Index
 
 _START: Final = short(DIGEST_AT_START)

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from zetcd.archive.manifests import periods_among
 from zetcd.archive.object_names import PieceName, short
-from zetcd.archive.piece import Description, Mark, Piece, assembled, extended
+from zetcd.archive.segment import Description, Mark, Piece, assembled, extended
 from zetcd.scalars import Index
 
 #: The newest segments, which stay as they are; also the most that are joined at once.

@@ -14,7 +14,7 @@ from typing import Final
 
 import google_crc32c
 
-from zetcd.archive.piece import Cipher
+from zetcd.archive.segment import Cipher
 from zetcd.errors import ArchiveMismatch, CorruptArchive
 from zetcd.messages.base import Message
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode

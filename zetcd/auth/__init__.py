@@ -21,7 +21,7 @@ How it works
 Files
     ranges   the union of ranges          checks  what each kind of request demands
     grants   what one user may do         rules   the table of the checks
-    rights   judges a request             users   changes users and roles
+    permissions  authorizes a request     users   changes users and roles
     digest   compares the members' users  tokens  prove who has logged in
     limits   sets and removes limits      password_queue   who waits for bcrypt
     jwt      the claims of JSON web tokens        slices  walks over all users or roles
@@ -41,7 +41,7 @@ from zetcd.auth.limits import (
     set_limit,
     writable_ranges,
 )
-from zetcd.auth.rights import Records, Rights
+from zetcd.auth.permissions import Records, Rights
 from zetcd.auth.rules import RULES
 from zetcd.auth.users import WritableRecords, change, check_name
 

@@ -9,7 +9,7 @@ import google_crc32c
 import msgspec
 
 from zetcd.auth.limits import has_budget
-from zetcd.auth.rights import Records
+from zetcd.auth.permissions import Records
 from zetcd.auth.slices import in_slices
 
 _encode: Final = msgspec.msgpack.Encoder().encode

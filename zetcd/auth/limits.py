@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.auth.grants import Grants
-from zetcd.auth.rights import Records
+from zetcd.auth.permissions import Records
 from zetcd.auth.users import WritableRecords, step
 from zetcd.errors import InvalidArgument, UserNotFound
 from zetcd.messages.limits import (

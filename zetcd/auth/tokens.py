@@ -19,7 +19,7 @@ import struct
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import Final, NamedTuple, Protocol
 
-from zetcd.auth.rights import Records
+from zetcd.auth.permissions import Records
 from zetcd.messages.auth import AuthState, Caller
 
 #: Longer texts are no tokens: a name fits a key of the store, of 511 bytes.

@@ -11,8 +11,8 @@ from typing import Final, Protocol, cast
 from msgspec.structs import replace
 
 from zetcd.auth.grants import ROOT
+from zetcd.auth.permissions import Records
 from zetcd.auth.ranges import FROM_KEY
-from zetcd.auth.rights import Records
 from zetcd.errors import (
     InvalidArgument,
     InvalidAuthMgmt,

@@ -22,9 +22,9 @@ from zetcd.archive.cover import Contents, routes
 from zetcd.archive.hold import HOLD_NAME, Hold
 from zetcd.archive.joining import PIECES_KEPT
 from zetcd.archive.object_names import PieceName, short
-from zetcd.archive.piece import DIGEST_AT_START, Description, Mark
 from zetcd.archive.schedule import PIECE_BYTES, Waiting, is_piece_due
-from zetcd.archive.sightings import Sightings
+from zetcd.archive.segment import DIGEST_AT_START, Description, Mark
+from zetcd.archive.timestamps import Sightings
 from zetcd.backup.base_schedule import BaseSchedule
 from zetcd.backup.continuity import (
     LogFacts,

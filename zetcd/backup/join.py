@@ -22,7 +22,7 @@ from zetcd.archive.joining import (
     sealed_parts_of,
 )
 from zetcd.archive.object_names import PieceName
-from zetcd.archive.piece import Description, Piece
+from zetcd.archive.segment import Description, Piece
 from zetcd.backup.repository import StoredArchive, check_continues, overlap_is_equal
 from zetcd.errors import CorruptArchive
 from zetcd.messages.raft import LogEntry

@@ -11,7 +11,7 @@ from zetcd.archive.cover import Contents, Span, is_broken, spans
 from zetcd.archive.manifests import KeyPeriod, KeySet, Manifest, needed_keys
 from zetcd.archive.named_points import NamedPoint
 from zetcd.archive.object_names import BaseName, PieceName
-from zetcd.archive.piece import Mark
+from zetcd.archive.segment import Mark
 from zetcd.archive.summary import Summary, last_proof
 from zetcd.archive.times import parse_time, time_text
 from zetcd.backup.repository import StoredArchive

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from zetcd.archive.committed import Said
-from zetcd.archive.sightings import Applied
+from zetcd.archive.timestamps import Applied
 from zetcd.backup.member_files import state_at_clean_stop
 from zetcd.config import Config
 from zetcd.scalars import Index

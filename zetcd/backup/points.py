@@ -9,7 +9,7 @@ from typing import Final
 
 from zetcd.archive.cover import Contents, Route, is_broken, route_to, routes, spans
 from zetcd.archive.object_names import PieceName
-from zetcd.archive.piece import Mark
+from zetcd.archive.segment import Mark
 from zetcd.archive.times import time_text
 from zetcd.backup.repository import StoredArchive
 from zetcd.errors import CorruptArchive, NotArchived

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from zetcd.archive.cover import routes
-from zetcd.archive.piece import Mark
+from zetcd.archive.segment import Mark
 from zetcd.backup.listing import listed
 from zetcd.backup.member_files import opened_checkpoint
 from zetcd.backup.points import Point, Target, find

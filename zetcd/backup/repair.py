@@ -9,8 +9,8 @@ from pathlib import Path
 import structlog
 
 from zetcd.archive.cover import Contents, is_broken, routes
-from zetcd.archive.piece import DIGEST_AT_START, Mark, extended
 from zetcd.archive.schedule import PIECE_BYTES
+from zetcd.archive.segment import DIGEST_AT_START, Mark, extended
 from zetcd.backup.repository import StoredArchive
 from zetcd.errors import CorruptArchive
 from zetcd.messages.raft import LogEntry

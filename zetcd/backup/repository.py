@@ -33,7 +33,8 @@ from zetcd.archive.object_names import (
     parse_piece,
     short,
 )
-from zetcd.archive.piece import (
+from zetcd.archive.sealed_base import sealed
+from zetcd.archive.segment import (
     DESCRIPTION_READ_BYTES,
     Cipher,
     Description,
@@ -46,7 +47,6 @@ from zetcd.archive.piece import (
     encode_piece,
     extended,
 )
-from zetcd.archive.sealed_base import sealed
 from zetcd.archive.summary import proof_name
 from zetcd.backup.member_files import disk_keys_of
 from zetcd.backup.records import Records

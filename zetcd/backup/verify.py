@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from zetcd.archive.cover import Contents, Route, is_broken, routes
-from zetcd.archive.piece import Description
+from zetcd.archive.segment import Description
 from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.restore import naming_the_last_good, opened_store

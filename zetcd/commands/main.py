@@ -155,7 +155,7 @@ def config() -> None:
 @click.option("--show", is_flag=True, help="Print every setting, defaults included.")
 def check(config_file: Path, *, show: bool) -> None:
     """Check CONFIG_FILE and print every problem at once."""
-    from zetcd.config.remarks import remarks  # noqa: PLC0415
+    from zetcd.config.warnings import remarks  # noqa: PLC0415
 
     found = _load(config_file, {})
     for each in (*remarks(found), *_ignored_variables(found)):

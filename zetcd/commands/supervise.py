@@ -31,7 +31,7 @@ from zetcd.commands.lean_start import preload_cryptography
 from zetcd.config import Config
 from zetcd.config.loading import holds_log, spare_runtime_dir
 from zetcd.config.native_urls import all_urls
-from zetcd.config.remarks import remarks
+from zetcd.config.warnings import remarks
 from zetcd.errors import ExitCode, Problem, ZetcdError, exit_code_of, require_asserts
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.overwritten import return_to_copy

@@ -16,7 +16,7 @@ Files
     peer_security        URLs and certificates that fit together
     cipher_suites        Go's names of cipher suites, and OpenSSL's
     reachability         addresses that are advertised and not listened on
-    remarks              settings that work and are probably a mistake
+    warnings             settings that work and are probably a mistake
     text_file            the text of a file, in any usual encoding
 
 Worked example

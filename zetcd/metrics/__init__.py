@@ -25,7 +25,7 @@ Worked example
 Files
     definitions   every metric there is: type, labels, buckets, help
     histogram     counting into buckets
-    figures       counts → `Figure`
+    samples       counts → `Figure`
     exposition    figures of all actors → text
 
 Rules
@@ -39,8 +39,8 @@ Not implemented
 
 from zetcd.metrics.definitions import DEFINITIONS, Definition, Kind
 from zetcd.metrics.exposition import CONTENT_TYPE, exposition
-from zetcd.metrics.figures import figure, histogram_figure
 from zetcd.metrics.histogram import Histogram
+from zetcd.metrics.samples import figure, histogram_figure
 
 __all__ = [
     "CONTENT_TYPE",

@@ -26,7 +26,7 @@ from zetcd.keys.curve import KeyOwner, UnusableKeys, read_pair, read_public
 from zetcd.name_lookup import plain_address
 from zetcd.runtime.sockets.pyzmq_calls import has_input
 from zetcd.runtime.tls.contexts import WatchedFiles
-from zetcd.telemetry.complaints import Complaints
+from zetcd.telemetry.rate_limited_log import Complaints
 
 #: Where ZeroMQ asks; the same for all sockets of a context.
 _ENDPOINT: Final = "inproc://zeromq.zap.01"

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from zetcd.messages.node import ActorReport, Figure
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.processes.activity import Activity, activity_of
-from zetcd.runtime.processes.figures import Figures, ProcessFigures
+from zetcd.runtime.processes.metrics import Figures, ProcessFigures
 from zetcd.supervision.node_status import ActorStatus
 from zetcd.supervision.restart_policy import ActorKey, RestartPolicy
 

@@ -2,7 +2,7 @@
 
 How it works
     `log` sets logging up and writes lines, as JSON or for people. `zap` gives them etcd's shape, for
-    `zetcd etcd`, and `etcd_lines` has the lines with which an etcd begins. `complaints` limits the rate of
+    `zetcd etcd`, and `etcd_lines` has the lines with which an etcd begins. `rate_limited_log` limits the rate of
     warnings that clients can cause.
 
 Not implemented

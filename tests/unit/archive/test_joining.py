@@ -15,7 +15,7 @@ from zetcd.archive.joining import (
     sealed_parts_of,
 )
 from zetcd.archive.object_names import PieceName
-from zetcd.archive.piece import (
+from zetcd.archive.segment import (
     DIGEST_AT_START,
     Mark,
     Piece,

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from zetcd.apply import Applier, ApplierOptions, Identity, initialise
 from zetcd.archive.committed import Said
-from zetcd.archive.sightings import Applied
+from zetcd.archive.timestamps import Applied
 from zetcd.backup.member_state import Seen
 from zetcd.lease import Lessor, LessorOptions
 from zetcd.messages import raft

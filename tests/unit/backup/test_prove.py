@@ -13,7 +13,7 @@ import pytest
 from tests.unit.backup.history import History
 from tests.unit.backup.test_restore import archive as archive_without_member
 from tests.unit.backup.test_restore import archive_of, ignored
-from zetcd.archive.sightings import Applied
+from zetcd.archive.timestamps import Applied
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.member_state import Seen
 from zetcd.backup.prove import METRICS, Live, Proof, prove, write_metrics

@@ -6,7 +6,7 @@ import pytest
 
 from zetcd.config import parse_config
 from zetcd.config.auth_token import JwtOptions, parse_auth_token
-from zetcd.config.remarks import remarks
+from zetcd.config.warnings import remarks
 from zetcd.errors import ConfigError
 
 KEYS = "priv-key=/a,pub-key=/b"

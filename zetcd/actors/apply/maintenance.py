@@ -11,9 +11,9 @@ from typing import Final, Protocol
 
 import structlog
 
-from zetcd.actors.apply.figures import ApplyFigures
+from zetcd.actors.apply.metrics import ApplyFigures
 from zetcd.actors.apply.pace import Pace
-from zetcd.actors.crowding import Crowding
+from zetcd.actors.cpu_pressure import Crowding
 from zetcd.apply import Applier, ApplyCounts
 from zetcd.config import Config
 from zetcd.config.rules import duration_text

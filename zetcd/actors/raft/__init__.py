@@ -3,7 +3,8 @@
 How it works
     setting         the options that the core gets from the configuration
     proposals       what is proposed: one call of the core a round
-    gathering       when the leader lets proposals wait for each other
+    proposal_batching
+                    when the leader lets proposals wait for each other
     deferred        proposals of followers that the leader cannot append now
     standing        what raft contributes to the rule of who may answer
     reads           reads and lease questions, which wait until a quorum has confirmed the leader
@@ -18,7 +19,7 @@ How it works
     history_log     logs the histories that have met, in the words of history_text; stops a member that must yield
     lost_log        logs that this member's log was lost, and how to join again
     health          exchanges health reports with the other members
-    figures         what raft measures
+    metrics         what raft measures
 
 Not implemented
     Decisions of consensus: those are in `zetcd.raft`.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from zetcd.actors.raft.deferred import Deferred
-from zetcd.actors.raft.gathering import Gathering
+from zetcd.actors.raft.proposal_batching import Gathering
 from zetcd.actors.raft.setting import error_number
 from zetcd.config import Config
 from zetcd.messages.node import Propose, ProposeRefused

@@ -11,7 +11,7 @@ import msgspec
 
 from zetcd.actors.actor import APPLY, RAFT
 from zetcd.actors.raft.answer_route import AnswerRoute
-from zetcd.actors.raft.figures import RaftFigures
+from zetcd.actors.raft.metrics import RaftFigures
 from zetcd.actors.run import ActorSetting
 from zetcd.errors import NoLeader, NotLeader
 from zetcd.messages.codec import encode

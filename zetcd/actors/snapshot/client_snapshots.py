@@ -18,7 +18,7 @@ from typing import Final
 
 import structlog
 
-from zetcd.actors.crowding import Crowding
+from zetcd.actors.cpu_pressure import Crowding
 from zetcd.actors.snapshot.checkpointer import CheckpointStore
 from zetcd.etcd_snapshot import Export
 from zetcd.keys.encryption import EncryptionKeys

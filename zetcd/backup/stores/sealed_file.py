@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from itertools import accumulate
 
-from zetcd.archive.piece import NEEDS_KEY, Cipher
 from zetcd.archive.sealed_base import TRAILER_BYTES, decode_index, index_bytes
+from zetcd.archive.segment import NEEDS_KEY, Cipher
 from zetcd.backup.stores.object_store import StoredFile
 from zetcd.errors import ArchiveMismatch, CorruptArchive
 

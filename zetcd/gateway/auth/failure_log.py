@@ -8,7 +8,7 @@ from zetcd.errors import AuthFailed, InvalidAuthToken, RequestTooManyRequests, Z
 from zetcd.gateway.pending import Credentials, Pending
 from zetcd.messages.auth import AuthenticateRequest
 from zetcd.messages.request_text import escaped
-from zetcd.telemetry.complaints import Complaints
+from zetcd.telemetry.rate_limited_log import Complaints
 
 
 def no_origin(_request_id: int, _credentials: Credentials) -> tuple[str, str]:

@@ -44,7 +44,7 @@ Files
     outbox          messages not yet sent           watch_responses       events, translated once
     json_paths      which path is which call        endpoints             version, health, readiness
     call_transport  gRPC and JSON, answered alike   snapshots             a saved file as a stream
-    debug           what is below ``/debug``        figures               metrics of this gateway
+    debug           what is below ``/debug``        metrics               what this gateway measures
     auth_messages   translates messages about users and roles
     key_messages    writes keys, events and the operations of transactions
     large_responses translates long lists in slices

@@ -64,7 +64,7 @@ from zetcd.runtime.tls.peer_connector import (
 )
 from zetcd.runtime.tls.peer_hosts import PROTOCOL, PeerHosts, own_hosts
 from zetcd.runtime.tls.renewal import renewals
-from zetcd.telemetry.complaints import Complaints
+from zetcd.telemetry.rate_limited_log import Complaints
 
 #: Time for a TLS handshake on an incoming connection.
 HANDSHAKE_SECONDS: Final = 5.0

@@ -11,7 +11,7 @@ from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.translation import translate
 from zetcd.commands.etcd.values import default_of
 from zetcd.config import Config, TransportSecurity, config_from_table
-from zetcd.config.remarks import remarks
+from zetcd.config.warnings import remarks
 from zetcd.errors import ConfigError
 
 

@@ -76,7 +76,7 @@ Files
     connection    state of one connection            answers            blocks of answers
     stream        state of one call                  timers, allowance  deadlines, floods
     receiving     frames → calls                     preface            HTTP/2 or something else
-    assembling    DATA → messages                    figures            what is counted of each method
+    assembling    DATA → messages                    metrics            what is counted of each method
     sending       queues, turns, windows             liveness           pings, time-outs, farewell
     backlog       does the client read?              events             what the application gets
     intake        windows of clients
@@ -105,8 +105,8 @@ from zetcd.gateway.transport.grpc.events import (
     StreamMessage,
     Writable,
 )
-from zetcd.gateway.transport.grpc.figures import HandlingTimes, MethodFigures
 from zetcd.gateway.transport.grpc.head import Head, Method
+from zetcd.gateway.transport.grpc.metrics import HandlingTimes, MethodFigures
 from zetcd.gateway.transport.grpc.options import TransportOptions
 from zetcd.gateway.transport.grpc.sending import Sent
 from zetcd.gateway.transport.grpc.transport import Output, Transport

@@ -15,7 +15,7 @@ from typing import Final
 
 from zetcd.errors import Code
 from zetcd.gateway.transport.grpc.answers import ACCEPTED_ENCODINGS, http_headers, trailers_of
-from zetcd.gateway.transport.grpc.figures import MethodFigures
+from zetcd.gateway.transport.grpc.metrics import MethodFigures
 from zetcd.http2.codes import Status
 from zetcd.http2.hpack import ENTRY_OVERHEAD_BYTES, Field, pack_field
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from tests.unit.metrics.values import count_of, value_of
 from zetcd.errors import Code
 from zetcd.gateway.etcd.endpoints import HealthFigures
-from zetcd.gateway.etcd.figures import (
+from zetcd.gateway.etcd.methods import etcd_methods
+from zetcd.gateway.etcd.metrics import (
     ClientVersions,
     call_figures,
     code_name,
@@ -13,7 +14,6 @@ from zetcd.gateway.etcd.figures import (
     identity_figures,
     zero_call_figures,
 )
-from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.transport.grpc import Head
 from zetcd.metrics import exposition
 from zetcd.runtime.clock import ManualClock

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from zetcd.runtime.processes.figures import Figures, ProcessFigures
+from zetcd.runtime.processes.metrics import Figures, ProcessFigures
 
 
 def test_figures_of_this_process() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import structlog
 from structlog.testing import capture_logs
 
-from zetcd.telemetry.complaints import WARNINGS_MAX, Complaints
+from zetcd.telemetry.rate_limited_log import WARNINGS_MAX, Complaints
 
 
 def test_the_same_trouble_of_the_same_one_is_told_once_in_a_while() -> None:

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from zetcd.actors.crowding import REST_MAX, Crowding
+from zetcd.actors.cpu_pressure import REST_MAX, Crowding
 from zetcd.runtime.clock import Clock
 from zetcd.scalars import Index
 

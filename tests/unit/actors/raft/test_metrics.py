@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.unit.metrics.values import count_of, value_of
-from zetcd.actors.raft.figures import RaftFigures
+from zetcd.actors.raft.metrics import RaftFigures
 from zetcd.messages.node import LeaderInfo, Role
 from zetcd.messages.raft import Heartbeat, HeartbeatResp
 from zetcd.raft.status import Status

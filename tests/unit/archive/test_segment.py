@@ -7,9 +7,9 @@ import struct
 import google_crc32c
 import pytest
 
-from zetcd.archive import piece
+from zetcd.archive import segment as piece
 from zetcd.archive.object_names import PieceName
-from zetcd.archive.piece import (
+from zetcd.archive.segment import (
     DIGEST_AT_START,
     HEAD_BYTES,
     Mark,

@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from zetcd.archive.piece import Mark
+from zetcd.archive.segment import Mark
 from zetcd.scalars import Index, Revision, Term
 
 #: A member that has its leader back begins to get the missed entries within this time.

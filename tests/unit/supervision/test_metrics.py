@@ -7,7 +7,7 @@ import time
 from tests.unit.metrics.values import value_of
 from zetcd import __version__
 from zetcd.config import Config
-from zetcd.supervision.figures import node_figures
+from zetcd.supervision.metrics import node_figures
 from zetcd.supervision.node_status import ActorStatus
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.metrics.values import count_of, value_of
-from zetcd.actors.apply.figures import ApplyFigures
+from zetcd.actors.apply.metrics import ApplyFigures
 from zetcd.apply import Applier, ApplierOptions
 from zetcd.apply.output import ApplyCounts
 from zetcd.apply.tables import Identity, initialise

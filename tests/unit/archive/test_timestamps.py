@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from zetcd.archive.piece import Mark
-from zetcd.archive.sightings import Applied, Sightings
+from zetcd.archive.segment import Mark
+from zetcd.archive.timestamps import Applied, Sightings
 
 
 def test_a_mark_says_when_entries_were_seen_and_when_not_yet() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.actors.crowding import REST_MAX, Crowding
+from zetcd.actors.cpu_pressure import REST_MAX, Crowding
 from zetcd.runtime.clock import ManualClock
 
 
