@@ -128,7 +128,7 @@ CONSENSUS: Final = (
         "a leader's own entries count for the quorum before its own disk has them",
         (
             Edit(
-                "zetcd/raft/life.py",
+                "zetcd/raft/recovery.py",
                 "        return r.log.durable\n",
                 "        return r.log.last_index\n",
             ),

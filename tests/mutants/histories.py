@@ -25,7 +25,7 @@ _NOBODY_YIELDS: Final = (
     Edit(_HISTORY, "and state.older is None and not is_dismissed:", "and False:"),
 )
 _ONLY_THE_REVISION: Final = (
-    Edit("zetcd/raft/life.py", "    return is_same and m.restored", "    return m.restored"),
+    Edit("zetcd/raft/recovery.py", "    return is_same and m.restored", "    return m.restored"),
     Edit(_HISTORY, "not second.id and first.digest == second.digest", "not second.id"),
 )
 

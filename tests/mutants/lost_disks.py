@@ -6,7 +6,7 @@ from typing import Final
 
 from tests.mutants.mutant import Edit, Mutant, NamedTests
 
-_LIFE: Final = "zetcd/raft/life.py"
+_RECOVERY: Final = "zetcd/raft/recovery.py"
 
 LOST_DISKS: Final = (
     Mutant(
@@ -17,9 +17,9 @@ LOST_DISKS: Final = (
     Mutant(
         "new log admitted too early",
         "the leader does not wait for the others to have what the lost log may have promised",
-        (Edit(_LIFE, "(indexes) >= progress.admission_index", "(indexes) >= 0"),),
+        (Edit(_RECOVERY, "(indexes) >= progress.admission_index", "(indexes) >= 0"),),
         NamedTests(
-            ("tests/unit/raft/test_life.py",),
+            ("tests/unit/raft/test_recovery.py",),
             "takes the leader's disk as well, or an old vote that is still on its way",
         ),
     ),
@@ -34,7 +34,7 @@ LOST_DISKS: Final = (
             ),
         ),
         NamedTests(
-            ("tests/unit/raft/test_life.py",),
+            ("tests/unit/raft/test_recovery.py",),
             "takes an old vote for another candidate that is still on its way",
         ),
     ),
@@ -43,13 +43,13 @@ LOST_DISKS: Final = (
         "a founder counts when most of the others have accepted it",
         (
             Edit(
-                _LIFE,
+                _RECOVERY,
                 "    if missing_founders(r):\n        return\n",
                 "    if 2 * len(missing_founders(r)) >= len(r.conf.voters):\n        return\n",
             ),
         ),
         NamedTests(
-            ("tests/unit/raft/test_life.py",),
+            ("tests/unit/raft/test_recovery.py",),
             "takes a founder that was away since the first start and a lost disk elsewhere",
         ),
     ),
@@ -58,7 +58,7 @@ LOST_DISKS: Final = (
         "any new log of a founder is accepted, however long the cluster has been running",
         (
             Edit(
-                _LIFE,
+                _RECOVERY,
                 "is_open or dict(r.life.founders).get(m.sender) == m.life",
                 "is_open or m.life != 0",
             ),
@@ -69,7 +69,7 @@ LOST_DISKS: Final = (
         "a refusal for want of a say counts as consent, however many members there are",
         (
             Edit(
-                _LIFE,
+                _RECOVERY,
                 "        others == [r.answers.mute_voter]\n",
                 "        r.answers.mute_voter in others\n",
             ),

@@ -25,7 +25,7 @@ from zetcd.messages.raft import (
     VoteResp,
 )
 from zetcd.messages.storage import StorageAppend, TermRun
-from zetcd.raft import election, heartbeat, life
+from zetcd.raft import election, heartbeat, recovery
 from zetcd.raft.membership import bootstrap_entries
 from zetcd.raft.options import RaftOptions, RaftStart
 from zetcd.raft.raw_node import RawNode
@@ -125,7 +125,7 @@ class Member:
         sent: list = []
         raft = self.core._raft
         before = (self.log(), raft.log.committed, raft.vote)
-        was_founding = life.is_founding(raft)
+        was_founding = recovery.is_founding(raft)
         if self.core.must_stop:
             return sent
         if kind == "message":
@@ -147,7 +147,7 @@ class Member:
         sent += self._work()
         if kind == "message":
             self._trace_lineage(what[0], what[1], before)
-        if not self.lineage and (was_founding or kind == "start") and not raft.life.is_mute:
+        if not self.lineage and (was_founding or kind == "start") and not raft.recovery.is_mute:
             self.lineage = FOUNDED
         return sent
 
@@ -167,9 +167,9 @@ class Member:
         raft = self.core._raft
         if raft.is_leader:
             raft.become_follower(raft.term, 0)
-        elif raft.life.is_mute:
+        elif raft.recovery.is_mute:
             raft.set_leader(0)
-            life.ask_founders(raft)
+            recovery.ask_founders(raft)
         elif raft.persistence.is_state_durable(raft) and not election.awaits_own_vote(raft):
             self.core.campaign()
 

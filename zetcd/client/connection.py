@@ -15,7 +15,7 @@ _AWAY_SECONDS_MAX: Final = 10.0
 
 
 class SessionState(IntEnum):
-    """Where the session is in its life; see `zetcd.client.session`."""
+    """The state of a session; see `zetcd.client.session`."""
 
     IDLE = 0
     CONNECTING = 1

@@ -204,7 +204,7 @@ def _record_rows(record: Record, offset: int, batch: int, with_entries: bool) ->
         CheckpointRecord,
         EntriesRecord,
         HardStateRecord,
-        LifeRecord,
+        LogIdRecord,
     )
 
     facts: dict[str, int | str]
@@ -233,7 +233,7 @@ def _record_rows(record: Record, offset: int, batch: int, with_entries: bool) ->
             "learners": ",".join(f"{each:x}" for each in mark.conf_state.learners),
         }
         yield Row("checkpoint", offset, batch, facts)
-    elif isinstance(record, LifeRecord):
+    elif isinstance(record, LogIdRecord):
         life = record.life
         founders = ",".join(f"{member:x}={each:x}" for member, each in life.founders)
         facts = {

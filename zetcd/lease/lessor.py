@@ -1,4 +1,4 @@
-"""The life of leases: who exists, who has expired, what to checkpoint.
+"""Tracks leases: which exist, which have expired, and what to checkpoint.
 
 Pure: time is an argument, in seconds of a monotonic clock that never stops. Which keys a lease has
 is not known here (the store keeps that), nor how a revocation becomes a log entry.

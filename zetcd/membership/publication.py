@@ -27,7 +27,7 @@ _RETRY_SECONDS_MAX: Final = 2.0
 
 
 def is_started(node_id: NodeID, members: Iterable[Member]) -> bool:
-    """Return whether a member has published its name, now or in an earlier life."""
+    """Return whether a member has published its name, now or before a restart."""
     return any(each.id == node_id and each.name for each in members)
 
 

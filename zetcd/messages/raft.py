@@ -53,13 +53,13 @@ class HardState(Message, frozen=True):
 
 
 class Life(Message, frozen=True):
-    """Which log of its member this is, and whether it may count yet; durable (`zetcd.raft.life`)."""
+    """Which log of its member this is, and whether it may count yet; durable (`zetcd.raft.recovery`)."""
 
     #: Random, chosen when the log was begun; 0 = version 0.1.0 began it, which chose none.
     id: int = 0
     #: The log may lack what an earlier log of this member promised: it has no say.
     is_mute: bool = False
-    #: The logs with which this one has founded the cluster: pairs of member and its life.
+    #: The logs with which this one has founded the cluster: pairs of member id and log id.
     founders: tuple[tuple[NodeID, int], ...] = ()
     #: Revision of the backup with which this log began; 0 = it began with an empty store.
     restored_revision: int = 0
@@ -429,7 +429,7 @@ class SnapshotFailed(Message, frozen=True, tag=146):
 
 
 class FounderQuery(Message, frozen=True, tag=147):
-    """A new log asks another founder whether it may be the first one of its member (`zetcd.raft.life`).
+    """A new log asks another founder whether it may be the first one of its member (`zetcd.raft.recovery`).
 
     Version 0.1.0 does not know it, and drops it with a warning.
     """
@@ -455,7 +455,7 @@ class FounderAnswer(Message, frozen=True, tag=148):
     term: Term
     #: `Life.id` of the sender's log.
     life: int
-    #: The life that is accepted; 0 = the sender knows another log of that member, or began before lives were known.
+    #: The log id that is accepted; 0 = the sender knows another log of that member, or began before logs had ids.
     accepted_life: int
 
 

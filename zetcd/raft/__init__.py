@@ -49,7 +49,7 @@ Where to find what
     `membership`   changes of one member at a time     `applying`         committed entries to apply
     `persistence`  what must be durable before what    `log`              the log; `log_tail`, `term_runs`
     `progress`     what the leader knows of a peer     `quorum`, `inflights`
-    `life`         new logs that must not count yet    `log_hold`         the log kept for snapshots on their way
+    `recovery`     new logs that must not count yet    `log_hold`         the log kept for snapshots on their way
     `history`      which history a message belongs to; what happens when two meet
     `old_logs`     logs that others know to be outdated; `divergence`  committed entries that contradict the leader's
     `lone_member`  what leaves one member alone when the others are lost
@@ -85,7 +85,7 @@ Caveats
       whose log may be longer. Hand leadership over first, then remove (the raft actor does).
     * A forwarded proposal whose message is repeated by the network is appended twice. ZeroMQ does not
       repeat messages; a transport that does needs its own guard.
-    * A member that comes back with an empty disk is mute until a leader has admitted its new log (`life`).
+    * A member that comes back with an empty disk is mute until a leader has admitted its new log (`recovery`).
       So is one whose log is superseded. An *old copy* of a disk counts unless a member knows better (`old_logs`).
     * Reads rely on messages only, not on clocks; check-quorum and the lease that ignores candidates rely
       on clocks for liveness, never for safety.

@@ -16,13 +16,13 @@ from zetcd.messages.raft import (
 )
 from zetcd.raft import (
     fitness,
-    life,
     log_hold,
     membership,
     old_logs,
     persistence,
     proposal,
     quorum,
+    recovery,
     replication,
 )
 from zetcd.raft.quorum import VoteResult
@@ -265,7 +265,7 @@ def _note_mute(r: Raft, m: PreVoteResp | VoteResp) -> None:
 
 def _result(r: Raft) -> VoteResult:
     """Return the outcome of the votes so far."""
-    if r.answers.mute_voter and life.may_lead_alone(r):
+    if r.answers.mute_voter and recovery.may_lead_alone(r):
         # The other one's answer may be here before the own vote is durable.
         return VoteResult.WON if r.votes.get(r.node_id) else VoteResult.PENDING
     result = quorum.vote_result(r.conf.voters, r.votes)
@@ -316,12 +316,12 @@ def _hears_quorum(r: Raft) -> bool:
     counting = {r.node_id}
     recovering = 0
     for peer, progress in r.progress.items():
-        if progress.recent_active and not progress.life:
+        if progress.recent_active and not progress.recovering_log_id:
             counting.add(peer)
         elif progress.recent_active and not progress.is_learner:
             recovering = peer
         progress.recent_active = False
-    # A majority of the other voters admits it (`life.admission`).
+    # A majority of the other voters admits it (`recovery.admission`).
     return quorum.has_majority([each for each in r.conf.voters if each != recovering], counting)
 
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from zetcd.messages.node import Role
 from zetcd.messages.raft import AppendResp, HeartbeatResp, SnapshotFailed
-from zetcd.raft import divergence, fitness, life, membership, old_logs, persistence
+from zetcd.raft import divergence, fitness, membership, old_logs, persistence, recovery
 
 if TYPE_CHECKING:
     from zetcd.messages.raft import Append, Heartbeat, InstallSnapshot, KnownLogs, SnapshotMetadata
@@ -77,7 +77,7 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
         return
     _acknowledge_leader(r, m)
     if m.admitted_life:
-        life.handle_admission(r, m)
+        recovery.handle_admission(r, m)
     if m.commit > r.log.last_index and not r.life.is_mute:
         old_logs.note_lost_entries(r, m.commit)
     if r.life.is_mute:
@@ -91,23 +91,23 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
     # What the disk does not have yet is answered later. Till then a leader that has just come to
     # office would take us for one that it does not know, and send no further.
     agreed_index = r.log.agreed if r.log.agreed > r.log.durable else 0
-    life_id = 0
-    if life.is_taken_for_mute(r, m):
-        agreed_index, life_id = life.agreed_index(r), r.life.id
+    log_id = 0
+    if recovery.is_taken_for_mute(r, m):
+        agreed_index, log_id = recovery.agreed_index(r), r.life.id
     is_fit = fitness.is_fit(r)
     r.messages.append(
         HeartbeatResp(
-            r.node_id, m.sender, r.term, m.read_context, r.is_awaited, is_fit, agreed_index, life_id
+            r.node_id, m.sender, r.term, m.read_context, r.is_awaited, is_fit, agreed_index, log_id
         )
     )
 
 
 def _answer_mutely(r: Raft, m: Heartbeat) -> None:
     """Show that this member is there, and how far it is; confirm no read."""
-    if not m.admits_logs and not life.follow_without_admission(r, m):
+    if not m.admits_logs and not recovery.follow_without_admission(r, m):
         return
     answer = HeartbeatResp(
-        r.node_id, m.sender, r.term, 0, r.is_awaited, False, life.agreed_index(r), r.life.id
+        r.node_id, m.sender, r.term, 0, r.is_awaited, False, recovery.agreed_index(r), r.life.id
     )
     r.messages.append(answer)
 

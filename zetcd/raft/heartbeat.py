@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from zetcd.messages.raft import Heartbeat
-from zetcd.raft import divergence, life, old_logs
+from zetcd.raft import divergence, old_logs, recovery
 
 if TYPE_CHECKING:
     from zetcd.messages.raft import KnownLogs
@@ -26,7 +26,7 @@ def send_heartbeat(r: Raft, peer: NodeID, known: KnownLogs | None = None) -> Non
     progress = r.progress[peer]
     # Never beyond what the peer certainly has: a heartbeat may overtake the entries.
     commit = min(progress.match_index, r.log.committed)
-    admitted = life.admission(r, peer, progress)
+    admitted = recovery.admission(r, peer, progress)
     if known is None:
         known = old_logs.known_for(r, progress)
     round_id = r.read_only.round_id

@@ -106,7 +106,7 @@ def refusal(r: Raft, changes: Sequence[bytes]) -> Refusal | None:
 def _lacks_votes(r: Raft, change: ConfChange) -> bool:
     """Return whether too few members could have a say after ``change``.
 
-    A new voter is mute until this leader has admitted it (`life`), and until then the others must be enough
+    A new voter is mute until this leader has admitted it (`recovery`), and until then the others must be enough
     to elect one. So they must be there, and have acknowledged something to this leader. Two can do without
     each other, but only as long as no other change of the voters is under way.
     """
@@ -116,7 +116,7 @@ def _lacks_votes(r: Raft, change: ConfChange) -> bool:
         *(
             peer
             for peer, each in r.progress.items()
-            if each.recent_active and each.match_index and not each.life
+            if each.recent_active and each.match_index and not each.recovering_log_id
         ),
     }
     voters = next_conf_state(conf, change).voters

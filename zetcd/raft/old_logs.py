@@ -9,7 +9,7 @@ other what they know of everybody's log (`KnownLogs`), and store it beside their
 
 Every message says since which index its sender's log counts. One of a superseded log is dropped, and answered with
 a `Greeting`. A log that learns that it is *outdated*, in either way, is recovering until a leader has admitted it,
-like a new one (`life`). It keeps its entries.
+like a new one (`recovery`). It keeps its entries.
 
 ``admitted`` is exact. A leader sends it with every entry until the peer has one that is newer than the record, and
 admits a log only when a majority of the others has such an entry. ``acknowledged`` is a hint that may be old.
@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from zetcd.messages.raft import KnownLogs, Life
-from zetcd.raft import divergence, history, life
+from zetcd.raft import divergence, history, recovery
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -109,7 +109,11 @@ def known(r: Raft) -> KnownLogs | None:
 
 def known_for(r: Raft, progress: Progress) -> KnownLogs | None:
     """Return what a peer must store before it takes entries; None if it has done so."""
-    return known(r) if progress.match_index < r.old_logs.record_index or progress.life else None
+    return (
+        known(r)
+        if progress.match_index < r.old_logs.record_index or progress.recovering_log_id
+        else None
+    )
 
 
 def _pairs(indexes: dict[NodeID, Index]) -> tuple[tuple[NodeID, Index], ...]:
@@ -126,7 +130,7 @@ def record_acknowledged(r: Raft) -> None:
     """Note which committed entries the members have on their disks, as their leader."""
     committed = r.log.committed
     members = (r.node_id, *r.progress)
-    pairs = [(each, min(life.counted_index(r, each), committed)) for each in members]
+    pairs = [(each, min(recovery.counted_index(r, each), committed)) for each in members]
     _merge(r, r.old_logs.acknowledged, pairs)
 
 

@@ -55,7 +55,7 @@ class Persistence:
 
     def __init__(self, durable_state: HardState, life: Life, history_state: HistoryState) -> None:
         """Start with nothing under way."""
-        #: Hard state, life and history as last handed to the wal.
+        #: Hard state, `Life` and history as last handed to the wal.
         self.handed_state = durable_state
         self.handed_life = life
         self.handed_history = history_state
@@ -63,7 +63,7 @@ class Persistence:
         self.handed_count = 0
         #: ... how many of those came back, ...
         self.confirmed_count = 0
-        #: ... and the number of the one with the newest term, vote or life.
+        #: ... and the number of the one with the newest term, vote or `Life`.
         self.state_at_count = 0
         #: The commit index must become durable, at least this one, even if nothing else is to be written.
         self.commit_wanted: Index = 0
@@ -77,7 +77,7 @@ class Persistence:
         self.snapshot_index: Index = 0
 
     def has_new_state(self, r: Raft) -> bool:
-        """Whether term, vote or life differ from what the wal was given, or a commit has to be."""
+        """Whether term, vote or `Life` differ from what the wal was given, or a commit has to be."""
         handed = self.handed_state
         return self._has_new_term(r) or handed.commit < self.commit_wanted
 
@@ -155,7 +155,7 @@ def take_storage_append(r: Raft) -> StorageAppend | None:
     entries = log.take_unhanded()
     snapshot, disk.snapshot = disk.snapshot, None
     hard_state = _take_hard_state(r, has_company=bool(entries) or snapshot is not None)
-    # A new life is a new state, so there is a hard state beside it.
+    # A new `Life` is a new state, so there is a hard state beside it.
     life = r.life if r.life is not disk.handed_life else None
     history_state = r.histories.state if r.histories.state is not disk.handed_history else None
     is_change = bool(entries) or hard_state is not None or snapshot is not None

@@ -60,7 +60,6 @@ class Progress:
         "is_probe_sent",
         "is_recorded",
         "is_turn_due",
-        "life",
         "log_read_low",
         "match_index",
         "must_send",
@@ -68,6 +67,7 @@ class Progress:
         "offered",
         "pending_snapshot",
         "recent_active",
+        "recovering_log_id",
         "sent_commit",
         "silent_periods",
         "state",
@@ -95,8 +95,8 @@ class Progress:
         #: It says that it could lead (`fitness`).
         self.is_fit = True
         self.is_learner = is_learner
-        #: Life of the peer's log as long as that is mute; 0 = it counts. See `zetcd.raft.life`.
-        self.life = 0
+        #: Id of the peer's log as long as that is mute; 0 = it counts. See `zetcd.raft.recovery`.
+        self.recovering_log_id = 0
         #: With this entry the mute log has everything that an older one of the peer can have promised.
         self.admission_index: Index = 0
         #: That entry is the second one, which follows the record that supersedes the peer's older logs.

@@ -37,23 +37,23 @@ from zetcd.raft import (
     follower,
     heartbeat,
     history,
-    life,
     old_logs,
     persistence,
     proposal,
     read_only,
+    recovery,
     replication,
 )
 from zetcd.raft.applying import Applying
 from zetcd.raft.fitness import Fitness
 from zetcd.raft.history import Histories
 from zetcd.raft.inflights import Inflights
-from zetcd.raft.life import Answers
 from zetcd.raft.log import RaftLog
 from zetcd.raft.old_logs import OldLogs
 from zetcd.raft.persistence import Persistence
 from zetcd.raft.progress import Progress
 from zetcd.raft.read_only import ReadOnly
+from zetcd.raft.recovery import Answers
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -359,7 +359,7 @@ def tick(r: Raft) -> None:
     old_logs.tick(r)
     r.election_elapsed += 1
     if r.life.is_mute:
-        life.ask_founders(r)
+        recovery.ask_founders(r)
     if r.role is Role.LEADER:
         replication.tick(r)
         r.heartbeat_elapsed += 1
@@ -417,8 +417,8 @@ HANDLERS: Final[dict[type, Handler]] = dict(
         _row(ForwardProposal, proposal.handle_forward_proposal),
         _row(ForwardReadIndex, read_only.handle_forward_read_index),
         _row(ReadIndexResp, read_only.handle_read_index_resp),
-        _row(FounderQuery, life.handle_founder_query),
-        _row(FounderAnswer, life.handle_founder_answer),
+        _row(FounderQuery, recovery.handle_founder_query),
+        _row(FounderAnswer, recovery.handle_founder_answer),
         _row(Greeting, _handle_greeting),
         _row(StorageAppendResp, persistence.handle_storage_append_resp),
     )

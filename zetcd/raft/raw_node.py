@@ -15,11 +15,11 @@ from zetcd.raft import (
     fitness,
     follower,
     history,
-    life,
     log_hold,
     persistence,
     proposal,
     read_only,
+    recovery,
     replication,
 )
 from zetcd.raft.raft import Raft, step, tick
@@ -217,7 +217,7 @@ class RawNode:
         # Applying a configuration change may make a quorum smaller and so commit more, start
         # probing a new peer or end this leader: it comes before the messages of the turn are made.
         apply, snapshot = applying.take_storage_apply(r)
-        life.ask_founders_first(r)
+        recovery.ask_founders_first(r)
         if not r.histories.id and r.is_leader:
             history.name_if_all_have_answered(r)
         read_only.start_round(r)
@@ -343,9 +343,9 @@ class RawNode:
         r = self._raft
         return max(r.conf_index, r.pending_conf_index) <= r.log.applied
 
-    def new_log(self) -> life.NewLog | None:
+    def new_log(self) -> recovery.NewLog | None:
         """Return what this member's log waits for before it may count, None if it does."""
-        return life.new_log(self._raft)
+        return recovery.new_log(self._raft)
 
     def status(self) -> Status:
         """Return a picture of the whole core."""
@@ -408,13 +408,13 @@ def _peer_status(peer: NodeID, progress: Progress) -> PeerStatus:
     """Return a picture of one peer."""
     return PeerStatus(
         node_id=peer,
-        match_index=0 if progress.life else progress.match_index,
+        match_index=0 if progress.recovering_log_id else progress.match_index,
         next_index=progress.next_index,
         state=progress.state,
         recent_active=progress.recent_active,
         is_fit=progress.is_fit,
         is_learner=progress.is_learner,
-        is_mute=progress.life != 0,
+        is_mute=progress.recovering_log_id != 0,
         is_paused=progress.is_paused,
         inflight_messages=len(progress.inflights),
         inflight_bytes=progress.inflights.bytes_total,

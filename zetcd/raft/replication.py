@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from zetcd.messages.raft import Append, InstallSnapshot, TimeoutNow
 from zetcd.messages.storage import LogRead
-from zetcd.raft import life, old_logs, quorum, read_only
+from zetcd.raft import old_logs, quorum, read_only, recovery
 from zetcd.raft.log_tail import entries_bytes, limit_bytes
 from zetcd.raft.progress import ProgressState
 
@@ -194,8 +194,8 @@ def handle_append_resp(r: Raft, m: AppendResp) -> None:
         # Perhaps the word of a log that was lost since. It counts for nothing, but tells where to go on.
         _note_match(r, progress, m.index)
         return
-    is_admitted = progress.life != 0
-    progress.life = progress.admission_index = 0
+    is_admitted = progress.recovering_log_id != 0
+    progress.recovering_log_id = progress.admission_index = 0
     if not _note_match(r, progress, m.index) and not is_admitted:
         return
     maybe_commit(r)
@@ -228,7 +228,7 @@ def _step_back(r: Raft, m: AppendResp, progress: Progress) -> None:
         leader, terms  1 3 3 3 5 5 5 5 5     refused: 9; hint: index 6, term 2
         peer, terms    1 1 1 1 2 2           next probe: index 1, the last of ours with term <= 2
     """
-    life.note_refusal(m, progress)
+    recovery.note_refusal(m, progress)
     probe_index: Index = m.hint_index
     if m.hint_term > 0:
         probe_index, _ = r.log.find_conflict_by_term(m.hint_index, m.hint_term)
@@ -244,11 +244,11 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
     if progress is None:
         return
     if m.life:
-        progress = life.note_life(r, m, progress)
+        progress = recovery.note_log_id(r, m, progress)
         # 0 says nothing, but where the next entry is the first one: there is nothing before it to agree on.
         if (m.agreed_index or progress.next_index == 1) and m.agreed_index <= r.log.last_index:
             _note_match(r, progress, m.agreed_index)
-        life.supersede_if_due(r, m.sender, progress)
+        recovery.supersede_if_due(r, m.sender, progress)
     progress.recent_active = True
     progress.is_awaited = m.is_awaited
     progress.is_fit = m.is_fit
@@ -259,7 +259,7 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
         progress.next_index = min(m.agreed_index, r.log.last_index) + 1
     # Entries, or their answers, may have been lost, even all that fill the window. And a log that was
     # mute shows that it counts by acknowledging something.
-    is_behind = progress.match_index < r.log.last_index or progress.life != 0
+    is_behind = progress.match_index < r.log.last_index or progress.recovering_log_id != 0
     if progress.state is ProgressState.REPLICATE and is_behind:
         progress.must_send = True
     if m.read_context:
@@ -273,7 +273,7 @@ def maybe_commit(r: Raft) -> bool:
     What follows a change of the members is committed by the new members, once the change has taken effect.
     """
     log = r.log
-    index = quorum.committed_index([life.counted_index(r, voter) for voter in r.conf.voters])
+    index = quorum.committed_index([recovery.counted_index(r, voter) for voter in r.conf.voters])
     if index <= log.committed or log.term_at(index) != r.term:
         return False
     if r.open_changes:

@@ -105,7 +105,7 @@ _WAY_OUT: Final = (
 
 
 class Phase(IntEnum):
-    """Where an actor is in its life."""
+    """The stage of an actor's lifecycle."""
 
     #: No process; to be started when the pause of its group is over.
     WAITING = 0
@@ -398,7 +398,7 @@ class RestartPolicy:
         return all(actor.is_ready for actor in self._actors.values())
 
     def phase(self, key: ActorKey) -> Phase:
-        """Return where an actor is in its life."""
+        """Return the stage of an actor's lifecycle."""
         return self._actors[key].phase
 
     def kill_reason(self, key: ActorKey) -> str:

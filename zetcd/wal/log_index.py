@@ -21,7 +21,7 @@ from zetcd.errors import InvariantViolation, WalCorruption
 from zetcd.messages.raft import FOUNDING_TERM, ConfState, HardState, Life, SnapshotMetadata
 from zetcd.messages.storage import TermRun
 from zetcd.scalars import Index, Term
-from zetcd.wal.record import CheckpointRecord, EntriesRecord, HardStateRecord, LifeRecord, Record
+from zetcd.wal.record import CheckpointRecord, EntriesRecord, HardStateRecord, LogIdRecord, Record
 
 #: Bytes of log between two remembered positions; a read scans at most this far to find its entry.
 POSITION_SPACING_BYTES: Final = 64 * 1024
@@ -98,7 +98,7 @@ class LogIndex:
                 count += record.entries_count
             elif type(record) is HardStateRecord:
                 self._set_hard_state(record.hard_state)
-            elif type(record) is LifeRecord:
+            elif type(record) is LogIdRecord:
                 self.life = record.life
             elif type(record) is CheckpointRecord:
                 mark = record.snapshot

@@ -41,7 +41,7 @@ class RecordType(IntEnum):
     CHECKPOINT = 3
     TRAILER = 4
     #: Since format version 2.
-    LIFE = 5
+    LOG_ID = 5
 
 
 class EntriesRecord(NamedTuple):
@@ -97,13 +97,13 @@ class TrailerRecord(NamedTuple):
     next_index: Index
 
 
-class LifeRecord(NamedTuple):
+class LogIdRecord(NamedTuple):
     """The newest of these says which log this is, and whether it may count."""
 
     life: Life
 
 
-Record: TypeAlias = EntriesRecord | HardStateRecord | CheckpointRecord | TrailerRecord | LifeRecord
+Record: TypeAlias = EntriesRecord | HardStateRecord | CheckpointRecord | TrailerRecord | LogIdRecord
 
 
 def _framed(kind: RecordType, body: bytes) -> bytes:
@@ -126,8 +126,8 @@ def encode_record(record: Record) -> bytes:
         return _framed(RecordType.CHECKPOINT, body)
     if type(record) is TrailerRecord:
         return _framed(RecordType.TRAILER, _TRAILER.pack(record.next_number, record.next_index))
-    if type(record) is LifeRecord:
-        return _framed(RecordType.LIFE, encode(record.life))
+    if type(record) is LogIdRecord:
+        return _framed(RecordType.LOG_ID, encode(record.life))
     raise InvariantViolation(f"{type(record).__name__} is not a record")
 
 
@@ -166,8 +166,8 @@ def _decode_record(kind: int, body: bytes) -> Record:
         return CheckpointRecord(SnapshotMetadata(index, term, conf_state))
     if kind == RecordType.TRAILER:
         return TrailerRecord(*_TRAILER.unpack(body))
-    if kind == RecordType.LIFE:
-        return LifeRecord(_decode_life(body))
+    if kind == RecordType.LOG_ID:
+        return LogIdRecord(_decode_life(body))
     raise WalCorruption(
         f"record type {kind} is unknown; a newer version of zetcd may have written it"
     )
@@ -194,7 +194,7 @@ def append_records(appends: Sequence[StorageAppend], hard_state: HardState | Non
         if append.entries:
             records.extend(entries_records(append.entries))
         if append.life is not None:
-            records.append(LifeRecord(append.life))
+            records.append(LogIdRecord(append.life))
     if hard_state is not None:
         records.append(HardStateRecord(hard_state))
     return records

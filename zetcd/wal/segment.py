@@ -19,7 +19,7 @@ SECTOR_BYTES: Final = 512
 #: Bytes of a segment header; the first batch starts here.
 SEGMENT_HEADER_BYTES: Final = SECTOR_BYTES
 #: Changes whenever bytes get a new meaning. A log keeps the version that it was begun with.
-#: 1 = written by version 0.1.0 too, which reads nothing else; 2 = has records of type `RecordType.LIFE`.
+#: 1 = written by version 0.1.0 too, which reads nothing else; 2 = has records of type `RecordType.LOG_ID`.
 FORMAT_VERSION: Final = 2
 #: The same content as 1 or 2, in a cluster whose version is 0.4.0: earlier releases refuse the log.
 CLUSTER_FORMAT_VERSION: Final = 3

@@ -1,7 +1,7 @@
 """Explains what a member waits for that serves nobody, and what to type. Never advises to delete data.
 
 The log says it of a member with a new log, and the gateways, for ``/readyz``, of every one without a leader.
-When a new log counts is decided in `zetcd.raft.life`; here are only the words.
+When a new log counts is decided in `zetcd.raft.recovery`; here are only the words.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from zetcd.actors.raft.history_text import describe, dismiss_command
 from zetcd.actors.raft.peers import Peers
 from zetcd.config import Config
 from zetcd.messages.node import LeaderInfo, Role
-from zetcd.raft.life import NewLog
 from zetcd.raft.raw_node import RawNode
+from zetcd.raft.recovery import NewLog
 from zetcd.runtime.mailbox import Mailbox
 from zetcd.scalars import NodeID
 

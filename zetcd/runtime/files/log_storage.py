@@ -48,7 +48,7 @@ from zetcd.wal.log_index import Location, LogIndex
 from zetcd.wal.record import (
     CheckpointRecord,
     HardStateRecord,
-    LifeRecord,
+    LogIdRecord,
     Record,
     TrailerRecord,
     append_records,
@@ -78,7 +78,7 @@ class LogOptions:
     unsafe_no_fsync: bool = False
     #: Bytes that are written ahead of small batches, as zeros; 0 = none are.
     zeroed_bytes: int = 0
-    #: Source of the segments' salts and of the life of a new log, 64 random bits each.
+    #: Source of the segments' salts and of the id of a new log, 64 random bits each.
     salt: Callable[[], int] = lambda: secrets.randbits(64)
 
 
@@ -185,7 +185,7 @@ class LogStorage:
     def _tail(self) -> tuple[LogEntry, ...]:
         """Return the newest entries whose data fit into the configured tail, and all that may not be committed.
 
-        Raft may have to know whether one of those changes the members (`zetcd.raft.life`).
+        Raft may have to know whether one of those changes the members (`zetcd.raft.recovery`).
         """
         index, bytes_max = self._index, self._options.tail_bytes
         low, _ = index.start()
@@ -378,7 +378,7 @@ class LogStorage:
             records.append(CheckpointRecord(self._index.snapshot))
         records.append(HardStateRecord(self._index.hard_state))
         if self._index.life.id:
-            records.append(LifeRecord(self._index.life))
+            records.append(LogIdRecord(self._index.life))
         return records
 
     def release(self, index: Index, *, segments_max: int | None = None) -> int:

@@ -120,7 +120,7 @@ def _check_keepalive(connection: Connection, now: float) -> None:
     options = connection.options
     pinged_at = connection.pinged_at
     if pinged_at is not None and connection.received_at > pinged_at:
-        # Whatever came is a sign of life.
+        # Any input shows that the client is alive.
         connection.pinged_at = pinged_at = None
     if pinged_at is not None:
         if now >= pinged_at + options.keepalive_timeout:

@@ -2,15 +2,16 @@
 
 A member that has lost its disk comes back under its old id with an empty log. It has forgotten its votes and
 the entries that it acknowledged. Were it to vote, it could elect a leader without them. So every new log has a
-random id, its *life*, and is *mute*: it takes what a leader sends, but does not campaign, vote, acknowledge
-entries or confirm reads. There are two ways out; docs/decisions/0093-a-new-log-has-no-vote.md has the proofs.
+random *log id*, and is *recovering*: it takes what a leader sends, but does not campaign, vote, acknowledge
+entries or confirm reads. Messages call these two ``life`` and ``is_mute``.
+There are two ways out; docs/decisions/0093-a-new-log-has-no-vote.md has the proofs.
 
 Founding
     The log holds nothing but the founders. It asks each of the others, and counts when *all* have accepted it.
-    A mute founder accepts anybody, as it has promised nothing yet. One that counts knows the lives with which
+    A mute founder accepts anybody, as it has promised nothing yet. One that counts knows the log ids with which
     it began, durably before its first vote, and accepts only them::
 
-        founder 1 (life a)                         founder 2 (life b)
+        founder 1 (log id a)                       founder 2 (log id b)
         FounderQuery life=a  ────────────────────►
                              ◄──────────────────── FounderAnswer life=b accepted=a
 
@@ -20,7 +21,7 @@ Founding
 Admission by a leader
     ::
 
-        leader of term 7                           mute member (life a)
+        leader of term 7                           mute member (log id a)
         Heartbeat            ────────────────────►
                              ◄──────────────────── HeartbeatResp life=a
         forgets what it knew of the member, appends an empty entry at 42; a majority of the others has it
@@ -58,7 +59,7 @@ class Answers:
     def __init__(self) -> None:
         """Start with nobody asked."""
         self.has_asked = False
-        #: Life of each founder that accepts this log; 0 = it does not.
+        #: Log id of each founder that accepts this log; 0 = it does not.
         self.founders: dict[NodeID, int] = {}
         #: Voter that has refused its vote in this campaign because it is mute; 0 = none has.
         self.mute_voter: NodeID = 0
@@ -187,11 +188,11 @@ def _take_turn(r: Raft) -> None:
 # --- admission: the leader's side ---------------------------------------------------------------
 
 
-def note_life(r: Raft, m: HeartbeatResp, progress: Progress) -> Progress:
-    """Learn that a peer is mute; return its progress, which begins anew with each life."""
-    if m.life != progress.life:
+def note_log_id(r: Raft, m: HeartbeatResp, progress: Progress) -> Progress:
+    """Learn that a peer is mute; return its progress, which starts again with each log id."""
+    if m.life != progress.recovering_log_id:
         progress = r.new_progress(is_learner=progress.is_learner)
-        progress.life = m.life
+        progress.recovering_log_id = m.life
         r.progress[m.sender] = progress
         r.say(f"admits the new log of {m.sender:x}")
         proposal.append_entries(r, ((EntryType.NORMAL, b""),))
@@ -204,7 +205,7 @@ def note_refusal(m: AppendResp, progress: Progress) -> None:
 
     The disk that was lost may be back, or what was said of it was late. Nothing was counted meanwhile.
     """
-    if progress.life and 0 < progress.match_index == m.index:
+    if progress.recovering_log_id and 0 < progress.match_index == m.index:
         if progress.state is ProgressState.REPLICATE:
             progress.become_probe()
         progress.match_index = 0
@@ -224,9 +225,9 @@ def supersede_if_due(r: Raft, peer: NodeID, progress: Progress) -> None:
 
 
 def admission(r: Raft, peer: NodeID, progress: Progress) -> tuple[int, Index]:
-    """Return the life of ``peer`` that counts as soon as it has the entry at an index; zeros if none does."""
-    if progress.life and progress.is_recorded and _is_secured(r, peer, progress):
-        return progress.life, progress.admission_index
+    """Return the log id of ``peer`` that counts as soon as it has the entry at an index; zeros if none does."""
+    if progress.recovering_log_id and progress.is_recorded and _is_secured(r, peer, progress):
+        return progress.recovering_log_id, progress.admission_index
     return 0, 0
 
 
@@ -244,7 +245,7 @@ def counted_index(r: Raft, voter: NodeID) -> Index:
     if voter == r.node_id:
         return r.log.durable
     progress = r.progress[voter]
-    return 0 if progress.life else progress.match_index
+    return 0 if progress.recovering_log_id else progress.match_index
 
 
 # --- admission: the mute member's side ----------------------------------------------------------

@@ -37,10 +37,10 @@ from zetcd.messages.raft import (
     VoteResp,
 )
 from zetcd.messages.storage import TermRun
-from zetcd.raft.life import NewLog
 from zetcd.raft.membership import bootstrap_entries
 from zetcd.raft.options import RaftStart
 from zetcd.raft.raw_node import RawNode
+from zetcd.raft.recovery import NewLog
 
 MINE, OTHER, THIRD = 11, 22, 33
 
@@ -146,7 +146,7 @@ def test_a_founder_that_counts_accepts_only_the_log_that_it_founded_with() -> No
     assert persist(node) == answers
 
 
-def test_a_log_of_a_version_without_lives_counts_and_accepts_nobody() -> None:
+def test_a_log_of_a_version_without_log_ids_counts_and_accepts_nobody() -> None:
     node = founder(life=Life())
     persist(node)
     node.step(FounderQuery(2, 1, 0, OTHER))
