@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.cluster import Cluster, Node, assert_same_history, wait_until
-from tests.integration.test_lost_disks import is_mute, keys, put
+from tests.integration.test_lost_disks import is_recovering, keys, put
 from tests.integration.test_membership import new_node, write_joining_config
 from tests.unit.etcd_snapshot.stores import exported, sample
 from zetcd.client import Client
@@ -42,7 +42,7 @@ def add(cluster: Cluster, name: str) -> Node:
     wait_until(is_added, f"{name} is added")
     cluster.nodes.append(node)
     node.start_serving()
-    wait_until(lambda: not is_mute(node), f"{name} has a vote")
+    wait_until(lambda: not is_recovering(node), f"{name} has a vote")
     return node
 
 
@@ -64,7 +64,7 @@ def test_members_come_back_empty_with_the_settings_of_their_first_start(tmp_path
             lose_disk(node, extra)
             node.start_serving()
             assert keys(node) == {b"a"}
-            wait_until(lambda node=node: not is_mute(node), f"{node.name} has a vote")
+            wait_until(lambda node=node: not is_recovering(node), f"{node.name} has a vote")
         assert history != 0
         assert [history_of(each) for each in cluster.nodes] == [history] * 3
         assert_same_history(cluster)

@@ -33,7 +33,7 @@ def lose_disk(node: Node, state: str) -> None:
     node.config_path.write_text(config + f'initial-cluster-state = "{state}"\n')
 
 
-def is_mute(node: Node) -> bool:
+def is_recovering(node: Node) -> bool:
     return dict(node.actor("raft-0").facts).get("log") == "new"
 
 
@@ -51,13 +51,13 @@ def test_an_empty_member_does_not_outvote_what_was_acknowledged(tmp_path: Path, 
         away.start()
         lost.start()
         if state == "new":
-            wait_until(lambda: is_mute(lost), "the member knows that its log is new")
+            wait_until(lambda: is_recovering(lost), "the member knows that its log is new")
         with pytest.raises(ZetcdError), Client(away.endpoint, timeout=4.0) as client:
             client.get(b"acknowledged")
         kept.start()
         cluster.wait_serving()
         assert keys(lost) == {b"acknowledged"}
-        wait_until(lambda: not is_mute(lost), "the member is admitted")
+        wait_until(lambda: not is_recovering(lost), "the member is admitted")
         # It counts again: these two are a majority.
         away.kill()
         put(lost, b"again")

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.cluster import Cluster, Node, wait_until
-from tests.integration.test_lost_disks import is_mute, keys, put
+from tests.integration.test_lost_disks import is_recovering, keys, put
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
 from zetcd.utl.main import run
@@ -49,7 +49,7 @@ def test_a_disk_that_is_mounted_again_does_not_vote_with_its_old_log(tmp_path: P
         away.start()
         remounted.start()
         wait_until(lambda: "log is outdated" in remounted.log(), "the member is told")
-        wait_until(lambda: is_mute(remounted), "the member is recovering")
+        wait_until(lambda: is_recovering(remounted), "the member is recovering")
         kept.start()
         wait_until(lambda: counts(remounted), "the old log is admitted again")
         assert keys(away) == {b"acknowledged"}

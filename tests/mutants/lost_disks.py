@@ -24,7 +24,7 @@ LOST_DISKS: Final = (
         ),
     ),
     Mutant(
-        "mute member acknowledges",
+        "recovering member acknowledges",
         "entries are committed with the help of a member that may yet have voted against them",
         (
             Edit(
@@ -70,8 +70,8 @@ LOST_DISKS: Final = (
         (
             Edit(
                 _RECOVERY,
-                "        others == [r.answers.mute_voter]\n",
-                "        r.answers.mute_voter in others\n",
+                "        others == [r.answers.recovering_voter]\n",
+                "        r.answers.recovering_voter in others\n",
             ),
         ),
     ),

@@ -32,7 +32,7 @@ def can_spare(lost: SimulatedNode, nodes: Sequence[SimulatedNode], reference: Re
     # The membership before its newest change, and now.
     for conf in reference.conf_states:
         others = [logs[voter] for voter in conf.voters if voter in logs]
-        counting = [log for log in others if not log.is_mute]
+        counting = [log for log in others if not log.is_recovering]
         needed = majority(len(conf.voters))
         if len(conf.voters) == 2:
             # Each of two has all that was ever committed, but for what a third one took along that was

@@ -171,7 +171,7 @@ class Meeting:
             self.until(f"{node.name} did not serve a read", lambda node=node: self.read(node))
             self.until(
                 f"{node.name} got no vote",
-                lambda node=node: self.wait(0.05) or not durable_log(node).is_mute,
+                lambda node=node: self.wait(0.05) or not durable_log(node).is_recovering,
             )
 
     # --- the operator ---------------------------------------------------------------------------

@@ -123,7 +123,7 @@ class Membership:
         learners = [node for node in members if node.node_id in conf.learners]
         if not self._world.is_mild:
             # Nor does a leader promote one that it does not count on yet.
-            learners = [node for node in learners if not durable_log(node).is_mute]
+            learners = [node for node in learners if not durable_log(node).is_recovering]
         if draw < 0.8 and learners:
             return addition(ConfChangeType.ADD_NODE, self._rng.choice(learners))
         if len(conf.voters) > 2 or (conf.voters and self._rng.random() < 0.2):
@@ -137,7 +137,7 @@ class Membership:
         rest = [each for each in self._reference.conf_states[1].voters if each != removed]
         nodes = [node for node in self._nodes if node.node_id in rest]
         counting = [
-            node.node_id for node in nodes if is_whole(node) and not durable_log(node).is_mute
+            node.node_id for node in nodes if is_whole(node) and not durable_log(node).is_recovering
         ]
         return has_majority(rest, counting)
 

@@ -4,7 +4,7 @@
     python small_node.py local DIRECTORY NODES PORT     a local cluster
 
 Each actor obeys the file ``<data-dir>/orders/<actor>`` when it starts: ``exit N`` ends it at once,
-``stubborn`` makes it ignore a request to stop, ``mute`` never lets it report, and ``slow`` lets it open its
+``stubborn`` makes it ignore a request to stop, ``silent`` never lets it report, and ``slow`` lets it open its
 files for three seconds. All others run
 and write what they are asked to stop for into ``<data-dir>/stopped``.
 """
@@ -74,7 +74,7 @@ def run_small_actor(config: Config, address: Address, incarnation: int) -> int:
     order = order_file.read_text() if order_file.exists() else ""
     if order.startswith("exit"):
         return int(order.split()[1])
-    while order == "mute":
+    while order == "silent":
         time.sleep(60)
     mailbox = ZmqMailbox(
         config.runtime_dir,

@@ -230,7 +230,7 @@ def test_a_fatal_exit_code_becomes_the_members(node: SmallNode, code: ExitCode) 
 
 def test_an_actor_that_never_reports_stops_the_member(tmp_path: Path) -> None:
     node = SmallNode(tmp_path, "start-seconds-max = 2.0")
-    node.order("apply-0", "mute")
+    node.order("apply-0", "silent")
     node.start()
     assert node.wait() == ExitCode.FAILED
     assert "apply-0 did not start within" in node.log_file.read_text()

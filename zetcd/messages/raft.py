@@ -229,7 +229,7 @@ class PreVoteResp(Message, frozen=True, tag=132):
     #: Of a refusal: what the sender knows to be committed, and the term of that entry.
     commit: Index = 0
     commit_term: Term = 0
-    #: Of a refusal: the sender is mute, see `Life`.
+    #: Of a refusal: the sender is recovering, see `Life`.
     is_mute: bool = False
     stamp: int = 0
     counts_since: Index = 0
@@ -260,7 +260,7 @@ class VoteResp(Message, frozen=True, tag=134):
     #: Of a refusal: what the sender knows to be committed, and the term of that entry.
     commit: Index = 0
     commit_term: Term = 0
-    #: Of a refusal: the sender is mute, see `Life`.
+    #: Of a refusal: the sender is recovering, see `Life`.
     is_mute: bool = False
     stamp: int = 0
     counts_since: Index = 0
@@ -310,7 +310,7 @@ class Heartbeat(Message, frozen=True, tag=137):
     commit: Index
     #: Newest ReadIndex round that this heartbeat confirms; 0 = none.
     read_context: int = 0
-    #: The mute log that counts once it has the leader's entry at ``admitted_index``; 0 = none.
+    #: The recovering log that counts once it has the leader's entry at ``admitted_index``; 0 = none.
     admitted_life: int = 0
     admitted_index: Index = 0
     #: The sender admits new logs; a leader of version 0.1.0 does not know that there are any.
@@ -332,9 +332,9 @@ class HeartbeatResp(Message, frozen=True, tag=138):
     #: The sender could do a leader's work: its disk and its apply keep up.
     is_fit: bool = True
     #: The log of the sender agrees with the leader's up to here, in memory only: its disk is slow. A
-    #: reason to send on, never to commit. 0 = what is acknowledged is all. Of a mute sender: on its disk.
+    #: reason to send on, never to commit. 0 = what is acknowledged is all. Of a recovering sender: on its disk.
     agreed_index: Index = 0
-    #: The `Life.id` of a mute sender; 0 = it counts.
+    #: The `Life.id` of a recovering sender; 0 = it counts.
     life: int = 0
     stamp: int = 0
     counts_since: Index = 0

@@ -85,7 +85,7 @@ Caveats
       whose log may be longer. Hand leadership over first, then remove (the raft actor does).
     * A forwarded proposal whose message is repeated by the network is appended twice. ZeroMQ does not
       repeat messages; a transport that does needs its own guard.
-    * A member that comes back with an empty disk is mute until a leader has admitted its new log (`recovery`).
+    * A member that comes back with an empty disk is recovering until a leader has admitted its new log (`recovery`).
       So is one whose log is superseded. An *old copy* of a disk counts unless a member knows better (`old_logs`).
     * Reads rely on messages only, not on clocks; check-quorum and the lease that ignores candidates rely
       on clocks for liveness, never for safety.

@@ -225,7 +225,7 @@ def handle_pre_vote_resp(r: Raft, m: PreVoteResp) -> None:
     _learn_commit(r, m)
     if r.role is not Role.PRE_CANDIDATE:
         return
-    _note_mute(r, m)
+    _note_recovering(r, m)
     # An answer to an earlier question says nothing about this one.
     if m.rejected or m.term == r.term + 1:
         _count_pre_vote(r, m.sender, is_granted=not m.rejected)
@@ -248,7 +248,7 @@ def handle_vote_resp(r: Raft, m: VoteResp) -> None:
         return
     if m.sender == r.node_id:
         _own_vote_is_durable(r)
-    _note_mute(r, m)
+    _note_recovering(r, m)
     r.votes.setdefault(m.sender, not m.rejected)
     result = _result(r)
     if result is VoteResult.WON:
@@ -257,15 +257,15 @@ def handle_vote_resp(r: Raft, m: VoteResp) -> None:
         r.become_follower(r.term, 0)
 
 
-def _note_mute(r: Raft, m: PreVoteResp | VoteResp) -> None:
+def _note_recovering(r: Raft, m: PreVoteResp | VoteResp) -> None:
     """Note a voter that gives no vote because its log is new."""
     if m.is_mute:
-        r.answers.mute_voter = m.sender
+        r.answers.recovering_voter = m.sender
 
 
 def _result(r: Raft) -> VoteResult:
     """Return the outcome of the votes so far."""
-    if r.answers.mute_voter and recovery.may_lead_alone(r):
+    if r.answers.recovering_voter and recovery.may_lead_alone(r):
         # The other one's answer may be here before the own vote is durable.
         return VoteResult.WON if r.votes.get(r.node_id) else VoteResult.PENDING
     result = quorum.vote_result(r.conf.voters, r.votes)
@@ -273,7 +273,7 @@ def _result(r: Raft) -> VoteResult:
         # Either of the two that a removal leaves may know that it is committed, and lead alone some day.
         # So no term is won without both: it could win the same term again.
         pair = membership.future_pair(r)
-        if any(not r.votes.get(each) and each != r.answers.mute_voter for each in pair):
+        if any(not r.votes.get(each) and each != r.answers.recovering_voter for each in pair):
             return VoteResult.PENDING
     return result
 

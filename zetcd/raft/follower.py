@@ -64,7 +64,7 @@ def handle_append(r: Raft, m: Append) -> None:
 def _accept(r: Raft, m: Append, index: Index) -> None:
     """Answer that the logs agree up to ``index``, once that is durable; mere news wants no answer.
 
-    The word of a mute member would count: it tells how far it is with `HeartbeatResp`.
+    The word of a recovering member would count: it tells how far it is with `HeartbeatResp`.
     """
     index = max(index, r.answers.admitted_index)
     if not m.is_news and not r.life.is_mute:
@@ -92,7 +92,7 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
     # office would take us for one that it does not know, and send no further.
     agreed_index = r.log.agreed if r.log.agreed > r.log.durable else 0
     log_id = 0
-    if recovery.is_taken_for_mute(r, m):
+    if recovery.is_taken_for_recovering(r, m):
         agreed_index, log_id = recovery.agreed_index(r), r.life.id
     is_fit = fitness.is_fit(r)
     r.messages.append(

@@ -106,7 +106,7 @@ def refusal(r: Raft, changes: Sequence[bytes]) -> Refusal | None:
 def _lacks_votes(r: Raft, change: ConfChange) -> bool:
     """Return whether too few members could have a say after ``change``.
 
-    A new voter is mute until this leader has admitted it (`recovery`), and until then the others must be enough
+    A new voter is recovering until this leader has admitted it (`recovery`), and until then the others must be enough
     to elect one. So they must be there, and have acknowledged something to this leader. Two can do without
     each other, but only as long as no other change of the voters is under way.
     """
@@ -148,12 +148,12 @@ def future_pair(r: Raft) -> tuple[NodeID, ...]:
     return ()
 
 
-def has_open_voters(r: Raft, mute_voter: NodeID) -> bool:
-    """Return whether a change that was not handed out yet may let others than this member and ``mute_voter`` vote."""
+def has_open_voters(r: Raft, recovering_voter: NodeID) -> bool:
+    """Return whether a change not handed out yet may add a voter besides this member and ``recovering_voter``."""
     return _has_change(
         r,
         r.log.last_index,
-        lambda change: change.type in _OF_VOTERS and change.node_id != mute_voter,
+        lambda change: change.type in _OF_VOTERS and change.node_id != recovering_voter,
     )
 
 

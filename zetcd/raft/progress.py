@@ -95,9 +95,9 @@ class Progress:
         #: It says that it could lead (`fitness`).
         self.is_fit = True
         self.is_learner = is_learner
-        #: Id of the peer's log as long as that is mute; 0 = it counts. See `zetcd.raft.recovery`.
+        #: Id of the peer's log as long as that is recovering; 0 = it counts. See `zetcd.raft.recovery`.
         self.recovering_log_id = 0
-        #: With this entry the mute log has everything that an older one of the peer can have promised.
+        #: With this entry the recovering log has everything that an older one of the peer can have promised.
         self.admission_index: Index = 0
         #: That entry is the second one, which follows the record that supersedes the peer's older logs.
         self.is_recorded = False

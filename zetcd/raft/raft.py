@@ -236,7 +236,7 @@ class Raft:
         self.heartbeat_elapsed = 0
         self.election_timeout = self._draw_election_timeout()
         self.votes = {}
-        self.answers.mute_voter = 0
+        self.answers.recovering_voter = 0
         self.progress = {}
         self.term_start = None
         self.transferee = 0
@@ -270,7 +270,7 @@ class Raft:
         assert self.role is not Role.LEADER
         self.role = Role.PRE_CANDIDATE
         self.votes = {}
-        self.answers.mute_voter = 0
+        self.answers.recovering_voter = 0
         self.set_leader(0)
         self.say("became pre-candidate")
 

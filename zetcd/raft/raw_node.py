@@ -414,7 +414,7 @@ def _peer_status(peer: NodeID, progress: Progress) -> PeerStatus:
         recent_active=progress.recent_active,
         is_fit=progress.is_fit,
         is_learner=progress.is_learner,
-        is_mute=progress.recovering_log_id != 0,
+        is_recovering=progress.recovering_log_id != 0,
         is_paused=progress.is_paused,
         inflight_messages=len(progress.inflights),
         inflight_bytes=progress.inflights.bytes_total,

@@ -8,7 +8,7 @@ There are two ways out; docs/decisions/0093-a-new-log-has-no-vote.md has the pro
 
 Founding
     The log holds nothing but the founders. It asks each of the others, and counts when *all* have accepted it.
-    A mute founder accepts anybody, as it has promised nothing yet. One that counts knows the log ids with which
+    A recovering founder accepts anybody, as it has promised nothing yet. One that counts knows the log ids with which
     it began, durably before its first vote, and accepts only them::
 
         founder 1 (log id a)                       founder 2 (log id b)
@@ -21,7 +21,7 @@ Founding
 Admission by a leader
     ::
 
-        leader of term 7                           mute member (log id a)
+        leader of term 7                           recovering member (log id a)
         Heartbeat            ────────────────────►
                              ◄──────────────────── HeartbeatResp life=a
         forgets what it knew of the member, appends an empty entry at 42; a majority of the others has it
@@ -30,7 +30,7 @@ Admission by a leader
         Heartbeat admitted_life=a admitted_index=43 ──►
                                                    has entry 43 of term 7 on its disk: it counts from now on
 
-    Of two members neither wins an election without the other's vote. If the other one is mute, its own vote is
+    Of two members neither wins an election without the other's vote. If the other one is recovering, its own vote is
     enough (`may_lead_alone`): every quorum has contained it, so it has all that was ever committed.
 """
 
@@ -54,21 +54,21 @@ if TYPE_CHECKING:
 class Answers:
     """What others have said of new logs: of this one, and of their own."""
 
-    __slots__ = ("admitted_index", "founders", "has_asked", "mute_voter")
+    __slots__ = ("admitted_index", "founders", "has_asked", "recovering_voter")
 
     def __init__(self) -> None:
         """Start with nobody asked."""
         self.has_asked = False
         #: Log id of each founder that accepts this log; 0 = it does not.
         self.founders: dict[NodeID, int] = {}
-        #: Voter that has refused its vote in this campaign because it is mute; 0 = none has.
-        self.mute_voter: NodeID = 0
+        #: Voter that has refused its vote in this campaign because it is recovering; 0 = none has.
+        self.recovering_voter: NodeID = 0
         #: The leader of this term has admitted this log, which agrees with its own up to here; 0 = it has not.
         self.admitted_index: Index = 0
 
 
 class NewLog(NamedTuple):
-    """What a mute log waits for."""
+    """What a recovering log waits for."""
 
     #: It may be admitted by the other founders; else only by a leader.
     is_founding: bool
@@ -95,7 +95,7 @@ def new_log(r: Raft) -> NewLog | None:
 
 
 def is_founding(r: Raft) -> bool:
-    """Return whether this log is mute, holds nothing but the founders, and knows of no history that lists it."""
+    """Return whether this log is recovering, holds nothing but the founders, and knows of no history that lists it."""
     log = r.log
     return (
         r.life.is_mute
@@ -189,7 +189,7 @@ def _take_turn(r: Raft) -> None:
 
 
 def note_log_id(r: Raft, m: HeartbeatResp, progress: Progress) -> Progress:
-    """Learn that a peer is mute; return its progress, which starts again with each log id."""
+    """Learn that a peer is recovering; return its progress, which starts again with each log id."""
     if m.life != progress.recovering_log_id:
         progress = r.new_progress(is_learner=progress.is_learner)
         progress.recovering_log_id = m.life
@@ -201,7 +201,7 @@ def note_log_id(r: Raft, m: HeartbeatResp, progress: Progress) -> Progress:
 
 
 def note_refusal(m: AppendResp, progress: Progress) -> None:
-    """Forget how far a mute log seemed to be, if it refuses just that: the peer has another log by now.
+    """Forget how far a recovering log seemed to be, if it refuses just that: the peer has another log by now.
 
     The disk that was lost may be back, or what was said of it was late. Nothing was counted meanwhile.
     """
@@ -248,7 +248,7 @@ def counted_index(r: Raft, voter: NodeID) -> Index:
     return 0 if progress.recovering_log_id else progress.match_index
 
 
-# --- admission: the mute member's side ----------------------------------------------------------
+# --- admission: the recovering member's side ----------------------------------------------------
 
 
 def handle_admission(r: Raft, m: Heartbeat) -> None:
@@ -275,11 +275,11 @@ def handle_admission(r: Raft, m: Heartbeat) -> None:
             r.say("is admitted with its new log")
 
 
-def is_taken_for_mute(r: Raft, m: Heartbeat) -> bool:
+def is_taken_for_recovering(r: Raft, m: Heartbeat) -> bool:
     """Return whether the leader waits for this log to have an entry, though it counts already.
 
     A late answer from before its admission made the leader admit it again. Until then it ignores what this
-    member acknowledges, so that it has to be told in the same way as by a mute one how far the log is.
+    member acknowledges, so that it has to be told in the same way as by a recovering one how far the log is.
     """
     return (
         m.admitted_life != 0 and m.admitted_life == r.life.id and r.log.durable < m.admitted_index
@@ -302,7 +302,7 @@ def follow_without_admission(r: Raft, m: Heartbeat) -> bool:
 
 
 def agreed_index(r: Raft) -> Index:
-    """Return up to where a mute log has the leader's entries on its disk."""
+    """Return up to where a recovering log has the leader's entries on its disk."""
     return min(max(r.log.agreed, r.log.committed), r.log.durable)
 
 
@@ -310,14 +310,14 @@ def agreed_index(r: Raft) -> Index:
 
 
 def may_lead_alone(r: Raft) -> bool:
-    """Return whether the own vote is enough: the only other voter is mute.
+    """Return whether the own vote is enough: the only other voter is recovering.
 
     Whatever two members have committed is on both disks. So it is in this log, if this log knows who the
     members are: it has the newest change of the membership, and none that may be committed already.
     """
     others = [each for each in r.conf.voters if each != r.node_id]
     return (
-        others == [r.answers.mute_voter]
+        others == [r.answers.recovering_voter]
         and r.log.committed >= r.conf_index
-        and not membership.has_open_voters(r, r.answers.mute_voter)
+        and not membership.has_open_voters(r, r.answers.recovering_voter)
     )

@@ -258,7 +258,7 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
         progress.become_replicate()
         progress.next_index = min(m.agreed_index, r.log.last_index) + 1
     # Entries, or their answers, may have been lost, even all that fill the window. And a log that was
-    # mute shows that it counts by acknowledging something.
+    # recovering shows that it counts by acknowledging something.
     is_behind = progress.match_index < r.log.last_index or progress.recovering_log_id != 0
     if progress.state is ProgressState.REPLICATE and is_behind:
         progress.must_send = True

@@ -22,7 +22,7 @@ class PeerStatus(msgspec.Struct, frozen=True, gc=False):
     is_fit: bool
     is_learner: bool
     #: Its log is new, and does not count yet.
-    is_mute: bool
+    is_recovering: bool
     #: Nothing is sent until the peer answers, or the wal has read old entries.
     is_paused: bool
     inflight_messages: int

@@ -59,7 +59,7 @@ def _holds(node: Observed, index: Index, term: Term) -> bool:
     a part of it owes it, and the others were ahead of it.
     """
     log = durable_log(node)
-    if node.owes or (node.has_lost_disk and log.is_mute):
+    if node.owes or (node.has_lost_disk and log.is_recovering):
         return True
     if log.term_of(index) == term:
         return True

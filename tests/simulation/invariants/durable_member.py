@@ -30,7 +30,7 @@ class DurableLog(NamedTuple):
     #: (first index, term), ascending.
     runs: tuple[tuple[Index, Term], ...]
     #: It must not count yet.
-    is_mute: bool
+    is_recovering: bool
     #: It holds a change of the membership that it does not know to be committed.
     has_open_change: bool
 
@@ -42,7 +42,7 @@ class DurableLog(NamedTuple):
     def is_ahead_of(self, other: DurableLog) -> bool:
         """Say whether this log counts, and has the entries of ``other`` or newer ones, in its term or a newer one."""
         return (
-            not self.is_mute
+            not self.is_recovering
             and self.hard_state.term >= other.hard_state.term
             and (self.last_term, self.last_index) >= (other.last_term, other.last_index)
         )

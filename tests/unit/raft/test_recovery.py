@@ -1,4 +1,4 @@
-"""A new log is mute until the founders have accepted it, or a leader has admitted it."""
+"""A new log is recovering until the founders have accepted it, or a leader has admitted it."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def founder(count: int = 3, life: Life = Life(MINE, is_mute=True)) -> RawNode:  
     return node_of(start)
 
 
-def mute_member() -> RawNode:
+def recovering_member() -> RawNode:
     """Return member 1 of three with a new, empty log, that follows leader 2 of term 5."""
     start = RaftStart(life=Life(MINE, is_mute=True))
     node = node_of(start)
@@ -118,7 +118,7 @@ def test_a_lone_founder_counts_at_once() -> None:
     assert node.is_leader
 
 
-def test_a_founder_that_refuses_or_is_silent_keeps_the_log_mute() -> None:
+def test_a_founder_that_refuses_or_is_silent_keeps_the_log_recovering() -> None:
     node = founder()
     persist(node)
     node.step(FounderAnswer(2, 1, 0, OTHER, MINE))
@@ -130,7 +130,7 @@ def test_a_founder_that_refuses_or_is_silent_keeps_the_log_mute() -> None:
     assert of_type(persist(node), FounderQuery) == [FounderQuery(1, 3, 0, MINE)]
 
 
-def test_a_mute_founder_accepts_anybody_and_asks_back() -> None:
+def test_a_recovering_founder_accepts_anybody_and_asks_back() -> None:
     node = founder()
     persist(node)
     node.step(FounderQuery(2, 1, 0, OTHER))
@@ -155,10 +155,10 @@ def test_a_log_of_a_version_without_log_ids_counts_and_accepts_nobody() -> None:
     assert of_type(persist(node), Vote)
 
 
-# --- a mute member ------------------------------------------------------------------------------
+# --- a recovering member ------------------------------------------------------------------------------
 
 
-def test_a_mute_member_gives_no_votes_and_says_why() -> None:
+def test_a_recovering_member_gives_no_votes_and_says_why() -> None:
     node = founder()
     persist(node)
     node.step(PreVote(2, 1, 9, 50, 8))
@@ -171,8 +171,8 @@ def test_a_mute_member_gives_no_votes_and_says_why() -> None:
     ]
 
 
-def test_a_mute_member_takes_entries_without_acknowledging_them() -> None:
-    node = mute_member()
+def test_a_recovering_member_takes_entries_without_acknowledging_them() -> None:
+    node = recovering_member()
     persist(node)
     node.step(Append(2, 1, 5, 0, 0, 1, (LogEntry(EntryType.NORMAL, 5, 1),)))
     assert persist(node) == []
@@ -183,8 +183,8 @@ def test_a_mute_member_takes_entries_without_acknowledging_them() -> None:
     assert not node.history.is_outdated, "the leader counts on the log that was lost"
 
 
-def test_a_mute_member_counts_once_it_has_the_entry_that_the_leader_names() -> None:
-    node = mute_member()
+def test_a_recovering_member_counts_once_it_has_the_entry_that_the_leader_names() -> None:
+    node = recovering_member()
     persist(node)
     admission = Heartbeat(2, 1, 5, 0, 0, MINE, 2, admits_logs=True)
     node.step(admission)
@@ -208,7 +208,9 @@ def test_a_mute_member_counts_once_it_has_the_entry_that_the_leader_names() -> N
     assert AppendResp(1, 2, 5, 2) in absorb(node, ready)
 
 
-def test_a_mute_member_counts_if_a_snapshot_has_brought_the_entry_that_the_leader_names() -> None:
+def test_a_recovering_member_counts_if_a_snapshot_has_brought_the_entry_that_the_leader_names() -> (
+    None
+):
     for term, counts in ((5, True), (4, False)):
         start = start_of(5, snapshot=(8, term))
         node = follower_of(replace(start, life=Life(MINE, is_mute=True)))
@@ -231,7 +233,9 @@ def test_a_log_that_counts_says_how_far_it_is_to_a_leader_that_admits_it_again()
 # --- a leader that knows nothing of new logs ----------------------------------------------------
 
 
-def test_a_mute_member_acknowledges_what_is_committed_to_a_leader_that_sends_on_only_then() -> None:
+def test_a_recovering_member_acknowledges_what_is_committed_to_a_leader_that_sends_on_only_then() -> (
+    None
+):
     node = node_of(RaftStart(life=Life(MINE, is_mute=True)))
     node.step(Heartbeat(2, 1, 5, 0))
     persist(node)
@@ -246,7 +250,7 @@ def test_a_mute_member_acknowledges_what_is_committed_to_a_leader_that_sends_on_
     ]
 
 
-def test_a_mute_member_ends_the_term_of_a_leader_that_counts_on_the_lost_log() -> None:
+def test_a_recovering_member_ends_the_term_of_a_leader_that_counts_on_the_lost_log() -> None:
     node = node_of(RaftStart(life=Life(MINE, is_mute=True)))
     node.step(Heartbeat(2, 1, 5, 40))
     persist(node)
@@ -304,7 +308,7 @@ def test_a_leader_goes_back_for_an_older_log_that_takes_the_place_of_a_new_one()
         assert probe.prev_index == 2
         node.step(AppendResp(3, 1, node.term, 6))
         assert node.status().progress[1].match_index == 6
-        assert not node.status().progress[1].is_mute
+        assert not node.status().progress[1].is_recovering
 
 
 def test_a_leader_goes_on_after_the_snapshot_of_a_log_that_it_takes_for_a_new_one() -> None:
@@ -315,12 +319,12 @@ def test_a_leader_goes_on_after_the_snapshot_of_a_log_that_it_takes_for_a_new_on
     acknowledge(node, 3, 3)
     (append,) = [each for each in of_type(persist(node), Append) if each.to == 3]
     assert append.prev_index == 3
-    assert node.status().progress[1].is_mute, "it may have been the word of the lost log"
+    assert node.status().progress[1].is_recovering, "it may have been the word of the lost log"
     acknowledge(node, append.entries[-1].index, 3)
-    assert not node.status().progress[1].is_mute
+    assert not node.status().progress[1].is_recovering
 
 
-def test_a_mute_member_does_not_help_to_commit() -> None:
+def test_a_recovering_member_does_not_help_to_commit() -> None:
     node = leader_of()
     for index in (1, 2):
         node.step(HeartbeatResp(2, 1, node.term, agreed_index=index, life=OTHER))
@@ -334,7 +338,7 @@ def test_a_mute_member_does_not_help_to_commit() -> None:
 # --- two members --------------------------------------------------------------------------------
 
 
-def test_of_two_members_one_leads_alone_if_the_other_is_mute() -> None:
+def test_of_two_members_one_leads_alone_if_the_other_is_recovering() -> None:
     node = node_of(start_of(voters=(1, 2)), pre_vote=True)
     node.campaign()
     persist(node)
@@ -365,7 +369,7 @@ def test_of_two_members_none_leads_alone_if_a_third_may_have_joined() -> None:
     assert not node.is_leader
 
 
-def test_of_three_members_two_votes_are_needed_whoever_is_mute() -> None:
+def test_of_three_members_two_votes_are_needed_whoever_is_recovering() -> None:
     node = node_of(start_of(voters=(1, 2, 3)))
     node.campaign()
     persist(node)
@@ -375,7 +379,7 @@ def test_of_three_members_two_votes_are_needed_whoever_is_mute() -> None:
 
 
 def test_a_voter_is_added_only_if_the_present_ones_are_enough_to_elect_a_leader() -> None:
-    """A new voter is mute: with one of three silent, a fourth could leave the cluster without a leader for good."""
+    """A new voter is recovering: with one of three silent, a fourth could leave the cluster leaderless for good."""
     node = leader_of(replace(start_of(), conf_state=ConfState((1, 2, 3))))
     acknowledge(node, node.status().last_index, 2)
     persist(node)

@@ -155,7 +155,7 @@ class HealthExchange:
                     each.node_id,
                     is_learner=each.is_learner,
                     is_heard=each.node_id in heard,
-                    is_recovering=each.is_mute,
+                    is_recovering=each.is_recovering,
                     is_fit=each.is_fit,
                     lag=max(0, status.committed - each.match_index),
                     is_behind=each.match_index < self._committed.oldest,

@@ -121,12 +121,12 @@ class MemberChanges:
 
     def _standing(self, status: Status, table: MemberTable, now: float) -> Standing:
         # A member with a new log is there, but elects nobody yet.
-        mute = {peer.node_id for peer in status.progress if peer.is_mute}
+        recovering = {peer.node_id for peer in status.progress if peer.is_recovering}
         return Standing(
             members=table.members,
             removed=tuple(each.id for each in table.removed),
             leader=status.node_id,
-            connected=self._peers.connected(now) - mute,
+            connected=self._peers.connected(now) - recovering,
             matches={peer.node_id: peer.match_index for peer in status.progress},
             last_index=status.last_index,
         )

@@ -656,7 +656,7 @@ def test_an_upgraded_log_stays_so_until_a_downgrade_has_released_it(disk: Memory
     assert storage.downgrade(4) == 4
 
 
-def test_a_new_log_is_mute_until_told_otherwise_and_says_so_in_every_segment(
+def test_a_new_log_is_recovering_until_told_otherwise_and_says_so_in_every_segment(
     disk: MemoryFileSystem,
 ) -> None:
     storage = opened(disk)
