@@ -17,7 +17,7 @@ _ORDER = (
     "console",
     "simulation",
     "search",
-    "life",
+    "lifecycle",
 )
 
 _REAL = "tests/integration"

@@ -41,7 +41,7 @@ ELSEWHERE = {
         *(limits.LimitSetRequest, limits.ExtendedLimitSetRequest, limits.BudgetLimitSetRequest),
         limits.LimitListRequest,
     ),
-    "tests/life/steps.py": (
+    "tests/lifecycle/steps.py": (
         *(cluster.MemberAddRequest, cluster.MemberRemoveRequest, cluster.MemberPromoteRequest),
         cluster.HealthRequest,
     ),

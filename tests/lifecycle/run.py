@@ -1,4 +1,4 @@
-"""One life of a cluster: it is founded, steps are drawn from a seed, and every promise is checked after each."""
+"""One lifecycle of a cluster: it is founded, steps are drawn from a seed, and every promise is checked after each."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from pathlib import Path
 from random import Random
 from typing import Final
 
-from tests.life import checks
-from tests.life.record import PREFIX, Writers
-from tests.life.steps import STEPS
-from tests.life.world import PASSWORDS, World
+from tests.lifecycle import checks
+from tests.lifecycle.record import PREFIX, Writers
+from tests.lifecycle.steps import STEPS
+from tests.lifecycle.world import PASSWORDS, World
 from zetcd.client import Client
 from zetcd.errors import UserEmpty
 from zetcd.messages.auth import PermissionType
@@ -22,14 +22,14 @@ STEP_COUNT: Final = 5
 _RARE: Final = ("upgrade", "return_former")
 
 
-def live(
+def run_lifecycle(
     seed: int,
     directory: Path,
     tell: Callable[[str], None],
     count: int = STEP_COUNT,
     first: Sequence[str] = (),
 ) -> None:
-    """Run a life of ``count`` steps, which begins with those named in ``first``; raises if a promise is broken."""
+    """Run a lifecycle of ``count`` steps, which begins with those named in ``first``; raises if a promise is broken."""
     world = World(directory, Random(seed))
     writers = Writers(world)
     with contextlib.closing(world), contextlib.ExitStack() as stack:

@@ -1,4 +1,4 @@
-"""What must hold between the steps of a life, and at its end."""
+"""What must hold between the steps of a lifecycle, and at its end."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ import contextlib
 import json
 
 from tests.compatibility.record import PREVIOUS_RELEASE
-from tests.life.record import PREFIX, SECRET, Contents, Writers
-from tests.life.world import Member, NotYet, World
+from tests.lifecycle.record import PREFIX, SECRET, Contents, Writers
+from tests.lifecycle.world import Member, NotYet, World
 from zetcd import __version__
 from zetcd.client import Client
 from zetcd.errors import LimitReached, UserEmpty, ZetcdError

@@ -9,7 +9,7 @@ import threading
 from collections.abc import Iterator
 from typing import Final
 
-from tests.life.world import World
+from tests.lifecycle.world import World
 from zetcd.errors import ZetcdError
 
 PREFIX: Final = b"app/"

@@ -9,9 +9,9 @@ from typing import Final, NamedTuple
 from tests.compatibility import released
 from tests.compatibility.record import PREVIOUS_RELEASE, RELEASES
 from tests.integration.cluster import Node
-from tests.life.checks import check_archive, check_members, check_verdict
-from tests.life.record import Writers
-from tests.life.world import Member, World, initial_cluster
+from tests.lifecycle.checks import check_archive, check_members, check_verdict
+from tests.lifecycle.record import Writers
+from tests.lifecycle.world import Member, World, initial_cluster
 from tests.peer_security import member_certificate, replace_certificate
 from zetcd.client import Client
 from zetcd.errors import ExitCode

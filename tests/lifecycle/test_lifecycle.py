@@ -1,4 +1,4 @@
-"""Two lives of a cluster, and proof that the record notices what it is for. `make life` runs more."""
+"""Two lifecycles of a cluster, and proof that the record notices what it is for. `make lifecycle` runs more."""
 
 from __future__ import annotations
 
@@ -6,15 +6,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.life.life import live
-from tests.life.record import Record, value_of
+from tests.lifecycle.record import Record, value_of
+from tests.lifecycle.run import run_lifecycle
 
 
 @pytest.mark.integration
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("number", [6, 7])
-def test_a_life_keeps_every_promise(number: int, tmp_path: Path) -> None:
-    live(number, tmp_path, print)
+def test_a_lifecycle_keeps_every_promise(number: int, tmp_path: Path) -> None:
+    run_lifecycle(number, tmp_path, print)
 
 
 def test_the_record_notices_lost_moved_and_undone_writes() -> None:

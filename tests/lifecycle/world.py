@@ -1,4 +1,4 @@
-"""The machines of one cluster's life: members with TLS, users and encrypted disks, and the archiver."""
+"""The machines of one cluster's lifecycle: members with TLS, users and encrypted disks, and the archiver."""
 
 from __future__ import annotations
 
@@ -27,11 +27,11 @@ from zetcd.errors import ZetcdError
 from zetcd.runtime.files.runtime_directory import remove_runtime_dir
 
 PASSWORDS: Final = {"root": "password of root", "app": "password of app"}
-#: Only a life that is stuck waits this long.
+#: Only a lifecycle that is stuck waits this long.
 PATIENCE_SECONDS: Final = 120.0
 #: Most conditions cost a connection and a log-in.
 _POLL_SECONDS: Final = 0.15
-#: Small, so that a short life has checkpoints, released segments and snapshots between members.
+#: Small, so that a short lifecycle has checkpoints, released segments and snapshots between members.
 _SETTINGS: Final = """
 bcrypt-cost = 4
 max-request-bytes = 131072
@@ -203,7 +203,7 @@ key-file = "{self.certificate.key}"
         return answers[0]
 
     def wait(self, condition: Callable[[], bool], what: str) -> None:
-        """Return when ``condition`` holds. Its errors count as "not yet"; a member that exits ends the life."""
+        """Return when ``condition`` holds. Its errors count as "not yet"; a member that exits ends the lifecycle."""
         deadline, last = time.monotonic() + PATIENCE_SECONDS, ""
         while True:
             for member in self.up:
