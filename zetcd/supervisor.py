@@ -51,8 +51,8 @@ from zetcd.runtime.processes.service_notify import notify
 from zetcd.runtime.processes.spawner import EventKind, Spawner, SpawnerEvent
 from zetcd.runtime.processes.stop_signals import arrived
 from zetcd.supervision.control import ControlServer
-from zetcd.supervision.health import NodeHealth, verdict_figures
-from zetcd.supervision.metrics import archive_figures, node_figures
+from zetcd.supervision.health import NodeHealth, verdict_metrics
+from zetcd.supervision.metrics import archive_metrics, node_metrics
 from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.overview import NodeOverview
 from zetcd.supervision.processes import ProcessTable
@@ -153,7 +153,7 @@ class Supervisor:
         self._entry_mark = EntryMark(config.runtime_dir)
         self._entry_mark.clear()
         self._health = NodeHealth(config)
-        self._overview = NodeOverview(config.name, self._processes.reported_figures, self.status)
+        self._overview = NodeOverview(config.name, self._processes.reported_samples, self.status)
         self._names = NameLookups()
         #: What was said last of each name that could not be looked up.
         self._name_errors: dict[str, str] = {}
@@ -207,7 +207,7 @@ class Supervisor:
                 self._leader = message
                 telemetry.set_term(message.term)
             elif isinstance(message, FiguresRequest):
-                self._mailbox.send(sender, self._figures(message.request_id))
+                self._mailbox.send(sender, self._metrics(message.request_id))
             elif isinstance(message, ClusterView):
                 self._take_view(message, now)
             elif isinstance(message, OverviewQuery):
@@ -256,8 +256,8 @@ class Supervisor:
     def _take_view(self, view: ClusterView, now: float) -> None:
         restarts = {str(each): self._policy.restarts(each) for each in self._addresses}
         details = self._overview.viewed(view, now, is_ready=self._is_ready)
-        figures = self._processes.reported_figures()
-        condition = self._health.viewed(view, figures, restarts, now, details)
+        samples = self._processes.reported_samples()
+        condition = self._health.viewed(view, samples, restarts, now, details)
         if condition is not None:
             self._mailbox.send(RAFT, condition)
 
@@ -377,17 +377,17 @@ class Supervisor:
     def _note_readiness(self, now: float) -> None:
         is_ready = self._plan is None and self._leader.leader != 0 and self._policy.is_ready()
         if is_ready and not self._is_ready:
-            figures = {
+            fields = {
                 "leader": f"{self._leader.leader:016x}",
                 "member_id": f"{self._config.member_id():016x}",
                 "role": self._role(),
             }
             if self._was_ready:
-                self._log.info("ready again", **figures)
+                self._log.info("ready again", **fields)
             else:
                 if url := self._config.console_url():
-                    figures["console"] = url
-                self._log.info("ready", seconds=round(now - self._began, 2), **figures)
+                    fields["console"] = url
+                self._log.info("ready", seconds=round(now - self._began, 2), **fields)
                 telemetry.say_as_etcd(self._config, etcd_lines.ready(self._config))
             notify(self._notify_socket, "READY=1")
             self._was_ready = True
@@ -405,14 +405,14 @@ class Supervisor:
             return "ready"
         return "not ready" if self._was_ready else "starting"
 
-    def _figures(self, request_id: int) -> NodeFigures:
+    def _metrics(self, request_id: int) -> NodeFigures:
         """Return everything for /metrics and /health/cluster."""
         status = self.status()
         assert status.verdict is not None
-        own = node_figures(self._config, status.actors, status.uptime_seconds)
-        own += verdict_figures(status.verdict)
-        figures = (*own, *archive_figures(status), *self._processes.reported_figures())
-        return NodeFigures(request_id, figures, msgspec.json.encode(status.verdict))
+        own = node_metrics(self._config, status.actors, status.uptime_seconds)
+        own += verdict_metrics(status.verdict)
+        samples = (*own, *archive_metrics(status), *self._processes.reported_samples())
+        return NodeFigures(request_id, samples, msgspec.json.encode(status.verdict))
 
     def status(self) -> NodeStatus:
         """Return what `zetcd status` shows."""

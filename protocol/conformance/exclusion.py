@@ -62,7 +62,7 @@ class Contest:
         self._is_over = False
 
     async def run(self, seconds: float) -> str:
-        """Contend for at least this long; return the figures.
+        """Contend for at least this long; return a summary.
 
         Raises:
             Failed: a rule was broken.
@@ -79,9 +79,9 @@ class Contest:
         if fault := fault_of(self._turns):
             raise Failed(fault)
         await self._party.wait_keys(_LOCK, 0)
-        return self._figures()
+        return self._summary()
 
-    def _figures(self) -> str:
+    def _summary(self) -> str:
         turns = sorted(self._turns)
         gap = max((b.began - a.ended for a, b in itertools.pairwise(turns)), default=0.0)
         by_client = dict(sorted(Counter(turn.client for turn in turns).items()))
@@ -126,7 +126,7 @@ class Contest:
             if time.monotonic() >= report_at:
                 report_at = time.monotonic() + _REPORT_SECONDS
                 print(
-                    f"{max(until - time.monotonic(), 0):4.0f} s left: {self._figures()}", flush=True
+                    f"{max(until - time.monotonic(), 0):4.0f} s left: {self._summary()}", flush=True
                 )
 
         async def all_had_one() -> bool:

@@ -49,7 +49,7 @@ class Trial:
         self._reader: asyncio.Task[None]
 
     async def run(self) -> str:
-        """Kill a follower, then the leader; return what the client has done in figures.
+        """Kill a follower, then the leader; return a summary of what the client has done.
 
         Raises:
             Failed: it did what it must not do.
@@ -199,7 +199,7 @@ def fault_of(history: dict[str, int], seen: list[int], answers: dict[str, dict[s
 
 
 async def fail_over(driver: Driver, cluster: Cluster, name: str) -> tuple[bool, str]:
-    """Say whether a client passes, and its figures or why not."""
+    """Say whether a client passes, and its summary or why not."""
     try:
         return True, await Trial(driver, cluster, f"fail-over/{name}").run()
     except Failed as failure:
@@ -222,8 +222,8 @@ async def try_all(clients: dict[str, Sequence[str]]) -> int:
                 failed += not reason.startswith("skipped")
                 continue
             driver = await Driver.start(command)
-            has_passed, figures = await fail_over(driver, cluster, name)
+            has_passed, summary = await fail_over(driver, cluster, name)
             await driver.stop()
             failed += not has_passed
-            print(f"{'ok' if has_passed else 'FAILED':8}{name:12}{figures}", flush=True)
+            print(f"{'ok' if has_passed else 'FAILED':8}{name:12}{summary}", flush=True)
     return failed

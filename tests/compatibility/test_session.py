@@ -25,7 +25,7 @@ EXEMPT: Final = {
     "stopped zetcdutl hashkv %/../exported -w json": _LOCK,
     "program 18": _SIZES,
     "26 zetcdctl -w json endpoint status": _SIZES,
-    "32 zetcd status --config @ -w json": "processes and their figures",
+    "32 zetcd status --config @ -w json": "processes and their metrics",
     "stopped zetcd check @ --json": _PARTS,
     "stopped zetcd check --data-dir % --json": _PARTS,
     "stopped zetcdutl -h": "help is for people, no promise to programs",

@@ -24,5 +24,5 @@ def test_the_python_client_loses_and_repeats_nothing_when_members_die(tmp_path: 
             await driver.stop()
 
     with Cluster(tmp_path) as cluster:
-        has_passed, figures = asyncio.run(tried(cluster))
-    assert has_passed, figures
+        has_passed, summary = asyncio.run(tried(cluster))
+    assert has_passed, summary

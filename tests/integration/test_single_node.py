@@ -111,14 +111,14 @@ def test_sigterm_while_starting_ends_the_node(node: Node) -> None:
 
 
 def test_status_shows_every_process(running: Node) -> None:
-    """`zetcd status` shows every process of a node with its figures, as a table and as JSON."""
+    """`zetcd status` shows every process of a node with its metrics, as a table and as JSON."""
     command = [sys.executable, "-m", "zetcd", "status", "--config", str(running.config_path)]
     done = subprocess.run([*command, "-w", "json"], capture_output=True, check=True, timeout=30)
     (status,) = json.loads(done.stdout)
     assert (status["name"], status["state"], status["role"]) == ("node0", "ready", "leader")
     pids = {each.pid for each in running.processes()}
     assert {each["pid"] for each in status["actors"]} == pids
-    wait_until(lambda: _has_figures(running), "every process has figures")
+    wait_until(lambda: _has_metrics(running), "every process has metrics")
     table = subprocess.run(command, capture_output=True, check=True, text=True, timeout=30).stdout
     for name in ("supervisor-0", "raft-0", "wal-0", "apply-0", "watch-0", "gateway-0"):
         assert name in table
@@ -128,7 +128,7 @@ def test_status_shows_every_process(running: Node) -> None:
     assert "not running" in down.stderr
 
 
-def _has_figures(node: Node) -> bool:
+def _has_metrics(node: Node) -> bool:
     """Say whether memory and descriptors are known of every process; at first they are not."""
     status = node.status()
     assert status is not None

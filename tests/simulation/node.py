@@ -357,7 +357,7 @@ class SimulatedNode:
             self.give_up(reason)
             return
         # Nobody reads the reports, and making them takes long.
-        actor.facts = actor.figures = tuple
+        actor.facts = actor.metrics = tuple
         actor.quiet_seconds = float("inf")
         process = Process(self, mailbox, actor.turn)
         process.actor = actor

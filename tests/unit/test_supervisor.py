@@ -128,7 +128,7 @@ def restarted(node: SmallNode, *names: str) -> Callable[[], bool]:
     return lambda: node.state() == "ready" and all(node.actor(n).restarts == 1 for n in names)
 
 
-def test_starts_every_actor_and_reports_ready_once_with_figures(node: SmallNode) -> None:
+def test_starts_every_actor_and_reports_ready_once_with_metrics(node: SmallNode) -> None:
     status = node.start_ready()
     assert (status.role, status.term, status.leader) == ("leader", 7, f"{1:016x}")
     names = ["supervisor", "spawner", "raft", "wal", "apply", "watch", "snapshot"]
@@ -137,7 +137,7 @@ def test_starts_every_actor_and_reports_ready_once_with_figures(node: SmallNode)
     assert {each.state for each in status.actors} == {"ready"}
     incarnations = [each.incarnation for each in status.actors if each.actor != "spawner-0"]
     assert sorted(incarnations) == list(range(1, 10))
-    wait_until(lambda: all(each.rss_bytes for each in node.status().actors), "figures are there")
+    wait_until(lambda: all(each.rss_bytes for each in node.status().actors), "metrics are there")
     (ready,) = [event for event in node.events() if event["event"] == "ready"]
     assert ready["leader"] == f"{1:016x}"
     assert ready["member_id"] == f"{node.config.member_id():016x}"

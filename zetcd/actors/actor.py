@@ -105,7 +105,7 @@ class Actor:
         """Tell the supervisor that this actor is alive and how it is."""
         self._next_report = now + REPORT_INTERVAL_SECONDS
         telemetry.follow_files()
-        report = ActorReport(os.getpid(), self.is_ready, self.facts(), self.figures())
+        report = ActorReport(os.getpid(), self.is_ready, self.facts(), self.metrics())
         is_due = now >= self._quiet_until or report != self._reported
         if is_due and self.mailbox.send(SUPERVISOR, report):
             self._reported, self._quiet_until = report, now + self.quiet_seconds
@@ -133,7 +133,7 @@ class Actor:
         """Return what `zetcd status` shows of this actor: sorted (key, value) texts."""
         return ()
 
-    def figures(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[Figure, ...]:
         """Return what this actor adds to /metrics."""
         return ()
 

@@ -36,7 +36,7 @@ from zetcd.actors.apply.leader_duties import LeaderDuties
 from zetcd.actors.apply.long_entry import Interrupted, LongEntry
 from zetcd.actors.apply.maintenance import Maintenance, Store
 from zetcd.actors.apply.members import Members
-from zetcd.actors.apply.metrics import ApplyFigures
+from zetcd.actors.apply.metrics import ApplyMetrics
 from zetcd.actors.apply.proposer import Proposer
 from zetcd.actors.apply.store_encryption import StoreEncryption, encryption_of
 from zetcd.actors.apply.store_opening import open_store
@@ -81,7 +81,7 @@ from zetcd.messages.storage import (
     LivenessQuery,
     StorageApply,
 )
-from zetcd.metrics import figure
+from zetcd.metrics import sample
 from zetcd.mvcc.backend import Backend
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
@@ -205,13 +205,13 @@ class ApplyActor(Actor):
         #: Applied index that raft was told last, and when it is told again.
         self._told_index: Index = 0
         self._next_tell = 0.0
-        self._figures = ApplyFigures()
+        self._metrics = ApplyMetrics()
         self._maintenance = Maintenance(
             config,
             self.clock,
             backend,
             applier,
-            self._figures,
+            self._metrics,
             on_compacted=self._answers.compacted,
             on_defragmented=self._on_defragmented,
         )
@@ -222,7 +222,7 @@ class ApplyActor(Actor):
         self._deferred: list[tuple[Address, Message]] = []
         self._defers_raft = False
         self._alarm_log = AlarmLog(config, backend, applier.alarms.listed())
-        backend.observe_commits(self._figures.commit_seconds.observe)
+        backend.observe_commits(self._metrics.commit_seconds.observe)
         self._size = backend.size()
         self._next_size = 0.0
 
@@ -458,7 +458,7 @@ class ApplyActor(Actor):
             self._entries.extendleft(entries[done:][::-1])
             wanted = wanted[:done]
         seconds, expected = self.clock.now() - began, self._config.warning_apply_duration
-        self._figures.applied(output.counts, seconds, is_slow=seconds > expected)
+        self._metrics.applied(output.counts, seconds, is_slow=seconds > expected)
         if seconds > expected:
             say_slow_apply(wanted, output, seconds, expected)
         if self._long.is_large and not self.is_draining:
@@ -547,12 +547,12 @@ class ApplyActor(Actor):
             self._next_size = ended + _SIZE_PAUSE * (ended - began)
         super().report(now)
 
-    def figures(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[Figure, ...]:
         """Return counts and sizes for /metrics."""
         open_reads = self._backend.open_reads()
-        figures = self._figures.figures(self._applier, self._size, open_reads=open_reads)
-        figures = (*figures, figure("zetcd_apply_long_entry_seconds", self._long.seconds))
-        return figures if self._encryption is None else (*figures, self._encryption.figure())
+        samples = self._metrics.samples(self._applier, self._size, open_reads=open_reads)
+        samples = (*samples, sample("zetcd_apply_long_entry_seconds", self._long.seconds))
+        return samples if self._encryption is None else (*samples, self._encryption.sample())
 
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return the cursors and sizes of the store."""
@@ -564,7 +564,7 @@ class ApplyActor(Actor):
             ("db_bytes_in_use", str(size.used_bytes)),
             *(() if self._encryption is None else self._encryption.facts()),
             ("leases", str(len(self._applier.lessor.leases))),
-            ("requests", str(self._figures.requests)),
+            ("requests", str(self._metrics.requests)),
             ("revision", str(state.current_revision)),
-            ("transactions", str(self._figures.batches)),
+            ("transactions", str(self._metrics.batches)),
         )

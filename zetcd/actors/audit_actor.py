@@ -16,7 +16,7 @@ from zetcd.config import Config
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import ActorGone, AuditLines, AuditWritten, Figure, Hello, Shutdown
-from zetcd.metrics import figure
+from zetcd.metrics import sample
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.disk_errors import described
 from zetcd.runtime.files.rotating_file import RotatingFile
@@ -84,14 +84,14 @@ class AuditActor(Actor):
         super().report(now)
 
     def facts(self) -> tuple[tuple[str, str], ...]:
-        """Return figures for `zetcd status`."""
+        """Return the numbers for `zetcd status`."""
         return (("lost", str(self._lost_count)), ("written", str(self._written_count)))
 
-    def figures(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[Figure, ...]:
         """Return what became of the lines."""
         return (
-            figure("zetcd_audit_lines_total", self._written_count, "written"),
-            figure("zetcd_audit_lines_total", self._lost_count, "lost"),
+            sample("zetcd_audit_lines_total", self._written_count, "written"),
+            sample("zetcd_audit_lines_total", self._lost_count, "lost"),
         )
 
     def close(self) -> None:

@@ -85,10 +85,10 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
             return "http", self._http_server.remote_of(core.http.connection_of(token))
         return "grpc", self._server.remote_of(connection_of(token))
 
-    def figures(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[Figure, ...]:
         """Add the metrics of the certificates, in one gateway only: metrics of the same name are summed."""
-        certificates = () if self.mailbox.address.instance else self._listening.figures
-        return (*super().figures(), *certificates)
+        certificates = () if self.mailbox.address.instance else self._listening.samples
+        return (*super().metrics(), *certificates)
 
     # --- the loop ---------------------------------------------------------------------------------
 

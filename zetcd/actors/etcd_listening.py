@@ -19,7 +19,7 @@ from zetcd.gateway.transport.http_server import HttpServer
 from zetcd.messages.node import Figure
 from zetcd.name_lookup import shown_address
 from zetcd.runtime.client_listeners import Listener, bind_listeners
-from zetcd.runtime.tls.certificate_files import certificate_figures
+from zetcd.runtime.tls.certificate_files import certificate_metrics
 from zetcd.runtime.tls.contexts import (
     HTTP_PROTOCOLS,
     Admission,
@@ -92,11 +92,11 @@ class EtcdListening:
         #: For listeners that speak no gRPC.
         self._http_tls: ServerSide | None = None
         #: Which certificates are in use, and when they expire.
-        self.figures: tuple[Figure, ...] = ()
+        self.samples: tuple[Figure, ...] = ()
         self._files = WatchedFiles(files_of(self._security))
         if any(listener.is_secure for listener in listeners.all):
             self._tls, self._http_tls = _read_certificates(config)
-            self.figures = certificate_figures(self._security, "client")
+            self.samples = certificate_metrics(self._security, "client")
             server.admits = http.admits = self._admits
             if self._security.client_cert_auth:
                 server.user_of = http.user_of = _user_of
@@ -127,7 +127,7 @@ class EtcdListening:
         read = partial(_read_certificates, self._config)
         async for tls in renewals(self._files, read):
             self._tls, self._http_tls = tls
-            self.figures = certificate_figures(self._security, "client")
+            self.samples = certificate_metrics(self._security, "client")
             old = [*self._server.release_listeners(), *self._http.release_listeners()]
             await self.open()
             for listener in old:

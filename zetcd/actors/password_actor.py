@@ -31,7 +31,7 @@ from zetcd.messages.node import (
     Shutdown,
 )
 from zetcd.metrics.histogram import Histogram
-from zetcd.metrics.samples import histogram_figure
+from zetcd.metrics.samples import histogram_sample
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.mailbox import Address, Mailbox
 from zetcd.runtime.processes.workers import Workers, usable_cores
@@ -132,16 +132,16 @@ class PasswordActor(Actor):
         self._workers.close()
 
     def facts(self) -> tuple[tuple[str, str], ...]:
-        """Return figures for `zetcd status`."""
+        """Return the numbers for `zetcd status`."""
         return (
             ("answered", str(sum(self._seconds.counts))),
             ("refused", str(self._refused_count)),
             ("waiting", str(len(self._queue))),
         )
 
-    def figures(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[Figure, ...]:
         """Return how long passwords take."""
-        return (histogram_figure(_SECONDS, self._seconds),)
+        return (histogram_sample(_SECONDS, self._seconds),)
 
 
 def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:

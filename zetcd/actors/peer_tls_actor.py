@@ -91,9 +91,9 @@ class PeerTlsActor(Actor):
         """Return connections for `zetcd status`."""
         return tuple(sorted(self._relay.facts().items()))
 
-    def figures(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[Figure, ...]:
         """Return when the certificates expire."""
-        return self._relay.figures()
+        return self._relay.metrics()
 
 
 def _on_loop_failure(_loop: asyncio.AbstractEventLoop, context: dict[str, object]) -> None:

@@ -24,7 +24,7 @@ from zetcd.actors.raft.history_log import HistoryLog
 from zetcd.actors.raft.liveness import LivenessCheck
 from zetcd.actors.raft.log_release import RaftLogRelease
 from zetcd.actors.raft.member_changes import MemberChanges
-from zetcd.actors.raft.metrics import RaftFigures, status_answer
+from zetcd.actors.raft.metrics import RaftMetrics, status_answer
 from zetcd.actors.raft.new_log import NewLogNotice
 from zetcd.actors.raft.peers import Peers
 from zetcd.actors.raft.proposals import Proposals
@@ -193,11 +193,11 @@ class RaftActor(Actor):
         self._liveness = LivenessCheck(self.mailbox, config)
         self._tick_seconds = config.raft_tick_seconds()
         self._next_tick = self.clock.now() + self._tick_seconds
-        self._figures = RaftFigures(self._node_id, config.election_timeout / 1000)
+        self._metrics = RaftMetrics(self._node_id, config.election_timeout / 1000)
         self._health = HealthExchange(config, self._peers, links)
         self._route = AnswerRoute(setting, links)
         self._changes = MemberChanges(config, self._peers, links, self._route)
-        self._reads = Reads(setting, links, self._route, self._figures)
+        self._reads = Reads(setting, links, self._route, self._metrics)
         self._feed = ApplyFeed(self.mailbox, self._tick_seconds)
         self._stop_at = self._no_successor_at = 0.0
         self._release = RaftLogRelease(lambda release: self.mailbox.send(WAL, release))
@@ -278,7 +278,7 @@ class RaftActor(Actor):
 
     def _tick(self, core: RawNode, now: float) -> None:
         """Advance the logical clock by one, however late: a paused process must not count its pause as silence."""
-        self._figures.ticked(now - self._next_tick)
+        self._metrics.ticked(now - self._next_tick)
         self._next_tick = max(self._next_tick + self._tick_seconds, now)
         self._feed.tick()
         if core.is_leader:
@@ -316,7 +316,7 @@ class RaftActor(Actor):
             elif not frame.log_version and self._versions.refuses_unnamed(frame.sender, now):
                 continue
             elif peers.heard(frame.sender, now):
-                self._figures.received(frame.sender, len(frame.body), now)
+                self._metrics.received(frame.sender, len(frame.body), now)
                 self._on_frame(core, frame, now)
 
     def _on_frame(self, core: RawNode | None, frame: PeerFrame, now: float) -> None:
@@ -341,7 +341,7 @@ class RaftActor(Actor):
         elif type(message) is InstallSnapshot:
             self._on_offer(core, message)
         else:
-            self._figures.answered(message, frame.sender, now)
+            self._metrics.answered(message, frame.sender, now)
             core.step(message)
         if not core.is_foreign(frame.sender):
             self._versions.heard(frame, message, now)
@@ -380,7 +380,7 @@ class RaftActor(Actor):
                 self._peers.last_news[message.to] = body
         is_sent = self._links.send(message.to, body, is_urgent=not is_bulk)
         now = self.clock.now() if type(message) is Heartbeat else 0.0
-        self._figures.sent(message, message.to, len(body), now, is_sent=is_sent)
+        self._metrics.sent(message, message.to, len(body), now, is_sent=is_sent)
         if not is_sent and self._core is not None:
             self._core.report_unreachable(message.to)
 
@@ -454,7 +454,7 @@ class RaftActor(Actor):
             self._versions.cluster = table.cluster_version
             self.mailbox.send(WAL, table.cluster_version)
         self._health.changed(self._info)
-        self._figures.set_members(tuple(member.id for member in table.members))
+        self._metrics.set_members(tuple(member.id for member in table.members))
         self._tell_senders(self._peers.update(table, self.clock.now()))
 
     def _tell_supervisor(self, message: Message) -> None:
@@ -478,7 +478,7 @@ class RaftActor(Actor):
     # --- storage ---------------------------------------------------------------------------------------
 
     def _on_appended(self, appended: Appended) -> None:
-        self._figures.fsync_us = appended.fsync_us
+        self._metrics.fsync_us = appended.fsync_us
         self._liveness.wal.heard()
         assert self._core is not None
         for response in appended.responses:
@@ -584,7 +584,7 @@ class RaftActor(Actor):
         self._info = with_standing(info, self._core)
         self._health.changed(self._info)
         self._reads.leader_changed(self._info)
-        self._figures.led(before, self._info)
+        self._metrics.led(before, self._info)
         self._feed.hand_over()
         self._proposals.gathering.reset()
         self._log.info(
@@ -636,15 +636,15 @@ class RaftActor(Actor):
         """Return term, role, leader, cursors and heartbeat jitter for `zetcd status`."""
         if self._core is None:
             return (("role", "starting"),)
-        facts = self._figures.facts(self._core.status(), self._tick_seconds)
+        facts = self._metrics.facts(self._core.status(), self._tick_seconds)
         return tuple(sorted((*facts, *self._new_log.facts(self._core))))
 
-    def figures(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[Figure, ...]:
         """Return leadership, cursors and peers for /metrics."""
         if self._core is None:
             return ()
-        figures = self._figures.figures(self._core.status(), self.clock.now())
-        return (*figures, *self._changes.figures())
+        samples = self._metrics.samples(self._core.status(), self.clock.now())
+        return (*samples, *self._changes.metrics())
 
     def close(self) -> None:
         """Close the peer links."""

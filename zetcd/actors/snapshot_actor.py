@@ -45,7 +45,7 @@ from zetcd.messages.node import (
     StoreReplaced,
 )
 from zetcd.messages.snapshot import CheckpointMarked, LogSize, SnapshotFetch, SnapshotFrame
-from zetcd.metrics import figure, histogram_figure
+from zetcd.metrics import histogram_sample, sample
 from zetcd.mvcc.backend import Backend
 from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
 from zetcd.runtime.files.gradual_removal import GradualFileSystem
@@ -240,15 +240,15 @@ class SnapshotActor(Actor):
             self._store.close()
             self._store = None
 
-    def figures(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[Figure, ...]:
         """Return checkpoints for /metrics."""
         return (
-            histogram_figure(
+            histogram_sample(
                 "etcd_debugging_snap_save_total_duration_seconds", self._checkpointer.seconds
             ),
-            figure(_GIVEN_UP, self._checkpointer.failed_count, "checkpoint"),
-            figure(_GIVEN_UP, self._backups.failed_count, "client snapshot"),
-            figure(_GIVEN_UP, self._transfer.failed_count, "received snapshot"),
+            sample(_GIVEN_UP, self._checkpointer.failed_count, "checkpoint"),
+            sample(_GIVEN_UP, self._backups.failed_count, "client snapshot"),
+            sample(_GIVEN_UP, self._transfer.failed_count, "received snapshot"),
         )
 
     def facts(self) -> tuple[tuple[str, str], ...]:

@@ -45,7 +45,7 @@ from zetcd.messages.storage import (
     LogReadResp,
     StorageAppend,
 )
-from zetcd.metrics import Histogram, figure, histogram_figure
+from zetcd.metrics import Histogram, histogram_sample, sample
 from zetcd.raft.membership import bootstrap_entries
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.gradual_removal import GradualFileSystem
@@ -90,7 +90,7 @@ _HELD_SECONDS: Final = 0.04
 _MESSAGES_PER_TURN_MAX: Final = 32_768
 #: Seconds between two reports of the log's size to snapshot.
 _LOG_SIZE_SECONDS: Final = 1.0
-#: Samples kept for the fdatasync figures shown in status.
+#: Samples kept for the fdatasync statistics shown in status.
 _SAMPLES_MAX: Final = 1_024
 #: An fdatasync that takes longer is worth a warning (etcd).
 _SLOW_SYNC_SECONDS: Final = 1.0
@@ -186,7 +186,7 @@ class WalActor(Actor):
 
         Args:
             mailbox: Of this actor.
-            clock: For figures and intervals.
+            clock: For metrics and intervals.
             storage: The log.
             config: Limits.
             node_id: Of this member.
@@ -459,23 +459,23 @@ class WalActor(Actor):
         self._storage.close()
         self._sender.close()
 
-    def figures(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[Figure, ...]:
         """Return writes and fdatasyncs for /metrics."""
         lag = self._releaser.archive_lag
         return (
-            *(() if lag is None else (figure("zetcd_archive_lag_seconds", lag),)),
-            histogram_figure("etcd_disk_wal_fsync_duration_seconds", self._fsync_seconds),
-            histogram_figure("etcd_disk_wal_write_duration_seconds", self._write_seconds),
-            histogram_figure("zetcd_wal_batch_entries", self._entries_of_batches),
-            figure("etcd_disk_wal_write_bytes_total", self._storage.written_bytes),
+            *(() if lag is None else (sample("zetcd_archive_lag_seconds", lag),)),
+            histogram_sample("etcd_disk_wal_fsync_duration_seconds", self._fsync_seconds),
+            histogram_sample("etcd_disk_wal_write_duration_seconds", self._write_seconds),
+            histogram_sample("zetcd_wal_batch_entries", self._entries_of_batches),
+            sample("etcd_disk_wal_write_bytes_total", self._storage.written_bytes),
             *(
-                figure("etcd_network_peer_sent_bytes_total", count, f"{node_id:x}")
+                sample("etcd_network_peer_sent_bytes_total", count, f"{node_id:x}")
                 for node_id, count in self._sent_bytes.items()
             ),
         )
 
     def facts(self) -> tuple[tuple[str, str], ...]:
-        """Return the log's size and the figures of the last fdatasyncs."""
+        """Return the log's size and the statistics of the last fdatasyncs."""
         storage = self._storage
         times = sorted(self._fsync_us) or [0]
         sizes = self._batch_entries or [0]

@@ -39,7 +39,7 @@ from zetcd.messages.node import (
     WatchSessionClosed,
     WatchTaken,
 )
-from zetcd.metrics import figure
+from zetcd.metrics import sample
 from zetcd.mvcc.backend import Backend
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -191,13 +191,13 @@ class WatchActor(Actor):
         seconds = super().wait_seconds(now) if timer is None else max(0.0, timer - now)
         return min(seconds, self._options.victim_retry_interval) if self._refused else seconds
 
-    def figures(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[Figure, ...]:
         """Return watchers and streams for /metrics."""
         counts = self._hub.watchers_count
         return (
-            figure("etcd_debugging_mvcc_watcher_total", sum(counts.values())),
-            figure("etcd_debugging_mvcc_slow_watcher_total", counts["unsynced"] + counts["victim"]),
-            figure("etcd_debugging_mvcc_watch_stream_total", self._hub.streams_count),
+            sample("etcd_debugging_mvcc_watcher_total", sum(counts.values())),
+            sample("etcd_debugging_mvcc_slow_watcher_total", counts["unsynced"] + counts["victim"]),
+            sample("etcd_debugging_mvcc_watch_stream_total", self._hub.streams_count),
         )
 
     def facts(self) -> tuple[tuple[str, str], ...]:

@@ -161,7 +161,7 @@ class ProposalQueue:
         self.budget_of: Callable[[str], Budget] | None = None
         #: A session has asked for the feature, so that requests may have write ids or be fences.
         self.is_fencing = False
-        #: Figures for status.
+        #: Counters for status.
         self.batches_count = 0
         self.requests_count = 0
         self.failed_count = 0

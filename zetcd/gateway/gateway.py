@@ -71,8 +71,8 @@ class Gateway:
         """Return when ``ready`` has something to do, even without input."""
         raise NotImplementedError
 
-    def figures(self) -> tuple[Figure, ...]:
-        """Return figures for /metrics."""
+    def metrics(self) -> tuple[Figure, ...]:
+        """Return the samples for /metrics."""
         raise NotImplementedError
 
     def refusals(self) -> Counter[str]:
@@ -80,5 +80,5 @@ class Gateway:
         return Counter(requests=self.service.failures.overload_count) + self.watches.refusals
 
     def facts(self) -> dict[str, int]:
-        """Return figures for status."""
+        """Return the numbers for status."""
         raise NotImplementedError

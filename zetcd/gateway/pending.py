@@ -150,7 +150,7 @@ class Replies(Protocol):
         ...
 
     def taken_bytes(self, pending: Pending) -> int:
-        """Return a figure that grows as long as the client reads, be it other answers."""
+        """Return a number that grows as long as the client reads, be it other answers."""
         ...
 
     def connection_of(self, pending: Pending) -> int:

@@ -47,7 +47,7 @@ class ReadRounds:
         self.wait = BatchWait()
         self._round: _Round | None = None
         self._last_request_id = 0
-        #: Figures for status.
+        #: Counters for status.
         self.rounds_count = 0
         self.repeated_count = 0
 

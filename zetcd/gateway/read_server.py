@@ -116,7 +116,7 @@ class ReadServer:
         self._probes: list[Pending] = []
         #: The `Standing.needed_index` that apply was asked for.
         self._asked_index: Index = 0
-        #: Figures for status.
+        #: Counters for status.
         self.served_count = 0
         self.ranges_count = 0
 

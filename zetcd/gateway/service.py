@@ -85,7 +85,7 @@ from zetcd.messages.node import (
     SnapshotPart,
     SnapshotRead,
 )
-from zetcd.metrics import figure
+from zetcd.metrics import sample
 from zetcd.mvcc.backend import Backend
 from zetcd.version import LOG_VERSION_BUDGETS, LOG_VERSION_FENCES
 
@@ -535,31 +535,31 @@ class Service:
             self.limits.wake_at(),
         )
 
-    def figures(self) -> tuple[Figure, ...]:
-        """Return figures for /metrics."""
+    def metrics(self) -> tuple[Figure, ...]:
+        """Return the samples for /metrics."""
         proposals, rounds, audit = self._to.proposals, self._to.rounds, self.audit
         lost_lines: tuple[Figure, ...] = ()
         if audit is not None:
             lost_lines = (
-                figure("zetcd_audit_lines_total", audit.backlog.lost_count, "lost"),
-                figure("zetcd_audit_lines_total", audit.backlog.omitted_count, "omitted"),
+                sample("zetcd_audit_lines_total", audit.backlog.lost_count, "lost"),
+                sample("zetcd_audit_lines_total", audit.backlog.omitted_count, "omitted"),
             )
         return (
-            figure("etcd_mvcc_range_total", self._to.reads.ranges_count),
-            figure("etcd_server_proposals_pending", proposals.inflight_count),
-            figure("etcd_server_proposals_failed_total", proposals.failed_count),
-            figure("etcd_server_slow_read_indexes_total", rounds.repeated_count),
-            figure("zetcd_auth_logins_total", self._to.logins.success_count, "success"),
-            figure("zetcd_auth_logins_total", self._to.logins.failure_count, "failure"),
+            sample("etcd_mvcc_range_total", self._to.reads.ranges_count),
+            sample("etcd_server_proposals_pending", proposals.inflight_count),
+            sample("etcd_server_proposals_failed_total", proposals.failed_count),
+            sample("etcd_server_slow_read_indexes_total", rounds.repeated_count),
+            sample("zetcd_auth_logins_total", self._to.logins.success_count, "success"),
+            sample("zetcd_auth_logins_total", self._to.logins.failure_count, "failure"),
             *lost_lines,
-            figure("zetcd_contained_errors_total", self.defects.count),
-            figure("zetcd_limits_refused_total", self.limits.refused_count),
-            figure("zetcd_gateway_batches_total", proposals.batches_count),
-            figure("zetcd_gateway_read_rounds_total", rounds.rounds_count),
+            sample("zetcd_contained_errors_total", self.defects.count),
+            sample("zetcd_limits_refused_total", self.limits.refused_count),
+            sample("zetcd_gateway_batches_total", proposals.batches_count),
+            sample("zetcd_gateway_read_rounds_total", rounds.rounds_count),
         )
 
     def facts(self) -> dict[str, int]:
-        """Return figures for status."""
+        """Return the numbers for status."""
         return {
             "batches": self._to.proposals.batches_count,
             "batches_inflight": self._to.proposals.inflight_count,

@@ -131,7 +131,7 @@ class Lessor:
         #: Leases that existed at the promotion and that `start_more` has not reached; the next is the last.
         self._unstarted: list[LeaseID] = []
         self._expiring_in_second = _Seconds(self.options.expirations_per_second_max)
-        #: Renewals granted here, for figures.
+        #: Renewals granted here, for metrics.
         self.renewed_count = 0
 
     # --- replicated ---

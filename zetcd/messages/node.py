@@ -686,7 +686,7 @@ class AuditWritten(Message, frozen=True, tag=247):
 
 
 class Figure(Message, frozen=True):
-    """One number that monitoring may want; what it means is in `zetcd.metrics.definitions`."""
+    """One sample of a metric; what it means is in `zetcd.metrics.definitions`."""
 
     name: str
     #: Of a histogram: the sum of what was observed.
@@ -716,7 +716,7 @@ class FiguresRequest(Message, frozen=True, tag=240):
 
 
 class NodeFigures(Message, frozen=True, tag=241):
-    """supervisor → etcd gateway: the newest figures of every actor, and those of their processes."""
+    """supervisor → etcd gateway: the newest samples of every actor, and those of their processes."""
 
     request_id: RequestID
     #: Of several actors; the same name and labels may come more than once.

@@ -15,21 +15,21 @@ Worked example
     wal observes each fdatasync: 3 ms make `Histogram.observe(0.003)`, one search in 14 bounds. Its
     report carries ``Figure("etcd_disk_wal_fsync_duration_seconds", 0.003, (), (0, 0, 1, …))``. The text:
 
-    >>> from zetcd.metrics import Histogram, exposition, histogram_figure
+    >>> from zetcd.metrics import Histogram, exposition, histogram_sample
     >>> histogram = Histogram.of("etcd_disk_wal_fsync_duration_seconds")
     >>> histogram.observe(0.003)
-    >>> figure = histogram_figure("etcd_disk_wal_fsync_duration_seconds", histogram)
-    >>> print(exposition([figure]).decode().splitlines()[4])
+    >>> sample = histogram_sample("etcd_disk_wal_fsync_duration_seconds", histogram)
+    >>> print(exposition([sample]).decode().splitlines()[4])
     etcd_disk_wal_fsync_duration_seconds_bucket{le="0.004"} 1
 
 Files
     definitions   every metric there is: type, labels, buckets, help
     histogram     counting into buckets
     samples       counts → `Figure`
-    exposition    figures of all actors → text
+    exposition    samples of all actors → text
 
 Rules
-    Only metrics in `definitions` are served. Tests check that their values change. Figures
+    Only metrics in `definitions` are served. Tests check that their values change. Samples
     with the same labels from several actors are added up. The missing metrics of etcd, with reasons, are in
     ``docs/metrics.md``.
 
@@ -40,7 +40,7 @@ Not implemented
 from zetcd.metrics.definitions import DEFINITIONS, Definition, Kind
 from zetcd.metrics.exposition import CONTENT_TYPE, exposition
 from zetcd.metrics.histogram import Histogram
-from zetcd.metrics.samples import figure, histogram_figure
+from zetcd.metrics.samples import histogram_sample, sample
 
 __all__ = [
     "CONTENT_TYPE",
@@ -49,6 +49,6 @@ __all__ = [
     "Histogram",
     "Kind",
     "exposition",
-    "figure",
-    "histogram_figure",
+    "histogram_sample",
+    "sample",
 ]

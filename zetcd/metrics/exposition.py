@@ -1,4 +1,4 @@
-"""Prometheus' text format, version 0.0.4, from the figures of all actors."""
+"""Prometheus' text format, version 0.0.4, from the samples of all actors."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ _Series = dict[Labels, tuple[float, tuple[int, ...]]]
 _ESCAPES: Final = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})
 
 
-def exposition(figures: Iterable[Figure]) -> bytes:
-    """Return the text; figures of one name with the same labels are added up."""
+def exposition(samples: Iterable[Figure]) -> bytes:
+    """Return the text; samples of one name with the same labels are added up."""
     series: dict[str, _Series] = {}
-    for figure in figures:
-        # A figure that is not defined comes from another version of an actor, during a restart.
-        if figure.name in DEFINITIONS:
-            _add(series.setdefault(figure.name, {}), figure)
+    for sample in samples:
+        # A metric that is not defined comes from another version of an actor, during a restart.
+        if sample.name in DEFINITIONS:
+            _add(series.setdefault(sample.name, {}), sample)
     lines: list[str] = []
     for name, definition in DEFINITIONS.items():
         found = series.get(name)
@@ -35,10 +35,10 @@ def exposition(figures: Iterable[Figure]) -> bytes:
     return ("\n".join(lines) + "\n").encode()
 
 
-def _add(series: _Series, figure: Figure) -> None:
-    value, counts = series.get(figure.labels, (0.0, (0,) * len(figure.counts)))
-    added = tuple(left + right for left, right in zip(counts, figure.counts, strict=True))
-    series[figure.labels] = (value + figure.value, added)
+def _add(series: _Series, sample: Figure) -> None:
+    value, counts = series.get(sample.labels, (0.0, (0,) * len(sample.counts)))
+    added = tuple(left + right for left, right in zip(counts, sample.counts, strict=True))
+    series[sample.labels] = (value + sample.value, added)
 
 
 def _sample(

@@ -7,7 +7,7 @@ from zetcd.metrics.definitions import DEFINITIONS, Kind
 from zetcd.metrics.histogram import Histogram
 
 
-def figure(name: str, value: float, *labels: str) -> Figure:
+def sample(name: str, value: float, *labels: str) -> Figure:
     """Return a counter or a gauge."""
     definition = DEFINITIONS[name]
     assert definition.kind is not Kind.HISTOGRAM
@@ -15,7 +15,7 @@ def figure(name: str, value: float, *labels: str) -> Figure:
     return Figure(name, float(value), labels)
 
 
-def histogram_figure(name: str, histogram: Histogram, *labels: str) -> Figure:
+def histogram_sample(name: str, histogram: Histogram, *labels: str) -> Figure:
     """Return a histogram."""
     definition = DEFINITIONS[name]
     assert len(histogram.counts) == len(definition.buckets) + 1, name

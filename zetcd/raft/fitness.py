@@ -127,7 +127,7 @@ def is_fit(r: Raft) -> bool:
 
 
 def reason(r: Raft) -> str:
-    """Return which figure of the core speaks against this member; empty = none."""
+    """Return which measurement of the core speaks against this member; empty = none."""
     if r.fitness.now < r.fitness.unfit_until:
         return "too many writes wait for the log's disk"
     if r.fitness.lagging_ticks >= r.options.election_ticks:

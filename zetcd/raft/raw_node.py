@@ -288,7 +288,7 @@ class RawNode:
         return fitness.is_fit(self._raft)
 
     def unfit_reason(self) -> str:
-        """Return what of the core's own figures speaks against it; empty = nothing."""
+        """Return what of the core's own measurements speaks against it; empty = nothing."""
         return fitness.reason(self._raft)
 
     @property

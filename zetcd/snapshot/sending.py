@@ -78,7 +78,7 @@ class Sender:
         self._replaced: list[bytes] = []
         self._tokens = float(options.bytes_per_second)
         self._filled_at = now
-        #: Figure for status.
+        #: A counter for status.
         self.dropped_count = 0
 
     def step(self, receiver: bytes, request: SnapshotRequest, now: float) -> None:

@@ -14,7 +14,7 @@ from zetcd.health.words import printable
 from zetcd.messages.cluster import AlarmMember, AlarmType
 from zetcd.messages.health import ClusterView, NodeCondition
 from zetcd.messages.node import Figure
-from zetcd.metrics import figure
+from zetcd.metrics import sample
 
 _ALARMS: Final = "etcd_debugging_server_alarms"
 _STORE: Final = "etcd_mvcc_db_total_size_in_use_in_bytes"
@@ -47,7 +47,7 @@ class NodeHealth:
     def viewed(
         self,
         view: ClusterView,
-        figures: Iterable[Figure],
+        samples: Iterable[Figure],
         restarts: Mapping[str, int],
         now: float,
         details: tuple[bool, bytes] = (False, b""),
@@ -56,12 +56,12 @@ class NodeHealth:
 
         Args:
             view: just received.
-            figures: the newest ones of all actors.
+            samples: the newest ones of all actors.
             restarts: of each actor, since the node started.
             now: monotonic seconds.
             details: whether this member wants those of the others, and its own.
         """
-        condition = self._condition(figures, restarts, now)
+        condition = self._condition(samples, restarts, now)
         condition = replace(condition, wants_details=details[0], details=details[1])
         self._view = (replace(view, own=replace(view.own, condition=condition)), now)
         return None if condition == view.own.condition else condition
@@ -78,12 +78,12 @@ class NodeHealth:
         return judge(view, wall_seconds)
 
     def _condition(
-        self, figures: Iterable[Figure], restarts: Mapping[str, int], now: float
+        self, samples: Iterable[Figure], restarts: Mapping[str, int], now: float
     ) -> NodeCondition:
         alarms: list[AlarmMember] = []
         certificates: dict[str, int] = {}
         store_bytes = without_key = long_entry_seconds = 0
-        for each in figures:
+        for each in samples:
             if each.name == _ALARMS:
                 alarms.append(AlarmMember(int(each.labels[0], 16), AlarmType[each.labels[1]]))
             elif each.name == _STORE:
@@ -114,12 +114,12 @@ class NodeHealth:
         )
 
 
-def verdict_figures(verdict: Verdict) -> tuple[Figure, ...]:
+def verdict_metrics(verdict: Verdict) -> tuple[Figure, ...]:
     """Return a verdict for /metrics."""
     states = [each.state for each in verdict.members]
     return (
-        *(figure("zetcd_cluster_status", each is verdict.status, each.value) for each in Status),
-        figure("zetcd_cluster_writable", verdict.writes is Writes.WORK),
-        figure("zetcd_cluster_failures_tolerated", verdict.failures_tolerated),
-        *(figure("zetcd_cluster_members", states.count(each), each.value) for each in MemberState),
+        *(sample("zetcd_cluster_status", each is verdict.status, each.value) for each in Status),
+        sample("zetcd_cluster_writable", verdict.writes is Writes.WORK),
+        sample("zetcd_cluster_failures_tolerated", verdict.failures_tolerated),
+        *(sample("zetcd_cluster_members", states.count(each), each.value) for each in MemberState),
     )

@@ -1,4 +1,4 @@
-"""What the supervisor adds to /metrics: figures of processes, and the limits of the node."""
+"""What the supervisor adds to /metrics: metrics of processes, and the limits of the node."""
 
 from __future__ import annotations
 
@@ -9,51 +9,51 @@ from collections.abc import Iterable
 from zetcd import __version__
 from zetcd.config import Config
 from zetcd.messages.node import Figure
-from zetcd.metrics import figure
+from zetcd.metrics import sample
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
 
 
-def node_figures(
+def node_metrics(
     config: Config, actors: Iterable[ActorStatus], uptime_seconds: float
 ) -> tuple[Figure, ...]:
-    """Return the figures of a node whose processes are ``actors``."""
+    """Return the metrics of a node whose processes are ``actors``."""
     actors = tuple(actors)
     fds, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     used = sum(each.fds for each in actors)
     return (
-        figure("process_cpu_seconds_total", sum(each.cpu_seconds for each in actors)),
-        figure("process_resident_memory_bytes", sum(each.memory_bytes for each in actors)),
-        figure("process_open_fds", used),
-        figure("process_max_fds", fds),
-        figure("process_start_time_seconds", round(time.time() - uptime_seconds, 2)),
-        figure("os_fd_used", used),
-        figure("os_fd_limit", fds),
-        figure("etcd_server_quota_backend_bytes", config.quota_bytes() or 0),
-        figure("zetcd_build_info", 1, __version__),
-        *(each for actor in actors for each in _actor_figures(actor)),
+        sample("process_cpu_seconds_total", sum(each.cpu_seconds for each in actors)),
+        sample("process_resident_memory_bytes", sum(each.memory_bytes for each in actors)),
+        sample("process_open_fds", used),
+        sample("process_max_fds", fds),
+        sample("process_start_time_seconds", round(time.time() - uptime_seconds, 2)),
+        sample("os_fd_used", used),
+        sample("os_fd_limit", fds),
+        sample("etcd_server_quota_backend_bytes", config.quota_bytes() or 0),
+        sample("zetcd_build_info", 1, __version__),
+        *(each for actor in actors for each in _actor_metrics(actor)),
     )
 
 
-def archive_figures(status: NodeStatus) -> tuple[Figure, ...]:
-    """Return the figures of the node's archive, if it has one."""
+def archive_metrics(status: NodeStatus) -> tuple[Figure, ...]:
+    """Return the metrics of the node's archive, if it has one."""
     found, cluster = status.archive, status.cluster_id
     if found is None:
         return ()
     proved = found.proof_time if found.proved_revision else 0
     return (
-        figure("zetcd_backup_proved_time_seconds", proved, cluster),
-        figure("zetcd_backup_proved_revision", found.proved_revision, cluster),
-        figure("zetcd_backup_window_start_time_seconds", found.window_start, cluster),
-        figure("zetcd_backup_gaps", found.gaps, cluster),
-        figure("zetcd_backup_failing_tasks", len(found.failing), cluster),
+        sample("zetcd_backup_proved_time_seconds", proved, cluster),
+        sample("zetcd_backup_proved_revision", found.proved_revision, cluster),
+        sample("zetcd_backup_window_start_time_seconds", found.window_start, cluster),
+        sample("zetcd_backup_gaps", found.gaps, cluster),
+        sample("zetcd_backup_failing_tasks", len(found.failing), cluster),
     )
 
 
-def _actor_figures(actor: ActorStatus) -> tuple[Figure, ...]:
+def _actor_metrics(actor: ActorStatus) -> tuple[Figure, ...]:
     return (
-        figure("zetcd_actor_cpu_seconds_total", actor.cpu_seconds, actor.actor),
-        figure("zetcd_actor_resident_memory_bytes", actor.rss_bytes, actor.actor),
-        figure("zetcd_actor_open_fds", actor.fds, actor.actor),
-        figure("zetcd_actor_ready", actor.state == "ready", actor.actor),
-        figure("zetcd_actor_restarts_total", actor.restarts, actor.actor),
+        sample("zetcd_actor_cpu_seconds_total", actor.cpu_seconds, actor.actor),
+        sample("zetcd_actor_resident_memory_bytes", actor.rss_bytes, actor.actor),
+        sample("zetcd_actor_open_fds", actor.fds, actor.actor),
+        sample("zetcd_actor_ready", actor.state == "ready", actor.actor),
+        sample("zetcd_actor_restarts_total", actor.restarts, actor.actor),
     )

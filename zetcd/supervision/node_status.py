@@ -30,7 +30,7 @@ class ControlError(msgspec.Struct, frozen=True):
 
 
 class ActorStatus(msgspec.Struct, frozen=True):
-    """One process of a node; figures of a process that is not there are 0."""
+    """One process of a node; metrics of a process that is not there are 0."""
 
     #: For example ``raft-0``; ``supervisor-0`` and ``spawner-0`` are listed too.
     actor: str

@@ -47,10 +47,10 @@ class NodeOverview:
     """What a supervisor keeps for overviews."""
 
     def __init__(
-        self, name: str, figures: Callable[[], Iterable[Figure]], status: Callable[[], NodeStatus]
+        self, name: str, samples: Callable[[], Iterable[Figure]], status: Callable[[], NodeStatus]
     ) -> None:
         """Start with an empty hour; ``status`` is called only while details are wanted."""
-        self._figures = figures
+        self._samples = samples
         self._status = status
         self._timeline = Timeline()
         self._events = Events(name, int(time.time()))
@@ -93,10 +93,10 @@ class NodeOverview:
         return OverviewAnswer(query.request_id, msgspec.json.encode(overview).decode())
 
     def _count(self) -> dict[str, Total]:
-        """Add up the actors' newest figures; return the durations."""
+        """Add up the actors' newest samples; return the durations."""
         numbers: dict[str, int] = {}
         totals: dict[str, Total] = {}
-        for each in self._figures():
+        for each in self._samples():
             if each.name in _NUMBERS:
                 numbers[each.name] = numbers.get(each.name, 0) + int(each.value)
             elif each.name in _DURATIONS:

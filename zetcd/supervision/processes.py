@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from zetcd.messages.node import ActorReport, Figure
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.processes.activity import Activity, activity_of
-from zetcd.runtime.processes.metrics import Figures, ProcessFigures
+from zetcd.runtime.processes.metrics import ProcessMetrics, ProcessSampler
 from zetcd.supervision.node_status import ActorStatus
 from zetcd.supervision.restart_policy import ActorKey, RestartPolicy
 
@@ -31,10 +31,10 @@ class ActorProcess:
     pid: int = 0
     #: To be killed as soon as its pid is known.
     is_unwanted: bool = False
-    figures: ProcessFigures | None = None
+    sampler: ProcessSampler | None = None
     facts: tuple[tuple[str, str], ...] = _NO_FACTS
     #: For /metrics, as the actor reported them last.
-    reported_figures: tuple[Figure, ...] = ()
+    reported_samples: tuple[Figure, ...] = ()
 
 
 class ProcessTable:
@@ -44,8 +44,8 @@ class ProcessTable:
         """Start with this process and the spawner."""
         self._began = now
         self._own = (
-            ("supervisor-0", os.getpid(), ProcessFigures(os.getpid(), now)),
-            ("spawner-0", spawner_pid, ProcessFigures(spawner_pid, now)),
+            ("supervisor-0", os.getpid(), ProcessSampler(os.getpid(), now)),
+            ("spawner-0", spawner_pid, ProcessSampler(spawner_pid, now)),
         )
         self._by_address: dict[Address, ActorProcess] = {}
 
@@ -58,7 +58,7 @@ class ProcessTable:
         """Note the pid of the process that was asked for with this incarnation."""
         (process,) = (p for p in self._by_address.values() if p.incarnation == incarnation)
         process.pid = pid
-        process.figures = ProcessFigures(pid, now)
+        process.sampler = ProcessSampler(pid, now)
         return process
 
     def exited(self, pid: int) -> ActorProcess:
@@ -88,19 +88,19 @@ class ProcessTable:
         process = self._by_address.get(address)
         if process is not None:
             process.facts = report.facts
-            process.reported_figures = report.figures
+            process.reported_samples = report.figures
 
-    def reported_figures(self) -> tuple[Figure, ...]:
+    def reported_samples(self) -> tuple[Figure, ...]:
         """Return what all actors have reported for /metrics."""
-        return tuple(each for process in self.all() for each in process.reported_figures)
+        return tuple(each for process in self.all() for each in process.reported_samples)
 
     def sample(self, now: float) -> None:
-        """Read the figures of every process, so that percentages cover the last seconds."""
-        for _, _, figures in self._own:
-            figures.sample(now)
+        """Read the metrics of every process, so that percentages cover the last seconds."""
+        for _, _, sampler in self._own:
+            sampler.sample(now)
         for process in self._by_address.values():
-            if process.figures is not None:
-                process.figures.sample(now)
+            if process.sampler is not None:
+                process.sampler.sample(now)
 
     def statuses(
         self, addresses: Iterable[Address], policy: RestartPolicy, *, incarnation: int, now: float
@@ -113,9 +113,9 @@ class ProcessTable:
                 incarnation=incarnation if pid == os.getpid() else 0,
                 state="ready",
                 uptime_seconds=now - self._began,
-                **figures.sample(now)._asdict(),
+                **sampler.sample(now)._asdict(),
             )
-            for name, pid, figures in self._own
+            for name, pid, sampler in self._own
         ]
         return (*own, *(self._status(address, policy, now) for address in addresses))
 
@@ -124,7 +124,7 @@ class ProcessTable:
         state = policy.phase(address).name.lower()
         if process is None:
             return ActorStatus(str(address), state=state, restarts=policy.restarts(address))
-        figures = Figures() if process.figures is None else process.figures.sample(now)
+        metrics = ProcessMetrics() if process.sampler is None else process.sampler.sample(now)
         return ActorStatus(
             actor=str(address),
             pid=process.pid,
@@ -133,5 +133,5 @@ class ProcessTable:
             restarts=policy.restarts(address),
             uptime_seconds=now - process.started_at,
             facts=dict(process.facts),
-            **figures._asdict(),
+            **metrics._asdict(),
         )

@@ -139,7 +139,7 @@ def test_every_metric_moves(etcd_cluster: Cluster) -> None:
             samples = scrape(http)
             return {name for name in DEFINITIONS if not total(samples, name)} - OF_TROUBLE
 
-        # Figures are reported at intervals, and a lease takes its time to expire.
+        # Metrics are reported at intervals, and a lease takes its time to expire.
         wait_until(lambda: not still(), "every metric has moved")
     names = {name.partition("{")[0] for name in scrape(http)}
     for name in OF_TROUBLE - WITHOUT_SERIES:

@@ -28,7 +28,7 @@ class Stage:
     strikes: int = 0
     #: What must hold beyond the checks of every round, and did not.
     complaints: list[str] = field(default_factory=list)
-    #: Figures for the table.
+    #: Numbers for the table.
     notes: list[str] = field(default_factory=list)
     #: Members whose machine lost power: they may show an older state of the past.
     forgetful: set[str] = field(default_factory=set)
@@ -47,7 +47,7 @@ class Stage:
             self.complaints.append(what)
 
     def note(self, text: str) -> None:
-        """Add a figure to the table."""
+        """Add a number to the table."""
         self.notes.append(text)
 
     def hold(self, seconds: float) -> None:

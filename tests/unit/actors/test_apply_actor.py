@@ -324,11 +324,11 @@ def test_a_slice_that_has_grown_over_new_keys_removes_little_where_the_history_b
         node.propose(CompactionRequest(2_501))
         cluster.settle()
         actor = node.actors[APPLY]
-        removed = [actor._figures.removed_records]
+        removed = [actor._metrics.removed_records]
         while actor._applier.is_compacting:
             cluster.clock.seconds = actor._maintenance.compaction_pace.due
             actor.turn()
-            removed.append(actor._figures.removed_records)
+            removed.append(actor._metrics.removed_records)
         assert [each for each in removed if each] == [32, 128, 320, 500]
 
 

@@ -292,7 +292,7 @@ def test_a_shutdown_waits_for_answers_but_not_for_ever(node: Node) -> None:
     assert not node.actor.is_running
 
 
-def test_it_reports_its_figures(node: Node) -> None:
+def test_it_reports_its_metrics(node: Node) -> None:
     node.start()
     facts = dict(node.actor.facts())
     assert facts["sessions"] == "1"

@@ -268,7 +268,7 @@ def test_a_pause_of_the_process_is_not_the_silence_of_its_peers(cluster: MemoryC
     assert {node.info.term for node in cluster.nodes} == {leader.info.term}
 
 
-def test_a_late_tick_is_seen_in_the_figures(cluster: MemoryCluster) -> None:
+def test_a_late_tick_is_seen_in_the_metrics(cluster: MemoryCluster) -> None:
     leader = cluster.start()
     cluster.clock.advance(0.5)
     cluster.settle()

@@ -281,7 +281,7 @@ def test_shutdown_finishes_what_was_accepted(node: Node) -> None:
     assert recovered.state().hard_state == HardState(1, 1, 1)
 
 
-def test_reports_show_the_figures_of_the_log(node: Node) -> None:
+def test_reports_show_the_metrics_of_the_log(node: Node) -> None:
     node.send(append(1))
     node.actor.report(1.0)
     reports = [m for m in node.received(node.supervisor) if isinstance(m, ActorReport)]
@@ -454,13 +454,13 @@ def test_without_an_archive_nothing_waits_for_one(node: Node, tmp_path: Path) ->
     assert Releasing(node, options).first_index(mark=15, kept=15, released=15) == 16
 
 
-def test_how_long_the_archive_is_behind_is_a_figure(node: Node, tmp_path: Path) -> None:
+def test_how_long_the_archive_is_behind_is_a_metric(node: Node, tmp_path: Path) -> None:
     releasing = Releasing(node, ReleaseOptions().beside(str(tmp_path)))
 
     def lag(seconds: float) -> float | None:
         node.clock.seconds += seconds
         releasing.first_index()
-        found = {each.name: each.value for each in node.actor.figures()}
+        found = {each.name: each.value for each in node.actor.metrics()}
         return found.get("zetcd_archive_lag_seconds")
 
     assert lag(1.0) is None

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from bench.experiments.tails import WAITS, Side, waits_of
-from zetcd.metrics import DEFINITIONS, Histogram, exposition, histogram_figure
+from zetcd.metrics import DEFINITIONS, Histogram, exposition, histogram_sample
 
 
 def test_waits_are_added_up_and_shown_in_milliseconds() -> None:
     name = WAITS["slice"]
-    figures = []
+    samples = []
     for task, seconds in (("compaction", 0.0001), ("defragmentation", 0.003)):
         histogram = Histogram.of(name)
         histogram.observe_many(seconds, 200 if task == "compaction" else 1)
-        figures.append(histogram_figure(name, histogram, task))
-    side = Side(waits=waits_of(exposition(figures).decode()))
+        samples.append(histogram_sample(name, histogram, task))
+    side = Side(waits=waits_of(exposition(samples).decode()))
     assert side.longest() == "slice 0.1, 3.2"
 
 

@@ -277,7 +277,7 @@ def test_the_table_has_a_row_for_every_node() -> None:
     ]
 
 
-def test_the_table_shows_whole_figures_in_80_columns() -> None:
+def test_the_table_shows_whole_numbers_in_80_columns() -> None:
     """The pid is what one kills a node by: the last column must not be the one that is cut."""
     apply = ActorStatus("apply-0", facts={"applied": "1234567", "requests": "1"})
     raft = ActorStatus("raft-0", facts={"committed": "1234567"})

@@ -134,7 +134,7 @@ def test_json_holds_every_node() -> None:
     assert down == {"name": "b", "state": "down", "error": "why"}
 
 
-def test_the_table_shows_figures_and_facts() -> None:
+def test_the_table_shows_numbers_and_facts() -> None:
     console = Console(width=160)
     with console.capture() as capture:
         console.print(node_table(STATUS))
@@ -142,8 +142,8 @@ def test_the_table_shows_figures_and_facts() -> None:
     assert title.split("  ")[:4] == ["a", "ready", "leader", "term 7"]
     assert "up 1h 1m" in title
     rows = [[cell.strip() for cell in line.split("│")[1:-1]] for line in lines if "│" in line]
-    figures = ["12", "1m 15s", "12.3", "5.0", "30.0", "21", "3", "1"]
-    assert rows[0] == ["raft-0", "ready", *figures, "applied=41  role=leader"]
+    numbers = ["12", "1m 15s", "12.3", "5.0", "30.0", "21", "3", "1"]
+    assert rows[0] == ["raft-0", "ready", *numbers, "applied=41  role=leader"]
     assert rows[1] == ["wal-0", "waiting", *["-"] * 7, "4", ""]
 
 
@@ -155,7 +155,7 @@ def test_durations(seconds: float, text: str) -> None:
     assert duration(seconds) == text
 
 
-def test_a_terminal_of_80_columns_shows_every_figure_and_fact_whole() -> None:
+def test_a_terminal_of_80_columns_shows_every_number_and_fact_whole() -> None:
     console = Console(width=80)
     with console.capture() as capture:
         console.print(node_view(STATUS, 80))

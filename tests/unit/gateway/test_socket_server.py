@@ -21,7 +21,7 @@ from zetcd.gateway.transport.http import (
 from zetcd.gateway.transport.http_server import HttpServer
 
 REQUEST = b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n"
-ANSWER = Answer(200, "text/plain", b"figures")
+ANSWER = Answer(200, "text/plain", b"metrics")
 PATIENCE_SECONDS = 20.0
 
 

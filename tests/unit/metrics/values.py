@@ -1,4 +1,4 @@
-"""Looks into figures."""
+"""Looks into samples."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from collections.abc import Iterable
 from zetcd.messages.node import Figure
 
 
-def value_of(figures: Iterable[Figure], name: str, *labels: str) -> float:
-    """Return the value of the only figure with this name and these labels."""
-    (found,) = (each for each in figures if each.name == name and each.labels == labels)
+def value_of(samples: Iterable[Figure], name: str, *labels: str) -> float:
+    """Return the value of the only sample with this name and these labels."""
+    (found,) = (each for each in samples if each.name == name and each.labels == labels)
     return found.value
 
 
-def count_of(figures: Iterable[Figure], name: str, *labels: str) -> int:
+def count_of(samples: Iterable[Figure], name: str, *labels: str) -> int:
     """Return how much a histogram has observed."""
-    (found,) = (each for each in figures if each.name == name and each.labels == labels)
+    (found,) = (each for each in samples if each.name == name and each.labels == labels)
     return sum(found.counts)

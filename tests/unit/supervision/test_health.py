@@ -7,7 +7,7 @@ from zetcd.config import config_from_table
 from zetcd.health import Status, Writes
 from zetcd.messages.cluster import AlarmMember, AlarmType
 from zetcd.messages.node import Figure
-from zetcd.supervision.health import NodeHealth, verdict_figures
+from zetcd.supervision.health import NodeHealth, verdict_metrics
 
 VIEW = view_of(described("a leader\nb\nc"))
 
@@ -24,19 +24,19 @@ def test_a_silent_raft_makes_the_verdict_unknown():
     assert "silent for 9 s" in node.verdict(19, NOW).summary
 
 
-def test_alarms_and_certificates_come_from_the_actors_figures():
+def test_alarms_and_certificates_come_from_the_actors_metrics():
     node = health()
-    figures = (
+    samples = (
         Figure("etcd_debugging_server_alarms", 1, ("a1", "NOSPACE")),
         Figure("zetcd_certificate_expiry_time_seconds", NOW, ("peer", "cert-file")),
     )
-    condition = node.viewed(VIEW, figures, {}, 0)
+    condition = node.viewed(VIEW, samples, {}, 0)
     assert condition.alarms == (AlarmMember(0xA1, AlarmType.NOSPACE),)
     assert condition.certificates == (("peer cert-file", NOW),)
     verdict = node.verdict(0, NOW)
     assert verdict.writes is Writes.REFUSED
-    assert Figure("zetcd_cluster_status", 1, ("unavailable",)) in verdict_figures(verdict)
-    assert Figure("zetcd_cluster_writable", 0) in verdict_figures(verdict)
+    assert Figure("zetcd_cluster_status", 1, ("unavailable",)) in verdict_metrics(verdict)
+    assert Figure("zetcd_cluster_writable", 0) in verdict_metrics(verdict)
 
 
 def test_restarts_and_slow_fsyncs_are_forgotten_in_time():

@@ -1,4 +1,4 @@
-"""Figures of processes for /metrics."""
+"""Metrics of processes for /metrics."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import time
 from tests.unit.metrics.values import value_of
 from zetcd import __version__
 from zetcd.config import Config
-from zetcd.supervision.metrics import node_figures
+from zetcd.supervision.metrics import node_metrics
 from zetcd.supervision.node_status import ActorStatus
 
 
@@ -26,7 +26,7 @@ def test_processes_are_shown_alone_and_together() -> None:
             "wal-0", state="starting", cpu_seconds=0.5, rss_bytes=20, memory_bytes=16, fds=4
         ),
     )
-    found = node_figures(Config(), actors, uptime_seconds=100.0)
+    found = node_metrics(Config(), actors, uptime_seconds=100.0)
     assert value_of(found, "process_cpu_seconds_total") == 2.0
     assert value_of(found, "process_resident_memory_bytes") == 22
     assert value_of(found, "process_open_fds") == value_of(found, "os_fd_used") == 7

@@ -1,4 +1,4 @@
-"""The defaults agree with etcd's figures and with each other."""
+"""The defaults agree with etcd's values and with each other."""
 
 from __future__ import annotations
 

@@ -11,7 +11,7 @@ from typing import Final, Protocol
 
 import structlog
 
-from zetcd.actors.apply.metrics import ApplyFigures
+from zetcd.actors.apply.metrics import ApplyMetrics
 from zetcd.actors.apply.pace import Pace
 from zetcd.actors.cpu_pressure import Crowding
 from zetcd.apply import Applier, ApplyCounts
@@ -77,7 +77,7 @@ class Maintenance:
         clock: Clock,
         backend: Store,
         applier: Applier,
-        figures: ApplyFigures,
+        metrics: ApplyMetrics,
         *,
         on_compacted: Callable[[], None],
         on_defragmented: Callable[[str], None],
@@ -86,7 +86,7 @@ class Maintenance:
         self._clock = clock
         self._backend = backend
         self._applier = applier
-        self._figures = figures
+        self._metrics = metrics
         self._on_compacted = on_compacted
         self._on_defragmented = on_defragmented
         self._records_max = config.compaction_batch_limit
@@ -138,7 +138,7 @@ class Maintenance:
     def begin_defragmentation(self) -> None:
         """Begin a defragmentation; none is running."""
         self._copy_after = self._applier.state.compact_revision
-        self._figures.defragmentation_began(self._clock.now())
+        self._metrics.defragmentation_began(self._clock.now())
         try:
             self._backend.begin_defragmentation()
         except OSError as error:
@@ -155,7 +155,7 @@ class Maintenance:
         step = self._applier.compact_step(records_max, 2 * self._removed_last + _REMOVED_MIN)
         self._removed_last, pace.size = step.removed, max(1, step.records)
         self._did_slice("compaction", pace, began)
-        self._figures.removed_records += step.removed
+        self._metrics.removed_records += step.removed
         if step.is_finished:
             self.compaction_pace.finished()
             self._log_compacted()
@@ -176,8 +176,8 @@ class Maintenance:
 
     def _end_defragmentation(self, failure: str) -> None:
         self.copy_pace.finished()
-        self._figures.defragmentations_given_up += bool(failure)
-        self._figures.defragmentation_ended(self._clock.now(), is_success=not failure)
+        self._metrics.defragmentations_given_up += bool(failure)
+        self._metrics.defragmentation_ended(self._clock.now(), is_success=not failure)
         size = self._backend.size()
         structlog.get_logger().info("defragmented", bytes=size.file_bytes, failure=failure)
         self._on_defragmented(failure)
@@ -186,7 +186,7 @@ class Maintenance:
         """Plan the next slice after one that began when this thread had worked for ``began`` seconds."""
         seconds = self._clock.worked() - began
         pace.did_slice(self._clock.now(), seconds, self._crowding.rest())
-        self._figures.did_slice(task, seconds)
+        self._metrics.did_slice(task, seconds)
 
     def _count_keys(self, now: float) -> None:
         """Count a slice of the keys of a store that has no counts, or cut a block that has grown."""

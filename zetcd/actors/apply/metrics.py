@@ -8,7 +8,7 @@ from zetcd.apply import Applier
 from zetcd.apply.output import ApplyCounts
 from zetcd.messages.base import Message
 from zetcd.messages.node import Figure
-from zetcd.metrics import Histogram, figure, histogram_figure
+from zetcd.metrics import Histogram, histogram_sample, sample
 from zetcd.mvcc.backend import BackendSize
 
 _BATCH_SECONDS = "zetcd_apply_batch_duration_seconds"
@@ -26,7 +26,7 @@ def _operation(kind: type[Message]) -> str:
     return _OPERATIONS.get(name, name)
 
 
-class ApplyFigures:
+class ApplyMetrics:
     """Counts of one apply actor."""
 
     def __init__(self) -> None:
@@ -93,49 +93,49 @@ class ApplyFigures:
                 histogram = self._request_seconds[kind, is_success] = Histogram.of(_REQUEST_SECONDS)
             histogram.observe_many(seconds, count)
 
-    def figures(
+    def samples(
         self, applier: Applier, size: BackendSize, *, open_reads: int = 0
     ) -> tuple[Figure, ...]:
         """Return everything counted, and where the store stands."""
         state, keys = applier.state, applier.key_counts.total
         return (
-            figure("etcd_server_proposals_applied_total", state.consistent_index),
-            figure("etcd_server_slow_apply_total", self._slow),
-            figure("etcd_mvcc_db_total_size_in_bytes", size.file_bytes),
-            figure("etcd_mvcc_db_total_size_in_use_in_bytes", size.used_bytes),
-            figure("etcd_mvcc_put_total", self._puts),
-            figure("etcd_mvcc_delete_total", self._deletes),
-            figure("etcd_mvcc_txn_total", self._txns),
-            figure("etcd_debugging_mvcc_current_revision", state.current_revision),
-            figure("etcd_debugging_mvcc_compact_revision", max(0, state.compact_revision)),
-            figure("etcd_debugging_mvcc_db_compaction_keys_total", self.removed_records),
-            figure("etcd_debugging_auth_revision", applier.rights.revision),
-            figure("etcd_debugging_lease_granted_total", self._granted),
-            figure("etcd_debugging_lease_revoked_total", self._revoked),
-            figure("etcd_debugging_lease_renewed_total", applier.lessor.renewed_count),
-            figure("etcd_debugging_server_lease_expired_total", self._expired),
-            figure(
+            sample("etcd_server_proposals_applied_total", state.consistent_index),
+            sample("etcd_server_slow_apply_total", self._slow),
+            sample("etcd_mvcc_db_total_size_in_bytes", size.file_bytes),
+            sample("etcd_mvcc_db_total_size_in_use_in_bytes", size.used_bytes),
+            sample("etcd_mvcc_put_total", self._puts),
+            sample("etcd_mvcc_delete_total", self._deletes),
+            sample("etcd_mvcc_txn_total", self._txns),
+            sample("etcd_debugging_mvcc_current_revision", state.current_revision),
+            sample("etcd_debugging_mvcc_compact_revision", max(0, state.compact_revision)),
+            sample("etcd_debugging_mvcc_db_compaction_keys_total", self.removed_records),
+            sample("etcd_debugging_auth_revision", applier.rights.revision),
+            sample("etcd_debugging_lease_granted_total", self._granted),
+            sample("etcd_debugging_lease_revoked_total", self._revoked),
+            sample("etcd_debugging_lease_renewed_total", applier.lessor.renewed_count),
+            sample("etcd_debugging_server_lease_expired_total", self._expired),
+            sample(
                 "zetcd_copies_given_up_total", self.defragmentations_given_up, "defragmentation"
             ),
-            figure("zetcd_fences_total", self._fences),
-            figure("zetcd_fenced_writes_total", self._fenced),
-            figure("etcd_mvcc_db_open_read_transactions", open_reads),
-            figure("etcd_disk_defrag_inflight", self.is_defragmenting),
-            histogram_figure(_COMMIT_SECONDS, self.commit_seconds),
-            histogram_figure(_DEFRAGMENT_SECONDS, self._defragment_seconds),
-            *(() if keys is None else (figure(_KEYS, keys),)),
+            sample("zetcd_fences_total", self._fences),
+            sample("zetcd_fenced_writes_total", self._fenced),
+            sample("etcd_mvcc_db_open_read_transactions", open_reads),
+            sample("etcd_disk_defrag_inflight", self.is_defragmenting),
+            histogram_sample(_COMMIT_SECONDS, self.commit_seconds),
+            histogram_sample(_DEFRAGMENT_SECONDS, self._defragment_seconds),
+            *(() if keys is None else (sample(_KEYS, keys),)),
             *(
-                histogram_figure(_REQUEST_SECONDS, histogram, "v3", _operation(kind), success)
+                histogram_sample(_REQUEST_SECONDS, histogram, "v3", _operation(kind), success)
                 for (kind, is_success), histogram in self._request_seconds.items()
                 for success in (str(is_success).lower(),)
             ),
-            histogram_figure(_BATCH_SECONDS, self._batch_seconds),
+            histogram_sample(_BATCH_SECONDS, self._batch_seconds),
             *(
-                histogram_figure(_SLICE_SECONDS, histogram, task)
+                histogram_sample(_SLICE_SECONDS, histogram, task)
                 for task, histogram in self._slice_seconds.items()
             ),
             *(
-                figure("etcd_debugging_server_alarms", 1, f"{each.member_id:x}", each.alarm.name)
+                sample("etcd_debugging_server_alarms", 1, f"{each.member_id:x}", each.alarm.name)
                 for each in applier.alarms.listed()
             ),
         )

@@ -29,7 +29,7 @@ from zetcd.keys.agreement import Agreement, agree
 from zetcd.keys.encryption import CLEAR, LOG, EncryptionKeys, key_name, key_of
 from zetcd.messages.node import Figure
 from zetcd.messages.raft import LogEntry
-from zetcd.metrics import figure
+from zetcd.metrics import sample
 from zetcd.mvcc.backend import Backend, Table
 from zetcd.mvcc.state import load_state
 from zetcd.runtime.lmdb.encrypted_table import ENCRYPTED_TABLES, EncryptedTable
@@ -200,9 +200,9 @@ class StoreEncryption:
     def _name(self) -> str:
         return "none" if self._keys.current == CLEAR else key_name(self._keys.current)
 
-    def figure(self) -> Figure:
+    def sample(self) -> Figure:
         """Return how many members lack the key, for /metrics."""
-        return figure("zetcd_encryption_members_without_key", len(self.waits_for))
+        return sample("zetcd_encryption_members_without_key", len(self.waits_for))
 
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return the key and how much of the store is under it, for `zetcd status`."""

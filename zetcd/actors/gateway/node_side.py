@@ -385,9 +385,9 @@ class GatewayActor(Actor, Generic[G]):
         self._refusal_log.write(self._core.refusals(), now)
         super().report(now)
 
-    def figures(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[Figure, ...]:
         """Return requests, reads and proposals for /metrics."""
-        return (*self._core.figures(), *refusal_metrics(self._core.refusals()))
+        return (*self._core.metrics(), *refusal_metrics(self._core.refusals()))
 
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return clients, requests and batches for `zetcd status`."""

@@ -8,7 +8,7 @@ from typing import Final
 import structlog
 
 from zetcd.messages.node import Figure
-from zetcd.metrics import figure
+from zetcd.metrics import sample
 
 #: Each limit, and what an administrator can do about it.
 _ADVICE: Final = {
@@ -49,4 +49,4 @@ class RefusalLog:
 def refusal_metrics(refusals: Mapping[str, int]) -> tuple[Figure, ...]:
     """Return a sample for each limit."""
     name = "zetcd_gateway_refusals_total"
-    return tuple(figure(name, refusals.get(limit, 0), limit) for limit in _ADVICE)
+    return tuple(sample(name, refusals.get(limit, 0), limit) for limit in _ADVICE)

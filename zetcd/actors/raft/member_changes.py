@@ -22,7 +22,7 @@ from zetcd.membership import Rules, Standing, check
 from zetcd.messages.codec import DECODE_ERRORS, encode
 from zetcd.messages.node import ChangeMember, ChangeMemberRefused, Figure, MemberTable
 from zetcd.messages.raft import ConfChange, ConfChangeType, EntryType
-from zetcd.metrics import figure
+from zetcd.metrics import sample
 from zetcd.raft.raw_node import RawNode
 from zetcd.raft.status import Status
 from zetcd.runtime.peers.links import KIND_CONTROL, PeerLinks
@@ -89,12 +89,12 @@ class MemberChanges:
                 self._not_promoted[refusal.text] = self._not_promoted.get(refusal.text, 0) + 1
         return refusal
 
-    def figures(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[Figure, ...]:
         """Return how promotions of learners went, for /metrics."""
         return (
-            figure("etcd_server_learner_promote_successes", self._promoted),
+            sample("etcd_server_learner_promote_successes", self._promoted),
             *(
-                figure("etcd_server_learner_promote_failures", count, reason)
+                sample("etcd_server_learner_promote_failures", count, reason)
                 for reason, count in self._not_promoted.items()
             ),
         )

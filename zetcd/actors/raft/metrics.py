@@ -9,7 +9,7 @@ from typing import Final
 from zetcd.messages.base import Message
 from zetcd.messages.node import Figure, LeaderInfo, RaftStatus, Role
 from zetcd.messages.raft import Heartbeat, HeartbeatResp
-from zetcd.metrics import Histogram, figure, histogram_figure
+from zetcd.metrics import Histogram, histogram_sample, sample
 from zetcd.raft.status import Status
 from zetcd.scalars import NodeID, RequestID
 
@@ -34,7 +34,7 @@ class _Peer:
         self.round_trip = Histogram.of(_ROUND_TRIP)
 
 
-class RaftFigures:
+class RaftMetrics:
     """Counts of one raft actor."""
 
     def __init__(self, node_id: NodeID, active_seconds: float) -> None:
@@ -97,32 +97,32 @@ class RaftFigures:
         self._reads_failed += 1
 
     def set_members(self, node_ids: tuple[NodeID, ...]) -> None:
-        """Note who the peers are; figures of others are dropped."""
+        """Note who the peers are; metrics of others are dropped."""
         self._members = node_ids
         self._peers = {each: peer for each, peer in self._peers.items() if each in node_ids}
 
-    def figures(self, status: Status, now: float) -> tuple[Figure, ...]:
+    def samples(self, status: Status, now: float) -> tuple[Figure, ...]:
         """Return everything counted."""
         return (
-            figure("etcd_server_has_leader", status.leader != 0),
-            figure("etcd_server_is_leader", status.role is Role.LEADER),
-            figure("etcd_server_is_learner", status.is_learner),
-            figure("etcd_server_leader_changes_seen_total", self._leader_changes),
-            figure("etcd_server_proposals_committed_total", status.committed),
-            figure("etcd_server_heartbeat_send_failures_total", self._heartbeat_failures),
-            figure("etcd_server_read_indexes_failed_total", self._reads_failed),
-            figure("zetcd_raft_fit_to_lead", status.is_fit),
-            histogram_figure(_LATENESS, self._lateness),
+            sample("etcd_server_has_leader", status.leader != 0),
+            sample("etcd_server_is_leader", status.role is Role.LEADER),
+            sample("etcd_server_is_learner", status.is_learner),
+            sample("etcd_server_leader_changes_seen_total", self._leader_changes),
+            sample("etcd_server_proposals_committed_total", status.committed),
+            sample("etcd_server_heartbeat_send_failures_total", self._heartbeat_failures),
+            sample("etcd_server_read_indexes_failed_total", self._reads_failed),
+            sample("zetcd_raft_fit_to_lead", status.is_fit),
+            histogram_sample(_LATENESS, self._lateness),
             # As in etcd, a member knows itself.
             *(
-                figure("etcd_network_known_peers", 1, f"{self._node_id:x}", f"{member:x}")
+                sample("etcd_network_known_peers", 1, f"{self._node_id:x}", f"{member:x}")
                 for member in self._members
             ),
             *(
                 each
                 for member in self._members
                 if member != self._node_id
-                for each in self._peer_figures(member, now)
+                for each in self._peer_metrics(member, now)
             ),
         )
 
@@ -144,16 +144,16 @@ class RaftFigures:
             ("unstable_ms", f"{status.unstable_ticks * tick_seconds * 1000:.0f}"),
         )
 
-    def _peer_figures(self, node_id: NodeID, now: float) -> tuple[Figure, ...]:
+    def _peer_metrics(self, node_id: NodeID, now: float) -> tuple[Figure, ...]:
         peer = self._peer(node_id)
         own, other = f"{self._node_id:x}", f"{node_id:x}"
         is_active = now - peer.heard_at <= self._active_seconds
         return (
-            figure("etcd_network_active_peers", is_active, own, other),
-            figure("etcd_network_peer_sent_bytes_total", peer.sent, other),
-            figure("etcd_network_peer_received_bytes_total", peer.received, other),
-            figure("etcd_network_peer_sent_failures_total", peer.failures, other),
-            histogram_figure(_ROUND_TRIP, peer.round_trip, other),
+            sample("etcd_network_active_peers", is_active, own, other),
+            sample("etcd_network_peer_sent_bytes_total", peer.sent, other),
+            sample("etcd_network_peer_received_bytes_total", peer.received, other),
+            sample("etcd_network_peer_sent_failures_total", peer.failures, other),
+            histogram_sample(_ROUND_TRIP, peer.round_trip, other),
         )
 
 

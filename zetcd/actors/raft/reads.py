@@ -11,7 +11,7 @@ import msgspec
 
 from zetcd.actors.actor import APPLY, RAFT
 from zetcd.actors.raft.answer_route import AnswerRoute
-from zetcd.actors.raft.metrics import RaftFigures
+from zetcd.actors.raft.metrics import RaftMetrics
 from zetcd.actors.run import ActorSetting
 from zetcd.errors import NoLeader, NotLeader
 from zetcd.messages.codec import encode
@@ -45,13 +45,13 @@ class Reads:
     """The read indexes that somebody waits for at one raft actor."""
 
     def __init__(
-        self, setting: ActorSetting, links: PeerLinks, route: AnswerRoute, figures: RaftFigures
+        self, setting: ActorSetting, links: PeerLinks, route: AnswerRoute, metrics: RaftMetrics
     ) -> None:
         """Start without a core: until there is one, nobody can be asked."""
         self._mailbox = setting.mailbox
         self._links = links
         self._route = route
-        self._figures = figures
+        self._metrics = metrics
         self._node_id = setting.config.member_id()
         self._start_id = setting.config.start_id
         self._core: RawNode | None = None
@@ -120,7 +120,7 @@ class Reads:
         waiting = self._waiting.pop(context, None)
         if waiting is None:
             return
-        self._figures.read_failed()
+        self._metrics.read_failed()
         query = waiting.query
         if query is None:
             self._mailbox.send(waiting.sender, ReadIndexResult(waiting.request_id, 0, error))

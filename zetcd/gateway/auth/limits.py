@@ -107,7 +107,7 @@ class Limits:
         #: Set by who knows them.
         self.is_connected: Callable[[int], bool] = _is_never_open
         self._count_at = float("-inf")
-        #: Figure for /metrics.
+        #: For /metrics.
         self.refused_count = 0
 
     def set_backend(self, backend: Backend | None) -> None:

@@ -52,7 +52,7 @@ class CallTransport(Protocol):
         ...
 
     def taken_bytes(self, token: int) -> int:
-        """Return a figure that grows as long as the client of a call reads."""
+        """Return a number that grows as long as the client of a call reads."""
         ...
 
 
@@ -109,5 +109,5 @@ class SplitTransport:
         return self._of(token).takes_answer(token, now, is_small=is_small)
 
     def taken_bytes(self, token: int) -> int:
-        """Return a figure that grows as long as the client of a call reads."""
+        """Return a number that grows as long as the client of a call reads."""
         return self._of(token).taken_bytes(token)

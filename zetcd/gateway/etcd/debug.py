@@ -52,28 +52,28 @@ def this_process() -> Process:
     return Process(os.getpid(), tuple(sys.orig_argv))
 
 
-def _sum(figures: Iterable[Figure], name: str) -> int:
-    return int(sum(each.value for each in figures if each.name == name))
+def _sum(samples: Iterable[Figure], name: str) -> int:
+    return int(sum(each.value for each in samples if each.name == name))
 
 
 def vars_answer(
-    process: Process, member_id: int, info: LeaderInfo, figures: Sequence[Figure]
+    process: Process, member_id: int, info: LeaderInfo, samples: Sequence[Figure]
 ) -> Answer:
-    """Return the variables of the member; ``figures`` are those of all its processes."""
+    """Return the variables of the member; ``samples`` are those of all its processes."""
     memory = {
         each.labels[0]: int(each.value)
-        for each in figures
+        for each in samples
         if each.name == "zetcd_actor_resident_memory_bytes"
     }
-    applied = _sum(figures, "etcd_server_proposals_applied_total")
-    # Each process says its figures when it is asked: raft may do so before the last entries are
+    applied = _sum(samples, "etcd_server_proposals_applied_total")
+    # Each process reports its metrics when it is asked: raft may do so before the last entries are
     # committed that apply has already heard of.
-    committed = max(applied, _sum(figures, "etcd_server_proposals_committed_total"))
+    committed = max(applied, _sum(samples, "etcd_server_proposals_committed_total"))
     variables = {
         "cmdline": process.command_line,
-        "file_descriptor_limit": _sum(figures, "os_fd_limit"),
+        "file_descriptor_limit": _sum(samples, "os_fd_limit"),
         # Go's name for what the system has given; of all processes of the member.
-        "memstats": {"Sys": _sum(figures, "process_resident_memory_bytes"), "ByActor": memory},
+        "memstats": {"Sys": _sum(samples, "process_resident_memory_bytes"), "ByActor": memory},
         "raft.status": {
             "id": f"{member_id:x}",
             "term": info.term,

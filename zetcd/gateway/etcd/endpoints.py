@@ -64,21 +64,21 @@ class Probed(Protocol):
         """Read for the member itself, with every right; answers through ``asker``."""
         ...
 
-    def ask_figures(self, request_id: int) -> float:
-        """Ask for the figures of the whole node; returns until when they must be here."""
+    def ask_metrics(self, request_id: int) -> float:
+        """Ask for the metrics of the whole node; returns until when they must be here."""
         ...
 
-    def own_figures(self) -> tuple[Figure, ...]:
+    def own_metrics(self) -> tuple[Figure, ...]:
         """Return what is said once for the whole member."""
         ...
 
-    def variables(self, figures: Sequence[Figure]) -> Answer:
-        """Return ``/debug/vars``, from the figures of the whole node."""
+    def variables(self, samples: Sequence[Figure]) -> Answer:
+        """Return ``/debug/vars``, from the metrics of the whole node."""
         ...
 
 
 @dataclass(slots=True)
-class HealthFigures:
+class HealthMetrics:
     """What ``etcd_server_health*`` reports."""
 
     success: int = 0
@@ -157,14 +157,14 @@ def _wrong_method() -> Answer:
 
 
 def check_answer(
-    request: Request, kind: str, names: tuple[str, ...], member: Probed, figures: HealthFigures
+    request: Request, kind: str, names: tuple[str, ...], member: Probed, metrics: HealthMetrics
 ) -> Probe:
     """Run checks one after the other, and say how they came out."""
     lines: list[str] = []
     is_good = True
     for name in names:
         reason = yield from _CHECKS[kind][name](member)
-        figures.note(kind, name, is_good=not reason)
+        metrics.note(kind, name, is_good=not reason)
         lines.append(f"[-]{name} failed: {reason}\n" if reason else f"[+]{name} ok\n")
         is_good = is_good and not reason
     text = "".join(lines)
@@ -174,14 +174,14 @@ def check_answer(
     return Answer(200, TEXT, f"{told}ok\n".encode(), NO_SNIFF)
 
 
-def health_answer(request: Request, member: Probed, figures: HealthFigures) -> Probe:
+def health_answer(request: Request, member: Probed, metrics: HealthMetrics) -> Probe:
     """Say whether this member serves: no alarm, a leader, a read that comes back."""
     reason = yield from _health_problem(request, member)
     body = msgspec.json.encode({"health": "false" if reason else "true", "reason": reason})
     if reason:
-        figures.failures += 1
+        metrics.failures += 1
         return text_error(503, body.decode() + "\n")
-    figures.success += 1
+    metrics.success += 1
     return Answer(200, TEXT, body)
 
 
@@ -229,9 +229,9 @@ class Endpoints:
         #: Probes that wait for a read, by the id of that.
         self._waiting: dict[int, tuple[int, Probe]] = {}
         self._request_ids: dict[int, int] = {}
-        #: Requests that wait for the supervisor's figures: until when, and what they become.
+        #: Requests that wait for the supervisor's metrics: until when, and what they become.
         self._scrapes: dict[int, tuple[float, Callable[[NodeFigures], Answer]]] = {}
-        self.figures = HealthFigures()
+        self.metrics = HealthMetrics()
 
     def handle(self, asked: HttpRequest) -> None:
         """Serve a request."""
@@ -241,7 +241,7 @@ class Endpoints:
         elif request.method != "GET" and request.path not in _ANY_METHOD:
             self._http.respond(asked.token, _wrong_method())
         elif request.path == _METRICS:
-            self._scrape(asked.token, self._metrics)
+            self._scrape(asked.token, self._exposition)
         elif request.path == VARS:
             self._scrape(asked.token, lambda node: self._member.variables(node.figures))
         elif request.path == _VERDICT:
@@ -265,12 +265,12 @@ class Endpoints:
     def _probe(self, request: Request) -> Probe:
         kind, _, name = request.path.removeprefix("/").partition("/")
         if kind == "health":
-            return health_answer(request, self._member, self.figures)
+            return health_answer(request, self._member, self.metrics)
         names = (name,) if name else tuple(_CHECKS[kind])
         if not name:
             excluded = request.query_values("exclude")
             names = tuple(each for each in names if each not in excluded)
-        return check_answer(request, kind, names, self._member, self.figures)
+        return check_answer(request, kind, names, self._member, self.metrics)
 
     def _go_on(self, token: int, probe: Probe, error: ZetcdError | None) -> None:
         """Let a probe go on until it reads or is done."""
@@ -312,16 +312,16 @@ class Endpoints:
             if pending is not None:
                 self._replies.close(pending)
 
-    # --- figures ------------------------------------------------------------------------------------
+    # --- metrics ------------------------------------------------------------------------------------
 
     def _scrape(self, token: int, become: Callable[[NodeFigures], Answer]) -> None:
-        self._scrapes[token] = (self._member.ask_figures(token), become)
+        self._scrapes[token] = (self._member.ask_metrics(token), become)
 
-    def _metrics(self, node: NodeFigures) -> Answer:
-        text = exposition((*node.figures, *self._member.own_figures()))
+    def _exposition(self, node: NodeFigures) -> Answer:
+        text = exposition((*node.figures, *self._member.own_metrics()))
         return Answer(200, CONTENT_TYPE, text)
 
-    def node_figures(self, message: NodeFigures) -> None:
+    def node_metrics(self, message: NodeFigures) -> None:
         """Answer a request for metrics or variables."""
         waiting = self._scrapes.pop(message.request_id, None)
         if waiting is not None:

@@ -40,10 +40,10 @@ from zetcd.gateway.etcd.local_answers import LOCAL_ANSWERS, LocalCall
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.etcd.metrics import (
     ClientVersions,
-    call_figures,
-    health_figures,
-    identity_figures,
-    zero_call_figures,
+    call_metrics,
+    health_metrics,
+    identity_metrics,
+    zero_call_metrics,
 )
 from zetcd.gateway.etcd.ranges import RangeAsker, RangeStreamAsker
 from zetcd.gateway.etcd.recipes import Recipes
@@ -94,7 +94,7 @@ from zetcd.messages.node import (
     Role,
     WatchDelivery,
 )
-from zetcd.metrics import figure
+from zetcd.metrics import sample
 from zetcd.version import STORAGE_VERSION
 
 #: gRPC clients' metadata that asks for a member with a leader.
@@ -105,7 +105,7 @@ _LARGE_CALL_BYTES: Final = 16 * 1024
 #: Calls that have waited and begin in one turn.
 _WAITING_CALLS_PER_TURN: Final = 512
 #: How long a request for metrics waits for the supervisor.
-_FIGURES_SECONDS: Final = 2.0
+_METRICS_SECONDS: Final = 2.0
 #: What a gRPC message may hold beside the request (etcd).
 _MESSAGE_OVERHEAD_BYTES: Final = 512 * 1024
 
@@ -189,8 +189,8 @@ class EtcdGateway(Gateway):
         self._info = LeaderInfo(0, 0, Role.FOLLOWER)
         self._now = 0.0
         self._to_supervisor: list[FiguresRequest] = []
-        self._zero_figures = zero_call_figures(methods.values())
-        #: Figures for status.
+        self._zero_samples = zero_call_metrics(methods.values())
+        #: Counters for status.
         self.calls_count = 0
         self._client_versions = ClientVersions()
         self._handlers = self._handlers_of_calls()
@@ -466,24 +466,24 @@ class EtcdGateway(Gateway):
         self._replies.open(pending)
         self.service.submit_inside(pending)
 
-    def ask_figures(self, request_id: int) -> float:
-        """Ask the supervisor for the figures of the whole node."""
+    def ask_metrics(self, request_id: int) -> float:
+        """Ask the supervisor for the metrics of the whole node."""
         self._to_supervisor.append(FiguresRequest(request_id))
-        return self._now + _FIGURES_SECONDS
+        return self._now + _METRICS_SECONDS
 
-    def own_figures(self) -> tuple[Figure, ...]:
+    def own_metrics(self) -> tuple[Figure, ...]:
         """Return what is said once for the whole member."""
         options = self._options
-        identity = identity_figures(
+        identity = identity_metrics(
             options.server_version,
             options.node_id,
             has_cluster_version=self.has_cluster_version,
         )
-        return (*identity, *self._zero_figures)
+        return (*identity, *self._zero_samples)
 
-    def variables(self, figures: Sequence[Figure]) -> HttpAnswer:
+    def variables(self, samples: Sequence[Figure]) -> HttpAnswer:
         """Return what is said under ``/debug/vars``."""
-        return vars_answer(this_process(), self._options.node_id, self._info, figures)
+        return vars_answer(this_process(), self._options.node_id, self._info, samples)
 
     # --- the node ---------------------------------------------------------------------------------
 
@@ -494,7 +494,7 @@ class EtcdGateway(Gateway):
             self.watches.deliver(message, now)
             self.http.guard(is_guarded=self.service.identity.is_enabled)
         elif type(message) is NodeFigures:
-            self._endpoints.node_figures(message)
+            self._endpoints.node_metrics(message)
         else:
             if type(message) is LeaderInfo:
                 self._on_leader_info(message)
@@ -596,18 +596,18 @@ class EtcdGateway(Gateway):
             self._endpoints.wake_at(),
         )
 
-    def figures(self) -> tuple[Figure, ...]:
-        """Return figures for /metrics."""
+    def metrics(self) -> tuple[Figure, ...]:
+        """Return the samples for /metrics."""
         transport, http = self.transport, self.http
         return (
-            *self.service.figures(),
-            *call_figures(transport.methods),
-            *self._client_versions.figures(),
-            *health_figures(self._endpoints.figures),
-            figure("etcd_network_client_grpc_received_bytes_total", transport.received_bytes),
-            figure("etcd_network_client_grpc_sent_bytes_total", transport.sent_bytes),
-            figure("zetcd_gateway_connections", transport.connection_count, "grpc"),
-            figure("zetcd_gateway_connections", http.connection_count, "http"),
+            *self.service.metrics(),
+            *call_metrics(transport.methods),
+            *self._client_versions.samples(),
+            *health_metrics(self._endpoints.metrics),
+            sample("etcd_network_client_grpc_received_bytes_total", transport.received_bytes),
+            sample("etcd_network_client_grpc_sent_bytes_total", transport.sent_bytes),
+            sample("zetcd_gateway_connections", transport.connection_count, "grpc"),
+            sample("zetcd_gateway_connections", http.connection_count, "http"),
         )
 
     def refusals(self) -> Counter[str]:
@@ -615,7 +615,7 @@ class EtcdGateway(Gateway):
         return super().refusals() + self.transport.refusals + Counter(self.http.refusals)
 
     def facts(self) -> dict[str, int]:
-        """Return figures for status."""
+        """Return the numbers for status."""
         return self.service.facts() | {
             "calls": self.calls_count,
             "connections": self.transport.connection_count,

@@ -9,7 +9,7 @@ from google.protobuf.descriptor import FileDescriptor
 
 from zetcd.gateway.etcd.own_calls import OWN_CALLS
 from zetcd.gateway.etcd.proto import health_pb2, rpc_pb2, v3election_pb2, v3lock_pb2
-from zetcd.gateway.transport.grpc import HandlingTimes, Method, MethodFigures
+from zetcd.gateway.transport.grpc import HandlingTimes, Method, MethodMetrics
 
 #: zetcd's own method. Its messages are so small that they have no .proto: docs/monitoring.md has their fields.
 HEALTH_PATH: Final = "/zetcdpb.Health/Verdict"
@@ -32,7 +32,7 @@ def etcd_methods(handling_clock: Callable[[], float] | None = None) -> dict[str,
             f"/{service.full_name}/{method.name}",
             client_streams=method.client_streaming,
             server_streams=method.server_streaming,
-            figures=MethodFigures(times=handling_clock and HandlingTimes(handling_clock)),
+            metrics=MethodMetrics(times=handling_clock and HandlingTimes(handling_clock)),
         )
         for file in _FILES
         for service in file.services_by_name.values()
@@ -40,5 +40,5 @@ def etcd_methods(handling_clock: Callable[[], float] | None = None) -> dict[str,
     ]
     for path in (HEALTH_PATH, *(each.path for each in OWN_CALLS)):
         times = handling_clock and HandlingTimes(handling_clock)
-        methods.append(Method(path, figures=MethodFigures(times=times)))
+        methods.append(Method(path, metrics=MethodMetrics(times=times)))
     return {method.path: method for method in methods}

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from typing import Final
 
 from zetcd.errors import Code
-from zetcd.gateway.etcd.endpoints import HealthFigures
+from zetcd.gateway.etcd.endpoints import HealthMetrics
 from zetcd.gateway.transport.grpc import HandlingTimes, Head, Method
 from zetcd.messages.node import Figure
-from zetcd.metrics import figure, histogram_figure
+from zetcd.metrics import histogram_sample, sample
 from zetcd.version import API_MINOR
 
 #: Heads that are kept until their calls are added up.
@@ -40,38 +40,38 @@ def _labels(method: Method) -> tuple[str, str, str]:
     return _TYPES[method.client_streams, method.server_streams], service, name
 
 
-def call_figures(methods: Iterable[Method], *, has_zeros: bool = False) -> tuple[Figure, ...]:
+def call_metrics(methods: Iterable[Method], *, has_zeros: bool = False) -> tuple[Figure, ...]:
     """Return what was counted of each method; with zeros, every series there can be."""
     found: list[Figure] = []
     for method in methods:
-        counts, labels = method.figures, _labels(method)
+        counts, labels = method.metrics, _labels(method)
         if not (has_zeros or counts.started):
             continue
         if counts.times is not None:
             times = counts.times.histogram
-            found.append(histogram_figure("grpc_server_handling_seconds", times, *labels))
+            found.append(histogram_sample("grpc_server_handling_seconds", times, *labels))
         found += (
-            figure("grpc_server_started_total", counts.started, *labels),
-            figure("grpc_server_msg_received_total", counts.messages_received, *labels),
-            figure("grpc_server_msg_sent_total", counts.messages_sent, *labels),
+            sample("grpc_server_started_total", counts.started, *labels),
+            sample("grpc_server_msg_received_total", counts.messages_received, *labels),
+            sample("grpc_server_msg_sent_total", counts.messages_sent, *labels),
         )
         found += (
-            figure("grpc_server_handled_total", count, *labels, name)
+            sample("grpc_server_handled_total", count, *labels, name)
             for name, count in zip(_CODE_NAMES, counts.handled, strict=True)
             if has_zeros or count
         )
     return tuple(found)
 
 
-def zero_call_figures(methods: Iterable[Method]) -> tuple[Figure, ...]:
+def zero_call_metrics(methods: Iterable[Method]) -> tuple[Figure, ...]:
     """Return every series of calls at 0, so that what never happened is 0 and not unknown."""
     unused: list[Method] = []
     for each in methods:
         method = Method(each.path, each.client_streams, each.server_streams)
-        if each.figures.times is not None:
-            method.figures.times = HandlingTimes(each.figures.times.clock)
+        if each.metrics.times is not None:
+            method.metrics.times = HandlingTimes(each.metrics.times.clock)
         unused.append(method)
-    return call_figures(unused, has_zeros=True)
+    return call_metrics(unused, has_zeros=True)
 
 
 @dataclass(slots=True)
@@ -111,38 +111,38 @@ class ClientVersions:
                 version = "other"
             self._totals[kind, version] = self._totals.get((kind, version), 0) + calls.count
 
-    def figures(self) -> tuple[Figure, ...]:
+    def samples(self) -> tuple[Figure, ...]:
         """Return the counts."""
         self._add_up()
         return tuple(
-            figure("etcd_server_client_requests_total", count, *labels)
+            sample("etcd_server_client_requests_total", count, *labels)
             for labels, count in self._totals.items()
         )
 
 
-def health_figures(health: HealthFigures) -> tuple[Figure, ...]:
+def health_metrics(health: HealthMetrics) -> tuple[Figure, ...]:
     """Return how the checks came out."""
     return (
-        figure("etcd_server_health_success", health.success),
-        figure("etcd_server_health_failures", health.failures),
+        sample("etcd_server_health_success", health.success),
+        sample("etcd_server_health_failures", health.failures),
         *(
-            figure("etcd_server_healthchecks_total", count, *labels)
+            sample("etcd_server_healthchecks_total", count, *labels)
             for labels, count in health.counts.items()
         ),
         *(
-            figure("etcd_server_healthcheck", is_good, *labels)
+            sample("etcd_server_healthcheck", is_good, *labels)
             for labels, is_good in health.last.items()
         ),
     )
 
 
-def identity_figures(
+def identity_metrics(
     server_version: str, member_id: int, *, has_cluster_version: bool
 ) -> tuple[Figure, ...]:
     """Return what is said once for the whole member, by the gateway that serves /metrics."""
-    cluster = (figure("etcd_cluster_version", 1, API_MINOR),) if has_cluster_version else ()
+    cluster = (sample("etcd_cluster_version", 1, API_MINOR),) if has_cluster_version else ()
     return (
-        figure("etcd_server_version", 1, server_version),
-        figure("etcd_server_id", 1, f"{member_id:x}"),
+        sample("etcd_server_version", 1, server_version),
+        sample("etcd_server_id", 1, f"{member_id:x}"),
         *cluster,
     )

@@ -90,7 +90,7 @@ class RangeAsker(TakesEncodedRanges):
         self._resubmit = resubmit
         self._collected: dict[int, _Collected] = {}
         self._kept_bytes = 0
-        #: Figures for status.
+        #: Counters for status.
         self.read_twice_count = 0
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:

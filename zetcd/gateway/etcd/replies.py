@@ -81,7 +81,7 @@ class EtcdReplies:
         self.connection_of_call: Callable[[int], int] = _same
         #: Set by the gateway: ends the call whose asker has raised.
         self.on_defect: Callable[[int, Exception], None] = _raise
-        #: Figures for status.
+        #: Counters for status.
         self.errors_count = 0
 
     @property
@@ -163,7 +163,7 @@ class EtcdReplies:
         )
 
     def taken_bytes(self, pending: Pending) -> int:
-        """Return a figure that grows as long as the client reads, be it other answers."""
+        """Return a number that grows as long as the client reads, be it other answers."""
         return 0 if pending.request_id < 0 else self._transport.taken_bytes(pending.request_id)
 
     def answer_part(self, pending: Pending, part: RangeResponse) -> bool:

@@ -63,7 +63,7 @@ from zetcd.messages.node import (
     WatchDelivery,
 )
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit
-from zetcd.metrics import figure
+from zetcd.metrics import sample
 
 #: Minor versions this server speaks.
 MINORS: Final = (0,)
@@ -137,7 +137,7 @@ class NativeGateway(Gateway):
         self._liveness_at = now
         #: While the member stops: when a request was last refused, or waited.
         self._busy_at = 0.0
-        #: Figures for status.
+        #: Counters for status.
         self.frames_count = 0
         self.dismissed_count = 0
         self._refusals: Counter[str] = Counter()
@@ -526,17 +526,17 @@ class NativeGateway(Gateway):
             wake_at = min(wake_at, *self._blocked.values())
         return wake_at
 
-    def figures(self) -> tuple[Figure, ...]:
-        """Return figures for /metrics."""
-        sessions = figure("zetcd_gateway_connections", len(self._sessions), "native")
-        return (*self.service.figures(), sessions)
+    def metrics(self) -> tuple[Figure, ...]:
+        """Return the samples for /metrics."""
+        sessions = sample("zetcd_gateway_connections", len(self._sessions), "native")
+        return (*self.service.metrics(), sessions)
 
     def refusals(self) -> Counter[str]:
         """Return how often each limit has ended a call or a connection."""
         return super().refusals() + self._refusals
 
     def facts(self) -> dict[str, int]:
-        """Return figures for status."""
+        """Return the numbers for status."""
         return self.service.facts() | {
             "dismissed": self.dismissed_count,
             "errors": self._replies.errors_count,

@@ -78,7 +78,7 @@ class NativeReplies:
         self.pending_count = 0
         #: Returns the index of the last entry in the store; set by the gateway.
         self.applied_index: Callable[[], int] = int
-        #: Figures for status.
+        #: Counters for status.
         self.errors_count = 0
 
     def open(self, pending: Pending) -> None:
@@ -166,7 +166,7 @@ class NativeReplies:
         return unread < STREAM_WINDOW_BYTES and not session.outbox
 
     def taken_bytes(self, pending: Pending) -> int:
-        """Return a figure that grows as long as the client reads, be it other answers."""
+        """Return a number that grows as long as the client reads, be it other answers."""
         return cast(Session, pending.owner).stream_bytes_confirmed
 
     def answer_part(self, pending: Pending, part: RangeResponse) -> bool:

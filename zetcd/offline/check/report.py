@@ -28,7 +28,7 @@ class Part(msgspec.Struct, frozen=True):
     verdict: CheckResult
     #: One sentence for people.
     summary: str
-    #: Figures by name.
+    #: Counts by name.
     facts: dict[str, int | str] = {}
     #: The first differences, one line each.
     differences: tuple[str, ...] = ()

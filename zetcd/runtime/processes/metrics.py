@@ -13,8 +13,8 @@ _PERCENT_SECONDS_MIN: Final = 0.4
 _MEMORY_SECONDS: Final = 30.0
 
 
-class Figures(NamedTuple):
-    """Figures of one process."""
+class ProcessMetrics(NamedTuple):
+    """Metrics of one process."""
 
     #: Of one core, between the last two samples.
     cpu_percent: float = 0.0
@@ -26,29 +26,29 @@ class Figures(NamedTuple):
     threads: int = 0
 
 
-class ProcessFigures:
+class ProcessSampler:
     """Samples one process again and again."""
 
     def __init__(self, pid: int, now: float) -> None:
         """Watch the process ``pid``, which exists since ``now`` (monotonic seconds)."""
         self._pid = pid
         self._sampled_at = now
-        self._figures = Figures()
+        self._metrics = ProcessMetrics()
         self._memory_at = float("-inf")
 
-    def sample(self, now: float) -> Figures:
-        """Return the figures of now; the last ones if the process is gone or it is too early."""
+    def sample(self, now: float) -> ProcessMetrics:
+        """Return the metrics of now; the last ones if the process is gone or it is too early."""
         seconds = now - self._sampled_at
         if seconds < _PERCENT_SECONDS_MIN:
-            return self._figures
+            return self._metrics
         try:
             process = psutil.Process(self._pid)
             with process.oneshot():
                 times = process.cpu_times()
                 cpu_seconds = times.user + times.system
-                used = cpu_seconds - self._figures.cpu_seconds
+                used = cpu_seconds - self._metrics.cpu_seconds
                 rss_bytes = process.memory_info().rss
-                self._figures = Figures(
+                self._metrics = ProcessMetrics(
                     cpu_percent=max(0.0, 100 * used / seconds),
                     cpu_seconds=cpu_seconds,
                     rss_bytes=rss_bytes,
@@ -57,14 +57,14 @@ class ProcessFigures:
                     threads=process.num_threads(),
                 )
         except psutil.Error:
-            return self._figures
+            return self._metrics
         self._sampled_at = now
-        return self._figures
+        return self._metrics
 
     def _memory_bytes(self, now: float, rss_bytes: int) -> int:
         """Return the share of memory; all that is resident if the kernel does not tell."""
         if now < self._memory_at + _MEMORY_SECONDS:
-            return self._figures.memory_bytes
+            return self._metrics.memory_bytes
         self._memory_at = now
         try:
             lines = Path(f"/proc/{self._pid}/smaps_rollup").read_text().splitlines()

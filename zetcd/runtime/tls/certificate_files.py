@@ -14,7 +14,7 @@ import structlog
 from zetcd.config import TransportSecurity
 from zetcd.config.rules import key_of
 from zetcd.messages.node import Figure
-from zetcd.metrics import figure
+from zetcd.metrics import sample
 
 _PEM: Final = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
 _FILES: Final = ("cert_file", "client_cert_file", "trusted_ca_file")
@@ -58,19 +58,19 @@ def summaries(content: bytes) -> list[Summary]:
     return found
 
 
-def certificate_figures(security: TransportSecurity, listener: str) -> tuple[Figure, ...]:
+def certificate_metrics(security: TransportSecurity, listener: str) -> tuple[Figure, ...]:
     """Return each file's certificates, and when the first expires; a successor of the same name counts for one."""
-    figures: list[Figure] = []
+    samples: list[Figure] = []
     for setting, _, found in _files(security):
         latest = {each.subject: each.expires_at for each in sorted(found)}
         if latest:
             name = "zetcd_certificate_expiry_time_seconds"
-            figures.append(figure(name, min(latest.values()), listener, setting))
+            samples.append(sample(name, min(latest.values()), listener, setting))
         digests = sorted({each.sha256 for each in found[:_LISTED_MAX]})
-        figures += (
-            figure("zetcd_certificate_info", 1, listener, setting, each) for each in digests
+        samples += (
+            sample("zetcd_certificate_info", 1, listener, setting, each) for each in digests
         )
-    return tuple(figures)
+    return tuple(samples)
 
 
 def warn_of_weak_keys(security: TransportSecurity) -> None:

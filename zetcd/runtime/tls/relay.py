@@ -42,7 +42,7 @@ from zetcd.runtime.peers.routes import (
     inbound_path,
 )
 from zetcd.runtime.peers.socks import NOT_ALLOWED, SUCCEEDED, SocksRequest, reply
-from zetcd.runtime.tls.certificate_files import certificate_figures
+from zetcd.runtime.tls.certificate_files import certificate_metrics
 from zetcd.runtime.tls.contexts import (
     Admission,
     PeerCertificate,
@@ -88,7 +88,7 @@ class _Credentials:
     server: ServerSide | None
     clients: dict[Channel, ssl.SSLContext]
     admission: Admission
-    figures: tuple[Figure, ...]
+    metrics: tuple[Figure, ...]
 
 
 def _read_credentials(config: Config) -> _Credentials:
@@ -103,7 +103,7 @@ def _read_credentials(config: Config) -> _Credentials:
         offers[Channel.RAFT].insert(0, PROTOCOL)
     clients = {channel: client_side(config, security, offer) for channel, offer in offers.items()}
     return _Credentials(
-        server, clients, admission_of(security), certificate_figures(security, "peer")
+        server, clients, admission_of(security), certificate_metrics(security, "peer")
     )
 
 
@@ -152,9 +152,9 @@ class PeerRelay:
             "connects_failed": str(self._failed_count),
         }
 
-    def figures(self) -> tuple[Figure, ...]:
+    def metrics(self) -> tuple[Figure, ...]:
         """Return which certificates are in use, and when they expire."""
-        return self._credentials.figures
+        return self._credentials.metrics
 
     async def serve(self) -> None:
         """Carry until cancelled; a defect outside of a connection is raised."""
@@ -218,10 +218,10 @@ class PeerRelay:
             else:
                 accepted.close()
 
-    def _complain(self, event: str, error: BaseException | str, **figures: str) -> None:
+    def _complain(self, event: str, error: BaseException | str, **fields: str) -> None:
         """Log a trouble, unless the same has been said just now."""
         now = asyncio.get_running_loop().time()
-        self._complaints.tell(event, error, now, figures.get("peer", ""), **figures)
+        self._complaints.tell(event, error, now, fields.get("peer", ""), **fields)
 
     async def _renew_forever(self) -> None:
         async for credentials in renewals(self._files, lambda: _read_credentials(self._config)):

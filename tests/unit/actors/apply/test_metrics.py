@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.metrics.values import count_of, value_of
-from zetcd.actors.apply.metrics import ApplyFigures
+from zetcd.actors.apply.metrics import ApplyMetrics
 from zetcd.apply import Applier, ApplierOptions
 from zetcd.apply.output import ApplyCounts
 from zetcd.apply.tables import Identity, initialise
@@ -22,7 +22,7 @@ def test_counts_add_up() -> None:
     backend = MemoryBackend()
     initialise(backend, Identity(1, 2), ())
     applier = Applier(backend, Lessor(), ApplierOptions(2))
-    figures = ApplyFigures()
+    metrics = ApplyMetrics()
     counts = ApplyCounts(
         requests=9,
         events=7,
@@ -32,13 +32,13 @@ def test_counts_add_up() -> None:
         leases_revoked=3,
         leases_expired=1,
     )
-    figures.applied(counts, 0.05, is_slow=False)
-    figures.applied(counts, 0.2, is_slow=True)
-    figures.removed_records += 5
-    figures.commit_seconds.observe(0.001)
-    found = figures.figures(applier, BackendSize(4096, 1024), open_reads=3)
+    metrics.applied(counts, 0.05, is_slow=False)
+    metrics.applied(counts, 0.2, is_slow=True)
+    metrics.removed_records += 5
+    metrics.commit_seconds.observe(0.001)
+    found = metrics.samples(applier, BackendSize(4096, 1024), open_reads=3)
     assert value_of(found, "etcd_mvcc_db_open_read_transactions") == 3
-    assert (figures.requests, figures.batches) == (18, 2)
+    assert (metrics.requests, metrics.batches) == (18, 2)
     assert value_of(found, "etcd_mvcc_put_total") == 10
     assert value_of(found, "etcd_mvcc_delete_total") == 4
     assert value_of(found, "etcd_mvcc_txn_total") == 6
@@ -60,16 +60,16 @@ def new_applier() -> Applier:
     return Applier(backend, Lessor(), ApplierOptions(2))
 
 
-def figures_of(figures: ApplyFigures) -> tuple[Figure, ...]:
-    return figures.figures(new_applier(), BackendSize(4096, 1024))
+def samples_of(metrics: ApplyMetrics) -> tuple[Figure, ...]:
+    return metrics.samples(new_applier(), BackendSize(4096, 1024))
 
 
 def test_a_request_takes_its_part_of_the_batch() -> None:
-    figures = ApplyFigures()
+    metrics = ApplyMetrics()
     kinds: dict[type[Message], int] = {PutRequest: 3, PublishRequest: 1}
     counts = ApplyCounts(requests=4, kinds=kinds, failed_kinds={PutRequest: 1})
-    figures.applied(counts, 0.4, is_slow=False)
-    found, name = figures_of(figures), "etcd_server_apply_duration_seconds"
+    metrics.applied(counts, 0.4, is_slow=False)
+    found, name = samples_of(metrics), "etcd_server_apply_duration_seconds"
     assert count_of(found, name, "v3", "Put", "true") == 2
     assert value_of(found, name, "v3", "Put", "true") == pytest.approx(0.2)
     assert count_of(found, name, "v3", "Put", "false") == 1
@@ -77,20 +77,20 @@ def test_a_request_takes_its_part_of_the_batch() -> None:
 
 
 def test_defragmentations_are_measured_unless_they_are_given_up() -> None:
-    figures, name = ApplyFigures(), "etcd_disk_backend_defrag_duration_seconds"
-    figures.defragmentation_began(10.0)
-    assert value_of(figures_of(figures), "etcd_disk_defrag_inflight") == 1
-    figures.defragmentation_ended(12.0, is_success=False)
-    assert count_of(figures_of(figures), name) == 0
-    figures.defragmentation_began(20.0)
-    figures.defragmentation_ended(22.0, is_success=True)
-    found = figures_of(figures)
+    metrics, name = ApplyMetrics(), "etcd_disk_backend_defrag_duration_seconds"
+    metrics.defragmentation_began(10.0)
+    assert value_of(samples_of(metrics), "etcd_disk_defrag_inflight") == 1
+    metrics.defragmentation_ended(12.0, is_success=False)
+    assert count_of(samples_of(metrics), name) == 0
+    metrics.defragmentation_began(20.0)
+    metrics.defragmentation_ended(22.0, is_success=True)
+    found = samples_of(metrics)
     assert (count_of(found, name), value_of(found, name)) == (1, 2.0)
     assert value_of(found, "etcd_disk_defrag_inflight") == 0
 
 
 def test_the_number_of_keys_is_absent_until_they_are_counted() -> None:
     applier, size, name = new_applier(), BackendSize(1, 1), "etcd_debugging_mvcc_keys_total"
-    assert name not in {each.name for each in ApplyFigures().figures(applier, size)}
+    assert name not in {each.name for each in ApplyMetrics().samples(applier, size)}
     applier.count_step()
-    assert value_of(ApplyFigures().figures(applier, size), name) == 0
+    assert value_of(ApplyMetrics().samples(applier, size), name) == 0

@@ -136,7 +136,7 @@ def test_the_leader_says_why_not(cluster: MemoryCluster) -> None:
     assert error_of(node, second) == TooManyLearners.number
     # It has not got a single entry.
     assert error_of(node, ask(node, ConfChangeType.ADD_NODE, NEW)) == LearnerNotReady.number
-    found = leader.raft.figures()
+    found = leader.raft.metrics()
     assert value_of(found, "etcd_server_learner_promote_failures", LearnerNotReady.text) == 1
     assert value_of(found, "etcd_server_learner_promote_successes") == 0
 

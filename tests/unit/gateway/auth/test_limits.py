@@ -103,7 +103,7 @@ def test_a_refusal_names_the_limit_and_when_to_try_again(stage: Stage) -> None:
     assert found is not None
     [count] = [
         each.value
-        for each in stage.gateway.service.figures()
+        for each in stage.gateway.service.metrics()
         if each.name == "zetcd_limits_refused_total"
     ]
     assert count == 1

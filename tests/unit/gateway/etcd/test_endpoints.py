@@ -21,7 +21,7 @@ from zetcd.health.serving import Standing
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.kv import RangeRequest, RangeResponse, ResponseHeader
 from zetcd.messages.node import Figure, LeaderInfo, NodeFigures, Role
-from zetcd.metrics import CONTENT_TYPE, figure
+from zetcd.metrics import CONTENT_TYPE, sample
 
 TEXT = "text/plain; charset=utf-8"
 
@@ -59,16 +59,16 @@ class Member:
         self.replies.open(pending)
         self.reads.append(pending)
 
-    def ask_figures(self, request_id: int) -> float:
+    def ask_metrics(self, request_id: int) -> float:
         self.scrapes.append(request_id)
         return 2.0
 
-    def variables(self, figures: Sequence[Figure]) -> Answer:
+    def variables(self, samples: Sequence[Figure]) -> Answer:
         info = LeaderInfo(5, 0xB, Role.FOLLOWER)
-        return vars_answer(Process(77, ("zetcd", "x")), 0xA, info, figures)
+        return vars_answer(Process(77, ("zetcd", "x")), 0xA, info, samples)
 
-    def own_figures(self) -> tuple[Figure, ...]:
-        return (figure("etcd_server_version", 1, "3.6.14"),)
+    def own_metrics(self) -> tuple[Figure, ...]:
+        return (sample("etcd_server_version", 1, "3.6.14"),)
 
 
 class Probe(Browser):
@@ -322,11 +322,11 @@ def test_checks_are_counted() -> None:
     probe = Probe(Member(is_learner=True))
     probe.ask("/readyz")
     probe.ask("/health")
-    figures = probe.endpoints.figures
-    assert (figures.success, figures.failures) == (1, 0)
-    assert figures.last["readyz", "non_learner"] is False
-    assert figures.counts["readyz", "non_learner", "error"] == 1
-    assert figures.counts["readyz", "linearizable_read", "success"] == 1
+    metrics = probe.endpoints.metrics
+    assert (metrics.success, metrics.failures) == (1, 0)
+    assert metrics.last["readyz", "non_learner"] is False
+    assert metrics.counts["readyz", "non_learner", "error"] == 1
+    assert metrics.counts["readyz", "linearizable_read", "success"] == 1
 
 
 def scrape(probe: Probe, method: str = "GET") -> int:
@@ -341,14 +341,14 @@ def test_metrics_are_those_of_the_node() -> None:
     probe = Probe(Member(), Surface.METRICS)
     request_id = scrape(probe)
     assert probe.endpoints.wake_at() == 2.0
-    probe.endpoints.node_figures(NodeFigures(request_id, (figure("etcd_mvcc_put_total", 3),)))
+    probe.endpoints.node_metrics(NodeFigures(request_id, (sample("etcd_mvcc_put_total", 3),)))
     probe.listen()
     status, headers, body = probe.answer()
     assert (status, headers["content-type"]) == (200, CONTENT_TYPE)
     assert b"\netcd_mvcc_put_total 3\n" in body
     assert b'\netcd_server_version{server_version="3.6.14"} 1\n' in body
     # An answer that comes twice, or late, is nobody's.
-    probe.endpoints.node_figures(NodeFigures(request_id, ()))
+    probe.endpoints.node_metrics(NodeFigures(request_id, ()))
     assert probe.listen() == []
 
 
@@ -356,7 +356,7 @@ def test_metrics_are_those_of_the_node() -> None:
 def test_metrics_do_not_look_at_the_method(method: str) -> None:
     """Neither does the handler of Prometheus, which is etcd's."""
     probe = Probe(Member())
-    probe.endpoints.node_figures(NodeFigures(scrape(probe, method), ()))
+    probe.endpoints.node_metrics(NodeFigures(scrape(probe, method), ()))
     probe.listen()
     status, headers, body = probe.answer()
     assert (status, headers["content-type"]) == (200, CONTENT_TYPE)
@@ -365,7 +365,7 @@ def test_metrics_do_not_look_at_the_method(method: str) -> None:
 
 def test_the_metrics_listener_knows_nothing_of_options() -> None:
     probe = Probe(Member(), Surface.METRICS)
-    probe.endpoints.node_figures(NodeFigures(scrape(probe, "OPTIONS"), ()))
+    probe.endpoints.node_metrics(NodeFigures(scrape(probe, "OPTIONS"), ()))
     probe.listen()
     status, _, body = probe.answer()
     assert status == 200
@@ -407,14 +407,14 @@ def test_variables_have_the_shape_of_expvar() -> None:
     (asked,) = probe.say(request_of("GET", "/debug/vars"))
     assert isinstance(asked, HttpRequest)
     probe.endpoints.handle(asked)
-    figures = (
-        figure("os_fd_limit", 1024),
-        figure("process_resident_memory_bytes", 300),
-        figure("zetcd_actor_resident_memory_bytes", 200, "raft-0"),
-        figure("etcd_server_proposals_committed_total", 9),
-        figure("etcd_server_proposals_applied_total", 8),
+    samples = (
+        sample("os_fd_limit", 1024),
+        sample("process_resident_memory_bytes", 300),
+        sample("zetcd_actor_resident_memory_bytes", 200, "raft-0"),
+        sample("etcd_server_proposals_committed_total", 9),
+        sample("etcd_server_proposals_applied_total", 8),
     )
-    probe.endpoints.node_figures(NodeFigures(member.scrapes[0], figures))
+    probe.endpoints.node_metrics(NodeFigures(member.scrapes[0], samples))
     probe.listen()
     status, headers, body = probe.answer()
     assert (status, headers["content-type"]) == (200, "application/json; charset=utf-8")
@@ -427,12 +427,12 @@ def test_variables_have_the_shape_of_expvar() -> None:
 
 
 def test_what_is_applied_has_been_committed() -> None:
-    """The figures of two processes are of two moments: apply may know of more than raft said."""
-    figures = (
-        figure("etcd_server_proposals_committed_total", 8),
-        figure("etcd_server_proposals_applied_total", 9),
+    """The metrics of two processes are of two moments: apply may know of more than raft said."""
+    samples = (
+        sample("etcd_server_proposals_committed_total", 8),
+        sample("etcd_server_proposals_applied_total", 9),
     )
-    body = Member().variables(figures).body
+    body = Member().variables(samples).body
     assert json.loads(body)["raft.status"] == {
         "id": "a",
         "term": 5,

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from tests.unit.metrics.values import count_of, value_of
 from zetcd.errors import Code
-from zetcd.gateway.etcd.endpoints import HealthFigures
+from zetcd.gateway.etcd.endpoints import HealthMetrics
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.etcd.metrics import (
     ClientVersions,
-    call_figures,
+    call_metrics,
     code_name,
-    health_figures,
-    identity_figures,
-    zero_call_figures,
+    health_metrics,
+    identity_metrics,
+    zero_call_metrics,
 )
 from zetcd.gateway.transport.grpc import Head
 from zetcd.metrics import exposition
@@ -30,9 +30,9 @@ def test_codes_have_the_names_of_go() -> None:
 def test_calls_by_method_and_status() -> None:
     methods = etcd_methods()
     put = methods["/etcdserverpb.KV/Put"]
-    put.figures.started = 3
-    put.figures.handled[Code.OK] = 2
-    found = call_figures(methods.values())
+    put.metrics.started = 3
+    put.metrics.handled[Code.OK] = 2
+    found = call_metrics(methods.values())
     labels = ("unary", "etcdserverpb.KV", "Put")
     assert value_of(found, "grpc_server_started_total", *labels) == 3
     assert value_of(found, "grpc_server_handled_total", *labels, "OK") == 2
@@ -41,7 +41,7 @@ def test_calls_by_method_and_status() -> None:
 
 def test_every_series_is_there_from_the_start() -> None:
     methods = etcd_methods()
-    zeros = zero_call_figures(methods.values())
+    zeros = zero_call_metrics(methods.values())
     assert len(zeros) == len(methods) * (3 + len(Code))
     assert all(each.value == 0 for each in zeros)
     text = exposition(zeros).decode()
@@ -61,14 +61,14 @@ def test_calls_are_counted_by_the_version_that_clients_name() -> None:
     ):
         versions.count(head)
         versions.count(head)
-    found = versions.figures()
+    found = versions.samples()
     versions.count(Head(put, (("client-api-version", "3.6.14"),), ""))
     name = "etcd_server_client_requests_total"
     assert [
         value_of(found, name, *labels)
         for labels in (("unary", "3.6.14"), ("unary", "unknown"), ("stream", "3.6.14"))
     ] == [2, 2, 2]
-    assert value_of(versions.figures(), name, "unary", "3.6.14") == 3
+    assert value_of(versions.samples(), name, "unary", "3.6.14") == 3
 
 
 def test_a_client_cannot_make_any_number_of_series() -> None:
@@ -76,7 +76,7 @@ def test_a_client_cannot_make_any_number_of_series() -> None:
     versions = ClientVersions()
     for number in range(2_500):
         versions.count(Head(put, (("client-api-version", f"{number}" * 50),), ""))
-    found = versions.figures()
+    found = versions.samples()
     assert len(found) < 40
     assert sum(each.value for each in found) == 2_500
     assert max(len(each.labels[1]) for each in found) <= 32
@@ -86,29 +86,29 @@ def test_times_are_reported_where_they_are_measured() -> None:
     methods = etcd_methods()
     put = methods["/etcdserverpb.KV/Put"]
     name, labels = "grpc_server_handling_seconds", ("unary", "etcdserverpb.KV", "Put")
-    put.figures.started = 1
-    assert name not in {each.name for each in call_figures(methods.values())}
+    put.metrics.started = 1
+    assert name not in {each.name for each in call_metrics(methods.values())}
     clock = ManualClock()
     methods = etcd_methods(clock.now)
     put = methods["/etcdserverpb.KV/Put"]
-    began_at = put.figures.begin()
+    began_at = put.metrics.begin()
     clock.advance(0.03)
-    put.figures.end(Code.OK, began_at)
-    found = call_figures(methods.values())
+    put.metrics.end(Code.OK, began_at)
+    found = call_metrics(methods.values())
     assert (value_of(found, name, *labels), count_of(found, name, *labels)) == (0.03, 1)
     lines = exposition(found).decode()
     braces = 'grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"'
     assert f'{name}_bucket{{{braces},le="0.025"}} 0' in lines
     assert f'{name}_bucket{{{braces},le="0.05"}} 1' in lines
-    zeros = zero_call_figures(methods.values())
+    zeros = zero_call_metrics(methods.values())
     assert count_of(zeros, name, *labels) == 0
     assert sum(each.name == name for each in zeros) == len(methods)
 
 
 def test_health() -> None:
-    health = HealthFigures(success=2, failures=1)
+    health = HealthMetrics(success=2, failures=1)
     health.note("readyz", "non_learner", is_good=False)
-    found = health_figures(health)
+    found = health_metrics(health)
     assert value_of(found, "etcd_server_health_success") == 2
     assert value_of(found, "etcd_server_health_failures") == 1
     assert value_of(found, "etcd_server_healthcheck", "readyz", "non_learner") == 0
@@ -117,8 +117,8 @@ def test_health() -> None:
 
 
 def test_identity() -> None:
-    found = identity_figures("3.6.14", 0xAB, has_cluster_version=True)
+    found = identity_metrics("3.6.14", 0xAB, has_cluster_version=True)
     assert value_of(found, "etcd_server_version", "3.6.14") == 1
     assert value_of(found, "etcd_cluster_version", "3.6") == 1
     assert value_of(found, "etcd_server_id", "ab") == 1
-    assert len(identity_figures("3.6.14", 1, has_cluster_version=False)) == 2
+    assert len(identity_metrics("3.6.14", 1, has_cluster_version=False)) == 2

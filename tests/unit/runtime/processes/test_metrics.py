@@ -1,4 +1,4 @@
-"""Figures of a process: of this one they are plausible, of a dead one they stay what they were."""
+"""Metrics of a process: of this one they are plausible, of a dead one they stay what they were."""
 
 from __future__ import annotations
 
@@ -7,16 +7,16 @@ import time
 
 import pytest
 
-from zetcd.runtime.processes.metrics import Figures, ProcessFigures
+from zetcd.runtime.processes.metrics import ProcessMetrics, ProcessSampler
 
 
-def test_figures_of_this_process() -> None:
+def test_metrics_of_this_process() -> None:
     now = time.monotonic()
-    figures = ProcessFigures(os.getpid(), now - 10).sample(now)
-    assert figures.rss_bytes > 1 << 20
-    assert figures.fds >= 3
-    assert figures.threads >= 1
-    assert figures.cpu_percent == pytest.approx(figures.cpu_seconds * 10)
+    metrics = ProcessSampler(os.getpid(), now - 10).sample(now)
+    assert metrics.rss_bytes > 1 << 20
+    assert metrics.fds >= 3
+    assert metrics.threads >= 1
+    assert metrics.cpu_percent == pytest.approx(metrics.cpu_seconds * 10)
 
 
 def test_memory_that_processes_share_counts_once() -> None:
@@ -28,7 +28,7 @@ def test_memory_that_processes_share_counts_once() -> None:
         os.close(writer)
         os.read(reader, 1)
         os._exit(0)
-    both = [ProcessFigures(pid, 0.0).sample(10.0) for pid in (os.getpid(), child)]
+    both = [ProcessSampler(pid, 0.0).sample(10.0) for pid in (os.getpid(), child)]
     os.close(writer)
     os.waitpid(child, 0)
     os.close(reader)
@@ -37,22 +37,22 @@ def test_memory_that_processes_share_counts_once() -> None:
 
 
 def test_the_percentage_is_that_of_the_time_between_two_samples() -> None:
-    figures = ProcessFigures(os.getpid(), 0.0)
-    first = figures.sample(1.0)
-    second = figures.sample(1_000_001.0)
+    sampler = ProcessSampler(os.getpid(), 0.0)
+    first = sampler.sample(1.0)
+    second = sampler.sample(1_000_001.0)
     assert second.cpu_seconds >= first.cpu_seconds
     assert second.cpu_percent < 0.1
 
 
 def test_samples_too_close_to_each_other_are_the_same() -> None:
-    figures = ProcessFigures(os.getpid(), 0.0)
-    assert figures.sample(0.1) == Figures()
-    assert figures.sample(1.0) is figures.sample(1.1)
+    sampler = ProcessSampler(os.getpid(), 0.0)
+    assert sampler.sample(0.1) == ProcessMetrics()
+    assert sampler.sample(1.0) is sampler.sample(1.1)
 
 
-def test_a_process_that_is_gone_keeps_its_last_figures() -> None:
+def test_a_process_that_is_gone_keeps_its_last_metrics() -> None:
     child = os.fork()
     if child == 0:
         os._exit(0)
     os.waitpid(child, 0)
-    assert ProcessFigures(child, 0.0).sample(10.0) == Figures()
+    assert ProcessSampler(child, 0.0).sample(10.0) == ProcessMetrics()

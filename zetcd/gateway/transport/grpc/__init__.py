@@ -106,7 +106,7 @@ from zetcd.gateway.transport.grpc.events import (
     Writable,
 )
 from zetcd.gateway.transport.grpc.head import Head, Method
-from zetcd.gateway.transport.grpc.metrics import HandlingTimes, MethodFigures
+from zetcd.gateway.transport.grpc.metrics import HandlingTimes, MethodMetrics
 from zetcd.gateway.transport.grpc.options import TransportOptions
 from zetcd.gateway.transport.grpc.sending import Sent
 from zetcd.gateway.transport.grpc.transport import Output, Transport
@@ -123,7 +123,7 @@ __all__ = [
     "HandlingTimes",
     "Head",
     "Method",
-    "MethodFigures",
+    "MethodMetrics",
     "Opened",
     "Output",
     "Sent",

@@ -59,7 +59,7 @@ def _take(connection: Connection, stream: Stream, assembly: bytearray) -> bytes 
 
 def _receive_message(connection: Connection, stream: Stream, message: bytes) -> None:
     method = stream.head.method
-    method.figures.messages_received += 1
+    method.metrics.messages_received += 1
     stream.message_count += 1
     connection.useful_count += 1
     if method.client_streams:

@@ -15,7 +15,7 @@ from typing import Final
 
 from zetcd.errors import Code
 from zetcd.gateway.transport.grpc.answers import ACCEPTED_ENCODINGS, http_headers, trailers_of
-from zetcd.gateway.transport.grpc.metrics import MethodFigures
+from zetcd.gateway.transport.grpc.metrics import MethodMetrics
 from zetcd.http2.codes import Status
 from zetcd.http2.hpack import ENTRY_OVERHEAD_BYTES, Field, pack_field
 
@@ -30,7 +30,7 @@ class Method:
     client_streams: bool = False
     #: Whether the server does.
     server_streams: bool = False
-    figures: MethodFigures = field(default_factory=MethodFigures)
+    metrics: MethodMetrics = field(default_factory=MethodMetrics)
 
 
 @dataclass(frozen=True, slots=True, eq=False)

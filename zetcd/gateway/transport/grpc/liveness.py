@@ -1,7 +1,7 @@
 """Whether the peer is alive and well-behaved: pings of both sides, time-outs, farewell.
 
 A client that pings more often than agreed is a strike each time, and out after a few: gRPC's rule
-(proposal A8), with etcd's figures. Each connection has one timer, set to the next thing to check.
+(proposal A8), with etcd's values. Each connection has one timer, set to the next thing to check.
 
 Clients of gRPC measure the bandwidth with a PING after nearly every message that they get. While a call is
 open its answer waits a little for the call's, so that both leave in one write: that halves the writes of

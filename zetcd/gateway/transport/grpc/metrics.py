@@ -21,7 +21,7 @@ class HandlingTimes:
 
 
 @dataclass(slots=True, eq=False)
-class MethodFigures:
+class MethodMetrics:
     """What is counted of a method; written by the transports only."""
 
     started: int = 0

@@ -235,7 +235,7 @@ def _receive_block(connection: Connection, flags: int, stream_id: int, block: by
         return
     shared = connection.shared
     stream = _open(connection, stream_id, head)
-    stream.began_at = head.method.figures.begin()
+    stream.began_at = head.method.metrics.begin()
     if timeout is not None:
         stream.deadline = connection.now + timeout
         stream.deadline_slot = shared.deadlines.add(
@@ -363,7 +363,7 @@ def _receive_data(connection: Connection, flags: int, stream_id: int, payload: b
     if flags & END_STREAM:
         if _is_whole_call(stream, payload, options.message_bytes_max):
             stream.is_remote_closed = stream.is_announced = True
-            stream.head.method.figures.messages_received += 1
+            stream.head.method.metrics.messages_received += 1
             connection.useful_count += 1
             connection.shared.events.append(
                 Call(stream.token, stream.head, payload[PREFIX_BYTES:], stream.deadline)

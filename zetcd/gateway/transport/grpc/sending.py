@@ -91,16 +91,16 @@ def answer(connection: Connection, stream: Stream, message: bytes) -> None:
     connection.send_window -= size
     connection.useful_count += 1
     connection.has_answered = True
-    figures = stream.head.method.figures
-    figures.messages_sent += 1
-    figures.end(Code.OK, stream.began_at)
+    metrics = stream.head.method.metrics
+    metrics.messages_sent += 1
+    metrics.end(Code.OK, stream.began_at)
     forget(connection, stream)
 
 
 def finish(connection: Connection, stream: Stream, status: Status) -> None:
     """End a call with ``status``, after what its queue holds."""
     assert not stream.part_left or status.code is not Code.OK, "a message without its end"
-    stream.head.method.figures.end(status.code, stream.began_at)
+    stream.head.method.metrics.end(status.code, stream.began_at)
     if not stream.has_headers:
         # Headers and trailers in one block, as gRPC has it for calls without a message.
         stream.trailers = ANSWER_HEADERS + trailers_of(status)
@@ -181,7 +181,7 @@ def begin_message(connection: Connection, stream: Stream, length: int) -> Sent:
         stream.wants_room = True
         return Sent.FULL
     send_headers(connection, stream)
-    stream.head.method.figures.messages_sent += 1
+    stream.head.method.metrics.messages_sent += 1
     stream.part_left = length
     _enqueue(connection, stream, PREFIX.pack(0, length))
     return Sent.TAKEN
@@ -222,7 +222,7 @@ def _queue_message(connection: Connection, stream: Stream, message: bytes) -> No
     assert len(message) <= MESSAGE_BYTES_MAX
     assert not stream.part_left, "a message within a message"
     send_headers(connection, stream)
-    stream.head.method.figures.messages_sent += 1
+    stream.head.method.metrics.messages_sent += 1
     prefix = PREFIX.pack(0, len(message))
     size = len(message) + PREFIX_BYTES
     if (
@@ -418,7 +418,7 @@ def announce_end(connection: Connection, stream: Stream, ending: Ending, code: C
     if stream.has_trailers or stream.head is FOREIGN:
         # The application has finished the call, or never heard of it.
         return
-    stream.head.method.figures.end(code, stream.began_at)
+    stream.head.method.metrics.end(code, stream.began_at)
     if stream.is_announced:
         connection.shared.events.append(Closed(stream.token, ending))
         connection.shared.cancelled[stream.token] = None

@@ -57,7 +57,7 @@ class Stream:
         self.id = stream_id
         self.token = token
         self.head = head
-        #: What the figures of the method gave when the call began.
+        #: What the metrics of the method gave when the call began.
         self.began_at = 0.0
         #: Octets of DATA the client lets us send; below 0 after it shrank its windows.
         self.send_window = send_window

@@ -363,7 +363,7 @@ class Transport:
         return connection is None or takes_answer(connection, now, is_small=is_small)
 
     def taken_bytes(self, token: int) -> int:
-        """Return a figure that grows as long as the client of a call takes what waited for it."""
+        """Return a number that grows as long as the client of a call takes what waited for it."""
         connection = self._connections.get(token >> STREAM_ID_BITS)
         return 0 if connection is None else connection.reading.taken_bytes
 
@@ -434,7 +434,7 @@ class Transport:
         self._now = now
         expire_grants(self._shared, now)
 
-    # --- figures ----------------------------------------------------------------------------------
+    # --- metrics ----------------------------------------------------------------------------------
 
     @property
     def connection_count(self) -> int:

@@ -174,7 +174,7 @@ def _close_call(connection: HttpConnection, exchange: Exchange, ending: Ending) 
         shared.events.append(Closed(exchange.token, ending))
         if exchange.binding is not None:
             code = Code.DEADLINE_EXCEEDED if ending is Ending.DEADLINE else Code.CANCELED
-            exchange.binding.method.figures.end(code, exchange.began_at)
+            exchange.binding.method.metrics.end(code, exchange.began_at)
 
 
 def lose(connection: HttpConnection) -> None:
@@ -368,7 +368,7 @@ def _take_message(connection: HttpConnection, exchange: Exchange, text: bytes) -
     message = read_json(text, binding.request, shared.options).SerializeToString()
     if len(message) > shared.options.message_bytes_max:
         raise BadJson(f"a message of more than {shared.options.message_bytes_max} bytes")
-    binding.method.figures.messages_received += 1
+    binding.method.metrics.messages_received += 1
     if not binding.method.client_streams:
         exchange.is_asked = True
         shared.events.append(Call(exchange.token, head_of(exchange), message, exchange.deadline))
@@ -462,7 +462,7 @@ def _read_call(connection: HttpConnection, exchange: Exchange) -> Job:
     shared.body_bytes -= len(exchange.body)
     exchange.body.clear()
     deadline = _note_open(connection, exchange)
-    binding.method.figures.messages_received += 1
+    binding.method.metrics.messages_received += 1
     call = Call(exchange.token, head_of(exchange), message, deadline)
     shared.events.append(call)
 
@@ -484,7 +484,7 @@ def _note_open(connection: HttpConnection, exchange: Exchange) -> float | None:
     shared.open[exchange.token] = connection
     if exchange.binding is None:
         return None
-    exchange.began_at = exchange.binding.method.figures.begin()
+    exchange.began_at = exchange.binding.method.metrics.begin()
     seconds = parse_timeout(exchange.request.header("grpc-timeout").encode("latin-1"))
     if seconds is None:
         return None

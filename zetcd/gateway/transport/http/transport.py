@@ -58,7 +58,7 @@ class HttpTransport:
         self._last_number = 0
         #: While this is set, long work waits.
         self.is_suspended = False
-        #: Figures for status and metrics.
+        #: Counters for status and metrics.
         self.received_bytes = 0
         self.sent_bytes = 0
 
@@ -272,7 +272,7 @@ class HttpTransport:
         return True
 
     def taken_bytes(self, token: int) -> int:
-        """Return a figure that grows with what the client takes: the octets of its connection."""
+        """Return a number that grows with what the client takes: the octets of its connection."""
         found = self._find(token)
         return 0 if found is None else found[0].sent_bytes
 
@@ -339,7 +339,7 @@ class HttpTransport:
             else:
                 connection.set_timer()
 
-    # --- figures ----------------------------------------------------------------------------------
+    # --- metrics ----------------------------------------------------------------------------------
 
     @property
     def connection_count(self) -> int:

@@ -27,7 +27,7 @@ _HTML: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&#34
 #: The JSON of a message up to this size is collected and sent at once: with its length, or as one chunk or frame.
 #: Some clients take each chunk of a watch for one response.
 _WHOLE_BYTES_MAX: Final = 16 * 1024 * 1024
-#: Messages that are collected at the same time; a larger one than the second figure waits for room.
+#: Messages that are collected at the same time; a larger one than the second limit waits for room.
 _COLLECTING_BYTES_MAX: Final = 32 * 1024 * 1024
 _SMALL_BYTES_MAX: Final = 256 * 1024
 _WAITING_WORK: Final = 20
@@ -143,7 +143,7 @@ def drop_body(connection: HttpConnection, exchange: Exchange) -> None:
 def count_end(exchange: Exchange, code: Code) -> None:
     """Count the end of a call."""
     if exchange.binding is not None:
-        exchange.binding.method.figures.end(code, exchange.began_at)
+        exchange.binding.method.metrics.end(code, exchange.began_at)
 
 
 def answer_call(connection: HttpConnection, exchange: Exchange, message: bytes) -> None:
@@ -172,7 +172,7 @@ def _text_of(connection: HttpConnection, exchange: Exchange, message: bytes) -> 
 
 def _respond_with(connection: HttpConnection, exchange: Exchange, text: bytes) -> None:
     assert exchange.binding is not None
-    exchange.binding.method.figures.messages_sent += 1
+    exchange.binding.method.metrics.messages_sent += 1
     count_end(exchange, Code.OK)
     respond(connection, exchange, Answer(200, JSON, text))
 
@@ -181,7 +181,7 @@ def _begin_line(connection: HttpConnection, exchange: Exchange) -> None:
     assert exchange.binding is not None
     if not exchange.has_begun:
         begin_answer(connection, exchange, Answer(200, JSON, b""))
-    exchange.binding.method.figures.messages_sent += 1
+    exchange.binding.method.metrics.messages_sent += 1
 
 
 def _write_line(connection: HttpConnection, text: bytes) -> None:

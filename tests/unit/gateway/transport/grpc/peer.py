@@ -42,7 +42,7 @@ _COMMON: Final = (
 
 
 def methods() -> tuple[Method, ...]:
-    """Return the methods above with figures of their own."""
+    """Return the methods above with metrics of their own."""
     return tuple(
         Method(m.path, client_streams=m.client_streams, server_streams=m.server_streams)
         for m in (UNARY, SERVER_STREAM, CLIENT_STREAM, BIDI)

@@ -297,22 +297,22 @@ def test_a_held_stream_gets_no_window_until_it_is_released() -> None:
     assert int.from_bytes(update.payload, "big") == 60_000
 
 
-def test_figures_count_calls_and_messages() -> None:
+def test_metrics_count_calls_and_messages() -> None:
     peer = Peer()
     tokens = opened(peer, 1, 3, 5, path=UNARY.path)
     peer.transport.answer(tokens[0], b"")
     peer.transport.finish(tokens[1], Status(Code.NOT_FOUND))
     peer.send(pack_rst_stream(5, 8))
-    figures = peer.transport.methods[0].figures
-    assert (figures.started, figures.messages_received, figures.messages_sent) == (3, 3, 1)
-    assert (figures.handled[0], figures.handled[5], figures.handled[1]) == (1, 1, 1)
-    assert sum(figures.handled) == 3
+    metrics = peer.transport.methods[0].metrics
+    assert (metrics.started, metrics.messages_received, metrics.messages_sent) == (3, 3, 1)
+    assert (metrics.handled[0], metrics.handled[5], metrics.handled[1]) == (1, 1, 1)
+    assert sum(metrics.handled) == 3
 
 
 def test_times_of_calls_are_measured_where_that_is_asked_for() -> None:
     peer, clock = Peer(), ManualClock()
-    figures = peer.transport.methods[0].figures
-    figures.times = HandlingTimes(clock.now)
+    metrics = peer.transport.methods[0].metrics
+    metrics.times = HandlingTimes(clock.now)
     tokens = opened(peer, 1, 3, 5, 7, path=UNARY.path)
     clock.advance(0.2)
     peer.transport.answer(tokens[0], b"")
@@ -320,6 +320,6 @@ def test_times_of_calls_are_measured_where_that_is_asked_for() -> None:
     peer.send(pack_rst_stream(5, 8))
     clock.advance(2)
     peer.transport.lost(peer.number)
-    histogram = figures.times.histogram
+    histogram = metrics.times.histogram
     assert histogram.sum == pytest.approx(3 * 0.2 + 2.2)
-    assert sum(histogram.counts) == sum(figures.handled) == figures.started == 4
+    assert sum(histogram.counts) == sum(metrics.handled) == metrics.started == 4

@@ -127,8 +127,8 @@ def test_octets_are_counted() -> None:
 def test_times_of_calls_are_measured_where_that_is_asked_for() -> None:
     browser, clock = Browser(), ManualClock()
     call = browser.call("/v3/kv/range")
-    figures = call.head.method.figures
-    figures.times = HandlingTimes(clock.now)
+    metrics = call.head.method.metrics
+    metrics.times = HandlingTimes(clock.now)
     browser.transport.answer(call.token, b"")
     call = browser.call("/v3/kv/range")
     clock.advance(0.2)
@@ -136,5 +136,5 @@ def test_times_of_calls_are_measured_where_that_is_asked_for() -> None:
     browser.call("/v3/kv/range")
     clock.advance(1)
     browser.transport.lost(browser.number)
-    assert figures.times.histogram.sum == pytest.approx(1.2)
-    assert sum(figures.handled) == figures.started == 3
+    assert metrics.times.histogram.sum == pytest.approx(1.2)
+    assert sum(metrics.handled) == metrics.started == 3

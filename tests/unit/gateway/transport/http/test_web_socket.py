@@ -105,7 +105,7 @@ def test_a_call_with_one_question() -> None:
     (_, error), (end, _) = frames(browser)
     assert json.loads(error) == {"error": {"code": 14, "message": "no"}}
     assert end == CLOSE
-    assert call.head.method.figures.handled[Code.UNAVAILABLE] == 1
+    assert call.head.method.metrics.handled[Code.UNAVAILABLE] == 1
 
 
 def test_the_end_of_a_call_ends_the_socket() -> None:

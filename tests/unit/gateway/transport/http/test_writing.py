@@ -23,7 +23,7 @@ def test_an_answer_is_json() -> None:
     assert headers["content-type"] == "application/json"
     assert body == b'{"header":{"cluster_id":"1","revision":"2"}}'
     assert not browser.is_closed
-    assert call.head.method.figures.handled[Code.OK] == 1
+    assert call.head.method.metrics.handled[Code.OK] == 1
 
 
 def test_an_error_is_json() -> None:
@@ -40,7 +40,7 @@ def test_an_error_is_json() -> None:
         "code": 5,
         "message": status.message,
     }
-    assert call.head.method.figures.handled[Code.NOT_FOUND] == 1
+    assert call.head.method.metrics.handled[Code.NOT_FOUND] == 1
 
 
 def test_head_gets_the_head() -> None:
