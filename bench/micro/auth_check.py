@@ -1,19 +1,19 @@
 """CPU of a gateway for knowing who asks and whether he may: one key, a user with 100 permissions.
 
-python bench/micro/auth_check.py
+python -m bench.micro.auth_check
 """
 
 from __future__ import annotations
 
 import timeit
 
+from tests.doubles.backend import MemoryBackend
 from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
 from zetcd.auth import Rights
 from zetcd.gateway.auth.identity import Authenticator
 from zetcd.gateway.auth.simple_tokens import SimpleTokens
 from zetcd.messages.auth import AuthState, Permission, PermissionType, Role, User
 from zetcd.messages.kv import RangeRequest
-from zetcd.runtime.memory_backend import MemoryBackend
 
 _STATE = AuthState(is_enabled=True, revision=1, token_key=bytes(32))
 _CALLS = 500

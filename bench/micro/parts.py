@@ -10,6 +10,7 @@ import random
 import time
 from collections.abc import Callable
 
+from tests.doubles.backend import MemoryBackend
 from zetcd.apply.auth_tables import WritableAuthTables
 from zetcd.auth import Rights
 from zetcd.messages.auth import AuthState, Caller, Permission, PermissionType, Role, User
@@ -20,7 +21,6 @@ from zetcd.messages.raft import Append, ConfState, EntryType, HardState, LogEntr
 from zetcd.messages.watch import WatchCreateRequest
 from zetcd.raft.options import RaftOptions, RaftStart
 from zetcd.raft.raw_node import RawNode
-from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.wal.batch import Cursor, batch_bytes, draft_batch, encode_batch
 from zetcd.wal.record import entries_records
 from zetcd.watch.interval import prefix_end

@@ -17,6 +17,7 @@ from hypothesis.stateful import (
 )
 from msgspec.structs import replace
 
+from tests.doubles.backend import MemoryBackend
 from tests.property.store_model import Answer, StoreModel
 from zetcd.apply import Applier, ApplierOptions, ApplyOutput, Identity, initialise
 from zetcd.apply.auth_tables import AuthTables
@@ -61,7 +62,6 @@ from zetcd.mvcc.index_key import PLAIN_BYTES_MAX, index_key
 from zetcd.mvcc.revision import unpack_key
 from zetcd.mvcc.validation import check_txn
 from zetcd.runtime.lmdb.backend import LmdbBackend
-from zetcd.runtime.memory_backend import MemoryBackend
 
 NODE_ID = 1
 RESPONSES = UnionDecoder(UnaryResponse | ErrorBody)

@@ -11,11 +11,11 @@ from hypothesis import HealthCheck, example, given, note, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
+from tests.doubles.files import MemoryFileSystem
 from zetcd.errors import WalCorruption
 from zetcd.messages.raft import EntryType, HardState, LogEntry
 from zetcd.messages.storage import StorageAppend, TermRun
 from zetcd.runtime.files.log_storage import LogOptions, LogStorage, open_log
-from zetcd.runtime.files.memory_files import MemoryFileSystem
 
 DIRECTORY = "/wal"
 SEGMENT_BYTES = 16 * 1024

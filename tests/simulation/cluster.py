@@ -12,6 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Final
 
+from tests.doubles.backend import MemoryBackend
 from tests.simulation.client import Client, Scene
 from tests.simulation.directories import Directories
 from tests.simulation.faults import Faults
@@ -54,7 +55,6 @@ from zetcd.errors import NotSupportedForLearner
 from zetcd.messages.base import Message
 from zetcd.messages.kv import PutRequest, RangeRequest
 from zetcd.messages.raft import PeerMessage
-from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.scalars import NodeID
 
 #: Simulated seconds with faults, and the most that may pass until all is well again.

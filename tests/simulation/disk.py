@@ -6,7 +6,7 @@ import errno
 import random
 from collections.abc import Callable
 
-from zetcd.runtime.files.memory_files import MemoryFileSystem
+from tests.doubles.files import MemoryFileSystem
 
 
 class Killed(BaseException):

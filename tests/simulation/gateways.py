@@ -9,6 +9,7 @@ from functools import partial
 from types import ModuleType
 from typing import Final
 
+from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from tests.simulation.invariants.invariant import Invariants
 from tests.simulation.world import World
 from zetcd.actors import apply_actor, raft_actor, snapshot_actor, watch_actor
@@ -23,7 +24,7 @@ from zetcd.gateway.options import GatewayOptions
 from zetcd.messages.base import Message
 from zetcd.messages.node import ApplyResults, Propose, ReadIndex, ReadIndexResult
 from zetcd.runtime.client_socket import ClientFrame, SendResult
-from zetcd.runtime.mailbox import Address, MemoryMailbox, MemoryPost, Received
+from zetcd.runtime.mailbox import Address, Received
 
 #: From a gateway to its client.
 _LATENCY_SECONDS: Final = 0.0002

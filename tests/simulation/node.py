@@ -14,6 +14,8 @@ from typing import Final, NamedTuple
 import lmdb
 import zmq
 
+from tests.doubles.files import MemoryFileSystem
+from tests.doubles.mailbox import MemoryMailbox
 from tests.simulation.disk import Killed, after_power_loss
 from tests.simulation.former_log import as_of_0_2
 from tests.simulation.gateways import (
@@ -62,8 +64,7 @@ from zetcd.messages.snapshot import CheckpointMark, CheckpointMarked, SnapshotFe
 from zetcd.messages.storage import StorageAppend, StorageApply, WalState
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.log_storage import LogOptions, open_log
-from zetcd.runtime.files.memory_files import MemoryFileSystem
-from zetcd.runtime.mailbox import Address, MemoryMailbox
+from zetcd.runtime.mailbox import Address
 from zetcd.scalars import Index, NodeID, Term
 from zetcd.supervision.shutdown_plan import ShutdownPlan
 from zetcd.wal.segment import parse_segment_name

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 import lmdb
 
+from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from tests.simulation.disk import Killed
 from zetcd.actors import raft_actor
 from zetcd.actors.actor import APPLY, Actor
@@ -14,7 +15,7 @@ from zetcd.errors import DiskFailed, ForeignHistory
 from zetcd.messages.base import Message
 from zetcd.messages.node import ActorRole, Propose
 from zetcd.messages.storage import StorageApply
-from zetcd.runtime.mailbox import Address, MemoryMailbox, MemoryPost
+from zetcd.runtime.mailbox import Address
 
 if TYPE_CHECKING:
     from tests.simulation.node import SimulatedNode

@@ -14,13 +14,14 @@ from typing import Any
 import msgspec
 
 from tests.compatibility.released_modules import PACKAGE, released_module
+from tests.doubles.mailbox import MemoryMailbox
 from tests.simulation.gateways import NativeSocket
 from tests.simulation.snapshot_network import SimulatedFetcher, SimulatedListener
 from zetcd import errors
 from zetcd.messages.base import Message
 from zetcd.messages.codec import encode
 from zetcd.messages.snapshot import SnapshotRequest
-from zetcd.runtime.mailbox import Address, MemoryMailbox, Received
+from zetcd.runtime.mailbox import Address, Received
 from zetcd.runtime.peers.snapshot_socket import Answer, Asked
 
 #: Something of the released version: no type checker knows it.

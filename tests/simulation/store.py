@@ -15,6 +15,7 @@ from typing import Final
 import lmdb
 import msgspec
 
+from tests.doubles.backend import MemoryBackend, MemoryTransaction
 from tests.simulation.disk import Killed
 from tests.simulation.invariants.invariant import require
 from zetcd.apply.tables import load_conf_state
@@ -23,7 +24,6 @@ from zetcd.mvcc.backend import Table
 from zetcd.mvcc.state import load_state
 from zetcd.runtime.files.checkpoints import TABLES_NAME, TablesDescription
 from zetcd.runtime.files.durable import FileSystem
-from zetcd.runtime.memory_backend import MemoryBackend, MemoryTransaction
 
 #: Begin of a file: bytes of the tables that follow.
 _LENGTH: Final = struct.Struct(">Q")

@@ -11,7 +11,7 @@ import random
 from collections.abc import Callable
 from heapq import heappop, heappush
 
-from zetcd.runtime.clock import ManualClock
+from tests.doubles.clock import ManualClock
 
 
 class Violation(AssertionError):

@@ -2,7 +2,7 @@
 
 Two kinds of table: a plain one maps a key to one value; a multi-value one maps a key to a sorted
 set of values (LMDB's DUPSORT). `zetcd.runtime.lmdb.backend` keeps tables in LMDB, and
-`zetcd.runtime.memory_backend` in sorted dictionaries, for tests and for the simulator.
+the tests have one that keeps them in memory.
 
 Invariants
     - A transaction sees one state of all tables: the one at its begin plus, in a write transaction,

@@ -2,7 +2,7 @@
 
 How it works
     The cores decide and the actors wait; what an actor waits on lives here. Everything has a small
-    protocol (`Clock`, `Mailbox`, `FileSystem`, `Backend`) with one real implementation and one in memory,
+    protocol (`Clock`, `Mailbox`, `FileSystem`, `Backend`) with a real implementation and a double in `tests/doubles`,
     so that the same actor classes run as processes in production and on one thread in a simulation.
     This package imports the formats and tables that it stores or carries (`zetcd.wal`, `zetcd.mvcc` and others), but
     no gateway. Actors take time from `clock`; a few modules here read the system's clock to time their own waits.
@@ -13,7 +13,7 @@ Files
     client_socket     clients of the native port    peers        connections between members
     client_listeners  sockets of the etcd API       processes    forking, signals
     listening         whether a port is free        tls          certificates and encryption
-    memory_backend    the store in memory           sockets      the ZeroMQ calls of a turn
+    sockets           the ZeroMQ calls of a turn
     flood_gate        makes new connections wait while a socket's queues take much memory
     jwt_keys          tokens that are signed with keys in files
     native_connections  which connection a native client's routing id belongs to

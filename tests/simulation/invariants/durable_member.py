@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
+from tests.doubles.files import MemoryFileSystem
 from tests.simulation.disk import only_what_is_sure
 from tests.simulation.invariants.invariant import Observed
 from zetcd.errors import CorruptCheckpoint
 from zetcd.messages.raft import EntryType, HardState, SnapshotMetadata
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.log_storage import open_log
-from zetcd.runtime.files.memory_files import MemoryFileSystem
 from zetcd.scalars import Index, Term
 from zetcd.snapshot.checkpoint_format import CheckpointInfo, CheckpointName
 

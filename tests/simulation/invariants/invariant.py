@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Protocol
 
+from tests.doubles.backend import MemoryBackend
+from tests.doubles.files import MemoryFileSystem
 from tests.simulation.history import Call
 from tests.simulation.world import Violation
 from zetcd.apply import Applier
@@ -14,8 +16,6 @@ from zetcd.messages.raft import PeerMessage, SnapshotMetadata
 from zetcd.messages.snapshot import CheckpointMarked
 from zetcd.messages.storage import StorageAppend, StorageApply, WalState
 from zetcd.runtime.files.log_storage import LogOptions
-from zetcd.runtime.files.memory_files import MemoryFileSystem
-from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.scalars import Index, NodeID
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from tests.doubles.backend import MemoryBackend
 from tests.simulation.history import Call
 from tests.simulation.invariants.invariant import Invariant, Observed, require
 from zetcd.apply import Applier
@@ -16,7 +17,6 @@ from zetcd.messages.lease import (
     LeaseRevokeRequest,
     LeaseTimeToLiveResponse,
 )
-from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.scalars import LeaseID, NodeID
 
 

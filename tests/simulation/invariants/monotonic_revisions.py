@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from tests.doubles.backend import MemoryBackend
 from tests.simulation.invariants.invariant import Invariant, Observed, require
 from zetcd.apply import Applier
-from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.scalars import Index, NodeID, Revision
 
 

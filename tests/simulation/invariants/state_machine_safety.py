@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Sequence
 
+from tests.doubles.backend import MemoryBackend
 from tests.simulation.invariants.invariant import Invariant, Observed, require
 from zetcd.apply import Applier
 from zetcd.apply.tables import LOG_VERSION_PREFIX
@@ -13,7 +14,6 @@ from zetcd.mvcc.hash import HashKV
 from zetcd.mvcc.key_blocks import STAMP_KEY
 from zetcd.offline.check.comparison import check_counts
 from zetcd.offline.check.report import CheckResult
-from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.scalars import Index
 
 #: Indexes at which stores are compared while the cluster runs; at the end they are compared whole.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from zetcd.runtime.clock import ManualClock
+from tests.doubles.clock import ManualClock
 
 
 class CrowdedClock(ManualClock):

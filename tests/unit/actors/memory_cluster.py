@@ -13,6 +13,10 @@ from typing import TypeVar
 
 import zmq
 
+from tests.doubles.clock import ManualClock
+from tests.doubles.files import MemoryFileSystem
+from tests.doubles.links import MemoryNetwork, MemoryPeerLinks, MemoryPeerSender
+from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from zetcd.actors import apply_actor
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL, WATCH, Actor
 from zetcd.actors.raft_actor import RaftActor
@@ -49,11 +53,8 @@ from zetcd.messages.node import (
     Role,
     Shutdown,
 )
-from zetcd.runtime.clock import ManualClock
 from zetcd.runtime.files.log_storage import LogOptions, open_log
-from zetcd.runtime.files.memory_files import MemoryFileSystem
-from zetcd.runtime.mailbox import Address, MemoryMailbox, MemoryPost, Received
-from zetcd.runtime.peers.memory_links import MemoryNetwork, MemoryPeerLinks, MemoryPeerSender
+from zetcd.runtime.mailbox import Address, Received
 
 GATEWAY = Address(ActorRole.GATEWAY, 0)
 TICK_SECONDS = 0.02

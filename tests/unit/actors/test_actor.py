@@ -10,6 +10,8 @@ from collections.abc import Iterator
 import pytest
 import zmq
 
+from tests.doubles.clock import ManualClock
+from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from zetcd.actors.actor import (
     MESSAGES_PER_TURN_MAX,
     RAFT,
@@ -23,8 +25,7 @@ from zetcd.errors import InvariantViolation
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import ActorReport, Drained, Hello, ReadIndex, Shutdown
-from zetcd.runtime.clock import ManualClock
-from zetcd.runtime.mailbox import Address, Mailbox, MemoryMailbox, MemoryPost, ZmqMailbox
+from zetcd.runtime.mailbox import Address, Mailbox, ZmqMailbox
 
 # A class of its own derives from an actor, which compiled ones do not allow.
 pytestmark = pytest.mark.interpreted

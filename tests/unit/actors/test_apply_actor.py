@@ -10,6 +10,8 @@ from pathlib import Path
 import lmdb
 import pytest
 
+from tests.doubles.clock import ManualClock
+from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from tests.unit.actors.crowded_clock import CrowdedClock
 from tests.unit.actors.memory_cluster import GATEWAY, MemoryCluster, MemoryNode
 from zetcd.actors import apply_actor
@@ -57,11 +59,9 @@ from zetcd.messages.node import (
 from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.messages.storage import Applied, ApplyState, StorageApply
 from zetcd.mvcc.backend import Table
-from zetcd.runtime.clock import ManualClock
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
-from zetcd.runtime.mailbox import MemoryMailbox, MemoryPost
 
 
 @pytest.fixture

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from tests.doubles.clock import ManualClock
 from zetcd.actors.cpu_pressure import REST_MAX, Crowding
-from zetcd.runtime.clock import ManualClock
 
 
 def test_it_begins_with_the_waits_has_a_limit_and_ends_slowly() -> None:

@@ -10,6 +10,8 @@ import msgspec
 import pytest
 import zmq
 
+from tests.doubles.clock import ManualClock
+from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from zetcd.actors import gateway_actor
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WATCH
 from zetcd.actors.gateway.node_side import gateway_options
@@ -59,9 +61,8 @@ from zetcd.messages.watch import WatchCreateRequest
 from zetcd.mvcc.state import load_state, save_state
 from zetcd.mvcc.store import StoreWriter
 from zetcd.runtime.client_socket import ClientFrame, SendResult
-from zetcd.runtime.clock import ManualClock
 from zetcd.runtime.lmdb.backend import LmdbBackend
-from zetcd.runtime.mailbox import Address, MemoryMailbox, MemoryPost
+from zetcd.runtime.mailbox import Address
 
 GATEWAY = Address(ActorRole.GATEWAY, 0)
 PATIENCE_SECONDS = 10.0

@@ -6,6 +6,8 @@ import bcrypt
 import pytest
 from msgspec.structs import replace
 
+from tests.doubles.clock import ManualClock
+from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from zetcd.actors import password_actor
 from zetcd.actors.actor import PASSWORD
 from zetcd.actors.password_actor import PasswordActor, does_fit, hash_of
@@ -24,8 +26,7 @@ from zetcd.messages.node import (
     PasswordHashed,
     Shutdown,
 )
-from zetcd.runtime.clock import ManualClock
-from zetcd.runtime.mailbox import Address, MemoryMailbox, MemoryPost
+from zetcd.runtime.mailbox import Address
 
 GATEWAY = Address(ActorRole.ETCD_GATEWAY)
 COST = 4

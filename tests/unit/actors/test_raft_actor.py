@@ -13,6 +13,9 @@ import pytest
 import structlog
 import zmq
 
+from tests.doubles.clock import ManualClock
+from tests.doubles.links import FrameInFlight, MemoryNetwork, MemoryPeerLinks
+from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from tests.unit.actors.memory_cluster import GATEWAY, TICK_SECONDS, MemoryCluster
 from zetcd.actors import raft_actor
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL, WATCH
@@ -51,10 +54,8 @@ from zetcd.messages.storage import (
     StorageApply,
     WalState,
 )
-from zetcd.runtime.clock import ManualClock
-from zetcd.runtime.mailbox import Address, MemoryMailbox, MemoryPost
+from zetcd.runtime.mailbox import Address
 from zetcd.runtime.peers.links import KIND_CONTROL, KIND_RAFT, PeerFrame
-from zetcd.runtime.peers.memory_links import FrameInFlight, MemoryNetwork, MemoryPeerLinks
 
 # --- the normal course of things ------------------------------------------------------------------
 

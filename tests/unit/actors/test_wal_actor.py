@@ -7,6 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.doubles.clock import ManualClock
+from tests.doubles.files import MemoryFileSystem
+from tests.doubles.links import MemoryNetwork, MemoryPeerLinks, MemoryPeerSender
+from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from zetcd.actors.actor import RAFT, SNAPSHOT, SUPERVISOR, WAL
 from zetcd.actors.log_release import DEFAULT_RELEASE, ReleaseOptions
 from zetcd.actors.wal_actor import INBOX, WalActor, founding_append
@@ -31,12 +35,8 @@ from zetcd.messages.raft import (
 )
 from zetcd.messages.snapshot import CheckpointMark, CheckpointMarked, CheckpointsKept, LogRelease
 from zetcd.messages.storage import Appended, LogRead, LogReadResp, StorageAppend, WalState
-from zetcd.runtime.clock import ManualClock
 from zetcd.runtime.files.archive_hold import ArchiveHold
 from zetcd.runtime.files.log_storage import LogOptions, open_log
-from zetcd.runtime.files.memory_files import MemoryFileSystem
-from zetcd.runtime.mailbox import MemoryMailbox, MemoryPost
-from zetcd.runtime.peers.memory_links import MemoryNetwork, MemoryPeerLinks, MemoryPeerSender
 
 PEER_MESSAGES = UnionDecoder(PeerMessage)
 

@@ -8,6 +8,9 @@ from random import Random
 import pytest
 import zmq
 
+from tests.doubles.backend import MemoryBackend
+from tests.doubles.clock import ManualClock
+from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from tests.unit.watch.stage import decode_response
 from zetcd.actors import watch_actor
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WATCH
@@ -40,10 +43,8 @@ from zetcd.messages.node import (
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit, WatchResponse
 from zetcd.mvcc.state import load_state, save_state
 from zetcd.mvcc.store import StoreWriter
-from zetcd.runtime.clock import ManualClock
 from zetcd.runtime.lmdb.backend import LmdbBackend
-from zetcd.runtime.mailbox import Address, MemoryMailbox, MemoryPost
-from zetcd.runtime.memory_backend import MemoryBackend
+from zetcd.runtime.mailbox import Address
 
 # A class of its own derives from a mailbox, which compiled ones do not allow.
 pytestmark = pytest.mark.interpreted

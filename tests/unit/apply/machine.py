@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from tests.doubles.backend import MemoryBackend
 from zetcd.apply import Applier, ApplierOptions, ApplyOutput, Identity, initialise
 from zetcd.lease import Lessor, LessorOptions
 from zetcd.messages.auth import AuthResponse, Caller
@@ -13,7 +14,6 @@ from zetcd.messages.limits import Budget
 from zetcd.messages.node import ActorRole, Origin, Proposal, ProposalBatch
 from zetcd.messages.raft import ConfChange, EntryType, LogEntry
 from zetcd.mvcc.backend import Backend
-from zetcd.runtime.memory_backend import MemoryBackend
 
 NODE_ID = 1
 OTHER_NODE_ID = 2

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from tests.unit.apply.machine import Machine
 from zetcd.apply.alarms import Alarms, alarm_text, load_alarms
 from zetcd.errors import Corrupt, NoSpace, ZetcdError
@@ -34,7 +35,6 @@ from zetcd.messages.lease import (
     LeaseRevokeRequest,
 )
 from zetcd.messages.node import Proposal
-from zetcd.runtime.memory_backend import MemoryBackend
 
 PUT, READ = PutRequest(b"a", b"1"), RangeRequest(b"a")
 CORRUPT, NOSPACE = AlarmType.CORRUPT, AlarmType.NOSPACE

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from tests.unit.apply.machine import NODE_ID, OTHER_NODE_ID, Machine
 from zetcd.errors import FutureRev, InvariantViolation, LeaseNotFound
 from zetcd.messages.client import ErrorBody
@@ -20,7 +21,6 @@ from zetcd.messages.kv import (
 from zetcd.messages.node import ActorRole, Origin, ProposalBatch
 from zetcd.messages.raft import ConfChange, ConfChangeType, ConfState, EntryType, LogEntry
 from zetcd.mvcc import HashKV, View
-from zetcd.runtime.memory_backend import MemoryBackend
 
 
 @pytest.fixture

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from tests.doubles.backend import MemoryBackend
 from tests.unit.auth.cast import READ
 from zetcd.apply.auth_tables import (
     AuthTables,
@@ -13,7 +14,6 @@ from zetcd.apply.auth_tables import (
 from zetcd.messages.auth import AuthState, Permission, Role, User
 from zetcd.messages.limits import Limit
 from zetcd.mvcc.backend import Table
-from zetcd.runtime.memory_backend import MemoryBackend
 
 USER = User("al", b"HASH", ("ra", "rb"), since=7)
 ROLE = Role("ra", (Permission(READ, b"a", b"c"),))

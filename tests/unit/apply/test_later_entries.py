@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from zetcd.apply import Applier, ApplierOptions, Identity, initialise
 from zetcd.errors import ExitCode, InvariantViolation, UnknownEntry
 from zetcd.lease import Lessor, LessorOptions
@@ -12,7 +13,6 @@ from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.node import ActorRole, Origin, ProposalBatch, Requirement
 from zetcd.messages.raft import EntryType, LogEntry
-from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.supervision.restart_policy import FATAL_EXIT_CODES
 from zetcd.version import LOG_VERSION
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from tests.unit.apply.machine import Machine
 from zetcd.apply.auth_tables import WritableAuthTables
 from zetcd.apply.tables import (
@@ -37,7 +38,6 @@ from zetcd.messages.cluster import Member
 from zetcd.messages.codec import decoder_of
 from zetcd.messages.raft import ConfState
 from zetcd.mvcc.backend import Table
-from zetcd.runtime.memory_backend import MemoryBackend
 
 MEMBERS = (Member(5), Member(2), Member(3, is_learner=True))
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from tests.doubles.backend import MemoryBackend
 from zetcd.apply.auth_tables import WritableAuthTables
 from zetcd.auth import Rights
 from zetcd.messages.auth import AuthState, Caller, Permission, PermissionType, Role, User
-from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.scalars import LeaseID
 
 READ, WRITE, BOTH = PermissionType.READ, PermissionType.WRITE, PermissionType.READWRITE

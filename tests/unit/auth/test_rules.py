@@ -10,6 +10,7 @@ from typing import Final, get_args
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from zetcd.apply.auth_tables import WritableAuthTables
 from zetcd.auth import RULES, Rights
 from zetcd.errors import AuthOldRevision, PermissionDenied, UserEmpty, UserNotFound, ZetcdError
@@ -18,7 +19,6 @@ from zetcd.messages.auth import AuthState, Caller, Permission, PermissionType, R
 from zetcd.messages.base import Message
 from zetcd.messages.client import UnaryRequest, WatchRequest
 from zetcd.messages.node import Proposal
-from zetcd.runtime.memory_backend import MemoryBackend
 
 #: Requests that no client makes.
 INTERNAL: Final = {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from tests.doubles.backend import MemoryBackend
 from tests.unit.bolt.files import reader_of
 from zetcd.apply import Applier, ApplierOptions, Identity, initialise
 from zetcd.etcd_snapshot import Export, Import, ImportOptions
@@ -14,7 +15,6 @@ from zetcd.messages.node import ActorRole, Origin, Proposal, ProposalBatch
 from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.mvcc.backend import MULTI_VALUE_TABLES, Table
 from zetcd.mvcc.state import StoreState
-from zetcd.runtime.memory_backend import MemoryBackend
 
 MEMBERS = (Member(0xA1, "a", ("tcp://127.0.0.1:1",), ("http://127.0.0.1:2",)),)
 

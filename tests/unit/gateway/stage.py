@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import msgspec
 
+from tests.doubles.backend import MemoryBackend
 from zetcd.apply import Applier, ApplierOptions
 from zetcd.apply.tables import Identity, initialise
 from zetcd.config.sections import GatewayConfig
@@ -52,7 +53,6 @@ from zetcd.messages.node import (
 )
 from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.messages.watch import WatchResponse
-from zetcd.runtime.memory_backend import MemoryBackend
 
 NODE = 0x1234
 TERM = 5

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from tests.unit.gateway.auth.test_guard import ENABLE, GRANT, SCENE, GuardedStage
 from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import ALICE, BOB, MEMBERS, NODE, TERM, Stage, options_of
@@ -66,7 +67,6 @@ from zetcd.messages.node import (
 )
 from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.messages.watch import WatchCreateRequest
-from zetcd.runtime.memory_backend import MemoryBackend
 
 LOCAL = RangeRequest(b"a", serializable=True)
 DATA = (

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from tests.doubles.backend import MemoryBackend
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest
 from zetcd.messages.node import RevisionEvents
 from zetcd.mvcc.backend import Backend
@@ -12,7 +13,6 @@ from zetcd.mvcc.compaction import CompactionStep, compact_step, schedule_compact
 from zetcd.mvcc.state import StoreState, load_state, save_state
 from zetcd.mvcc.store import StoreWriter
 from zetcd.mvcc.view import View
-from zetcd.runtime.memory_backend import MemoryBackend
 
 
 class SmallStore:

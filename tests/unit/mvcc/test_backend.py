@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from zetcd.mvcc.backend import FIXED_VALUE_TABLES, MULTI_VALUE_TABLES, Backend, Table
 from zetcd.mvcc.revision import ENTRY_BYTES
 from zetcd.runtime.lmdb.backend import LmdbBackend
-from zetcd.runtime.memory_backend import MemoryBackend
 
 
 @pytest.fixture(params=["memory", "lmdb"])

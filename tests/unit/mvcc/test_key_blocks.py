@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from zetcd.mvcc.backend import Table
 from zetcd.mvcc.key_blocks import BLOCK, FIRST, STAMP, STAMP_KEY, UNCOUNTED, KeyBlocks
 from zetcd.mvcc.state import StoreState
-from zetcd.runtime.memory_backend import MemoryBackend
 
 #: Start, live keys, revision of the last creation or deletion.
 BLOCKS = ((FIRST, 1, 2), (b"a", 3, 7), (b"f", 4, 9), (b"m", 2, 5), (b"t", UNCOUNTED, 0))

@@ -8,6 +8,7 @@ from random import Random
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from tests.unit.mvcc.small_store import SmallStore
 from zetcd.apply import Applier, ApplierOptions, Identity, initialise
 from zetcd.lease import Lessor
@@ -31,7 +32,6 @@ from zetcd.mvcc.reading import Reading
 from zetcd.mvcc.state import load_state, save_state
 from zetcd.mvcc.view import View
 from zetcd.runtime.lmdb.backend import LmdbBackend
-from zetcd.runtime.memory_backend import MemoryBackend
 
 ALL = RangeRequest(b"\0", b"\0", count_only=True)
 #: Index key of a key that is too long for the index.

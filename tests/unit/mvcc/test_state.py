@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from zetcd.mvcc.state import StoreState, load_state, save_state
-from zetcd.runtime.memory_backend import MemoryBackend
 
 
 def test_an_empty_store_is_at_revision_one() -> None:

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from tests.doubles.backend import MemoryBackend
 from zetcd.errors import LimitReached
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest
 from zetcd.mvcc import StoreState, StoreWriter, View
@@ -13,7 +14,6 @@ from zetcd.mvcc.compaction import compact_step, schedule_compaction
 from zetcd.mvcc.index_key import PLAIN_BYTES_MAX
 from zetcd.mvcc.span_map import prefix_span, spans_of
 from zetcd.mvcc.usage import Usage, Use
-from zetcd.runtime.memory_backend import MemoryBackend
 
 LONG = b"ab" + b"x" * PLAIN_BYTES_MAX
 keys = st.sampled_from([b"a", b"ab", b"ab1", b"abc", b"b", b"\xff\xff1", LONG + b"1", LONG + b"2"])

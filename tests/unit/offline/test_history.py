@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from tests.unit.offline.check.member_files import MEMBER_ID, MemberFiles, entry
 from tests.unit.offline.test_lone_member import MEMBERS, files_of, log_of
 from zetcd.apply import Applier, ApplierOptions, Identity, initialise
@@ -18,7 +19,6 @@ from zetcd.offline.history import content_digest, dismiss
 from zetcd.offline.lone_member import make_lone
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history_state, write_history_state
-from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.utl.main import run
 
 OWN = History(0xB, HistoryOrigin.FOUNDED, began_ms=2000)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from tests.unit.offline.check.member_files import CLUSTER_ID, MEMBER_ID, MemberFiles, entry
 from zetcd.apply import Applier, ApplierOptions, Identity, initialise
 from zetcd.errors import DataDirMismatch, ExitCode, ForceRefused, NothingToRestore, WalCorruption
@@ -23,7 +24,6 @@ from zetcd.raft.lone_member import conf_after
 from zetcd.raft.membership import bootstrap_entries
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.runtime_directory import DataDirectory
-from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.utl.main import run
 
 #: Nobody answers at port 1.

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from tests.unit.offline.check.member_files import MAP_BYTES, MemberFiles, history
 from zetcd.errors import ExitCode
 from zetcd.etcd_snapshot import Import, ImportOptions
@@ -16,7 +17,6 @@ from zetcd.messages.raft import LogEntry
 from zetcd.mvcc.state import load_state
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
-from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.utl.files import opened
 from zetcd.utl.main import run
 

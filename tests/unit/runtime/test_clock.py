@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.runtime.clock import Clock, ManualClock, SystemClock
+from tests.doubles.clock import ManualClock
+from zetcd.runtime.clock import Clock, SystemClock
 
 
 def test_the_system_clock_never_goes_back() -> None:

@@ -15,12 +15,12 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from tests.certificates import Authority
+from tests.doubles.backend import MemoryBackend
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.config.auth_token import SIGN_METHODS, parse_auth_token
 from zetcd.errors import InvalidAuthToken, TokensVerifyOnly
 from zetcd.messages.auth import AuthState, Caller
 from zetcd.runtime.jwt_keys import RECHECK_SECONDS, TOKEN_CHARS_MAX, JwtTokens, PrivateKey
-from zetcd.runtime.memory_backend import MemoryBackend
 
 NOW = 1_700_000_000
 #: A user of revision 7 who logged in now, with the default TTL.

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 import pytest
 import zmq
 
+from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from zetcd.errors import InvariantViolation
 from zetcd.messages.base import Message
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
@@ -19,8 +20,6 @@ from zetcd.runtime.mailbox import (
     OUTBOX_MESSAGES_MAX,
     Address,
     Mailbox,
-    MemoryMailbox,
-    MemoryPost,
     Received,
     ZmqMailbox,
     socket_path,

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from tests.doubles.backend import MemoryBackend
 from tests.unit.watch.stage import MemoryStore
 from zetcd.actors.store_history import StoreHistory
 from zetcd.messages.kv import PutRequest
 from zetcd.mvcc.state import load_state, save_state
 from zetcd.mvcc.store import StoreWriter
-from zetcd.runtime.memory_backend import MemoryBackend
 from zetcd.watch.history import History
 
 

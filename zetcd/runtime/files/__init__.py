@@ -1,8 +1,8 @@
 """Files and directories of a node, and the log on disk.
 
 How it works
-    `durable` makes all system calls for data that must survive a loss of power; `memory_files` is the
-    same for simulations. `log_storage` writes the log, `log_scan` and `log_reader` read it.
+    `durable` makes all system calls for data that must survive a loss of power.
+    `log_storage` writes the log, `log_scan` and `log_reader` read it.
     `history_file` says which history the log belongs to.
     `log_tail` reads it beside a running member, and `archive_hold` keeps it until it is archived.
     `checkpoints` and `incoming_checkpoint` keep copies of the store. `runtime_directory` holds the actors' sockets;

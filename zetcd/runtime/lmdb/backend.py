@@ -42,7 +42,6 @@ from zetcd.runtime.lmdb.encrypted_table import (
 from zetcd.runtime.lmdb.failures import disk_failure
 from zetcd.runtime.lmdb.page_copy import LmdbCopy
 from zetcd.runtime.lmdb.pages import free_pages
-from zetcd.runtime.memory_backend import MemoryTable
 
 #: Readers at once at most: 32 gateways, watch, snapshot and tools; each keeps its spare transactions, too.
 _READERS_MAX: Final = 512
@@ -408,6 +407,46 @@ class LmdbWriteTable(LmdbReadTable):
         return self._cursor.set_key_dup(key, value) and self._cursor.delete()
 
 
+class _MissingTable:
+    """A table that an earlier version's file does not have: a `ReadTable` that is empty."""
+
+    def get(self, key: bytes) -> bytes | None:
+        return None
+
+    def get_many(self, keys: Sequence[bytes]) -> list[bytes]:
+        assert not keys
+        return []
+
+    def scan(self, start: bytes, stop: bytes | None) -> Iterator[Pair]:
+        return iter(())
+
+    def first_values(
+        self, start: bytes, stop: bytes | None, keys_max: int
+    ) -> tuple[list[bytes], bytes | None]:
+        return [], None
+
+    def first_items(self, start: bytes, stop: bytes | None, keys_max: int) -> list[Pair]:
+        return []
+
+    def last_items(self, start: bytes, stop: bytes | None, keys_max: int) -> list[Pair]:
+        return []
+
+    def last_key(self) -> bytes | None:
+        return None
+
+    def seek_value(self, key: bytes, value: bytes) -> bytes | None:
+        return None
+
+    def values(self, key: bytes) -> list[bytes]:
+        return []
+
+    def values_from(self, key: bytes, value: bytes, values_max: int) -> list[bytes]:
+        return []
+
+    def count(self) -> int:
+        return 0
+
+
 class LmdbReadTransaction:
     """A view of all tables."""
 
@@ -432,7 +471,7 @@ class LmdbReadTransaction:
             opened = (
                 LmdbReadTable(self._transaction, self._databases[table])
                 if table < len(self._databases)
-                else MemoryTable(table, [])
+                else _MissingTable()
             )
             if self._keys is not None and table in ENCRYPTED_TABLES:
                 opened = EncryptedReadTable(opened, self._keys, table, self)

@@ -1,7 +1,7 @@
 """How members reach each other.
 
 How it works
-    `links` holds raft's sockets; `memory_links` is the same for simulations. `routes` says which address leads
+    `links` holds raft's sockets. `routes` says which address leads
     to a member, `names` how sockets are named, and `name_cache` remembers lookups. `snapshot_lanes` and
     `snapshot_socket` carry snapshots over the port of the members, at the `pace` that was set. `member_query`
     asks a running cluster who its members are. With TLS all traffic goes through `tunnel`, by `socks`,

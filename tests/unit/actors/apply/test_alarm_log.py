@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from structlog.testing import capture_logs
 
+from tests.doubles.backend import MemoryBackend
 from zetcd.actors.apply.alarm_log import AlarmLog
 from zetcd.config import parse_config
 from zetcd.messages.cluster import AlarmMember, AlarmType
 from zetcd.mvcc.backend import Table
-from zetcd.runtime.memory_backend import MemoryBackend
 
 
 def test_an_alarm_is_logged_when_it_is_raised_and_when_it_is_disarmed() -> None:

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.doubles.mailbox import MemoryMailbox
 from tests.unit.actors.memory_cluster import MemoryCluster, decode_batch
 from tests.unit.actors.test_apply_actor import Alone
 from tests.unit.apply.test_lease_queries import LEADER, ORIGIN, answers_of, query
@@ -29,7 +30,6 @@ from zetcd.messages.node import (
 )
 from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.messages.storage import StorageApply
-from zetcd.runtime.mailbox import MemoryMailbox
 
 KEYS = [b"k%04d" % number for number in range(3_000)]
 

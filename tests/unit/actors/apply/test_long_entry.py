@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 import structlog
 
+from tests.doubles.mailbox import MemoryMailbox
 from tests.unit.actors.memory_cluster import GATEWAY, MemoryCluster
 from tests.unit.actors.test_apply_actor import Alone
 from zetcd.actors.actor import APPLY, RAFT
@@ -19,7 +20,6 @@ from zetcd.messages.storage import ApplyState, LivenessAnswer, LivenessQuery, St
 from zetcd.mvcc.slices import SLICE_KEYS
 from zetcd.mvcc.state import load_state
 from zetcd.mvcc.view import View
-from zetcd.runtime.mailbox import MemoryMailbox
 
 KEYS = 5 * SLICE_KEYS
 

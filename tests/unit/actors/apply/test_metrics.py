@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from tests.unit.metrics.values import count_of, value_of
 from zetcd.actors.apply.metrics import ApplyMetrics
 from zetcd.apply import Applier, ApplierOptions
@@ -15,7 +16,6 @@ from zetcd.messages.cluster import PublishRequest
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.node import Figure
 from zetcd.mvcc.backend import BackendSize
-from zetcd.runtime.memory_backend import MemoryBackend
 
 
 def test_counts_add_up() -> None:

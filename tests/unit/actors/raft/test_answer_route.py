@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from tests.doubles.links import FrameInFlight
 from tests.unit.actors.memory_cluster import GATEWAY, MemoryCluster
 from zetcd.actors.actor import RAFT
 from zetcd.messages.codec import encode
@@ -9,7 +10,6 @@ from zetcd.messages.kv import PutRequest
 from zetcd.messages.lease import LeaseKeepAliveRequest
 from zetcd.messages.node import LeaderAnswer, LeaderRequest, Origin, ReadIndex, ReadIndexResult
 from zetcd.runtime.peers.links import KIND_CONTROL
-from zetcd.runtime.peers.memory_links import FrameInFlight
 
 
 def test_answers_to_a_gone_gateway_reach_nobody(cluster: MemoryCluster) -> None:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from tests.doubles.mailbox import MemoryMailbox
 from tests.unit.actors.memory_cluster import TICK_SECONDS, MemoryCluster, MemoryNode
 from zetcd.actors.actor import APPLY, RAFT
 from zetcd.messages.node import ApplyWait, ReadIndex, WatchInterest
 from zetcd.messages.storage import StorageApply
-from zetcd.runtime.mailbox import MemoryMailbox
 
 
 def applied(node: MemoryNode) -> int:

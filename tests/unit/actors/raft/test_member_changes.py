@@ -7,6 +7,8 @@ from collections.abc import Callable
 
 import pytest
 
+from tests.doubles.files import MemoryFileSystem
+from tests.doubles.mailbox import MemoryMailbox
 from tests.unit.actors.memory_cluster import GATEWAY, MemoryCluster, MemoryNode
 from tests.unit.metrics.values import value_of
 from zetcd.actors import apply_actor
@@ -28,8 +30,6 @@ from zetcd.messages.cluster import Member, PublishRequest
 from zetcd.messages.codec import UnionDecoder, encode
 from zetcd.messages.node import ChangeMember, ChangeMemberRefused, MemberChanged, Origin
 from zetcd.messages.raft import ConfChange, ConfChangeType, Heartbeat, PeerMessage, TimeoutNow
-from zetcd.runtime.files.memory_files import MemoryFileSystem
-from zetcd.runtime.mailbox import MemoryMailbox
 from zetcd.runtime.peers.links import KIND_RAFT
 
 NEW = 0xD

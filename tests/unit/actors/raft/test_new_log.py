@@ -7,9 +7,9 @@ from pathlib import Path
 
 from structlog.testing import capture_logs
 
+from tests.doubles.files import MemoryFileSystem
 from tests.unit.actors.memory_cluster import MemoryCluster, MemoryNode
 from zetcd.messages.node import LeaderInfo
-from zetcd.runtime.files.memory_files import MemoryFileSystem
 
 
 def missing(node: MemoryNode) -> tuple[str, ...]:

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.doubles.links import MemoryNetwork, MemoryPeerLinks
 from zetcd import __version__
 from zetcd.actors.raft.peers import Peers
 from zetcd.config import parse_config
@@ -27,7 +28,6 @@ from zetcd.messages.node import (
 )
 from zetcd.messages.raft import Append, ConfState, InstallSnapshot, SnapshotMetadata
 from zetcd.runtime.peers.links import KIND_CONTROL, KIND_JOIN, KIND_RAFT
-from zetcd.runtime.peers.memory_links import MemoryNetwork, MemoryPeerLinks
 from zetcd.version import API_VERSION
 
 OTHER, GONE = Member(2, "b", ("tcp://10.0.0.2:2380",)), Member(3, "c", ("tcp://10.0.0.3:2380",))

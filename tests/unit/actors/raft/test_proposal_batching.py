@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.doubles.clock import ManualClock
 from tests.unit.actors.memory_cluster import TICK_SECONDS, MemoryCluster, MemoryNode
 from zetcd.actors.actor import RAFT
 from zetcd.actors.raft.proposal_batching import WAIT_SECONDS_MAX, Gathering
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.node import TransferLeader
-from zetcd.runtime.clock import ManualClock
 
 NOW = 100.0
 

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.doubles.files import MemoryFileSystem
 from tests.unit.actors.memory_cluster import MemoryCluster, MemoryNode
 from zetcd.actors.actor import APPLY
 from zetcd.messages.node import LeaderInfo
-from zetcd.runtime.files.memory_files import MemoryFileSystem
 
 
 @pytest.fixture

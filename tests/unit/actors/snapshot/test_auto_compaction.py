@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from tests.doubles.backend import MemoryBackend
 from zetcd.actors.snapshot.auto_compaction import AutoCompaction
 from zetcd.config import parse_config
 from zetcd.messages.base import Message
@@ -9,7 +10,6 @@ from zetcd.messages.codec import decoder_of
 from zetcd.messages.kv import CompactionRequest
 from zetcd.messages.node import ActorRole, LeaderInfo, ProposalBatch, Propose, Role
 from zetcd.mvcc.state import StoreState, save_state
-from zetcd.runtime.memory_backend import MemoryBackend
 
 START = 10.0
 

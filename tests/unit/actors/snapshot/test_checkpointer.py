@@ -7,6 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend, MemoryTransaction
+from tests.doubles.clock import ManualClock
+from tests.doubles.files import MemoryFileSystem
 from zetcd.actors.snapshot.checkpointer import Checkpointer, CheckpointPauses
 from zetcd.apply.tables import save_conf_state
 from zetcd.archive.summary import Summary
@@ -14,11 +17,8 @@ from zetcd.config import Config, SnapshotConfig
 from zetcd.messages.raft import ConfState, SnapshotMetadata
 from zetcd.messages.snapshot import CheckpointMark, CheckpointMarked, CheckpointsKept, LogSize
 from zetcd.mvcc.state import load_state, save_state
-from zetcd.runtime.clock import ManualClock
 from zetcd.runtime.files.archive_hold import ArchiveHold, write_summary
 from zetcd.runtime.files.checkpoints import CheckpointFiles, TablesDescription
-from zetcd.runtime.files.memory_files import MemoryFileSystem
-from zetcd.runtime.memory_backend import MemoryBackend, MemoryTransaction
 
 CONF_STATE = ConfState((1, 2, 3))
 

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.doubles.clock import ManualClock
 from tests.unit.actors.crowded_clock import CrowdedClock
 from tests.unit.bolt.files import reader_of
 from tests.unit.mvcc.small_store import SmallStore
@@ -17,7 +18,6 @@ from zetcd.apply.tables import Identity, initialise
 from zetcd.etcd_snapshot import status_of
 from zetcd.keys.encryption import EncryptionKeys
 from zetcd.messages.node import ActorRole, SnapshotPart, SnapshotRead
-from zetcd.runtime.clock import ManualClock
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.backend import LmdbBackend

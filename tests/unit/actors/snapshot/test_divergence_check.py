@@ -10,6 +10,8 @@ import structlog
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
+from tests.doubles.backend import MemoryBackend
+from tests.doubles.clock import ManualClock
 from zetcd.actors.snapshot.divergence_check import DivergenceCheck
 from zetcd.actors.snapshot.hash_jobs import (
     BEHIND_PAUSE_SECONDS,
@@ -41,8 +43,6 @@ from zetcd.messages.node import (
 from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.mvcc.backend import Table
 from zetcd.mvcc.revision import pack_key
-from zetcd.runtime.clock import ManualClock
-from zetcd.runtime.memory_backend import MemoryBackend
 
 NAMES = ("a", "b", "c")
 INITIAL = ",".join(f"{name}=tcp://127.0.0.1:{2380 + 10 * at}" for at, name in enumerate(NAMES))

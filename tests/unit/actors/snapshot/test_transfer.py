@@ -8,15 +8,15 @@ from collections import deque
 import pytest
 from msgspec.structs import replace
 
+from tests.doubles.clock import ManualClock
+from tests.doubles.files import MemoryFileSystem
 from tests.unit.runtime.files.test_checkpoints import DIRECTORY, FakeStore
 from zetcd.actors.snapshot.transfer import SnapshotTransfer
 from zetcd.config import Config, parse_config
 from zetcd.messages.base import Message
 from zetcd.messages.raft import InstallSnapshot
 from zetcd.messages.snapshot import SnapshotFetched, SnapshotRequest
-from zetcd.runtime.clock import ManualClock
 from zetcd.runtime.files.checkpoints import CheckpointFiles
-from zetcd.runtime.files.memory_files import MemoryFileSystem
 from zetcd.runtime.peers.snapshot_socket import Answer, Asked
 from zetcd.snapshot.checkpoint_format import CheckpointInfo
 

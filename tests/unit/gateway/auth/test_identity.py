@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from zetcd.apply.auth_tables import WritableAuthTables
 from zetcd.errors import AuthFailed, InvalidAuthToken, Unhealthy
 from zetcd.gateway.auth import identity as identity_module
 from zetcd.gateway.auth.identity import ANONYMOUS, Authenticator, token_in
 from zetcd.gateway.auth.simple_tokens import SimpleTokens
 from zetcd.messages.auth import AuthState, Caller, User
-from zetcd.runtime.memory_backend import MemoryBackend
 
 TTL = 300
 KEY = bytes(range(32))

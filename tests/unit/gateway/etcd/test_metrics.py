@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from tests.doubles.clock import ManualClock
 from tests.unit.metrics.values import count_of, value_of
 from zetcd.errors import Code
 from zetcd.gateway.etcd.endpoints import HealthMetrics
@@ -16,7 +17,6 @@ from zetcd.gateway.etcd.metrics import (
 )
 from zetcd.gateway.transport.grpc import Head
 from zetcd.metrics import exposition
-from zetcd.runtime.clock import ManualClock
 
 
 def test_codes_have_the_names_of_go() -> None:

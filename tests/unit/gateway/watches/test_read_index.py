@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from tests.unit.gateway.stage import MEMBERS, NODE, TERM
 from tests.unit.gateway.watches.stage import PROGRESS, GrpcStage, NativeStage, cancel, create
 from zetcd.apply.tables import Identity, initialise
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.node import LeaderInfo, ReadIndex, ReadIndexResult, Role
-from zetcd.runtime.memory_backend import MemoryBackend
 
 PUT = PutRequest(b"a")
 

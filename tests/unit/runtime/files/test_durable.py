@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.doubles.files import MemoryFileSystem
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
-from zetcd.runtime.files.memory_files import MemoryFileSystem
 
 
 @pytest.fixture(params=["os", "memory"])

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from tests.doubles.files import MemoryFileSystem
 from zetcd.errors import WalCorruption
 from zetcd.messages.raft import History, HistoryState
 from zetcd.messages.storage import StorageAppend
 from zetcd.runtime.files.history_file import read_history, write_history_state
 from zetcd.runtime.files.log_storage import LogOptions, open_log
-from zetcd.runtime.files.memory_files import MemoryFileSystem
 
 OPTIONS = LogOptions(1, 2, segment_bytes=4096)
 STATE = HistoryState(History(7))

@@ -6,11 +6,11 @@ import hashlib
 
 import pytest
 
+from tests.doubles.files import MemoryFileSystem
 from zetcd.errors import CorruptCheckpoint
 from zetcd.messages.raft import ConfState, SnapshotMetadata
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.incoming_checkpoint import IncomingCheckpoint
-from zetcd.runtime.files.memory_files import MemoryFileSystem
 from zetcd.snapshot.checkpoint_format import (
     CheckpointInfo,
     CheckpointName,

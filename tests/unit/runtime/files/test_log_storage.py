@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.doubles.files import MemoryFileSystem
 from zetcd.errors import DataDirMismatch, DiskFailed, ExitCode, InvariantViolation, WalCorruption
 from zetcd.messages.raft import (
     ConfState,
@@ -22,7 +23,6 @@ from zetcd.messages.storage import StorageAppend, TermRun
 from zetcd.runtime.files import log_storage
 from zetcd.runtime.files.log_scan import segment_names
 from zetcd.runtime.files.log_storage import LogOptions, LogStorage, open_log
-from zetcd.runtime.files.memory_files import MemoryFileSystem
 from zetcd.wal.segment import decode_segment_header, parse_segment_name
 
 DIRECTORY = "/wal"

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from tests.doubles.files import MemoryFileSystem
 from zetcd.errors import DataDirMismatch
 from zetcd.messages.raft import ConfState, EntryType, HardState, LogEntry, SnapshotMetadata
 from zetcd.messages.storage import StorageAppend
 from zetcd.runtime.files.log_storage import LogOptions, LogStorage, open_log
 from zetcd.runtime.files.log_tail import LogTail
-from zetcd.runtime.files.memory_files import MemoryFileSystem
 
 DIRECTORY = "/wal"
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from zetcd.runtime.files.memory_files import MemoryFileSystem
+from tests.doubles.files import MemoryFileSystem
 from zetcd.runtime.files.secret_file import SecretFile
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from zetcd.runtime.files.memory_files import MemoryFileSystem
+from tests.doubles.files import MemoryFileSystem
 from zetcd.runtime.files.write_behind import (
     STEP_BYTES_MAX,
     STEP_BYTES_MIN,

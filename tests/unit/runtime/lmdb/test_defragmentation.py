@@ -13,6 +13,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.doubles.backend import MemoryBackend
 from tests.unit.mvcc.small_store import SmallStore
 from zetcd.errors import NotCapable
 from zetcd.mvcc.backend import MULTI_VALUE_TABLES, Table, WriteTransaction
@@ -20,7 +21,6 @@ from zetcd.mvcc.revision import ENTRY_BYTES
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
-from zetcd.runtime.memory_backend import MemoryBackend
 
 MAP_BYTES = 1 << 26
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.doubles.clock import ManualClock
 from tests.unit.gateway.transport.grpc.peer import (
     BIDI,
     SERVER_STREAM,
@@ -27,7 +28,6 @@ from zetcd.http2.frames import (
     pack_rst_stream,
     pack_settings,
 )
-from zetcd.runtime.clock import ManualClock
 
 #: A client that lets the server send nothing until it says so.
 CLOSED = {SETTINGS_INITIAL_WINDOW_SIZE: 0}

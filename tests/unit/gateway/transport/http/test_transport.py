@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from tests.doubles.clock import ManualClock
 from tests.unit.gateway.transport.http.browser import Browser, chunk, endings, request_of
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.transport.grpc import Ending, HandlingTimes
 from zetcd.gateway.transport.http import Answer
-from zetcd.runtime.clock import ManualClock
 
 
 def test_there_is_room_for_so_many() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.runtime.files.memory_files import MemoryFileSystem
+from tests.doubles.files import MemoryFileSystem
 
 
 def written() -> MemoryFileSystem:

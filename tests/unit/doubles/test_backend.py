@@ -2,8 +2,8 @@
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend
 from zetcd.mvcc.backend import Table
-from zetcd.runtime.memory_backend import MemoryBackend
 
 
 def test_transactions_do_not_overlap() -> None:
