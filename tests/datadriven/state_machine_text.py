@@ -296,9 +296,10 @@ class Scenario:
     def do_leases(self, command: Command) -> list[str]:
         lessor = self.machine.lessor
         return [
-            f"{lease_id} granted {lessor.leases[lease_id].granted_ttl}"
-            f" checkpoint {lessor.leases[lease_id].remaining_ttl}"
-            for lease_id in lessor.lease_ids()
+            f"{lease.id} granted {lease.granted_ttl} checkpoint {lease.remaining_ttl}"
+            for lease in sorted(
+                lessor.leases.values(), key=lambda each: (each.granted_ttl, each.id)
+            )
         ] or ["none"]
 
     def do_restart(self, command: Command) -> list[str]:

@@ -10,7 +10,7 @@ from zetcd.auth.checks import KeysOfLease
 from zetcd.auth.grants import Grants
 from zetcd.auth.rules import RULES
 from zetcd.errors import AuthOldRevision, PermissionDenied, UserEmpty, UserNotFound
-from zetcd.messages.auth import AuthState, Caller, PermissionType, Role, User
+from zetcd.messages.auth import AuthState, Caller, Role, User
 from zetcd.messages.base import Message
 from zetcd.messages.limits import Limit
 
@@ -101,18 +101,6 @@ class Rights:
             raise
         if not grants.is_admin:
             check(grants, request, keys_of_lease)
-
-    def judge_range(
-        self, caller: Caller, kind: PermissionType, key: bytes, range_end: bytes = b""
-    ) -> None:
-        """Refuse access to a range; raises as `judge` does."""
-        if not self.is_enabled:
-            return
-        grants = self.grants_of(caller)
-        if kind != PermissionType.WRITE:
-            grants.demand_read(key, range_end)
-        if kind != PermissionType.READ:
-            grants.demand_write(key, range_end)
 
     def knows(self, user: str) -> bool:
         """Whether a user can be judged without reading the records."""

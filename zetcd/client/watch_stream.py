@@ -219,11 +219,6 @@ class WatchStream:
         """The first revision of which `take` has not returned everything."""
         return self._queue[0][3] if self._queue else self.next_revision
 
-    @property
-    def has_news(self) -> bool:
-        """Whether `take` has something to say."""
-        return bool(self._queue) or self.error is not None
-
     def _consume(self, messages: int, size: int) -> None:
         self._consumed_messages += messages
         self._consumed_bytes += size

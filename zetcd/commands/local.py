@@ -47,7 +47,6 @@ from zetcd.supervision.status_query import NodeReply, ask
 
 #: Node 0 then has the default ports of a single node: 2381 for peers apart, 2382 for clients.
 BASE_PORT_DEFAULT: Final = 2380
-NODES_MAX: Final = 9
 _PORTS_PER_NODE: Final = 10
 _HOST: Final = "127.0.0.1"
 #: Seconds between two polls of the nodes: while they start, and afterwards.

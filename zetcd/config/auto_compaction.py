@@ -6,7 +6,6 @@ from typing import Final
 
 from zetcd.config.rules import parse_duration
 
-PERIODIC: Final = "periodic"
 REVISION: Final = "revision"
 _SECONDS_PER_HOUR: Final = 3600.0
 

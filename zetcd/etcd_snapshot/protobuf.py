@@ -93,16 +93,6 @@ def encode_alarm(alarm: StoredAlarm) -> bytes:
     return number_field(1, alarm.member_id) + number_field(2, alarm.alarm)
 
 
-def decode_alarm(content: bytes) -> StoredAlarm:
-    """Return an AlarmMember.
-
-    Raises:
-        CorruptSnapshot: it does not decode.
-    """
-    numbers, _ = _decode(content)
-    return StoredAlarm(numbers.get(1, 0), numbers.get(2, 0))
-
-
 # --- the wire format ------------------------------------------------------------------------------
 
 

@@ -311,11 +311,6 @@ class Lessor:
         times = (self._expiry_queue.next_due(), self._checkpoint_queue.next_due())
         return min((time for time in times if time is not None), default=None)
 
-    def lease_ids(self) -> tuple[LeaseID, ...]:
-        """Return all ids, sorted by granted TTL, then id."""
-        ordered = sorted(self.leases.values(), key=lambda lease: (lease.granted_ttl, lease.id))
-        return tuple(lease.id for lease in ordered)
-
     def check(self) -> None:
         """Assert the invariants."""
         self._expiry_queue.check()

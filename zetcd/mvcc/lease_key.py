@@ -5,7 +5,6 @@ from __future__ import annotations
 import struct
 from typing import Final
 
-from zetcd.mvcc.backend import ReadTransaction, Table, WriteTransaction
 from zetcd.scalars import LeaseID
 
 _LEASE: Final = struct.Struct(">q")
@@ -18,8 +17,3 @@ def unpack_lease(key: bytes) -> LeaseID:
     """Return the lease id of a key."""
     lease: int = _LEASE.unpack(key)[0]
     return lease
-
-
-def places_of_lease(transaction: ReadTransaction | WriteTransaction, lease: LeaseID) -> list[bytes]:
-    """Return the index keys of the keys attached to a lease."""
-    return transaction.table(Table.LEASE_KEYS).values(pack_lease(lease))

@@ -4,7 +4,7 @@ Each line is one event with ``node``, ``actor`` and ``term``, as JSON or as text
 is written with a single system call, so that lines of several actors on one stderr stay whole.
 Events below the level cost one call of an empty function.
 
-Cores never import this module: they take an optional ``trace`` callable (`trace_at_debug`).
+Cores never import this module: they take an optional ``trace`` callable.
 Secrets (tokens, passwords, values of keys) are never passed to it.
 """
 
@@ -14,7 +14,7 @@ import contextlib
 import logging
 import os
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Final, cast
 
@@ -146,12 +146,6 @@ def say_as_etcd(config: Config, lines: Iterable[Line]) -> None:
         log = get_logger()
         for line in lines:
             log.info(line.message, **line.fields)
-
-
-def trace_at_debug() -> Callable[[str], None] | None:
-    """Return what a core may call with a line of text, or None if debug lines are not shown."""
-    log = get_logger()
-    return log.debug if log.is_enabled_for(logging.DEBUG) else None
 
 
 class LineWriter:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import base64
 import socket
 import ssl
 import sys
@@ -100,7 +101,8 @@ class Echo:
             self.transport.finish(token, Status(Code(int(code)), text, rpc_status(int(code), text)))
         elif head.method is METADATA:
             lines = [f"{name}={value}" for name, value in head.metadata]
-            binary = head.get_binary("some-bin")
+            text = head.get("some-bin")
+            binary = None if text is None else base64.b64decode(text + "=" * (-len(text) % 4))
             answer(token, "\n".join([*lines, repr(binary)]).encode())
         elif head.method is ENDINGS:
             answer(token, " ".join(f"{k}={v}" for k, v in sorted(self.endings.items())).encode())

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from tests.unit.auth.cast import BOTH, READ, WRITE, by, keys_of_lease, records, rights
+from tests.unit.auth.cast import by, keys_of_lease, records, rights
 from zetcd.auth import Rights
 from zetcd.errors import AuthOldRevision, PermissionDenied, UserEmpty, UserNotFound
 from zetcd.messages.auth import AuthenticateRequest, UserListRequest
-from zetcd.messages.kv import PutRequest, RangeRequest
+from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest
 from zetcd.messages.lease import LeaseExpireRequest
 
 
@@ -17,7 +17,6 @@ def test_nothing_is_judged_while_authentication_is_off() -> None:
     off = Rights(records(is_enabled=False))
     assert not off.is_enabled
     off.judge(by(""), PutRequest(b"bar"), keys_of_lease)
-    off.judge_range(by(""), BOTH, b"bar")
 
 
 def test_who_has_not_logged_in_may_only_log_in() -> None:
@@ -48,13 +47,14 @@ def test_what_no_client_may_ask_for_is_refused_to_admins_too() -> None:
 
 
 def test_reading_and_writing_are_judged_apart() -> None:
-    judge = rights().judge_range
-    judge(by("bo"), READ, b"/r/", b"/r0")
-    judge(by("bo"), WRITE, b"/w/1")
-    judge(by("adm"), BOTH, b"\0", b"\0")
-    for kind, key in ((WRITE, b"/r/1"), (READ, b"/w/1"), (BOTH, b"/r/1"), (BOTH, b"/w/1")):
+    judge = rights().judge
+    judge(by("bo"), RangeRequest(b"/r/", b"/r0"), keys_of_lease)
+    judge(by("bo"), PutRequest(b"/w/1"), keys_of_lease)
+    judge(by("adm"), DeleteRangeRequest(b"\0", b"\0", prev_kv=True), keys_of_lease)
+    both = [PutRequest(key, prev_kv=True) for key in (b"/r/1", b"/w/1")]
+    for request in (PutRequest(b"/r/1"), RangeRequest(b"/w/1"), *both):
         with pytest.raises(PermissionDenied):
-            judge(by("bo"), kind, key)
+            judge(by("bo"), request, keys_of_lease)
 
 
 def test_a_change_counts_from_the_next_refresh_on() -> None:

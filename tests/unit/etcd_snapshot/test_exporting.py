@@ -11,9 +11,9 @@ from zetcd.etcd_snapshot.protobuf import (
     StoredAlarm,
     StoredKeyValue,
     StoredLease,
-    decode_alarm,
     decode_key_value,
     decode_lease,
+    encode_alarm,
 )
 
 
@@ -37,7 +37,7 @@ def test_buckets_hold_what_etcd_expects() -> None:
         (2**63 - 1).to_bytes(8, "big"): StoredLease(2**63 - 1, 90),
     }
     ((alarm, nothing),) = found[b"alarm"]
-    assert (decode_alarm(alarm), nothing) == (StoredAlarm(0xA1, 1), b"")
+    assert (alarm, nothing) == (encode_alarm(StoredAlarm(0xA1, 1)), b"")
     ((member_id, member),) = found[b"members"]
     assert member_id == b"a1"
     assert json.loads(member) == {

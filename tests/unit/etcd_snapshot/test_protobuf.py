@@ -13,7 +13,6 @@ from zetcd.etcd_snapshot.protobuf import (
     StoredAlarm,
     StoredKeyValue,
     StoredLease,
-    decode_alarm,
     decode_key_value,
     decode_lease,
     encode_alarm,
@@ -47,7 +46,6 @@ def test_an_alarm_is_what_protobuf_makes_of_it() -> None:
     alarm = StoredAlarm(2**64 - 1, 2)
     expected = pb.AlarmMember(memberID=2**64 - 1, alarm=pb.AlarmType.CORRUPT)
     assert encode_alarm(alarm) == expected.SerializeToString()
-    assert decode_alarm(encode_alarm(alarm)) == alarm
 
 
 @given(INT64, INT64, INT64)
@@ -58,7 +56,7 @@ def test_leases_are_read_as_written(lease_id: int, ttl: int, remaining: int) -> 
 
 @given(st.binary(max_size=60))
 def test_noise_raises_nothing_but_corruption(content: bytes) -> None:
-    for decode in (decode_key_value, decode_lease, decode_alarm):
+    for decode in (decode_key_value, decode_lease):
         with contextlib.suppress(CorruptSnapshot):
             decode(content)
 

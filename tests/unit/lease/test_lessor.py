@@ -219,9 +219,3 @@ def test_a_renewal_after_a_checkpoint_waits_for_its_end(leader: Lessor) -> None:
     leader.checkpoint(7, 0)
     assert leader.is_uncheckpointed(7)
     assert leader.renew(7, 103.0) == Renewal(1000)
-
-
-def test_the_list_is_sorted_by_ttl_then_id(leader: Lessor) -> None:
-    for lease_id, ttl in ((5, 10), (9, 5), (3, 10)):
-        leader.grant(lease_id, ttl, 0.0)
-    assert leader.lease_ids() == (9, 3, 5)

@@ -1,7 +1,8 @@
 """Lease ids of either sign are table keys."""
 
 from tests.unit.mvcc.small_store import SmallStore
-from zetcd.mvcc.lease_key import pack_lease, places_of_lease, unpack_lease
+from zetcd.mvcc.backend import Table
+from zetcd.mvcc.lease_key import pack_lease, unpack_lease
 
 
 def test_ids_of_either_sign_come_back() -> None:
@@ -15,5 +16,5 @@ def test_the_keys_of_a_lease_are_those_attached_to_it() -> None:
     store.put(b"a", b"", 7)
     store.put(b"c", b"", 8)
     with store.backend.read() as transaction:
-        assert places_of_lease(transaction, 7) == [b"a", b"b"]
-        assert places_of_lease(transaction, 9) == []
+        assert transaction.table(Table.LEASE_KEYS).values(pack_lease(7)) == [b"a", b"b"]
+        assert transaction.table(Table.LEASE_KEYS).values(pack_lease(9)) == []

@@ -69,16 +69,6 @@ def test_levels_below_the_configured_one_are_not_written(path: Path) -> None:
     assert [line["event"] for line in lines_of(path)] == ["c", "d"]
 
 
-def test_a_core_is_given_a_trace_only_if_it_is_shown(path: Path) -> None:
-    telemetry.configure_process(level="info", outputs=(str(path),))
-    assert telemetry.trace_at_debug() is None
-    telemetry.configure_process(level="debug", outputs=(str(path),))
-    trace = telemetry.trace_at_debug()
-    assert trace is not None
-    trace("became candidate")
-    assert lines_of(path)[-1]["event"] == "became candidate"
-
-
 def test_an_exception_is_one_line(path: Path) -> None:
     telemetry.configure_process(outputs=(str(path),))
     try:

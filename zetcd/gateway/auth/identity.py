@@ -10,7 +10,7 @@ the records that are read with the keys, so a caller who was found a moment too 
 
 Worked example, in the protocol's gateway, for each request:
 
-    caller = identity.caller(token_in(head.metadata), connection.common_name, now)
+    caller = identity.caller(head.token, connection.common_name, now)
     if caller is None:       # this member has not applied what the token rests upon
         …                    # confirm a read index, wait until it is applied, ask again; None: InvalidAuthToken
 
@@ -20,7 +20,7 @@ revision has changed.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Final
 
 from zetcd.apply.auth_tables import AuthTables
@@ -91,7 +91,7 @@ class Authenticator:
         """Return who makes a request.
 
         Args:
-            token: as the client sent it, see `token_in`; empty = none.
+            token: as the client sent it, see `Head.token`; empty = none.
             common_name: of the client's certificate, if that was verified; empty = none.
             now: monotonic seconds.
 
@@ -186,14 +186,3 @@ class Authenticator:
         if self._tokens is None:
             raise AuthFailed
         return self._tokens.issue(user, state)
-
-
-def token_in(metadata: Iterable[tuple[str, str]]) -> str:
-    """Return the token that a call's metadata holds, as etcd finds it; empty = none."""
-    found = ""
-    for name, value in metadata:
-        if name == "token":
-            return value.removeprefix("Bearer ")
-        if name == "authorization" and not found:
-            found = value.removeprefix("Bearer ")
-    return found

@@ -8,7 +8,7 @@ from tests.doubles.backend import MemoryBackend
 from zetcd.apply.auth_tables import WritableAuthTables
 from zetcd.errors import AuthFailed, InvalidAuthToken, Unhealthy
 from zetcd.gateway.auth import identity as identity_module
-from zetcd.gateway.auth.identity import ANONYMOUS, Authenticator, token_in
+from zetcd.gateway.auth.identity import ANONYMOUS, Authenticator
 from zetcd.gateway.auth.simple_tokens import SimpleTokens
 from zetcd.messages.auth import AuthState, Caller, User
 
@@ -201,19 +201,3 @@ def test_what_is_remembered_is_bounded_and_what_is_used_stays(
             stage.wall += 1
             stage.caller(stage.log_in())
     assert len(stage.identity._known) + len(stage.identity._known_before) <= 8
-
-
-@pytest.mark.parametrize(
-    ("metadata", "token"),
-    [
-        ((), ""),
-        ((("user-agent", "x"), ("token", "T"), ("token", "U")), "T"),
-        ((("authorization", "A"), ("token", "T")), "T"),
-        ((("authorization", "A"), ("authorization", "B")), "A"),
-        ((("authorization", "Bearer A"),), "A"),
-        ((("authorization", "bearer A"),), "bearer A"),
-        ((("token", "Bearer T"),), "T"),
-    ],
-)
-def test_where_a_token_is(metadata: tuple[tuple[str, str], ...], token: str) -> None:
-    assert token_in(metadata) == token

@@ -6,8 +6,6 @@ blocks by their octets (see `routes`). A request that cannot be served yields a 
 
 from __future__ import annotations
 
-import base64
-import binascii
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -59,17 +57,6 @@ class Head:
     def get(self, name: str) -> str | None:
         """Return the first value of a text entry; None: there is none."""
         return next((value for key, value in self.metadata if key == name), None)
-
-    def get_binary(self, name: str) -> bytes | None:
-        """Return the first value of a ``-bin`` entry, decoded; None: none, or not base64."""
-        value = self.get(name)
-        if value is None:
-            return None
-        first = value.partition(",")[0]
-        try:
-            return base64.b64decode(first + "=" * (-len(first) % 4), validate=True)
-        except binascii.Error:
-            return None
 
 
 #: What every plain request is a call of, where such are served: the octets of its body are the messages, and its

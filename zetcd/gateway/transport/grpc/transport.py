@@ -234,11 +234,6 @@ class Transport:
         answer(connection, stream, message)
         self._shared.dirty[connection.number] = connection
 
-    def answer_all(self, answers: Iterable[tuple[int, bytes]]) -> None:
-        """Answer a batch of calls, each with one message and OK."""
-        for token, message in answers:
-            self.answer(token, message)
-
     def finish(self, token: int, status: Status = OK) -> None:
         """End a call, after what was sent; dropped if the call is over."""
         found = self._find(token)

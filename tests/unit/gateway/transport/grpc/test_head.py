@@ -54,8 +54,6 @@ def test_metadata_is_what_is_not_of_the_protocols() -> None:
     assert [name for name, _ in head.metadata] == ["token", "token", "hasleader", "a-bin", "b-bin"]
     assert head.get("token") == "one"
     assert head.get("absent") is None
-    assert head.get_binary("a-bin") == b"\x00\x01"
-    assert head.get_binary("b-bin") is None
 
 
 @pytest.mark.parametrize(
@@ -153,3 +151,19 @@ def test_the_keeping_of_heads_is_bounded() -> None:
     for number in range(5000):
         reader.read([*GOOD, (b"a", b"%d" % number)])
     assert len(reader._heads) <= 2048
+
+
+@pytest.mark.parametrize(
+    ("metadata", "token"),
+    [
+        ((), ""),
+        ((("user-agent", "x"), ("token", "T"), ("token", "U")), "T"),
+        ((("authorization", "A"), ("token", "T")), "T"),
+        ((("authorization", "A"), ("authorization", "B")), "A"),
+        ((("authorization", "Bearer A"),), "A"),
+        ((("authorization", "bearer A"),), "bearer A"),
+        ((("token", "Bearer T"),), "T"),
+    ],
+)
+def test_where_a_token_is(metadata: tuple[tuple[str, str], ...], token: str) -> None:
+    assert Head(UNARY, metadata, "").token == token

@@ -108,8 +108,9 @@ def test_a_batch_of_answers_goes_to_each_its_own() -> None:
     second = Peer(transport=first.transport)
     first.send(call(1, b"a"))
     second.send(call(1, b"b"), call(3, b"c"))
-    batch = [(event.token, b"x") for event in first.events()]
-    first.transport.answer_all([*batch, (12345, b"nobody")])
+    for event in first.events():
+        first.transport.answer(event.token, b"x")
+    first.transport.answer(12345, b"nobody")
     outputs = {output.number: output for output in first.transport.take_output()}
     assert sorted(outputs) == [first.number, second.number]
     assert outputs[second.number].octets.count(message(b"x")) == 2
