@@ -65,17 +65,19 @@ class Reader:
     def read(self, request: RangeRequest) -> bytes:
         """Return the answer as gRPC has it."""
         cursor, keys_max = RangeCursor(request, encoded=self._encoded), 64
-        pieces: list[bytes] = []
+        encoded_kvs: list[bytes] = []
         while True:
             with self._backend.read() as transaction:
                 view = View(transaction, blocks=self._blocks)
                 for _ in range(8):
                     chunk = cursor.next_chunk(view, keys_max=keys_max, bytes_max=1 << 20)
-                    pieces += cursor.pieces
+                    encoded_kvs += cursor.encoded_kvs
                     keys_max = min(2 * keys_max, 2_048)
                     if chunk.is_last:
                         header = ResponseHeader(1, 1)
-                        response = EncodedRange(header, (), chunk.more, chunk.count, tuple(pieces))
+                        response = EncodedRange(
+                            header, (), chunk.more, chunk.count, tuple(encoded_kvs)
+                        )
                         return self._responses.range(response)
 
 

@@ -235,7 +235,7 @@ class FakeCluster:
         return write
 
     def apply(self, node_id: int) -> int | None:
-        """Let apply do the oldest piece of work; return the applied index."""
+        """Let apply do the oldest task; return the applied index."""
         member = self.members[node_id]
         if not member.is_up or not member.apply.queue:
             return None

@@ -28,7 +28,7 @@ def target_names() -> list[str]:
 
 
 def mutated(data: bytes, rng: Random, others: list[bytes] | None = None) -> bytes:
-    """Return ``data`` with a few changes; pieces of ``others`` may be among them."""
+    """Return ``data`` with a few changes; parts of ``others`` may be among them."""
     changed = bytearray(data)
     for _ in range(rng.choice((1, 1, 1, 2, 3, 8))):
         at = rng.randint(0, len(changed))

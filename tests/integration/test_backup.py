@@ -19,7 +19,7 @@ from tests.bounded import run_bounded
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 from tests.manual.blocks import other_chapters
 from tests.ports import free_ports
-from zetcd.archive.object_names import parse_piece
+from zetcd.archive.object_names import parse_segment_name
 from zetcd.client import Client
 from zetcd.commands.status import node_table
 from zetcd.config import load_config
@@ -195,10 +195,10 @@ def test_members_archive_together_and_go_on_without_each_other(tmp_path: Path) -
             expected = keys_of(client)
             revert_a_prefix(archive, client, f"http://127.0.0.1:{second.client_port}")
             client.delete_prefix(b"p/")
-    pieces = [parse_piece(f"log/{each.name}") for each in archive.rglob("*.zlog")]
-    written = sum(each.last - each.first + 1 for each in pieces if each is not None)
+    segments = [parse_segment_name(f"log/{each.name}") for each in archive.rglob("*.zlog")]
+    written = sum(each.last - each.first + 1 for each in segments if each is not None)
     # Both may write in the same moment, but not all the time.
-    assert written < 1.5 * max(each.last for each in pieces if each is not None)
+    assert written < 1.5 * max(each.last for each in segments if each is not None)
     assert "points" in backup("verify", archive)
     with restored(archive, tmp_path / "new") as client:
         assert keys_of(client) == expected

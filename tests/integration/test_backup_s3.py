@@ -130,7 +130,7 @@ def test_two_members_archive_and_join_and_every_revision_comes_back(
         for each in (one, two):
             each.name_history(0xA)
             archivers.append(
-                Archiver(each.paths, stored, each.seen, seconds_max=0.0, pieces_kept=2)
+                Archiver(each.paths, stored, each.seen, seconds_max=0.0, segments_kept=2)
             )
         with closing(archivers[0]), closing(archivers[1]):
             for second in range(1, 21):
@@ -139,7 +139,7 @@ def test_two_members_archive_and_join_and_every_revision_comes_back(
                 archivers[second % 2].step(second, second * 1000)
                 while archivers[second % 2].join():
                     pass
-        assert len(stored.contents().pieces) < 20
+        assert len(stored.contents().segments) < 20
         for revision in range(1, one.revision + 1, 5):
             with closing(at(stored, tmp_path / str(revision), Target(revision=revision))) as replay:
                 assert history_hash(replay.backend, 0) == history_hash(one.backend, revision)

@@ -71,8 +71,8 @@ class MemoryStore:
             raise OSError("the place does not answer")
 
     def entries(self) -> set[int]:
-        pieces = Contents.of(each.partition("/")[2] for each in self.objects).pieces
-        return {index for each in pieces for index in range(each.first, each.last + 1)}
+        segments = Contents.of(each.partition("/")[2] for each in self.objects).segments
+        return {index for each in segments for index in range(each.first, each.last + 1)}
 
 
 class Member:
@@ -105,7 +105,7 @@ class Member:
             if self.archiver is None:
                 archive = StoredArchive(self.store, CLUSTER)
                 self.archiver = Archiver(
-                    self.paths, archive, lambda: Seen(self.said), seconds_max=0.0, pieces_kept=2
+                    self.paths, archive, lambda: Seen(self.said), seconds_max=0.0, segments_kept=2
                 )
             self.archiver.step(self.now, int(self.now * 1000), is_last=is_last)
             while self.archiver.join():
@@ -169,11 +169,11 @@ def test_any_crash_and_any_fault_leaves_a_whole_archive(
         contents = archive.contents()
         found: dict[int, LogEntry] = {}
         for route in routes(contents):
-            assert route.pieces == path_from(contents.pieces, 0)
-            for piece in archive.pieces(route):
-                found |= {each.index: each for each in piece.entries}
-                marks = piece.description.marks
-                assert marks[-1].index == piece.description.last
+            assert route.segments == path_from(contents.segments, 0)
+            for segment in archive.segments(route):
+                found |= {each.index: each for each in segment.entries}
+                marks = segment.description.marks
+                assert marks[-1].index == segment.description.last
                 assert [each.wall_ms for each in marks] == sorted(each.wall_ms for each in marks)
         assert list(found.values()) == log[:committed]
         for member in members:

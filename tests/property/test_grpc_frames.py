@@ -185,7 +185,7 @@ def check_connection(connection: Connection) -> None:
 
 
 def run(octets: bytes, cuts: list[int]) -> tuple[list[tuple[object, ...]], bytes, Transport]:
-    """Feed octets in pieces, answering after all of them; return what was heard and said."""
+    """Feed octets in chunks, answering after all of them; return what was heard and said."""
     transport = Transport(Peer(OPTIONS, is_started=False).transport.methods, OPTIONS)
     number = transport.connect(0.0)
     assert number is not None

@@ -49,12 +49,12 @@ def damaged(draw: st.DrawFn) -> bytes:
 def test_anything_may_come(octets: bytes, sizes: list[int]) -> None:
     browser = Browser()
     transport = browser.transport
-    pieces, start = [], 0
+    chunks, start = [], 0
     for size in sizes:
-        pieces.append(octets[start : start + size])
+        chunks.append(octets[start : start + size])
         start += size
-    for piece in (*pieces, octets[start:]):
-        events = browser.say(piece) if piece else []
+    for chunk in (*chunks, octets[start:]):
+        events = browser.say(chunk) if chunk else []
         while events:
             for event in events:
                 if isinstance(event, HttpRequest):

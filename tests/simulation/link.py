@@ -15,5 +15,5 @@ class Link:
     #: Seconds; each frame draws its own delay, so frames overtake each other.
     delay_min: float = 0.0002
     delay_max: float = 0.002
-    #: Share of the pieces of snapshots that arrive with another content; frames of raft never do.
+    #: Share of the chunks of snapshots that arrive with another content; frames of raft never do.
     damage: float = 0.0

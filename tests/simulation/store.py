@@ -81,7 +81,7 @@ class SimulatedStore(MemoryBackend):
 
 
 def packed_tables(store: MemoryBackend) -> bytes:
-    """Return all tables in one piece."""
+    """Return all tables as one value."""
     content = {
         int(table): [(key, store.table(table)._values[key]) for key in store.table(table)._keys]
         for table in Table

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from zetcd.archive.object_names import BaseName, PieceName, parse_base, parse_piece, short
+from zetcd.archive.object_names import BaseName, SegmentName, parse_base, parse_segment_name, short
 from zetcd.archive.segment import DIGEST_AT_START
 from zetcd.scalars import Index
 
@@ -19,24 +19,24 @@ _START: Final = short(DIGEST_AT_START)
 class Contents(NamedTuple):
     """What an archive holds of one cluster, both ascending."""
 
-    pieces: tuple[PieceName, ...]
+    segments: tuple[SegmentName, ...]
     bases: tuple[BaseName, ...]
 
     @staticmethod
     def of(names: Iterable[str]) -> Contents:
         """Return what ``names`` stand for, which may be names of other things, too."""
         given = list(names)
-        pieces = (parse_piece(each) for each in given)
+        segments = (parse_segment_name(each) for each in given)
         bases = (parse_base(each) for each in given)
         return Contents(
-            tuple(sorted(each for each in pieces if each is not None)),
+            tuple(sorted(each for each in segments if each is not None)),
             tuple(sorted(each for each in bases if each is not None)),
         )
 
     @property
-    def newest(self) -> PieceName | None:
+    def newest(self) -> SegmentName | None:
         """The segment that reaches furthest; None = there is none."""
-        return max(self.pieces, key=lambda each: (each.last, each.first), default=None)
+        return max(self.segments, key=lambda each: (each.last, each.first), default=None)
 
 
 class Route(NamedTuple):
@@ -44,7 +44,7 @@ class Route(NamedTuple):
 
     #: None = the empty store, before the first entry.
     base: BaseName | None
-    pieces: tuple[PieceName, ...]
+    segments: tuple[SegmentName, ...]
 
     @property
     def first(self) -> Index:
@@ -54,7 +54,7 @@ class Route(NamedTuple):
     @property
     def last(self) -> Index:
         """How far the segments lead."""
-        return self.pieces[-1].last if self.pieces else self.first
+        return self.segments[-1].last if self.segments else self.first
 
 
 class Span(NamedTuple):
@@ -64,20 +64,20 @@ class Span(NamedTuple):
     last: Index
 
 
-def path_from(pieces: Sequence[PieceName], index: Index) -> tuple[PieceName, ...]:
+def path_from(segments: Sequence[SegmentName], index: Index) -> tuple[SegmentName, ...]:
     """Return the segments that lead as far as possible from the entry behind ``index`` on."""
-    followers: dict[tuple[Index, str], PieceName] = {}
-    for piece in pieces:
-        key = (piece.first, piece.before)
-        if key not in followers or followers[key].last < piece.last:
-            followers[key] = piece
-    path: list[PieceName] = []
+    followers: dict[tuple[Index, str], SegmentName] = {}
+    for segment in segments:
+        key = (segment.first, segment.before)
+        if key not in followers or followers[key].last < segment.last:
+            followers[key] = segment
+    path: list[SegmentName] = []
     at, digest = index, ""
     while True:
-        following = followers.get((at + 1, digest)) or _overlapping(pieces, at, is_begin=not path)
+        following = followers.get((at + 1, digest)) or _overlapping(segments, at, is_begin=not path)
         if following is None and path:
             # Another member has cut its segment at the same entry, and goes on with its own running digest.
-            twins = (e for e in pieces if e.last == at and (at + 1, e.after) in followers)
+            twins = (e for e in segments if e.last == at and (at + 1, e.after) in followers)
             following = next(twins, None)
         if following is None:
             return tuple(path)
@@ -85,22 +85,24 @@ def path_from(pieces: Sequence[PieceName], index: Index) -> tuple[PieceName, ...
         at, digest = following.last, following.after
 
 
-def _overlapping(pieces: Sequence[PieceName], at: Index, *, is_begin: bool) -> PieceName | None:
+def _overlapping(
+    segments: Sequence[SegmentName], at: Index, *, is_begin: bool
+) -> SegmentName | None:
     """Return the longest segment with the entry behind ``at``.
 
     It must also have the entry at ``at``, which proves that it belongs to the others. The first one has no others.
     """
     before = at + 1 if is_begin else at
-    fitting = (each for each in pieces if each.first <= before and each.last > at)
+    fitting = (each for each in segments if each.first <= before and each.last > at)
     return max(fitting, key=lambda each: each.last, default=None)
 
 
 def routes(contents: Contents) -> Iterator[Route]:
     """Yield a route from each base backup, the newest first."""
     for base in reversed(contents.bases):
-        yield Route(base, path_from(contents.pieces, base.index))
-    if any(each.first == 1 and each.before == _START for each in contents.pieces):
-        yield Route(None, path_from(contents.pieces, 0))
+        yield Route(base, path_from(contents.segments, base.index))
+    if any(each.first == 1 and each.before == _START for each in contents.segments):
+        yield Route(None, path_from(contents.segments, 0))
 
 
 def route_to(contents: Contents, index: Index) -> Route | None:
@@ -132,8 +134,8 @@ def whole_from(contents: Contents) -> Index:
     if newest is None:
         return at
     while True:
-        at = max(at, min(each.first for each in contents.pieces if each.last > at) - 1)
-        reached = path_from(contents.pieces, at)[-1].last
+        at = max(at, min(each.first for each in contents.segments if each.last > at) - 1)
+        reached = path_from(contents.segments, at)[-1].last
         if reached >= newest.last:
             return at
         at = reached

@@ -15,12 +15,12 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from zetcd.archive.manifests import periods_among
-from zetcd.archive.object_names import PieceName, short
-from zetcd.archive.segment import Description, Mark, Piece, assembled, extended
+from zetcd.archive.object_names import SegmentName, short
+from zetcd.archive.segment import ArchiveSegment, Description, Mark, assembled, extended
 from zetcd.scalars import Index
 
 #: The newest segments, which stay as they are; also the most that are joined at once.
-PIECES_KEPT: Final = 64
+SEGMENTS_KEPT: Final = 64
 #: Bytes of a joined segment, as it is stored. One with half of that stays alone.
 _JOINED_BYTES: Final = 1024 * 1024
 
@@ -28,8 +28,8 @@ _JOINED_BYTES: Final = 1024 * 1024
 class Covered(NamedTuple):
     """A segment, and others with a part of its entries each."""
 
-    outer: PieceName
-    inner: tuple[PieceName, ...]
+    outer: SegmentName
+    inner: tuple[SegmentName, ...]
 
 
 class Plan(NamedTuple):
@@ -37,17 +37,19 @@ class Plan(NamedTuple):
 
     covered: tuple[Covered, ...]
     #: Consecutive segments that may become one.
-    groups: tuple[tuple[PieceName, ...], ...]
+    groups: tuple[tuple[SegmentName, ...], ...]
 
 
-def plan(pieces: Iterable[PieceName], sizes: Mapping[str, int], kept: int = PIECES_KEPT) -> Plan:
+def plan(
+    segments: Iterable[SegmentName], sizes: Mapping[str, int], kept: int = SEGMENTS_KEPT
+) -> Plan:
     """Return what can be done, given the bytes of each object."""
-    found: list[tuple[PieceName, list[PieceName]]] = []
-    for piece in sorted(pieces, key=lambda each: (each.first, -each.last)):
-        if not found or piece.last > found[-1][0].last:
-            found.append((piece, []))
-        elif piece[:2] != found[-1][0][:2]:
-            found[-1][1].append(piece)
+    found: list[tuple[SegmentName, list[SegmentName]]] = []
+    for segment in sorted(segments, key=lambda each: (each.first, -each.last)):
+        if not found or segment.last > found[-1][0].last:
+            found.append((segment, []))
+        elif segment[:2] != found[-1][0][:2]:
+            found[-1][1].append(segment)
     old = found[:-kept]
     return Plan(
         tuple(Covered(outer, tuple(inner)) for outer, inner in old if inner),
@@ -56,38 +58,38 @@ def plan(pieces: Iterable[PieceName], sizes: Mapping[str, int], kept: int = PIEC
 
 
 def _groups(
-    pieces: Sequence[PieceName], sizes: Mapping[str, int], count_max: int
-) -> tuple[tuple[PieceName, ...], ...]:
-    groups: list[list[PieceName]] = [[]]
+    segments: Sequence[SegmentName], sizes: Mapping[str, int], count_max: int
+) -> tuple[tuple[SegmentName, ...], ...]:
+    groups: list[list[SegmentName]] = [[]]
     total = 0
     # A restore must not need the keys of an earlier period.
     key_changes = sorted(periods_among(sizes).values())
-    for piece in pieces:
-        size, group = sizes[str(piece)], groups[-1]
+    for segment in segments:
+        size, group = sizes[str(segment)], groups[-1]
         if size >= _JOINED_BYTES // 2:
             groups.append([])
         elif (
             group
             and total + size <= _JOINED_BYTES
             and len(group) < count_max
-            and _is_next(group[-1], piece)
-            and bisect_right(key_changes, group[0].first) == bisect_right(key_changes, piece.last)
+            and _is_next(group[-1], segment)
+            and bisect_right(key_changes, group[0].first) == bisect_right(key_changes, segment.last)
         ):
-            group.append(piece)
+            group.append(segment)
             total += size
         else:
-            groups.append([piece])
+            groups.append([segment])
             total = size
     return tuple(tuple(each) for each in groups if len(each) > 1)
 
 
-def _is_next(before: PieceName, piece: PieceName) -> bool:
+def _is_next(before: SegmentName, segment: SegmentName) -> bool:
     """Return whether nothing is missing between two segments; where they overlap, their entries tell."""
-    if piece.is_sealed != before.is_sealed:
+    if segment.is_sealed != before.is_sealed:
         return False
-    if piece.first == before.last + 1:
-        return piece.before == before.after
-    return piece.first <= before.last and not piece.is_sealed
+    if segment.first == before.last + 1:
+        return segment.before == before.after
+    return segment.first <= before.last and not segment.is_sealed
 
 
 def joined_marks(descriptions: Iterable[Description]) -> tuple[Mark, ...]:
@@ -101,9 +103,9 @@ def joined_marks(descriptions: Iterable[Description]) -> tuple[Mark, ...]:
     return tuple(marks)
 
 
-def joined_parts(pieces: Sequence[tuple[Description, bytes]]) -> tuple[Description, bytes]:
+def joined_parts(segments: Sequence[tuple[Description, bytes]]) -> tuple[Description, bytes]:
     """Return consecutive segments with encrypted entries as one, which needs no key."""
-    described = [each for each, _ in pieces]
+    described = [each for each, _ in segments]
     first, last = described[0], described[-1]
     description = replace(
         first,
@@ -113,26 +115,28 @@ def joined_parts(pieces: Sequence[tuple[Description, bytes]]) -> tuple[Descripti
         content_bytes=sum(each.content_bytes for each in described),
         parts=tuple(part for each in described for part in each.parts),
     )
-    return description, assembled(description, b"".join(body for _, body in pieces))
+    return description, assembled(description, b"".join(body for _, body in segments))
 
 
-def parts_of(piece: Piece, others: Iterable[PieceName]) -> tuple[PieceName, ...]:
-    """Return those of ``others`` whose entries are all in ``piece``: the digests agree where they begin and end."""
-    description, digest = piece.description, piece.description.before
+def parts_of(segment: ArchiveSegment, others: Iterable[SegmentName]) -> tuple[SegmentName, ...]:
+    """Return those of ``others`` whose entries are all in ``segment``: the digests agree where they begin and end."""
+    description, digest = segment.description, segment.description.before
     digests = {description.first - 1: short(digest)}
-    for entry in piece.entries:
+    for entry in segment.entries:
         digest = extended(digest, (entry,))
         digests[entry.index] = short(digest)
     return _fitting(digests, others)
 
 
-def sealed_parts_of(piece: Description, others: Iterable[PieceName]) -> tuple[PieceName, ...]:
+def sealed_parts_of(segment: Description, others: Iterable[SegmentName]) -> tuple[SegmentName, ...]:
     """Return the same for a segment whose entries are encrypted: the digests between its parts are known."""
-    digests = {piece.first - 1: short(piece.before)}
-    return _fitting(digests | {each.last: short(each.after) for each in piece.parts}, others)
+    digests = {segment.first - 1: short(segment.before)}
+    return _fitting(digests | {each.last: short(each.after) for each in segment.parts}, others)
 
 
-def _fitting(digests: Mapping[Index, str], others: Iterable[PieceName]) -> tuple[PieceName, ...]:
+def _fitting(
+    digests: Mapping[Index, str], others: Iterable[SegmentName]
+) -> tuple[SegmentName, ...]:
     return tuple(
         each
         for each in others

@@ -20,7 +20,7 @@ from zetcd.scalars import Index, Term
 SHORT_DIGITS: Final = 16
 
 _HEX: Final = "([0-9a-f]{16})"
-_PIECE: Final = re.compile(rf"log/{_HEX}-{_HEX}-{_HEX}-{_HEX}\.zlog(\.age)?", re.ASCII)
+_SEGMENT: Final = re.compile(rf"log/{_HEX}-{_HEX}-{_HEX}-{_HEX}\.zlog(\.age)?", re.ASCII)
 _BASE: Final = re.compile(
     rf"base/{_HEX}-{_HEX}-{_HEX}(?:-([0-9a-f]{{8}}))?\.checkpoint(\.age)?", re.ASCII
 )
@@ -28,8 +28,8 @@ _FOLDER: Final = re.compile(f"{_HEX}(?:-{_HEX})?", re.ASCII)
 _SEALED_SUFFIX: Final = ".age"
 
 
-class PieceName(NamedTuple):
-    """A piece: consecutive entries of the log. Sorts by index."""
+class SegmentName(NamedTuple):
+    """Names an archive segment: consecutive entries of the log. Sorts by index."""
 
     first: Index
     last: Index
@@ -70,15 +70,15 @@ def short(digest: bytes) -> str:
     return digest.hex()[:SHORT_DIGITS]
 
 
-def parse_piece(name: str) -> PieceName | None:
+def parse_segment_name(name: str) -> SegmentName | None:
     """Return the segment that ``name`` stands for; None: it is something else."""
-    match = _PIECE.fullmatch(name)
+    match = _SEGMENT.fullmatch(name)
     if match is None:
         return None
     first, last = int(match[1], 16), int(match[2], 16)
     if not 0 < first <= last:
         return None
-    return PieceName(first, last, match[3], match[4], is_sealed=match[5] is not None)
+    return SegmentName(first, last, match[3], match[4], is_sealed=match[5] is not None)
 
 
 def parse_base(name: str) -> BaseName | None:

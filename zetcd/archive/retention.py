@@ -44,7 +44,7 @@ def dispensable(contents: Contents, keep_from: Index) -> Contents:
         return Contents((), ())
     oldest, newest = before[-BASES_KEPT], contents.newest
     return Contents(
-        tuple(each for each in contents.pieces if each.last <= oldest.index and each != newest),
+        tuple(each for each in contents.segments if each.last <= oldest.index and each != newest),
         tuple(each for each in contents.bases if each.index < oldest.index),
     )
 

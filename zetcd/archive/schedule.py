@@ -7,14 +7,14 @@ from typing import Final, NamedTuple
 from zetcd.scalars import Index
 
 #: Bytes of log after which a segment is due at once; also the bytes of entries in one segment, but for a larger entry.
-PIECE_BYTES: Final = 4 * 1024 * 1024
+SEGMENT_BYTES: Final = 4 * 1024 * 1024
 #: A restore executes at most about so many entries: a minute's work.
 _ENTRIES_MAX: Final = 1_000_000
 #: Share of the base backup that its segments may have, deflated: reading them takes as long as reading the base backup.
-_PIECES_SHARE: Final = 4
-_PIECES_BYTES_MIN: Final = 16 * 1024 * 1024
+_SEGMENTS_SHARE: Final = 4
+_SEGMENTS_BYTES_MIN: Final = 16 * 1024 * 1024
 #: Opening a segment takes as long as executing some hundred entries.
-_PIECES_MAX: Final = 10_000
+_SEGMENTS_MAX: Final = 10_000
 
 
 class Waiting(NamedTuple):
@@ -27,11 +27,11 @@ class Waiting(NamedTuple):
     seconds: float
 
 
-def is_piece_due(waiting: Waiting, seconds_max: float) -> bool:
+def is_segment_due(waiting: Waiting, seconds_max: float) -> bool:
     """Return whether it is time to write them."""
     if not waiting.entries:
         return False
-    return waiting.seconds >= seconds_max or waiting.log_bytes >= PIECE_BYTES
+    return waiting.seconds >= seconds_max or waiting.log_bytes >= SEGMENT_BYTES
 
 
 class SinceBase(NamedTuple):
@@ -41,9 +41,9 @@ class SinceBase(NamedTuple):
     base_index: Index
     base_bytes: int
     last: Index
-    pieces: int
+    segments: int
     #: As they are stored.
-    pieces_bytes: int
+    segments_bytes: int
     #: Something is missing behind the base backup, so the newest entries cannot be restored.
     is_broken: bool = False
 
@@ -52,6 +52,6 @@ def is_base_due(since: SinceBase) -> bool:
     """Return whether a restore would take much longer than with a newer base backup."""
     if since.is_broken:
         return True
-    if since.last - since.base_index >= _ENTRIES_MAX or since.pieces >= _PIECES_MAX:
+    if since.last - since.base_index >= _ENTRIES_MAX or since.segments >= _SEGMENTS_MAX:
         return True
-    return since.pieces_bytes >= max(_PIECES_BYTES_MIN, since.base_bytes // _PIECES_SHARE)
+    return since.segments_bytes >= max(_SEGMENTS_BYTES_MIN, since.base_bytes // _SEGMENTS_SHARE)

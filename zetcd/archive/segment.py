@@ -1,4 +1,4 @@
-"""The format of an archive segment (`Piece`), and the running digest over all entries.
+"""The format of an archive segment (`ArchiveSegment`), and the running digest over all entries.
 
     head (32 bytes) | description (MessagePack) | entries (MessagePack, deflated, perhaps encrypted)
 
@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 
 import google_crc32c
 
-from zetcd.archive.object_names import PieceName, short
+from zetcd.archive.object_names import SegmentName, short
 from zetcd.errors import ArchiveMismatch, CorruptArchive
 from zetcd.messages.base import Message
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
@@ -87,14 +87,14 @@ class Description(Message, frozen=True):
     parts: tuple[Part, ...] = ()
 
     @property
-    def name(self) -> PieceName:
+    def name(self) -> SegmentName:
         """The name that the segment must have."""
-        return PieceName(
+        return SegmentName(
             self.first, self.last, short(self.before), short(self.after), bool(self.parts)
         )
 
 
-class Piece(NamedTuple):
+class ArchiveSegment(NamedTuple):
     """A segment that has been read and verified."""
 
     description: Description
@@ -116,7 +116,7 @@ def extended(digest: bytes, entries: Iterable[LogEntry]) -> bytes:
     return digest
 
 
-def encode_piece(
+def encode_segment(
     cluster_id: int,
     entries: Sequence[LogEntry],
     before: bytes,
@@ -153,7 +153,7 @@ def assembled(description: Description, body: bytes) -> bytes:
     return b"".join((head, crc, packed, body))
 
 
-def description_end(beginning: bytes, name: PieceName) -> int:
+def description_end(beginning: bytes, name: SegmentName) -> int:
     """Return how many bytes head and description of a segment have, given its first `HEAD_BYTES` at least.
 
     Raises:
@@ -171,7 +171,7 @@ def description_end(beginning: bytes, name: PieceName) -> int:
     return HEAD_BYTES + int(description_bytes)
 
 
-def decode_description(beginning: bytes, name: PieceName, cluster_id: int) -> Description:
+def decode_description(beginning: bytes, name: SegmentName, cluster_id: int) -> Description:
     """Return what a segment says of itself, given as many bytes as `description_end` says.
 
     Raises:
@@ -194,7 +194,7 @@ def decode_description(beginning: bytes, name: PieceName, cluster_id: int) -> De
     return description
 
 
-def decode_body(content: bytes, name: PieceName, cluster_id: int) -> tuple[Description, bytes]:
+def decode_body(content: bytes, name: SegmentName, cluster_id: int) -> tuple[Description, bytes]:
     """Return what a segment says of itself, and its entries as they are stored.
 
     Raises:
@@ -211,9 +211,9 @@ def decode_body(content: bytes, name: PieceName, cluster_id: int) -> tuple[Descr
     return description, body
 
 
-def decode_piece(
-    content: bytes, name: PieceName, cluster_id: int, unseal: Cipher | None = None
-) -> Piece:
+def decode_segment(
+    content: bytes, name: SegmentName, cluster_id: int, unseal: Cipher | None = None
+) -> ArchiveSegment:
     """Return a segment, of which every byte and the digest have been verified.
 
     Args:
@@ -238,11 +238,11 @@ def decode_piece(
         raise CorruptArchive(f"{name}: the entries are not those that its name says")
     if extended(description.before, entries) != description.after:
         raise CorruptArchive(f"{name}: the entries fail their digest")
-    return Piece(description, entries)
+    return ArchiveSegment(description, entries)
 
 
 def _unsealed(
-    body: bytes, description: Description, name: PieceName, unseal: Cipher | None
+    body: bytes, description: Description, name: SegmentName, unseal: Cipher | None
 ) -> Iterator[LogEntry]:
     if unseal is None:
         raise ArchiveMismatch(NEEDS_KEY)
@@ -253,7 +253,7 @@ def _unsealed(
         at += part.stored_bytes
 
 
-def _inflated(body: bytes, content_bytes: int, name: PieceName) -> tuple[LogEntry, ...]:
+def _inflated(body: bytes, content_bytes: int, name: SegmentName) -> tuple[LogEntry, ...]:
     """Return the entries; never more bytes than the description says."""
     inflater = zlib.decompressobj()
     try:

@@ -20,9 +20,9 @@ from msgspec.structs import replace
 from zetcd.archive.committed import committed_index
 from zetcd.archive.cover import Contents, routes
 from zetcd.archive.hold import HOLD_NAME, Hold
-from zetcd.archive.joining import PIECES_KEPT
-from zetcd.archive.object_names import PieceName, short
-from zetcd.archive.schedule import PIECE_BYTES, Waiting, is_piece_due
+from zetcd.archive.joining import SEGMENTS_KEPT
+from zetcd.archive.object_names import SegmentName, short
+from zetcd.archive.schedule import SEGMENT_BYTES, Waiting, is_segment_due
 from zetcd.archive.segment import DIGEST_AT_START, Description, Mark
 from zetcd.archive.timestamps import Sightings
 from zetcd.backup.base_schedule import BaseSchedule
@@ -74,7 +74,7 @@ class Archiver:
         poll: Callable[[], Seen],
         *,
         seconds_max: float,
-        pieces_kept: int = PIECES_KEPT,
+        segments_kept: int = SEGMENTS_KEPT,
         waits_for_bases: bool = True,
         base_seconds: float = 0.0,
         is_extra: bool = False,
@@ -86,7 +86,7 @@ class Archiver:
             archive: the folder of its cluster id. A later history gets another one.
             poll: asks the member how far it is.
             seconds_max: longest time that an entry waits to be written.
-            pieces_kept: newest segments that are not joined yet.
+            segments_kept: newest segments that are not joined yet.
             waits_for_bases: False = a step returns while a base backup is being uploaded.
             base_seconds: between two scheduled base backups; 0 = there is no schedule.
             is_extra: the member keeps its log for another archive, so none of it is released.
@@ -129,7 +129,7 @@ class Archiver:
             opened.callback(self._close_tail)
             self._history = history_of(paths.wal_dir)
             self.archive = self._chosen(archive)
-            self._joiner = Joiner(self.archive, pieces_kept)
+            self._joiner = Joiner(self.archive, segments_kept)
             self.bases = BaseSchedule(self.archive, self.checkpoints, base_seconds)
             opened.callback(self.bases.close)
             self._begin()
@@ -210,17 +210,17 @@ class Archiver:
 
         Damaged ones are removed if the log has their entries: they are written again.
         """
-        for piece in sorted(
-            contents.pieces, key=lambda each: (each.last, each.first), reverse=True
+        for segment in sorted(
+            contents.segments, key=lambda each: (each.last, each.first), reverse=True
         ):
-            self._reopen(piece.first)
+            self._reopen(segment.first)
             try:
-                return self.archive.checked(piece)
+                return self.archive.checked(segment)
             except CorruptArchive as error:
                 self._log.error("the archive is damaged at its end", error=str(error))
-            if piece.first < self._tail.index.first_index:
+            if segment.first < self._tail.index.first_index:
                 return None
-            self.archive.remove(piece)
+            self.archive.remove(segment)
         self._reopen(1)
         return None
 
@@ -347,7 +347,7 @@ class Archiver:
                 self._waits_since = now
             log_bytes = self._tail.read_bytes - self._done_bytes
             waiting = Waiting(committed - self.index, log_bytes, now - self._waits_since)
-            if is_piece_due(waiting, 0.0 if is_last else self._seconds_max):
+            if is_segment_due(waiting, 0.0 if is_last else self._seconds_max):
                 # End where the revision is known, unless the store makes no progress.
                 is_known = not is_last and applied is not None and applied.index > self.index
                 self._write_up_to(
@@ -367,7 +367,7 @@ class Archiver:
                 # Another member may archive, too. What it has written need not be written again.
                 written = self.archive.following(self.index, self._digest)
                 if written is None:
-                    self._write(self._tail.entries(self.index + 1, committed + 1, PIECE_BYTES))
+                    self._write(self._tail.entries(self.index + 1, committed + 1, SEGMENT_BYTES))
                 elif written.last <= committed:
                     self._adopt(written)
                 else:
@@ -382,56 +382,59 @@ class Archiver:
         Members that began at different checkpoints have different digests. Each would write every entry.
         """
         low = self._tail.index.first_index
-        for piece in self.archive.contents().pieces:
-            if low <= piece.first <= self.index + 1 <= piece.last <= committed:
+        for segment in self.archive.contents().segments:
+            if low <= segment.first <= self.index + 1 <= segment.last <= committed:
                 with suppress(CorruptArchive):
-                    found = self.archive.checked(piece)
-                    if digest_of(self._tail, piece.first, piece.last, found.before) == found.after:
-                        self._advance(piece, found.after, self.archive.size(piece))
+                    found = self.archive.checked(segment)
+                    if (
+                        digest_of(self._tail, segment.first, segment.last, found.before)
+                        == found.after
+                    ):
+                        self._advance(segment, found.after, self.archive.size(segment))
 
     def _write(self, entries: tuple[LogEntry, ...]) -> None:
         marks = self._sightings.up_to(entries[-1].index)
         self.bases.record_keys(entries, self.revision)
-        description, size = self.archive.put_piece(entries, self._digest, marks)
+        description, size = self.archive.put_segment(entries, self._digest, marks)
         self._advance(description.name, description.after, size)
 
-    def _adopt(self, piece: PieceName) -> None:
+    def _adopt(self, segment: SegmentName) -> None:
         """Continue behind a segment of another member. A damaged one is removed, and written again.
 
         Raises:
             AnotherHistory: its entries are not those of this log.
         """
         try:
-            self.archive.checked(piece)
+            self.archive.checked(segment)
         except CorruptArchive as error:
             self._log.error("the archive is damaged, and repaired from the log", error=str(error))
-            self.archive.remove(piece)
+            self.archive.remove(segment)
             return
-        digest = digest_of(self._tail, piece.first, piece.last, self._digest)
-        if short(digest) != piece.after:
-            raise another_history(self.archive, piece.first)
-        self._advance(piece, digest, self.archive.size(piece))
+        digest = digest_of(self._tail, segment.first, segment.last, self._digest)
+        if short(digest) != segment.after:
+            raise another_history(self.archive, segment.first)
+        self._advance(segment, digest, self.archive.size(segment))
 
-    def _advance(self, piece: PieceName, digest: bytes, size: int) -> None:
+    def _advance(self, segment: SegmentName, digest: bytes, size: int) -> None:
         """Note that a segment is in the archive."""
         self._joiner.grown()
-        self.bases.grown(piece, size)
-        marks = self._sightings.up_to(piece.last)
-        self._sightings.forget(piece.last)
-        self.index, self._digest = piece.last, digest
+        self.bases.grown(segment, size)
+        marks = self._sightings.up_to(segment.last)
+        self._sightings.forget(segment.last)
+        self.index, self._digest = segment.last, digest
         self.revision = max(self.revision, *(each.revision for each in marks))
         # The newest segment stays in the log, too: it shows later that both have the same history.
-        self._release(Hold(piece.first - 1, piece.last))
-        self._tail.forget(piece.first - 1)
+        self._release(Hold(segment.first - 1, segment.last))
+        self._tail.forget(segment.first - 1)
 
 
 def _hold_of(paths: MemberPaths) -> ArchiveHold:
     """Take the file that makes the log wait; raises as `Archiver`."""
-    segment = min(paths.wal_dir.glob("*.wal"), default=None)
-    if segment is None:
+    wal_file = min(paths.wal_dir.glob("*.wal"), default=None)
+    if wal_file is None:
         raise NotYet(f"there is no log of a member in {paths.wal_dir}")
     try:
-        with as_owner_of(segment):
+        with as_owner_of(wal_file):
             return ArchiveHold(paths.wal_dir)
     except OSError as error:
         if error.errno not in (errno.EROFS, errno.EACCES, errno.EPERM):

@@ -18,7 +18,7 @@ import structlog
 
 from zetcd.archive.cover import Contents, is_broken, whole_from
 from zetcd.archive.manifests import KeyPeriod, KeySet, needed_keys, next_keys
-from zetcd.archive.object_names import PieceName
+from zetcd.archive.object_names import SegmentName
 from zetcd.archive.schedule import SinceBase, is_base_due
 from zetcd.backup.base_upload import BaseUpload
 from zetcd.backup.member_state import Seen
@@ -95,7 +95,7 @@ class BaseSchedule:
         contents = Contents.of(sizes)
         index = self.newest_index = contents.bases[-1].index if contents.bases else 0
         newest = [each for each in contents.bases if each.index == index]
-        behind = [sizes[str(each)] for each in contents.pieces if each.last > index]
+        behind = [sizes[str(each)] for each in contents.segments if each.last > index]
         last = max(index, contents.newest.last if contents.newest else 0)
         size = sizes[str(newest[-1])] if newest else 0
         self._since = SinceBase(index, size, last, len(behind), sum(behind))
@@ -122,11 +122,13 @@ class BaseSchedule:
             self._periods.append(period)
         self._may_shrink = False
 
-    def grown(self, piece: PieceName, size: int) -> None:
+    def grown(self, segment: SegmentName, size: int) -> None:
         """Note that the archive has one more segment."""
         since = self._since
         self._since = since._replace(
-            last=piece.last, pieces=since.pieces + 1, pieces_bytes=since.pieces_bytes + size
+            last=segment.last,
+            segments=since.segments + 1,
+            segments_bytes=since.segments_bytes + size,
         )
 
     def _reason(self, wall_ms: int, disk_key: str | None) -> str:

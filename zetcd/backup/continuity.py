@@ -22,8 +22,8 @@ import structlog
 
 from zetcd.archive.cover import Contents
 from zetcd.archive.manifests import HistoryRecord
-from zetcd.archive.object_names import PieceName
-from zetcd.archive.schedule import PIECE_BYTES
+from zetcd.archive.object_names import SegmentName
+from zetcd.archive.schedule import SEGMENT_BYTES
 from zetcd.backup.repair import digest_of
 from zetcd.backup.repository import StoredArchive
 from zetcd.errors import ArchiveMismatch, CorruptArchive
@@ -101,7 +101,7 @@ def continued(first: StoredArchive, log: LogFacts) -> StoredArchive:
     record = first.records.history()
     if not log.history:
         is_new = not log.was_archived and awaits_history(log.directory)
-        if record is not None or (is_new and first.contents().pieces):
+        if record is not None or (is_new and first.contents().segments):
             raise NotYet(
                 "the member has no history id yet, so it cannot be told whether the archive is its own; it gets one "
                 "when it runs version 0.3.0 or later and has a leader"
@@ -125,7 +125,7 @@ def _belongs_to(archive: StoredArchive, log: LogFacts) -> bool:
     """Return whether a log continues an archive that names no history."""
     contents = archive.contents()
     try:
-        return not contents.pieces or compare(archive, contents, log) or log.was_archived
+        return not contents.segments or compare(archive, contents, log) or log.was_archived
     except AnotherHistory:
         return False
     except ArchiveAhead as ahead:
@@ -141,34 +141,34 @@ def compare(archive: StoredArchive, contents: Contents, log: LogFacts) -> bool:
         AnotherHistory: they differ.
         ArchiveAhead: the log does not reach the end of the archive yet.
     """
-    ordered = sorted(contents.pieces, key=lambda each: (each.last, each.first), reverse=True)
+    ordered = sorted(contents.segments, key=lambda each: (each.last, each.first), reverse=True)
     # Encrypted entries can only be compared by the digest of a whole segment.
     shared = (e for e in ordered if (e.last if e.is_sealed else e.first) <= log.committed)
     agrees = False
-    for piece in shared:
+    for segment in shared:
         with suppress(CorruptArchive):
-            agrees = _compare_segment(archive, piece, log)
+            agrees = _compare_segment(archive, segment, log)
             break
     if ordered and log.committed < ordered[0].last:
         raise ArchiveAhead(ordered[0].last, log.committed, agrees=agrees)
     return agrees
 
 
-def _compare_segment(archive: StoredArchive, piece: PieceName, log: LogFacts) -> bool:
-    with closing(LogTail(OSFileSystem(), str(log.directory), piece.first)) as tail:
+def _compare_segment(archive: StoredArchive, segment: SegmentName, log: LogFacts) -> bool:
+    with closing(LogTail(OSFileSystem(), str(log.directory), segment.first)) as tail:
         tail.advance()
-        low, last = max(piece.first, tail.index.first_index), min(piece.last, log.committed)
-        if low > last or (piece.is_sealed and low > piece.first):
+        low, last = max(segment.first, tail.index.first_index), min(segment.last, log.committed)
+        if low > last or (segment.is_sealed and low > segment.first):
             return False
-        if piece.is_sealed:
-            found = archive.checked(piece)
+        if segment.is_sealed:
+            found = archive.checked(segment)
             if digest_of(tail, low, last, found.before) != found.after:
                 raise another_history(archive, low)
             return True
-        entries = archive.piece(piece).entries
+        entries = archive.segment(segment).entries
         while low <= last:
-            own = tail.entries(low, last + 1, PIECE_BYTES)
-            if own != entries[low - piece.first : low - piece.first + len(own)]:
+            own = tail.entries(low, last + 1, SEGMENT_BYTES)
+            if own != entries[low - segment.first : low - segment.first + len(own)]:
                 raise another_history(archive, low)
             low += len(own)
         return True

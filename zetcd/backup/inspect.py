@@ -154,7 +154,7 @@ def _is_before_everything(archive: StoredArchive, wall_ms: int) -> bool:
     contents = archive.contents()
     if [each.first for each in spans(contents)] != [0]:
         return False
-    return wall_ms < archive.description(contents.pieces[0]).marks[0].wall_ms
+    return wall_ms < archive.description(contents.segments[0]).marks[0].wall_ms
 
 
 class _Times:
@@ -175,10 +175,10 @@ class _Times:
         Raises:
             NotArchived: the archive ends before the last revision.
         """
-        for piece in archive.pieces(self._start.route):
-            for mark in piece.description.marks:
+        for segment in archive.segments(self._start.route):
+            for mark in segment.description.marks:
                 last = min(mark.index, self._end.index)
-                is_whole = self._replay.advance([piece.entries], last, progress)
+                is_whole = self._replay.advance([segment.entries], last, progress)
                 revision = self._replay.state.current_revision
                 self._revisions.append(revision)
                 self._walls_ms.append(mark.wall_ms)

@@ -14,27 +14,27 @@ import structlog
 
 from zetcd.archive.cover import Contents
 from zetcd.archive.joining import (
-    PIECES_KEPT,
+    SEGMENTS_KEPT,
     Covered,
     joined_marks,
     parts_of,
     plan,
     sealed_parts_of,
 )
-from zetcd.archive.object_names import PieceName
-from zetcd.archive.segment import Description, Piece
+from zetcd.archive.object_names import SegmentName
+from zetcd.archive.segment import ArchiveSegment, Description
 from zetcd.backup.repository import StoredArchive, check_continues, overlap_is_equal
 from zetcd.errors import CorruptArchive
 from zetcd.messages.raft import LogEntry
 
-#: Bytes of entries in a joined piece: what a reader holds in memory. Only values that deflate very well have more.
+#: Bytes of entries in a joined segment: what a reader holds in memory. Only values that deflate very well have more.
 _CONTENT_BYTES_MAX: Final = 32 * 1024 * 1024
 
 
 class Joiner:
     """Joins segments whenever there are enough new ones."""
 
-    def __init__(self, archive: StoredArchive, kept: int = PIECES_KEPT) -> None:
+    def __init__(self, archive: StoredArchive, kept: int = SEGMENTS_KEPT) -> None:
         """Look at the archive for the first time at the first step.
 
         Args:
@@ -44,9 +44,9 @@ class Joiner:
         self._archive = archive
         self._kept = kept
         self._new = kept
-        self._jobs: deque[Covered | tuple[PieceName, ...]] = deque()
+        self._jobs: deque[Covered | tuple[SegmentName, ...]] = deque()
         #: Of no use for joining.
-        self._left_alone: set[PieceName] = set()
+        self._left_alone: set[SegmentName] = set()
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
     def grown(self) -> None:
@@ -78,9 +78,9 @@ class Joiner:
     def _look(self) -> None:
         self._new = 0
         sizes = self._archive.sizes()
-        pieces = Contents.of(sizes).pieces
+        segments = Contents.of(sizes).segments
         sizes |= {str(each): sys.maxsize for each in self._left_alone}
-        found = plan(pieces, sizes, self._kept)
+        found = plan(segments, sizes, self._kept)
         self._jobs.extend(each for each in found.covered if each.outer not in self._left_alone)
         self._jobs.extend(found.groups)
 
@@ -90,7 +90,7 @@ class Joiner:
             if job.outer.is_sealed:
                 parts = sealed_parts_of(self._archive.checked(job.outer), job.inner)
             else:
-                parts = parts_of(self._archive.piece(job.outer), job.inner)
+                parts = parts_of(self._archive.segment(job.outer), job.inner)
         except CorruptArchive as error:
             self._log.error("the archive is damaged", error=str(error))
             parts = ()
@@ -99,32 +99,32 @@ class Joiner:
         for each in parts:
             self._archive.remove(each)
 
-    def _join(self, names: tuple[PieceName, ...]) -> None:
+    def _join(self, names: tuple[SegmentName, ...]) -> None:
         if names[0].is_sealed:
             self._join_sealed(names)
             return
-        read: list[Piece] = []
+        read: list[ArchiveSegment] = []
         total = 0
         for name in names:
-            piece = None
+            segment = None
             try:
-                piece = self._archive.piece(name)
-                check_continues(read[-1].description if read else None, piece)
+                segment = self._archive.segment(name)
+                check_continues(read[-1].description if read else None, segment)
             except CorruptArchive as error:
                 self._left_alone.add(name)
-                if piece is None or not overlap_is_equal(read[-1], piece):
+                if segment is None or not overlap_is_equal(read[-1], segment):
                     self._log.error("the archive is damaged", error=str(error))
                 break
-            total += piece.description.content_bytes
+            total += segment.description.content_bytes
             if total > _CONTENT_BYTES_MAX:
                 self._left_alone.update(names[:1] if len(read) == 1 else ())
                 break
-            read.append(piece)
+            read.append(segment)
         if len(read) > 1:
             marks = joined_marks(each.description for each in read)
-            self._archive.put_piece(_entries_of(read), read[0].description.before, marks)
+            self._archive.put_segment(_entries_of(read), read[0].description.before, marks)
 
-    def _join_sealed(self, names: tuple[PieceName, ...]) -> None:
+    def _join_sealed(self, names: tuple[SegmentName, ...]) -> None:
         """Put the encrypted parts of segments together; the key is elsewhere."""
         read: list[tuple[Description, bytes]] = []
         total = 0
@@ -144,10 +144,10 @@ class Joiner:
             self._archive.put_joined(read)
 
 
-def _entries_of(pieces: list[Piece]) -> list[LogEntry]:
+def _entries_of(segments: list[ArchiveSegment]) -> list[LogEntry]:
     """Return the entries of consecutive segments, each once."""
     entries: list[LogEntry] = []
-    for piece in pieces:
-        known = entries[-1].index + 1 - piece.description.first if entries else 0
-        entries.extend(piece.entries[known:])
+    for segment in segments:
+        known = entries[-1].index + 1 - segment.description.first if entries else 0
+        entries.extend(segment.entries[known:])
     return entries

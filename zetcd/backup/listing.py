@@ -10,7 +10,7 @@ import msgspec
 from zetcd.archive.cover import Contents, Span, is_broken, spans
 from zetcd.archive.manifests import KeyPeriod, KeySet, Manifest, needed_keys
 from zetcd.archive.named_points import NamedPoint
-from zetcd.archive.object_names import BaseName, PieceName
+from zetcd.archive.object_names import BaseName, SegmentName
 from zetcd.archive.segment import Mark
 from zetcd.archive.summary import Summary, last_proof
 from zetcd.archive.times import parse_time, time_text
@@ -65,6 +65,7 @@ class Listed(msgspec.Struct, frozen=True):
     cluster_id: str
     bytes: int
     bases: int
+    #: The number of archive segments; `--json` prints it under this name.
     pieces: int
     #: Ascending: daily and weekly base backups, then ranges with a gap between each two.
     restorable: tuple[Restorable, ...]
@@ -105,13 +106,13 @@ def listed(
         f"{archive.cluster_id:016x}",
         sum(sizes.values()),
         len(contents.bases),
-        len(contents.pieces),
+        len(contents.segments),
         restorable,
         archive.named_points(),
         tuple(dict.fromkeys([*damage, *archive.records.damage.values()])),
-        bool(contents.bases or contents.pieces)
+        bool(contents.bases or contents.segments)
         and all(each.is_sealed for each in contents.bases)
-        and all(each.is_sealed for each in contents.pieces),
+        and all(each.is_sealed for each in contents.segments),
         Summary(parse_time(begin, "") // 1000 if begin else 0, gaps, *last_proof(sizes)),
         name or archive.name,
         record.history_id if record else "",
@@ -129,10 +130,10 @@ def _restorable(
 ) -> Restorable:
     """Return what is known of a span; add to ``damage`` what cannot be read."""
 
-    def marks_of(pieces: Iterable[PieceName]) -> Iterator[tuple[Mark, ...]]:
-        for piece in pieces:
+    def marks_of(segments: Iterable[SegmentName]) -> Iterator[tuple[Mark, ...]]:
+        for segment in segments:
             try:
-                yield archive.description(piece).marks
+                yield archive.description(segment).marks
             except CorruptArchive as error:
                 damage.append(error.detail)
             except FileNotFoundError:
@@ -142,7 +143,7 @@ def _restorable(
     base = next((each for each in contents.bases if each.index == span.first), None)
     manifest = None if base is None else archive.records.manifest(base)
     begin = _first_revision(archive, base, manifest, damage)
-    inside = [each for each in contents.pieces if span.first <= each.last <= span.last]
+    inside = [each for each in contents.segments if span.first <= each.last <= span.last]
     times = (e.wall_ms for marks in marks_of(inside) for e in marks if e.index >= span.first)
     first_ms = (manifest and manifest.time_ms) or next(times, manifest.state_ms if manifest else 0)
     last_ms, revision = 0, 0

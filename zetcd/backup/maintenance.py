@@ -30,7 +30,7 @@ from zetcd.snapshot.checkpoint_format import CheckpointName
 
 #: Between two listings of the whole archive. A large archive is listed less often.
 _REVIEW_SECONDS: Final = 60.0
-_REVIEW_SECONDS_PER_PIECE: Final = 0.05
+_REVIEW_SECONDS_PER_SEGMENT: Final = 0.05
 #: Clocks of members may differ by this much without a warning.
 _CLOCK_SECONDS_MAX: Final = 60.0
 #: Longest time between two prunings, and before a failed proof is repeated.
@@ -125,7 +125,7 @@ class Maintenance:
             return
         self._failures.pop(_LISTING, None)
         self._summary = replace(found.summary, gaps=found.summary.gaps + archiver.losses)
-        self._review_at += found.pieces * _REVIEW_SECONDS_PER_PIECE
+        self._review_at += found.pieces * _REVIEW_SECONDS_PER_SEGMENT
         last = found.restorable[-1].last_time if found.restorable else ""
         if last and parse_time(last, "") / 1000 > time.time() + _CLOCK_SECONDS_MAX:
             self._log.warning("the archive's time is ahead of this clock", archive_time=last)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from zetcd.archive.cover import Contents, Route, is_broken, route_to, routes, spans
-from zetcd.archive.object_names import PieceName
+from zetcd.archive.object_names import SegmentName
 from zetcd.archive.segment import Mark
 from zetcd.archive.times import time_text
 from zetcd.backup.repository import StoredArchive
@@ -98,7 +98,7 @@ def _at_revision(
 def _at_time(archive: StoredArchive, contents: Contents, wall_ms: int) -> Point:
     later: Mark | None = None
     damage: CorruptArchive | None = None
-    for mark in _marks_backwards(archive, contents.pieces, wall_ms):
+    for mark in _marks_backwards(archive, contents.segments, wall_ms):
         if isinstance(mark, CorruptArchive):
             damage = mark
         elif mark.wall_ms > wall_ms:
@@ -118,21 +118,21 @@ def _at_time(archive: StoredArchive, contents: Contents, wall_ms: int) -> Point:
 
 
 def _marks_backwards(
-    archive: StoredArchive, pieces: Sequence[PieceName], wall_ms: int
+    archive: StoredArchive, segments: Sequence[SegmentName], wall_ms: int
 ) -> Iterator[Mark | CorruptArchive]:
     """Yield timestamps from a little after ``wall_ms`` back to the first one, and errors for damaged segments."""
 
-    def begins_ms(piece: PieceName) -> int:
+    def begins_ms(segment: SegmentName) -> int:
         try:
-            return archive.description(piece).marks[0].wall_ms
+            return archive.description(segment).marks[0].wall_ms
         except CorruptArchive:
             return 0
 
-    ordered = sorted(pieces, key=lambda each: (each.last, -each.first))
+    ordered = sorted(segments, key=lambda each: (each.last, -each.first))
     end = bisect_right(ordered, wall_ms, key=begins_ms) + _SEGMENTS_AHEAD
-    for piece in reversed(ordered[:end]):
+    for segment in reversed(ordered[:end]):
         try:
-            yield from reversed(archive.description(piece).marks)
+            yield from reversed(archive.description(segment).marks)
         except CorruptArchive as error:
             yield error
 
@@ -155,7 +155,7 @@ def _at_base(archive: StoredArchive, contents: Contents, wall_ms: int, later: Ma
         f"only base backups are kept of that time: this is the one of {time_text(manifest.state_ms)}, "
         "without the changes after it"
     )
-    if later is not None and route.pieces and manifest.time_ms:
+    if later is not None and route.segments and manifest.time_ms:
         note = _note(route, Mark(0, manifest.time_ms, base.index), later, wall_ms)
     return Point(route, base.index, note=note)
 

@@ -133,8 +133,8 @@ def _caught_up(
 def _newest_known(archive: StoredArchive, end: Point) -> Mark:
     """Return the last entry on the route to ``end`` whose revision is known without a restore."""
     route = end.route
-    for piece in reversed(route.pieces):
-        for mark in reversed(archive.description(piece).marks):
+    for segment in reversed(route.segments):
+        for mark in reversed(archive.description(segment).marks):
             if mark.revision and mark.index >= route.first:
                 return mark
     return Mark(0, 0, route.first, 1 if route.base is None else archive.revision_of(route.base))

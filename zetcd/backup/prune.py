@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from zetcd.archive.cover import Contents
 from zetcd.archive.manifests import Manifest
-from zetcd.archive.object_names import BaseName, PieceName
+from zetcd.archive.object_names import BaseName, SegmentName
 from zetcd.archive.retention import BASES_KEPT, Retention, dispensable, long_term
 from zetcd.archive.summary import last_proof, proofs_before
 from zetcd.archive.times import time_text
@@ -51,15 +51,15 @@ def prune(
     kept = contents.bases[len(old.bases) :][:BASES_KEPT]
     manifests = {each: _manifest(archive, contents, each) for each in old.bases}
     spared = long_term({base: each.state_ms for base, each in manifests.items()}, retention)
-    gone: tuple[BaseName | PieceName | str, ...] = (
+    gone: tuple[BaseName | SegmentName | str, ...] = (
         *(each for each in old.bases if each not in spared),
-        *old.pieces,
+        *old.segments,
     )
     if not gone:
         return Pruned(lacks_bases=len(contents.bases) < BASES_KEPT)
     _require_no_failed_proof(sizes)
     # Daily and weekly ones are read when they lose their segments.
-    losing = [each for each in spared if old.pieces and each.index + 1 >= old.pieces[0].first]
+    losing = [each for each in spared if old.segments and each.index + 1 >= old.segments[0].first]
     for base in (*losing, *kept):
         archive.check_base(base, progress)
     marks = _lost_marks(archive, contents, kept[0])
@@ -70,7 +70,7 @@ def prune(
         for each in gone + tuple(proofs_before(sizes, cutoff_ms)):
             progress(0)
             archive.remove(each)
-    first = contents.pieces[0].first if contents.pieces else 0
+    first = contents.segments[0].first if contents.segments else 0
     alone = sum(each.index + 1 < first for each in old.bases if each not in spared)
     return Pruned(len(gone), sum(sizes[str(each)] for each in gone), marks=marks, long_term=alone)
 
@@ -91,7 +91,7 @@ def _manifest(archive: StoredArchive, contents: Contents, base: BaseName) -> Man
     if (found := archive.records.manifest(base)) is not None:
         return found
     time_ms = archive.time_of(base.index, contents)
-    later = next((each.first for each in contents.pieces if each.first > base.index), 0)
+    later = next((each.first for each in contents.segments if each.first > base.index), 0)
     try:
         revision = archive.revision_of(base)
     except CorruptArchive:
@@ -115,7 +115,7 @@ def _lost_marks(archive: StoredArchive, contents: Contents, oldest: BaseName) ->
     points = archive.named_points()
     if not points:
         return ()
-    first = contents.pieces[0].first if contents.pieces else 0
+    first = contents.segments[0].first if contents.segments else 0
     revision = archive.revision_of(oldest)
     return tuple(
         name

@@ -9,7 +9,7 @@ from pathlib import Path
 import structlog
 
 from zetcd.archive.cover import Contents, is_broken, routes
-from zetcd.archive.schedule import PIECE_BYTES
+from zetcd.archive.schedule import SEGMENT_BYTES
 from zetcd.archive.segment import DIGEST_AT_START, Mark, extended
 from zetcd.backup.repository import StoredArchive
 from zetcd.errors import CorruptArchive
@@ -36,9 +36,9 @@ def repair(archive: StoredArchive, wal_dir: Path) -> None:
 def _fill(archive: StoredArchive, contents: Contents, wal_dir: Path) -> None:
     """Fill the first hole, if the log's entries lead from the digest before it to the digest after it."""
     end = max((each.last for each in routes(contents)), default=0)
-    after = archive.description(min(each for each in contents.pieces if each.last > end))
+    after = archive.description(min(each for each in contents.segments if each.last > end))
     # The hole may begin before the newest base backup.
-    earlier = (each for each in contents.pieces if each.last <= end)
+    earlier = (each for each in contents.segments if each.last <= end)
     before = max(earlier, key=lambda each: each.last, default=None)
     low, digest = end + 1, DIGEST_AT_START
     if before is not None:
@@ -52,7 +52,7 @@ def _fill(archive: StoredArchive, contents: Contents, wal_dir: Path) -> None:
         for entries in _groups(tail, low, last):
             # Their own times are lost. They were committed before the next segment was.
             mark = Mark(0, after.marks[0].wall_ms, entries[-1].index)
-            digest = archive.put_piece(entries, digest, (mark,))[0].after
+            digest = archive.put_segment(entries, digest, (mark,))[0].after
     structlog.get_logger().warning(
         "missing entries were archived again", first_entry=low, last_entry=last
     )
@@ -67,6 +67,6 @@ def digest_of(tail: LogTail, low: Index, last: Index, digest: bytes) -> bytes:
 
 def _groups(tail: LogTail, low: Index, last: Index) -> Iterator[tuple[LogEntry, ...]]:
     while low <= last:
-        entries = tail.entries(low, last + 1, PIECE_BYTES)
+        entries = tail.entries(low, last + 1, SEGMENT_BYTES)
         yield entries
         low += len(entries)

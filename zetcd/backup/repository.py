@@ -27,24 +27,24 @@ from zetcd.archive.named_points import (
 )
 from zetcd.archive.object_names import (
     BaseName,
-    PieceName,
+    SegmentName,
     folder_of,
     names_from,
-    parse_piece,
+    parse_segment_name,
     short,
 )
 from zetcd.archive.sealed_base import sealed
 from zetcd.archive.segment import (
     DESCRIPTION_READ_BYTES,
+    ArchiveSegment,
     Cipher,
     Description,
     Mark,
-    Piece,
     decode_body,
     decode_description,
-    decode_piece,
+    decode_segment,
     description_end,
-    encode_piece,
+    encode_segment,
     extended,
 )
 from zetcd.archive.summary import proof_name
@@ -121,11 +121,11 @@ class StoredArchive:
         """Return what there is now."""
         return Contents.of(self.sizes())
 
-    def size(self, name: PieceName | BaseName) -> int:
+    def size(self, name: SegmentName | BaseName) -> int:
         """Return the bytes of an object."""
         return self._store.size(self._folder + str(name))
 
-    def description(self, name: PieceName) -> Description:
+    def description(self, name: SegmentName) -> Description:
         """Return what a segment says of itself, without reading its entries.
 
         Raises:
@@ -138,18 +138,18 @@ class StoredArchive:
             beginning = self._store.read(path, end)
         return decode_description(beginning, name, self.cluster_id)
 
-    def piece(self, name: PieceName) -> Piece:
+    def segment(self, name: SegmentName) -> ArchiveSegment:
         """Return a segment, verified.
 
         Raises:
             CorruptArchive, ArchiveMismatch: it cannot be used.
         """
-        return decode_piece(self._content(name), name, self.cluster_id, self.keys.unseal)
+        return decode_segment(self._content(name), name, self.cluster_id, self.keys.unseal)
 
-    def _content(self, name: PieceName) -> bytes:
+    def _content(self, name: SegmentName) -> bytes:
         return self._store.read(self._folder + str(name), self.size(name))
 
-    def checked(self, name: PieceName) -> Description:
+    def checked(self, name: SegmentName) -> Description:
         """Read a segment, and return what it says of itself; entries are verified as far as that needs no key.
 
         Raises:
@@ -157,38 +157,38 @@ class StoredArchive:
         """
         if name.is_sealed:
             return self.sealed_body(name)[0]
-        return self.piece(name).description
+        return self.segment(name).description
 
-    def sealed_body(self, name: PieceName) -> tuple[Description, bytes]:
+    def sealed_body(self, name: SegmentName) -> tuple[Description, bytes]:
         """Return a segment with its entries as they are stored; raises as `checked`."""
         return decode_body(self._content(name), name, self.cluster_id)
 
-    def pieces(self, route: Route) -> Iterator[Piece]:
+    def segments(self, route: Route) -> Iterator[ArchiveSegment]:
         """Yield the segments of a route, each verified, and that it continues the one before it.
 
         Raises:
             CorruptArchive, ArchiveMismatch: one of them cannot be used.
         """
-        before: Piece | None = None
-        waiting = deque(route.pieces)
+        before: ArchiveSegment | None = None
+        waiting = deque(route.segments)
         while waiting:
             name = waiting.popleft()
             try:
-                piece = self.piece(name)
+                segment = self.segment(name)
             except FileNotFoundError:
                 # It has been joined with others meanwhile.
                 at = route.first if before is None else before.description.last
-                now = path_from(self.contents().pieces, at)
+                now = path_from(self.contents().segments, at)
                 if not now or name in now:
                     raise
                 waiting = deque(each for each in now if each.first <= route.last)
                 continue
-            if before is not None and not overlap_is_equal(before, piece):
-                check_continues(before.description, piece)
+            if before is not None and not overlap_is_equal(before, segment):
+                check_continues(before.description, segment)
             if before is None and route.base is not None:
-                _check_base(route.base, piece)
-            yield piece
-            before = piece
+                _check_base(route.base, segment)
+            yield segment
+            before = segment
 
     def info(self, base: BaseName) -> CheckpointInfo:
         """Return what a base backup says of itself, without reading its tables.
@@ -267,10 +267,10 @@ class StoredArchive:
 
     def time_of(self, index: Index, contents: Contents) -> int:
         """Return by when an entry had been committed, in milliseconds since 1970; 0 = no segment tells."""
-        for piece in contents.pieces:
-            if piece.first <= index <= piece.last:
+        for segment in contents.segments:
+            if segment.first <= index <= segment.last:
                 with suppress(CorruptArchive, FileNotFoundError):
-                    marks = self.description(piece).marks
+                    marks = self.description(segment).marks
                     return next(each.wall_ms for each in marks if each.index >= index)
         return 0
 
@@ -287,10 +287,10 @@ class StoredArchive:
                 target.write(each)
                 progress(0)
 
-    def following(self, index: Index, digest: bytes) -> PieceName | None:
+    def following(self, index: Index, digest: bytes) -> SegmentName | None:
         """Return the longest segment that another member has written behind ``index``; None: there is none."""
         listed = self._store.listed(self._folder + names_from(index + 1))
-        names = (parse_piece(each.name.removeprefix(self._folder)) for each in listed)
+        names = (parse_segment_name(each.name.removeprefix(self._folder)) for each in listed)
         fitting = (each for each in names if each is not None and each.before == short(digest))
         return max(fitting, default=None)
 
@@ -317,7 +317,7 @@ class StoredArchive:
 
     # --- writing -----------------------------------------------------------------------------------
 
-    def put_piece(
+    def put_segment(
         self, entries: Sequence[LogEntry], before: bytes, marks: tuple[Mark, ...]
     ) -> tuple[Description, int]:
         """Write a segment, unless another member has written the same one.
@@ -326,16 +326,16 @@ class StoredArchive:
             What it says of itself, and its bytes.
         """
         seal = self.keys.seal
-        description, content = encode_piece(self.cluster_id, entries, before, marks, seal)
+        description, content = encode_segment(self.cluster_id, entries, before, marks, seal)
         is_new = self._put_new(description.name, [content])
         return description, len(content) if is_new else self.size(description.name)
 
-    def put_joined(self, pieces: Sequence[tuple[Description, bytes]]) -> None:
+    def put_joined(self, segments: Sequence[tuple[Description, bytes]]) -> None:
         """Write consecutive segments, which are encrypted, as one."""
-        description, content = joined_parts(pieces)
+        description, content = joined_parts(segments)
         self._put_new(description.name, [content])
 
-    def _put_new(self, name: PieceName | BaseName, parts: Iterable[bytes]) -> bool:
+    def _put_new(self, name: SegmentName | BaseName, parts: Iterable[bytes]) -> bool:
         """Write an object; return False if there is one already.
 
         Its size is asked for, because the log lets go of what the archive has.
@@ -382,7 +382,7 @@ class StoredArchive:
         """Record that a restore equalled the cluster at a revision; 0 = the proof failed."""
         self._store.put(self._folder + proof_name(wall_ms, revision), [b"\n"])
 
-    def remove(self, name: PieceName | BaseName | str) -> None:
+    def remove(self, name: SegmentName | BaseName | str) -> None:
         """Remove an object that is damaged, or that nobody needs; a base backup with its manifest."""
         self._store.delete(self._folder + str(name))
         if isinstance(name, BaseName):
@@ -432,42 +432,44 @@ def _hashed(parts: Iterable[bytes], update: Callable[[bytes], None]) -> Iterator
         yield part
 
 
-def overlap_is_equal(before: Piece, piece: Piece) -> bool:
+def overlap_is_equal(before: ArchiveSegment, segment: ArchiveSegment) -> bool:
     """Return whether two segments overlap and have the same entries there.
 
     Their digests may differ all the same: two members may have begun to archive at different checkpoints.
     """
-    one, other = before.description, piece.description
+    one, other = before.description, segment.description
     low = max(one.first, other.first)
     shared = before.entries[low - one.first :]
-    return bool(shared) and shared == piece.entries[low - other.first : one.last + 1 - other.first]
+    return (
+        bool(shared) and shared == segment.entries[low - other.first : one.last + 1 - other.first]
+    )
 
 
-def check_continues(before: Description | None, piece: Piece) -> None:
+def check_continues(before: Description | None, segment: ArchiveSegment) -> None:
     """Check that a segment goes on where the one before it ends, or overlaps it; None = there is none.
 
     Raises:
         CorruptArchive: entries differ, or are missing.
     """
     if before is not None:
-        description = piece.description
-        overlap = piece.entries[: before.last + 1 - description.first]
+        description = segment.description
+        overlap = segment.entries[: before.last + 1 - description.first]
         if extended(description.before, overlap) != before.after:
             raise CorruptArchive(
                 f"{description.name} does not continue {before.name}: entries differ"
             )
 
 
-def _check_base(base: BaseName, piece: Piece) -> None:
+def _check_base(base: BaseName, segment: ArchiveSegment) -> None:
     """Check that entries follow a base backup, as far as the first segment can tell.
 
     Raises:
         CorruptArchive: they are of another history.
     """
-    at = base.index - piece.description.first
-    term = piece.entries[at].term if at >= 0 else base.term
-    if term != base.term or piece.entries[at + 1].term < base.term:
-        raise CorruptArchive(f"{piece.description.name} does not continue {base}: terms differ")
+    at = base.index - segment.description.first
+    term = segment.entries[at].term if at >= 0 else base.term
+    if term != base.term or segment.entries[at + 1].term < base.term:
+        raise CorruptArchive(f"{segment.description.name} does not continue {base}: terms differ")
 
 
 def _checkpoint_bytes(

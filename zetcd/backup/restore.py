@@ -76,7 +76,7 @@ def replayed(
     """Return the store as it was at a point, made in an empty directory; raises as `restore`."""
     route, replay = begun(archive, point, directory, progress)
     try:
-        groups = (piece.entries for piece in archive.pieces(route))
+        groups = (segment.entries for segment in archive.segments(route))
         with naming_the_last_good(replay, point.revision):
             is_whole = replay.advance(groups, point.index, progress)
             _check_end(replay, point, is_whole=is_whole)

@@ -46,10 +46,10 @@ def verify(archive: StoredArchive, scratch: Path | None, progress: Progress) -> 
         if base not in started:
             for _ in archive.base_slices(base):
                 progress(0)
-    read = {name for route in wanted for name in route.pieces}
-    for name in contents.pieces:
+    read = {name for route in wanted for name in route.segments}
+    for name in contents.segments:
         if name not in read:
-            archive.piece(name)
+            archive.segment(name)
     proved = tuple(_proved(archive, route, scratch, progress) for route in wanted)
     archive.records.history()
     archive.records.manifests(contents.bases)
@@ -88,8 +88,8 @@ def _proved(
         replay = opened_store(archive, route, Path(name), None, progress)
         with closing(replay), naming_the_last_good(replay):
             compared = 0
-            for piece in archive.pieces(route):
-                compared += _execute(replay, piece.description, piece.entries, progress)
+            for segment in archive.segments(route):
+                compared += _execute(replay, segment.description, segment.entries, progress)
             return Proved(route.first, route.last, replay.state.current_revision, compared)
 
 

@@ -266,19 +266,19 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
     async def save_snapshot(
         self, write: Callable[[bytes], object], *, timeout: float | None = None
     ) -> str:
-        """Hand a snapshot of this very member to ``write``, piece by piece; return its version.
+        """Hand a snapshot of this very member to ``write``, chunk by chunk; return its version.
 
-        It is an etcd snapshot file. ``timeout`` is for each piece; the first takes as long as the file.
+        It is an etcd snapshot file. ``timeout`` is for each chunk; the first takes as long as the file.
 
         Raises:
             CorruptSnapshot: what arrived is not what was sent.
         """
-        pieces = saving(write)
-        request = next(pieces)
+        reads = saving(write)
+        request = next(reads)
         while True:
             response = await self.call(request, SnapshotReadResponse, timeout)
             try:
-                request = pieces.send(response)
+                request = reads.send(response)
             except StopIteration as end:
                 return str(end.value)
 

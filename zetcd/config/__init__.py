@@ -1,4 +1,4 @@
-r"""The configuration of a node: read once, checked whole, frozen, handed down in pieces.
+r"""The configuration of a node: read once, checked whole, frozen, handed down in sections.
 
 How it works
     A TOML file holds etcd's parameters under etcd's names and one table per actor. `sections` and

@@ -55,7 +55,7 @@ _SIZES: Final = ("B", "kB", "MB", "GB", "TB", "PB", "EB")
 
 
 def text_bytes(text: str) -> bytes:
-    """Return the bytes that a piece of the command line or of the input stands for."""
+    """Return the bytes that a part of the command line or of the input stands for."""
     return text.encode("utf-8", "surrogateescape")
 
 

@@ -42,23 +42,23 @@ class SnapshotHash(NamedTuple):
 
 
 class _Crc:
-    """CRC-32C of many small pieces."""
+    """CRC-32C of many small chunks."""
 
     def __init__(self) -> None:
         self._crc = 0
-        self._pieces: list[bytes] = []
+        self._chunks: list[bytes] = []
         self._size = 0
 
-    def add(self, *pieces: bytes) -> None:
-        for piece in pieces:
-            self._pieces.append(piece)
-            self._size += len(piece)
+    def add(self, *chunks: bytes) -> None:
+        for chunk in chunks:
+            self._chunks.append(chunk)
+            self._size += len(chunk)
         if self._size >= _CHUNK_BYTES:
             self.value()
 
     def value(self) -> int:
-        self._crc = google_crc32c.extend(self._crc, b"".join(self._pieces))
-        self._pieces.clear()
+        self._crc = google_crc32c.extend(self._crc, b"".join(self._chunks))
+        self._chunks.clear()
         self._size = 0
         return self._crc
 

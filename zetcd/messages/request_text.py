@@ -43,15 +43,15 @@ _ESCAPES: Final = {
 
 def request_text(request: Message) -> str:
     """Return a request without its values."""
-    pieces: list[str] = []
+    parts: list[str] = []
     length = 0
-    for piece in _fields(request):
-        pieces.append(piece)
-        length += len(piece)
+    for part in _fields(request):
+        parts.append(part)
+        length += len(part)
         if length > _TEXT_MAX:
             # The rest is not even looked at: a transaction may hold a hundred thousand operations.
-            return f"{''.join(pieces)[:_TEXT_MAX]}..."
-    return "".join(pieces)
+            return f"{''.join(parts)[:_TEXT_MAX]}..."
+    return "".join(parts)
 
 
 def operation_name(request: Message) -> str:

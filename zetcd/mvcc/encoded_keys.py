@@ -25,10 +25,10 @@ _KEPT_BYTES_MAX: Final = 8 * 1024
 class _Encoded:
     """One change of a key."""
 
-    __slots__ = ("piece", "size")
+    __slots__ = ("encoded_kv", "size")
 
-    def __init__(self, piece: bytes, size: int) -> None:
-        self.piece = piece
+    def __init__(self, encoded_kv: bytes, size: int) -> None:
+        self.encoded_kv = encoded_kv
         #: Bytes of key and value.
         self.size = size
 
@@ -48,17 +48,17 @@ class EncodedKeys:
         """Return the first found keys and the bytes of their keys and values: ``bytes_max`` at most, or one key."""
         kept = self._kept
         known = [kept.get(entry) for _, entry in found]
-        pieces: list[bytes] = []
+        encoded_kvs: list[bytes] = []
         total = 0
         for position, each in enumerate(known):
             if each is None:
                 end = min(len(found), position + portion_keys(total, position, bytes_max))
                 each = self._fill(reading, found, known, range(position, end))
-            if total + each.size > bytes_max and pieces:
+            if total + each.size > bytes_max and encoded_kvs:
                 break
             total += each.size
-            pieces.append(each.piece)
-        return pieces, total
+            encoded_kvs.append(each.encoded_kv)
+        return encoded_kvs, total
 
     def _fill(
         self, reading: Reading, found: list[Found], known: list[_Encoded | None], portion: range
@@ -76,7 +76,7 @@ class EncodedKeys:
     def _keep(self, entry: bytes, each: _Encoded) -> None:
         if each.size > _KEPT_BYTES_MAX:
             return
-        size = _KEY_COST_BYTES + len(each.piece)
+        size = _KEY_COST_BYTES + len(each.encoded_kv)
         if self.held_bytes + size > BYTES_MAX:
             self._kept.clear()
             self.held_bytes = 0

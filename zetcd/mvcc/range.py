@@ -156,7 +156,7 @@ class RangeCursor:
             is_pinned: False: the store does not change between steps, and the current revision includes the
                 changes of the open write transaction.
             sort_bytes_max: A sort that needs more memory takes several passes.
-            encoded: With it, a list of keys and values in key order goes to `pieces` instead of `RangeChunk.kvs`.
+            encoded: With it, a list of keys and values in key order goes to `encoded_kvs` instead of `RangeChunk.kvs`.
         """
         self._request = request
         self._is_pinned = is_pinned
@@ -173,8 +173,8 @@ class RangeCursor:
         self._counts = counts if is_list else None
         self._encoded = None if is_sorted or request.keys_only else encoded
         #: The encoded keys of the last step, and the bytes of their keys and values.
-        self.pieces: list[bytes] = []
-        self.pieces_bytes = 0
+        self.encoded_kvs: list[bytes] = []
+        self.encoded_bytes = 0
         #: Next in the answer, and not yet read.
         self._found: list[Found] = []
         self._returned_count = 0
@@ -221,7 +221,7 @@ class RangeCursor:
         if self._is_pinned:
             self.revision = revision = revision or view.state.current_revision
         reading.view, reading.revision, reading.work = view, revision, 0
-        self.pieces, self.pieces_bytes = [], 0
+        self.encoded_kvs, self.encoded_bytes = [], 0
         if self._is_counting:
             return self._count_on((), COUNT_STEP_KEYS_MAX)
         limit = self._request.limit
@@ -265,15 +265,15 @@ class RangeCursor:
         keys_only = self._request.keys_only
         kvs: list[KeyValue] = []
         if self._encoded is not None:
-            self.pieces, self.pieces_bytes = self._encoded.read(reading, found, bytes_max)
-            reading.work += self.pieces_bytes // BYTES_PER_WORK
+            self.encoded_kvs, self.encoded_bytes = self._encoded.read(reading, found, bytes_max)
+            reading.work += self.encoded_bytes // BYTES_PER_WORK
         elif keys_only and self._sorted is None and not _has_lease(found):
             kvs = list(reading.view.kvs(found, keys_only=True))
         else:
             kvs = self._read(found, bytes_max)
             if keys_only:
                 kvs = [_without_value(kv) for kv in kvs]
-        count = len(kvs) + len(self.pieces)
+        count = len(kvs) + len(self.encoded_kvs)
         del self._found[:count]
         reading.work += count
         self._returned_count += count

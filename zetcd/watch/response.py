@@ -1,7 +1,7 @@
 """Turns events into bytes of responses, once for all who want the same.
 
 A `WatchResponse` is a MessagePack array whose last element is the array of events. Of everything in
-it only ``sequence`` and ``watch_id`` differ between watchers that are alike: a body is four pieces,
+it only ``sequence`` and ``watch_id`` differ between watchers that are alike: a body has four parts,
 
     [head: array of 10, tag, header] [sequence] [watch_id] [tail: flags, reason, events]
 
@@ -114,7 +114,7 @@ class Chunk:
     __slots__ = ("head", "revision", "size", "tails")
 
     def __init__(self, head: bytes, tails: tuple[bytes, ...], revision: Revision) -> None:
-        """Hold the shared pieces; ``revision`` is that of the header."""
+        """Hold the shared parts; ``revision`` is that of the header."""
         self.head = head
         self.tails = tails
         #: The watcher is complete up to here.

@@ -324,8 +324,8 @@ def test_pings_too_often_are_answered_with_goaway() -> None:
             for _ in range(4):
                 client.sendall(b"\x00\x00\x08\x06\x00" + bytes(4) + b"12345678")
             received = b""
-            while piece := client.recv(65_536):
-                received += piece
+            while chunk := client.recv(65_536):
+                received += chunk
         assert received.endswith(b"too_many_pings")
 
 
@@ -344,8 +344,8 @@ def test_http_1_is_handed_over_with_what_was_seen() -> None:
         client.sendall(b"P")
         client.sendall(b"OST /v3/kv/range HTTP/1.1\r\n\r\n")
         received = b""
-        while piece := client.recv(65_536):
-            received += piece
+        while chunk := client.recv(65_536):
+            received += chunk
     assert received == b"HTTP/1.1 204 No Content\r\n\r\n"
     assert b"".join(taken) == b"POST /v3/kv/range HTTP/1.1\r\n\r\n"
 

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from zetcd.archive.cover import Contents, route_to
-from zetcd.archive.object_names import BaseName, PieceName
+from zetcd.archive.object_names import BaseName, SegmentName
 from zetcd.archive.retention import dispensable
 
 START = "0" * 16
@@ -15,17 +15,17 @@ START = "0" * 16
 def contents(cuts: list[int], bases: list[int]) -> Contents:
     ends = [0, *cuts]
     digests = [f"a{each:015d}" if each else START for each in ends]
-    pieces = [
-        PieceName(ends[at] + 1, ends[at + 1], digests[at], digests[at + 1])
+    segments = [
+        SegmentName(ends[at] + 1, ends[at + 1], digests[at], digests[at + 1])
         for at in range(len(cuts))
     ]
-    return Contents(tuple(pieces), tuple(BaseName(each, 1, START) for each in bases))
+    return Contents(tuple(segments), tuple(BaseName(each, 1, START) for each in bases))
 
 
 def test_two_bases_stay_from_before() -> None:
     found = contents([100, 200, 300, 400, 500], [100, 210, 390])
-    assert dispensable(found, 450) == Contents(found.pieces[:2], found.bases[:1])
-    assert dispensable(found, 389) == Contents(found.pieces[:1], ())
+    assert dispensable(found, 450) == Contents(found.segments[:2], found.bases[:1])
+    assert dispensable(found, 389) == Contents(found.segments[:1], ())
     assert dispensable(found, 150) == Contents((), ())
 
 
@@ -39,7 +39,7 @@ def test_everything_from_there_on_stays_restorable(
     found = contents(cuts, [each for each in bases if each <= cuts[-1]])
     gone = dispensable(found, keep_from)
     left = Contents(
-        tuple(each for each in found.pieces if each not in gone.pieces),
+        tuple(each for each in found.segments if each not in gone.segments),
         tuple(each for each in found.bases if each not in gone.bases),
     )
     for index in range(keep_from, cuts[-1] + 1):

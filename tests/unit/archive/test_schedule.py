@@ -1,10 +1,10 @@
-"""When pieces and bases are due."""
+"""When segments and bases are due."""
 
 from __future__ import annotations
 
 import pytest
 
-from zetcd.archive.schedule import PIECE_BYTES, SinceBase, Waiting, is_base_due, is_piece_due
+from zetcd.archive.schedule import SEGMENT_BYTES, SinceBase, Waiting, is_base_due, is_segment_due
 
 MIB = 1024 * 1024
 
@@ -12,14 +12,16 @@ MIB = 1024 * 1024
 @pytest.mark.parametrize(
     ("waiting", "is_due"),
     [
-        (Waiting(0, PIECE_BYTES, 99.0), False),
+        (Waiting(0, SEGMENT_BYTES, 99.0), False),
         (Waiting(1, 100, 9.9), False),
         (Waiting(1, 100, 10.0), True),
-        (Waiting(1, PIECE_BYTES, 0.0), True),
+        (Waiting(1, SEGMENT_BYTES, 0.0), True),
     ],
 )
-def test_a_piece_is_due_after_a_time_or_when_there_is_much(waiting: Waiting, is_due: bool) -> None:
-    assert is_piece_due(waiting, 10.0) is is_due
+def test_a_segment_is_due_after_a_time_or_when_there_is_much(
+    waiting: Waiting, is_due: bool
+) -> None:
+    assert is_segment_due(waiting, 10.0) is is_due
 
 
 @pytest.mark.parametrize(

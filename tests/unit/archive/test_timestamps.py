@@ -14,7 +14,7 @@ def test_a_mark_says_when_entries_were_seen_and_when_not_yet() -> None:
     assert sightings.up_to(9) == (Mark(0, 1000, 5), Mark(2000, 3000, 9))
 
 
-def test_a_piece_that_ends_before_a_mark_has_its_time() -> None:
+def test_a_segment_that_ends_before_a_mark_has_its_time() -> None:
     sightings = Sightings()
     sightings.note(1000, 9, Applied(9, 4))
     assert sightings.up_to(5) == (Mark(0, 1000, 5),)
@@ -22,7 +22,7 @@ def test_a_piece_that_ends_before_a_mark_has_its_time() -> None:
     assert sightings.up_to(9) == (Mark(0, 1000, 9, 4),)
 
 
-def test_marks_stay_until_their_piece_is_written() -> None:
+def test_marks_stay_until_their_segment_is_written() -> None:
     sightings = Sightings()
     sightings.note(1000, 5)
     assert sightings.up_to(5) == sightings.up_to(5)

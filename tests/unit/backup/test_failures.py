@@ -116,7 +116,7 @@ def test_what_another_leader_has_replaced_is_not_archived(tmp_path: Path, histor
         history.storage.append([StorageAppend((empty,), HardState(3, 1, last + 1))])
         history.applier.apply_entries([empty], now=0.0)
         following.step(2.0, 2 * SECOND)
-    (found,) = (each for piece in stored.contents().pieces for each in stored.piece(piece).entries
+    (found,) = (each for segment in stored.contents().segments for each in stored.segment(segment).entries
                 if each.index == last + 1)  # fmt: skip
     assert found == empty
 
@@ -171,7 +171,7 @@ def test_of_a_damaged_archive_comes_the_newest_state_or_the_last_good_point(
         point = find(stored, Target())
         with closing(at(stored, tmp_path / "newest", Target())) as replay:
             reached = replay.state.current_revision
-        assert reached == wanted or "missing" in point.note or not stored.contents().pieces[5:]
+        assert reached == wanted or "missing" in point.note or not stored.contents().segments[5:]
         wanted = reached
     except CorruptArchive as error:
         if name not in str(error):

@@ -1,4 +1,4 @@
-"""Pieces become fewer while they are read, and nothing is missing."""
+"""Segments become fewer while they are read, and nothing is missing."""
 
 from __future__ import annotations
 
@@ -30,33 +30,33 @@ def join(stored: StoredArchive, looks: int) -> None:
             pass
 
 
-def test_who_reads_goes_on_with_the_joined_pieces(tmp_path: Path, history: History) -> None:
+def test_who_reads_goes_on_with_the_joined_segments(tmp_path: Path, history: History) -> None:
     stored = archive_of(tmp_path / "archive")
     for _ in range(16):
         history.go_on(2)
         archive(history, stored)
-    last = stored.contents().pieces[-1]
-    reading = stored.pieces(find(stored, Target()).route)
+    last = stored.contents().segments[-1]
+    reading = stored.segments(find(stored, Target()).route)
     found = {each.index for each in next(reading).entries}
     join(stored, 3)
-    now = stored.contents().pieces
+    now = stored.contents().segments
     assert len(now) == 5
     assert now[-1] == last
-    found |= {entry.index for piece in reading for entry in piece.entries}
+    found |= {entry.index for segment in reading for entry in segment.entries}
     assert found == set(range(1, last.last + 1))
     assert verify(stored, tmp_path, ignored)[0].revision == history.revision
 
 
-def test_a_damaged_piece_stays_and_is_named(tmp_path: Path, history: History) -> None:
+def test_a_damaged_segment_stays_and_is_named(tmp_path: Path, history: History) -> None:
     stored = archive_of(tmp_path / "archive")
     for _ in range(16):
         history.go_on(2)
         archive(history, stored)
-    damaged = stored.contents().pieces[5]
+    damaged = stored.contents().segments[5]
     path = tmp_path / "archive" / f"{CLUSTER:016x}" / str(damaged)
     path.write_bytes(path.read_bytes()[:-1])
     with capture_logs() as logs:
         join(stored, 3)
     assert str(damaged) in logs[0]["error"]
-    assert damaged in stored.contents().pieces
-    assert len(stored.contents().pieces) < 12
+    assert damaged in stored.contents().segments
+    assert len(stored.contents().segments) < 12

@@ -175,7 +175,7 @@ def test_a_new_recipient_alone_restores_the_newest_state(tmp_path: Path, history
     days_of(history, in_folder(tmp_path, old), 2)
     history.go_on(changes)
     stored = in_folder(tmp_path, new)
-    archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0, pieces_kept=1)
+    archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0, segments_kept=1)
     with closing(archiver), closing(Maintenance(0, None, None)) as maintenance:
         for now in range(100, 700, 100):
             settle(history, archiver, maintenance, now)

@@ -1,4 +1,4 @@
-"""Archives with missing pieces, damaged bases, or writers that began at different checkpoints."""
+"""Archives with missing segments, damaged bases, or writers that began at different checkpoints."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def stored(tmp_path: Path) -> StoredArchive:
 
 @pytest.fixture
 def following(history: History, stored: StoredArchive) -> Iterator[Archiver]:
-    """Archive four pieces, at the seconds 1 to 4."""
+    """Archive four segments, at the seconds 1 to 4."""
     with closing(Archiver(history.paths, stored, Seen, seconds_max=0.0)) as made:
         for second in range(1, 5):
             history.go_on(3)
@@ -84,37 +84,39 @@ def test_members_that_begin_at_different_checkpoints_write_one_archive(
         for each in archivers.values():
             each.review()
         turn("ab")
-        count = len(stored.contents().pieces)
+        count = len(stored.contents().segments)
         turn("ab")
-        assert len(stored.contents().pieces) == count + 1, "each entry is written once from now on"
+        assert len(stored.contents().segments) == count + 1, (
+            "each entry is written once from now on"
+        )
         assert [each.revision for each in verify(stored, tmp_path, ignored)] == [
             members[0].revision
         ]
 
 
 @pytest.mark.usefixtures("following")
-def test_a_time_in_a_missing_piece_gets_a_warning(stored: StoredArchive) -> None:
-    stored.remove(stored.contents().pieces[1])
-    stored.remove(stored.contents().pieces[1])
+def test_a_time_in_a_missing_segment_gets_a_warning(stored: StoredArchive) -> None:
+    stored.remove(stored.contents().segments[1])
+    stored.remove(stored.contents().segments[1])
     assert "gap" in find(stored, Target(wall_ms=2 * SECOND)).note
 
 
 @pytest.mark.parametrize("lost", [(0,), (1,), (3,), (0, 2), (0, 1, 2, 3)])
-def test_missing_pieces_are_written_again_from_the_log(
+def test_missing_segments_are_written_again_from_the_log(
     tmp_path: Path,
     history: History,
     stored: StoredArchive,
     following: Archiver,
     lost: tuple[int, ...],
 ) -> None:
-    pieces = stored.contents().pieces
+    segments = stored.contents().segments
     for each in lost:
-        stored.remove(pieces[each])
+        stored.remove(segments[each])
     following.review()
     following.step(5.0, 5 * SECOND)
     assert [each.revision for each in verify(stored, tmp_path, ignored)] == [history.revision]
     if 0 not in lost:
-        assert find(stored, Target(wall_ms=SECOND)).index == pieces[0].last
+        assert find(stored, Target(wall_ms=SECOND)).index == segments[0].last
 
 
 def test_a_base_that_the_store_has_cut_is_written_again(

@@ -187,7 +187,7 @@ def test_damage_is_named_and_mended_while_the_log_has_it(tmp_path: Path, history
         history.go_on(5)
         archive(history, stored)
     assert verify(stored, tmp_path, ignored)[0].revision == history.revision
-    name = str(stored.contents().pieces[-1])
+    name = str(stored.contents().segments[-1])
     path = tmp_path / "archive" / f"{CLUSTER:016x}" / name
     content = path.read_bytes()
     path.write_bytes(content[:-9] + bytes([content[-9] ^ 1]) + content[-8:])

@@ -56,7 +56,7 @@ def test_who_archives_needs_no_secret_and_who_restores_does(
             history.checkpoint()
             writing.put_base(history.checkpoints, history.checkpoints.names()[-1])
     join(writing, 3)
-    assert len(writing.contents().pieces) < 8
+    assert len(writing.contents().segments) < 8
     stored = [each.read_bytes() for each in tmp_path.glob("archive/**/*.*")]
     assert not any(SECRET[:9] in each for each in stored)
 
@@ -96,7 +96,7 @@ def test_members_that_archive_together_compare_digests(tmp_path: Path, key: str)
         one.step(1.0, 1000)
         two.step(1.0, 1000)
         assert (one.index, two.index) == (6, 6)
-        assert len(stored.contents().pieces) == 1
+        assert len(stored.contents().segments) == 1
         for each, value in zip(members, (b"1", b"2"), strict=True):
             each.execute(PutRequest(b"k", value))
         one.step(2.0, 2000)

@@ -17,14 +17,14 @@ WHOLE = DATA + hashlib.sha256(DATA).digest()
 
 def saved(content: bytes, part_bytes: int) -> tuple[bytes, str]:
     written = bytearray()
-    pieces = saving(written.extend)
-    request = next(pieces)
+    reads = saving(written.extend)
+    request = next(reads)
     assert request == SnapshotReadRequest(0, 0)
     while True:
         blob = content[request.offset : request.offset + part_bytes]
         header = ResponseHeader(1, 1)
         try:
-            request = pieces.send(SnapshotReadResponse(header, 5, len(content), blob, "3.6.0"))
+            request = reads.send(SnapshotReadResponse(header, 5, len(content), blob, "3.6.0"))
         except StopIteration as end:
             return bytes(written), end.value
         assert request == SnapshotReadRequest(5, len(written))

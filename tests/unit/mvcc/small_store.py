@@ -1,4 +1,4 @@
-"""A store over the memory backend, for tests that look at one piece of it."""
+"""A store over the memory backend, for tests that look at one part of it."""
 
 from __future__ import annotations
 

@@ -19,13 +19,13 @@ KEYS = st.sampled_from(
 
 
 def steps(store, encoded, request, keys_max=100, bytes_max=1 << 30):
-    """Return pieces and bytes of each step, and the last chunk."""
+    """Return the encoded keys and the bytes of each step, and the last chunk."""
     cursor, made = RangeCursor(request, encoded=encoded), []
     while True:
         with store.view() as view:
             chunk = cursor.next_chunk(view, keys_max=keys_max, bytes_max=bytes_max)
         assert not chunk.kvs
-        made.append((cursor.pieces, cursor.pieces_bytes))
+        made.append((cursor.encoded_kvs, cursor.encoded_bytes))
         if chunk.is_last:
             return made, chunk
 
@@ -46,9 +46,11 @@ def test_every_revision_is_listed_as_without_encoding(changes, limit, order, key
         with store.view() as view:
             wanted = execute_range(view, request)
         made, last = steps(store, encoded, request, keys_max, bytes_max)
-        assert [piece for pieces, _ in made for piece in pieces] == list(map(encode, wanted.kvs))
+        assert [encoded_kv for encoded_kvs, _ in made for encoded_kv in encoded_kvs] == list(
+            map(encode, wanted.kvs)
+        )
         assert sum(size for _, size in made) == sum(len(kv.key + kv.value) for kv in wanted.kvs)
-        assert all(size <= bytes_max or len(pieces) == 1 for pieces, size in made)
+        assert all(size <= bytes_max or len(encoded_kvs) == 1 for encoded_kvs, size in made)
         assert (last.more, last.count) == (wanted.more, wanted.count)
 
 

@@ -1,4 +1,4 @@
-"""Bodies put together from shared pieces equal the encoded struct."""
+"""Bodies put together from shared parts equal the encoded struct."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""When apply gets what is committed: at once if anybody may wait for it, else in larger pieces.
+"""When apply gets what is committed: at once if anybody may wait for it, else in larger batches.
 
 Each message costs apply a turn. So entries that nobody at this node waits for are gathered until the next tick.
 """

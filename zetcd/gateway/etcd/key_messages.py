@@ -53,10 +53,10 @@ def encoded_kvs(kvs: Iterable[KeyValue]) -> bytes:
     return b"".join([kv_field(_KVS, kv) for kv in kvs])
 
 
-def kv_pieces(response: RangeResponse) -> Sequence[bytes]:
+def kv_chunks(response: RangeResponse) -> Sequence[bytes]:
     """Return the keys of a range's response, each with its tag."""
     if type(response) is EncodedRange:
-        return response.pieces
+        return response.encoded_kvs
     return [kv_field(_KVS, kv) for kv in response.kvs]
 
 

@@ -1,7 +1,7 @@
 """Translates large responses into protobuf, a slice at a time; see `zetcd.gateway.reads.long_lists`.
 
 A gRPC message, and each message within it, begins with its length. So a response is translated twice: first only to
-measure it, then piece by piece as its client reads. The gateway never holds its protobuf as a whole.
+measure it, then chunk by chunk as its client reads. The gateway never holds its protobuf as a whole.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from zetcd.varint import varint
 
 #: Largest message that etcd's clients take (Go: math.MaxInt32).
 MESSAGE_BYTES_MAX: Final = 2**31 - 1
-#: Smaller pieces are joined.
+#: Smaller chunks are joined.
 _PART_BYTES: Final = 16 * 1024
 #: Tags of ``TxnResponse.responses``, of ``DeleteRangeResponse.prev_kvs``, and of the choices of a ``ResponseOp``.
 _RESPONSES_TAG: Final = b"\x1a"
@@ -70,9 +70,9 @@ class LargeResponses:
             return
         self._transport.begin_message(token, size)
         part = bytearray(header)
-        for piece in _pieces(response, sizes):
-            part += piece
-            yield _cost_of(piece)
+        for chunk in _chunks(response, sizes):
+            part += chunk
+            yield _cost_of(chunk)
             if len(part) >= _PART_BYTES:
                 yield bytes(part)
                 part.clear()
@@ -81,28 +81,28 @@ class LargeResponses:
         self._outbox.finish(token)
 
 
-def _cost_of(piece: bytes) -> int:
-    """Return about the microseconds that a piece has taken; a slice has 512 items at most."""
-    return 10 + min(len(piece) // 8, 2_000) + len(piece) // 1_000
+def _cost_of(chunk: bytes) -> int:
+    """Return about the microseconds that a chunk has taken; a slice has 512 items at most."""
+    return 10 + min(len(chunk) // 8, 2_000) + len(chunk) // 1_000
 
 
 def _measure(response: Message, sizes: dict[int, int]) -> Generator[int, None, int]:
     """Return the size of a response without its header; note that of each one within it."""
     size = 0
-    for piece in _own_fields(response):
-        size += len(piece)
-        yield _cost_of(piece)
+    for chunk in _own_fields(response):
+        size += len(chunk)
+        yield _cost_of(chunk)
     for inner in response.responses if isinstance(response, TxnResponse) else ():
         sizes[id(inner)] = inner_size = yield from _measure(inner, sizes)
         size += len(_opening(inner, inner_size)) + inner_size
     return size
 
 
-def _pieces(response: Message, sizes: dict[int, int]) -> Iterator[bytes]:
+def _chunks(response: Message, sizes: dict[int, int]) -> Iterator[bytes]:
     yield from _own_fields(response)
     for inner in response.responses if isinstance(response, TxnResponse) else ():
         yield _opening(inner, sizes[id(inner)])
-        yield from _pieces(inner, sizes)
+        yield from _chunks(inner, sizes)
 
 
 def _opening(

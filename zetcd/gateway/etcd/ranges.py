@@ -30,7 +30,7 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.gateway.etcd.call_transport import CallTransport
-from zetcd.gateway.etcd.key_messages import kv_pieces, range_end
+from zetcd.gateway.etcd.key_messages import kv_chunks, range_end
 from zetcd.gateway.etcd.large_responses import MESSAGE_BYTES_MAX, LargeResponses, too_large
 from zetcd.gateway.etcd.outbox import Job, Outbox
 from zetcd.gateway.etcd.replies import Recipient
@@ -74,7 +74,7 @@ class _Collected:
 
     size: int = 0
     #: None: there are too many, only the size counts.
-    pieces: list[bytes] | None = field(default_factory=list)
+    chunks: list[bytes] | None = field(default_factory=list)
 
 
 class RangeAsker(TakesEncodedRanges):
@@ -96,20 +96,20 @@ class RangeAsker(TakesEncodedRanges):
     def part(self, pending: Pending, part: RangeResponse) -> bool:
         """Collect a part, or add up its size."""
         collected = self._collected.setdefault(pending.request_id, _Collected())
-        encoded = b"".join(kv_pieces(part))
+        encoded = b"".join(kv_chunks(part))
         collected.size += len(encoded)
         pending.parts_bytes = collected.size
-        if collected.pieces is not None:
-            collected.pieces.append(encoded)
+        if collected.chunks is not None:
+            collected.chunks.append(encoded)
             self._kept_bytes += len(encoded)
             if collected.size > KEPT_BYTES_MAX or self._kept_bytes > ALL_KEPT_BYTES_MAX:
                 self._kept_bytes -= collected.size
-                collected.pieces = None
+                collected.chunks = None
         return True
 
     def _take_collected(self, token: int) -> _Collected | None:
         collected = self._collected.pop(token, None)
-        if collected is not None and collected.pieces is not None:
+        if collected is not None and collected.chunks is not None:
             self._kept_bytes -= collected.size
         return collected
 
@@ -122,9 +122,9 @@ class RangeAsker(TakesEncodedRanges):
             self._transport.answer(token, self._responses.range(response))
             return
         header = self._responses.header(response.header)
-        end = b"".join([*kv_pieces(response), range_end(response)])
-        if collected.pieces is not None:
-            self._transport.answer(token, b"".join((header, *collected.pieces, end)))
+        end = b"".join([*kv_chunks(response), range_end(response)])
+        if collected.chunks is not None:
+            self._transport.answer(token, b"".join((header, *collected.chunks, end)))
             return
         total = len(header) + collected.size + len(end)
         if total > MESSAGE_BYTES_MAX:
@@ -173,7 +173,7 @@ class SecondReading(TakesEncodedRanges):
         token = pending.request_id
         if self._outbox.is_full(token):
             return False
-        encoded = b"".join(kv_pieces(part))
+        encoded = b"".join(kv_chunks(part))
         self._left -= len(encoded)
         if self._left >= 0:
             self._outbox.send_part(token, encoded)
@@ -182,7 +182,7 @@ class SecondReading(TakesEncodedRanges):
     def answered(self, pending: Pending, response: Message) -> None:
         """Send the end, if it is the end that was announced."""
         response = cast(RangeResponse, response)
-        end = b"".join([*kv_pieces(response), range_end(response)])
+        end = b"".join([*kv_chunks(response), range_end(response)])
         if self._left == len(end):
             self._outbox.send_part(pending.request_id, end)
             self._outbox.finish(pending.request_id)
@@ -256,7 +256,7 @@ class RangeStreamAsker(TakesEncodedRanges):
         """Send a part, if the client reads."""
         if self._outbox.is_full(pending.request_id):
             return False
-        self._send(pending.request_id, b"".join(kv_pieces(part)))
+        self._send(pending.request_id, b"".join(kv_chunks(part)))
         return True
 
     def answered(self, pending: Pending, response: Message) -> None:

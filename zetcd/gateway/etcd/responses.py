@@ -1,6 +1,6 @@
 """Turns our responses into the bytes of protobuf ones. Pure.
 
-A message of protobuf is the concatenation of its fields, so every response is made of two pieces:
+A message of protobuf is the concatenation of its fields, so every response is made of two parts:
 its header, whose bytes are kept because neighbours share it, and the rest. A put without a previous
 value *is* its header.
 """
@@ -13,7 +13,7 @@ from typing import Final, cast, get_args
 from zetcd.gateway.etcd.auth_messages import without_header
 from zetcd.gateway.etcd.key_messages import (
     delete_fields,
-    kv_pieces,
+    kv_chunks,
     put_fields,
     range_end,
     txn_fields,
@@ -172,7 +172,7 @@ class Responses:
 
     def range(self, response: RangeResponse) -> bytes:
         """Return a RangeResponse."""
-        return b"".join([self.header(response.header), *kv_pieces(response), range_end(response)])
+        return b"".join([self.header(response.header), *kv_chunks(response), range_end(response)])
 
     def delete_range(self, response: DeleteRangeResponse) -> bytes:
         """Return a DeleteRangeResponse."""

@@ -48,14 +48,14 @@ class WatchResponses:
 
     def encode_in_steps(self, header: ResponseHeader, body: WatchBody) -> Iterator[bytes | int]:
         """Yield the work of each slice of events, then the WatchResponse: a job of the outbox."""
-        pieces = [self._with_events(header, body, b"")]
+        chunks = [self._with_events(header, body, b"")]
         for each in slices_of(body.events):
             before = self.work
-            pieces.append(self._events(each))
+            chunks.append(self._events(each))
             work, self.work = self.work - before, before
             yield work + min(len(each) // 64, 300) + len(each) // 300
-        message = b"".join(pieces)
-        pieces.clear()
+        message = b"".join(chunks)
+        chunks.clear()
         yield message
 
     def _with_events(self, header: ResponseHeader, body: WatchBody, events: bytes) -> bytes:

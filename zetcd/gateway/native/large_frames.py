@@ -22,24 +22,24 @@ class LargeFrames:
         #: Not yet copied.
         self.left_bytes = 0
 
-    def add(self, session: Session, pieces: list[memoryview]) -> None:
-        """Build a frame of these pieces for a session."""
-        self._waiting.append((session, deque(pieces)))
-        self.left_bytes += sum([len(piece) for piece in pieces])
+    def add(self, session: Session, chunks: list[memoryview]) -> None:
+        """Build a frame of these chunks for a session."""
+        self._waiting.append((session, deque(chunks)))
+        self.left_bytes += sum([len(chunk) for chunk in chunks])
 
     def step(self) -> tuple[Session, bytes] | None:
         """Copy for one turn; return a frame if it is complete and its session is still open."""
-        session, pieces = self._waiting[0]
+        session, chunks = self._waiting[0]
         room = TURN_BYTES_MAX
-        while pieces and (room > 0 or not session.is_open):
-            piece = pieces.popleft()
+        while chunks and (room > 0 or not session.is_open):
+            chunk = chunks.popleft()
             if session.is_open:
-                if len(piece) > room:
-                    pieces.appendleft(piece[room:])
-                    piece = piece[:room]
-                room -= self._frame.write(piece)
-            self.left_bytes -= len(piece)
-        if pieces:
+                if len(chunk) > room:
+                    chunks.appendleft(chunk[room:])
+                    chunk = chunk[:room]
+                room -= self._frame.write(chunk)
+            self.left_bytes -= len(chunk)
+        if chunks:
             return None
         self._waiting.popleft()
         # CPython hands the buffer over without a copy.

@@ -17,7 +17,7 @@ from zetcd.gateway.fencing import INDEX_PING
 from zetcd.gateway.native.large_frames import TURN_BYTES_MAX, LargeFrames
 from zetcd.gateway.native.session import Session
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.reads.long_lists import LARGE_BYTES, large_response, pieces_of
+from zetcd.gateway.reads.long_lists import LARGE_BYTES, chunks_of, large_response
 from zetcd.messages.auth import AuthenticateResponse
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, FrameType, GoAway, UnaryResponse, pack_frame
@@ -107,7 +107,7 @@ class NativeReplies:
         if not pending.is_open:
             return
         if pending.parts_bytes > TURN_BYTES_MAX and type(response) is not RangeResponse:
-            self._send_later(pending, pieces_of(response))
+            self._send_later(pending, chunks_of(response))
         else:
             self._send(pending, encode(response))
         self._note(pending, response)
@@ -139,10 +139,10 @@ class NativeReplies:
         if len(frame) >= _COUNTED_BYTES_MIN:
             self._count(cast(Session, pending.owner), len(frame))
 
-    def _send_later(self, pending: Pending, pieces: list[memoryview]) -> None:
+    def _send_later(self, pending: Pending, chunks: list[memoryview]) -> None:
         self._close(pending)
         header = memoryview(pack_frame(_RES, pending.request_id))
-        self._large.add(cast(Session, pending.owner), [header, *pieces])
+        self._large.add(cast(Session, pending.owner), [header, *chunks])
 
     def _note(self, pending: Pending, response: Message) -> None:
         """Tell the audit log, and the log of slow requests."""

@@ -6,7 +6,7 @@ from zetcd.messages.kv import RangeResponse
 
 
 class EncodedRange(RangeResponse, frozen=True):
-    """A response, or a part of one, that has ``pieces`` instead of ``kvs``. It never leaves its gateway."""
+    """A response, or a part of one, that has ``encoded_kvs`` instead of ``kvs``. It never leaves its gateway."""
 
     #: One for each key, as `GatewayOptions.encode_key` has written it.
-    pieces: tuple[bytes, ...] = ()
+    encoded_kvs: tuple[bytes, ...] = ()

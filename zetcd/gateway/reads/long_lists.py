@@ -103,8 +103,8 @@ class LongList(Generic[T]):
         return cast(tuple[T, ...], msgspec.Raw(self._encoded))
 
 
-def pieces_of(value: object) -> list[memoryview]:
-    """Return what `encode` makes of a large response, in pieces and without copying its lists."""
+def chunks_of(value: object) -> list[memoryview]:
+    """Return what `encode` makes of a large response, in chunks and without copying its lists."""
     if isinstance(value, msgspec.Raw):
         return [memoryview(value)]
     if isinstance(value, _WITH_LISTS):
@@ -114,7 +114,7 @@ def pieces_of(value: object) -> list[memoryview]:
         items, head = value, _ARRAY.pack(_ARRAY_MARK, len(value))
     else:
         return [memoryview(encode(value))]
-    return [memoryview(head), *[piece for item in items for piece in pieces_of(item)]]
+    return [memoryview(head), *[chunk for item in items for chunk in chunks_of(item)]]
 
 
 class _Source:
@@ -125,8 +125,8 @@ class _Source:
 
     def read(self, size: int) -> bytes:
         """Return the next bytes."""
-        piece, self._content = self._content[:size], self._content[size:]
-        return bytes(piece)
+        chunk, self._content = self._content[:size], self._content[size:]
+        return bytes(chunk)
 
 
 def slices_of(field: object) -> Iterator[bytes]:

@@ -69,7 +69,7 @@ class _Chunks:
         self._meter.visit(max(0, cursor.live_count - self._counted_keys))
         self._counted_keys = max(self._counted_keys, cursor.live_count)
         size = response_bytes(chunk.kvs)
-        size += cursor.pieces_bytes + KV_OVERHEAD_BYTES * len(cursor.pieces)
+        size += cursor.encoded_bytes + KV_OVERHEAD_BYTES * len(cursor.encoded_kvs)
         if size < turn.fragment_bytes // 8:
             self._keys_max = min(self._keys_max * 2, _CHUNK_KEYS_MAX)
         return chunk, size
@@ -86,33 +86,33 @@ def read_range(
     header = turn.header()
     chunks = _Chunks(turn, request, meter, encoded)
     kvs: list[KeyValue] = []
-    pieces: list[bytes] = []
+    encoded_kvs: list[bytes] = []
     size = 0
     while True:
         chunk, chunk_bytes = chunks.take(turn.fragment_bytes - size)
         meter.answer(chunk_bytes)
         kvs += chunk.kvs
-        pieces += chunks.cursor.pieces
+        encoded_kvs += chunks.cursor.encoded_kvs
         size += chunk_bytes
         if chunk.is_last:
-            yield Slice(chunk.visited, _response(header, kvs, pieces, chunk), True)
+            yield Slice(chunk.visited, _response(header, kvs, encoded_kvs, chunk), True)
             return
-        part, count = None, len(kvs) + len(pieces)
+        part, count = None, len(kvs) + len(encoded_kvs)
         is_enough = size >= turn.fragment_bytes // 2 or count >= 4 * _CHUNK_KEYS_MAX
         sent = count if chunks.cursor.has_next else count - 1
         if sent > 0 and (is_enough or turn.is_memory_short):
-            part = _response(header, kvs[:sent], pieces[:sent], chunk)
-            kvs, pieces, count = kvs[sent:], pieces[sent:], count - sent
-            size = response_bytes(kvs) + sum(map(len, pieces))
+            part = _response(header, kvs[:sent], encoded_kvs[:sent], chunk)
+            kvs, encoded_kvs, count = kvs[sent:], encoded_kvs[sent:], count - sent
+            size = response_bytes(kvs) + sum(map(len, encoded_kvs))
         held = chunks.cursor.held_bytes + size + _KEY_OBJECT_BYTES * count
         yield Slice(chunk.visited, part, False, held)
 
 
 def _response(
-    header: ResponseHeader, kvs: list[KeyValue], pieces: list[bytes], last: RangeChunk
+    header: ResponseHeader, kvs: list[KeyValue], encoded_kvs: list[bytes], last: RangeChunk
 ) -> RangeResponse:
-    if pieces:
-        return EncodedRange(header, (), last.more, last.count, tuple(pieces))
+    if encoded_kvs:
+        return EncodedRange(header, (), last.more, last.count, tuple(encoded_kvs))
     return RangeResponse(header, tuple(kvs), last.more, last.count)
 
 

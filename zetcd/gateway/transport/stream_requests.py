@@ -138,7 +138,7 @@ class StreamSocket(asyncio.Transport):
             return b""
 
     def receive(self, octets: bytes) -> None:
-        """Take a piece of the body."""
+        """Take a chunk of the body."""
         self._send(h11.Data(data=octets))
 
     def receive_end(self) -> None:

@@ -74,7 +74,7 @@ def test_an_archive_survives_a_bad_network(server: S3Server, tmp_path: Path) -> 
     rng = random.Random(5)
     store = cloud.CloudStore("s3://bucket/prod")
     stored, history = StoredArchive(store, CLUSTER), History(tmp_path / "member")
-    following = Archiver(history.paths, stored, Seen, seconds_max=0.0, pieces_kept=2)
+    following = Archiver(history.paths, stored, Seen, seconds_max=0.0, segments_kept=2)
     with closing(following):
         for second in range(1, 13):
             history.go_on(2)
@@ -83,7 +83,7 @@ def test_an_archive_survives_a_bad_network(server: S3Server, tmp_path: Path) -> 
     server.faults = []
     assert [each.archive.cluster_id for each in archives_in(store)] == [CLUSTER]
     assert verify(stored, tmp_path, ignored)[0].revision == history.revision
-    assert len(stored.contents().pieces) < 12
+    assert len(stored.contents().segments) < 12
     for revision in range(1, history.revision + 1, 8):
         server.faults = [rng.choice([None, *FAULTS]) for _ in range(3)]
         with closing(at(stored, tmp_path / str(revision), Target(revision=revision))) as replay:

@@ -15,7 +15,7 @@ BIDI = "/etcdserverpb.Watch/Watch"
 
 
 class Pair:
-    """A client and a server; what they say is cut into random pieces on its way."""
+    """A client and a server; what they say is cut into random chunks on its way."""
 
     def __init__(self, methods: list[Method] | None = None, **options: float) -> None:
         self.client = Connection(authority="h:1", scheme="http", agent="test/1")
@@ -34,13 +34,13 @@ class Pair:
         self.seen: list[ServerEvent] = []
         self._cuts = random.Random(1)
 
-    def _pieces(self, octets: bytes) -> list[bytes]:
-        pieces = []
+    def _chunks(self, octets: bytes) -> list[bytes]:
+        chunks = []
         while octets:
             size = self._cuts.choice((1, 9, 100, 20_000))
-            pieces.append(octets[:size])
+            chunks.append(octets[:size])
             octets = octets[size:]
-        return pieces
+        return chunks
 
     def exchange(self) -> list[Event]:
         """Carry octets to and fro until nobody has any; return what the client heard."""
@@ -49,14 +49,14 @@ class Pair:
         while is_moving:
             is_moving = False
             octets, self.client.output = bytes(self.client.output), bytearray()
-            for piece in self._pieces(octets):
+            for chunk in self._chunks(octets):
                 is_moving = True
-                self.server.receive(self.number, piece, 0.0)
+                self.server.receive(self.number, chunk, 0.0)
             self.seen += self.server.take_events()
             for output in self.server.take_output():
                 is_moving = True
-                for piece in self._pieces(output.octets):
-                    events += self.client.receive(piece)
+                for chunk in self._chunks(output.octets):
+                    events += self.client.receive(chunk)
         return events
 
     def last_token(self) -> int:

@@ -261,8 +261,8 @@ def test_a_snapshot_is_read_part_by_part() -> None:
     member = greeted()
     content = bytes(range(256)) * 1_000
     written: list[bytes] = []
-    pieces = saving(written.append)
-    request = next(pieces)
+    reads = saving(written.append)
+    request = next(reads)
     member.say(FrameType.REQ, 9, request)
     assert member.call().head.method.path == SNAPSHOT
     token = member.last_token()
@@ -278,7 +278,7 @@ def test_a_snapshot_is_read_part_by_part() -> None:
         member.exchange()
         part = member.heard(SnapshotReadResponse, FrameType.RES, number)
         try:
-            member.say(FrameType.REQ, number + 1, pieces.send(part))
+            member.say(FrameType.REQ, number + 1, reads.send(part))
         except StopIteration as end:
             version = end.value
     assert version == "3.6.0"

@@ -114,14 +114,14 @@ def test_zetcdutl_restores_too(archive: Path) -> None:
 
 
 def test_damage_has_its_exit_code(archive: Path) -> None:
-    (piece,) = archive.rglob("*.zlog")
-    piece.write_bytes(piece.read_bytes()[:-1])
+    (segment,) = archive.rglob("*.zlog")
+    segment.write_bytes(segment.read_bytes()[:-1])
     done = run("verify", archive)
     assert done.exit_code == ExitCode.CORRUPTION
-    assert piece.name in done.output
-    piece.write_bytes(b"")
+    assert segment.name in done.output
+    segment.write_bytes(b"")
     done = run("list", archive)
-    assert (done.exit_code, f"damaged: log/{piece.name}" in done.output) == (0, True)
+    assert (done.exit_code, f"damaged: log/{segment.name}" in done.output) == (0, True)
 
 
 def test_a_member_that_says_nothing_is_not_believed_anything() -> None:

@@ -95,7 +95,7 @@ class EtcdStage(Stage):
             each if isinstance(each, bytes) else each.SerializeToString() for each in requests
         ]
         peer.send(headers(peer.last_stream, block))
-        # In pieces, as the windows of the server open.
+        # In chunks, as the windows of the server open.
         body = b"".join(map(message, encoded))
         for at in range(0, len(body) or 1, 65_536):
             is_end = is_last and at + 65_536 >= len(body)

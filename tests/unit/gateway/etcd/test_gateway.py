@@ -129,7 +129,7 @@ def test_history_becomes_json_in_turns_and_only_for_clients_that_read(whole_byte
     assert stage.body_of(others[0]) == stage.body_of(reader)
 
 
-def test_a_socket_gets_a_large_line_in_pieces_so_that_the_rest_stays_counted():
+def test_a_socket_gets_a_large_line_in_chunks_so_that_the_rest_stays_counted():
     stage = EtcdStage()
     number = stage.post("/v3/watch", '{"create_request":{"key":"aw=="}}')
     (session,) = created(stage)

@@ -54,13 +54,13 @@ def run(test: Callable[[Pair], Awaitable[None]]) -> None:
         runner.run(play())
 
 
-async def fill(sock: socket.socket, piece: bytes) -> int:
-    """Send until nothing moves any more: all buffers on the way are full; return the pieces sent whole."""
+async def fill(sock: socket.socket, chunk: bytes) -> int:
+    """Send until nothing moves any more: all buffers on the way are full; return the chunks sent whole."""
     sent = 0
     with contextlib.suppress(TimeoutError):
         while True:
             async with asyncio.timeout(0.5):
-                await asyncio.get_running_loop().sock_sendall(sock, piece)
+                await asyncio.get_running_loop().sock_sendall(sock, chunk)
             sent += 1
     return sent
 
@@ -68,10 +68,10 @@ async def fill(sock: socket.socket, piece: bytes) -> int:
 async def receive(sock: socket.socket, count: int) -> bytes:
     loop, data = asyncio.get_running_loop(), b""
     while len(data) < count:
-        piece = await loop.sock_recv(sock, count - len(data))
-        if not piece:
+        chunk = await loop.sock_recv(sock, count - len(data))
+        if not chunk:
             break
-        data += piece
+        data += chunk
     return data
 
 
@@ -102,12 +102,12 @@ def test_what_was_read_before_they_are_joined_is_not_passed_on() -> None:
 
 def test_whoever_does_not_read_stops_the_other_one_and_loses_nothing() -> None:
     async def play(pair: Pair) -> None:
-        piece = bytes(range(256)) * 256
+        chunk = bytes(range(256)) * 256
         pair.join()
-        sent = await fill(pair.left, piece)
+        sent = await fill(pair.left, chunk)
         assert sent < 256
         assert pair.ends[1].transport.get_write_buffer_size() < 2 * 1024 * 1024
-        assert await receive(pair.right, sent * len(piece)) == piece * sent
+        assert await receive(pair.right, sent * len(chunk)) == chunk * sent
 
     run(play)
 

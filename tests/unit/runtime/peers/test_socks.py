@@ -1,4 +1,4 @@
-"""The beginning of SOCKS5, as libzmq speaks it, in pieces of any size."""
+"""The beginning of SOCKS5, as libzmq speaks it, in chunks of any size."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ GREETING = bytes((5, 1, 0))
 REQUEST = bytes((5, 1, 0, 3, 6)) + b"ab.raf" + bytes((9, 0x4C))
 
 
-def feed(*pieces: bytes) -> tuple[bytes, SocksTarget | None]:
+def feed(*chunks: bytes) -> tuple[bytes, SocksTarget | None]:
     request = SocksRequest()
-    return b"".join(map(request.feed, pieces)), request.target
+    return b"".join(map(request.feed, chunks)), request.target
 
 
 @given(st.lists(st.integers(0, len(REQUEST)), max_size=4))
-def test_a_request_may_come_in_pieces(cuts: list[int]) -> None:
+def test_a_request_may_come_in_chunks(cuts: list[int]) -> None:
     ends = [0, *sorted(cuts), len(REQUEST)]
-    pieces = [REQUEST[a:b] for a, b in itertools.pairwise(ends)]
-    answer, target = feed(GREETING[:1], GREETING[1:], *pieces)
+    chunks = [REQUEST[a:b] for a, b in itertools.pairwise(ends)]
+    answer, target = feed(GREETING[:1], GREETING[1:], *chunks)
     assert answer == bytes((5, 0))
     assert target == ("ab.raf", 2380)
 
@@ -35,7 +35,7 @@ def test_addresses_are_understood() -> None:
 
 
 @pytest.mark.parametrize(
-    ("pieces", "why"),
+    ("chunks", "why"),
     [
         ((b"GET / HTTP/1.1\r\n",), "not SOCKS5"),
         ((bytes((4, 1)),), "not SOCKS5"),
@@ -45,15 +45,15 @@ def test_addresses_are_understood() -> None:
         ((GREETING, REQUEST + b"x"), "more than it may"),
     ],
 )
-def test_everything_else_is_refused(pieces: tuple[bytes, ...], why: str) -> None:
+def test_everything_else_is_refused(chunks: tuple[bytes, ...], why: str) -> None:
     with pytest.raises(ValueError, match=why):
-        feed(*pieces)
+        feed(*chunks)
 
 
 @given(st.lists(st.binary(max_size=40), max_size=6))
-def test_nothing_else_happens_whatever_comes(pieces: list[bytes]) -> None:
+def test_nothing_else_happens_whatever_comes(chunks: list[bytes]) -> None:
     try:
-        feed(*pieces)
+        feed(*chunks)
     except ValueError:
         return
 

@@ -12,7 +12,7 @@ How it works
         receive(number, octets, now)     any number of connections, octets cut anywhere
         take_events() → [Event]          the batch of this turn, for the application
         answer, send, finish, …          now, or in a later turn
-        take_output() → [Output]         one piece of octets for each connection
+        take_output() → [Output]         one chunk of octets for each connection
         next_timer, handle_timer(now)    deadlines, keep-alive, time-outs
 
     A call is named by a *token*, an integer that is never used again. What is sent to a token whose

@@ -130,7 +130,7 @@ def begin_response(connection: Connection, stream: Stream, block: bytes) -> None
 
 
 def send_octets(connection: Connection, stream: Stream, octets: bytes) -> Sent:
-    """Send a piece of the body of such an answer, if there is room."""
+    """Send a chunk of the body of such an answer, if there is room."""
     if not has_room(connection, stream):
         stream.wants_room = True
         return Sent.FULL

@@ -328,7 +328,7 @@ class Transport:
             self._touch(found[0])
 
     def send_octets(self, token: int, octets: bytes) -> Sent:
-        """Send a piece of its body."""
+        """Send a chunk of its body."""
         found = self._find(token)
         return Sent.GONE if found is None else self._after(found[0], send_octets(*found, octets))
 
@@ -370,7 +370,7 @@ class Transport:
         return bool(self._shared.dirty)
 
     def take_output(self) -> list[Output]:
-        """Return what must be written, one piece for each connection; long queues in turns."""
+        """Return what must be written, one chunk for each connection; long queues in turns."""
         shared = self._shared
         self._shed()
         if shared.wanting:

@@ -29,7 +29,7 @@ Worked example
 Streams
     A call whose client streams is served while its body comes: any number of JSON objects, one after
     the other. A call whose server streams is answered in lines, ``{"result":{…}}`` each, and if it
-    fails after the first one, ``{"error":{…}}`` is the last. A list of any size leaves in pieces as it
+    fails after the first one, ``{"error":{…}}`` is the last. A list of any size leaves in chunks as it
     is read.
 
     A call whose server streams may be had by WebSocket as well, a message in each frame: after the

@@ -17,7 +17,7 @@ _OUTPUT_BYTES_MAX: Final = 256 * 1024
 
 
 def work_of(text: bytes) -> int:
-    """Return what a piece of JSON has cost."""
+    """Return what a chunk of JSON has cost."""
     return 1 + text.count(b":") + len(text) // 256
 
 

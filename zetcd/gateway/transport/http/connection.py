@@ -145,20 +145,20 @@ class HttpConnection:
 
     def take_output(self, bytes_max: int = sys.maxsize) -> bytes:
         """Return the first bytes of what is queued."""
-        pieces: list[bytes | memoryview] = []
+        chunks: list[bytes | memoryview] = []
         size = 0
         while self.output and size < bytes_max:
-            piece = self.output.popleft()
-            if len(piece) > bytes_max - size:
-                view = memoryview(piece)
-                piece = view[: bytes_max - size]
-                self.output.appendleft(view[len(piece) :])
-            pieces.append(piece)
-            size += len(piece)
+            chunk = self.output.popleft()
+            if len(chunk) > bytes_max - size:
+                view = memoryview(chunk)
+                chunk = view[: bytes_max - size]
+                self.output.appendleft(view[len(chunk) :])
+            chunks.append(chunk)
+            size += len(chunk)
         self.shared.queued_bytes -= size
         self.sent_bytes += size
         self.output_bytes -= size
-        return b"".join(pieces)
+        return b"".join(chunks)
 
     def drop_output(self) -> None:
         """Forget what is queued for a socket that is gone."""

@@ -1,7 +1,7 @@
 """The frames of WebSocket (RFC 6455) in both directions, as a calculation.
 
-Payloads are handed on in the pieces they come in, so that nothing is kept here but a header cut in two
-and control frames, which are small. The reader of the pieces decides what they mean,
+Payloads are handed on in the chunks they come in, so that nothing is kept here but a header cut in two
+and control frames, which are small. The reader of the chunks decides what they mean,
 and whether they are too many.
 """
 

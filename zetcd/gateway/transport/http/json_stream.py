@@ -1,6 +1,6 @@
 """A client's stream of JSON objects: where one ends and the next begins.
 
-Knows nothing of what is in them. Each octet is looked at once, however small the pieces it comes in.
+Knows nothing of what is in them. Each octet is looked at once, however small the chunks it comes in.
 """
 
 from __future__ import annotations

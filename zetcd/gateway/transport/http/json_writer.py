@@ -55,26 +55,26 @@ class JsonWriter:
     def feed(self, part: bytes | memoryview) -> bytes:
         """Return the text of the fields that are now complete; after the last byte, the closing braces too."""
         self._buffer += part
-        pieces: list[bytes] = []
+        chunks: list[bytes] = []
         while self._levels:
             level = self._levels[-1]
             end, inner = self._whole_fields(level)
             if end:
-                pieces += _text_of(level, level.kind.FromString(bytes(self._buffer[:end])))
+                chunks += _text_of(level, level.kind.FromString(bytes(self._buffer[:end])))
                 self._drop(level, end)
             if inner is not None:
                 field, head_bytes, length = inner
                 assert field.message_type is not None
-                pieces += (level.opening(field), b"{")
+                chunks += (level.opening(field), b"{")
                 self._drop(level, head_bytes)
                 level.left -= length
                 self._levels.append(_Level(GetMessageClass(field.message_type), length))
             elif level.left:
                 break
             else:
-                pieces.append(b"]}" if level.open_list else b"}")
+                chunks.append(b"]}" if level.open_list else b"}")
                 self._levels.pop()
-        return b"".join(pieces)
+        return b"".join(chunks)
 
     def _drop(self, level: _Level, size: int) -> None:
         del self._buffer[:size]
@@ -102,11 +102,11 @@ class JsonWriter:
 
 
 def _text_of(level: _Level, message: ProtoMessage) -> list[bytes]:
-    pieces: list[bytes] = []
+    chunks: list[bytes] = []
     for field, value in message.ListFields():
         text = _encode(field_json(field, value))
-        pieces += (level.opening(field), text[1:-1] if field.is_repeated else text)
-    return pieces
+        chunks += (level.opening(field), text[1:-1] if field.is_repeated else text)
+    return chunks
 
 
 def _varint(buffer: bytearray, at: int) -> tuple[int, int]:

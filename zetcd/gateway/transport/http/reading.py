@@ -229,7 +229,7 @@ def _begin(connection: HttpConnection, event: h11.Request) -> None:
         exchange = Exchange(shared.last_token, request, cors)
         exchange.refusal = _screen(connection, exchange)
     if _head_bytes(event) > shared.options.header_bytes_max:
-        # h11 lets a head pass that comes in one piece.
+        # h11 lets a head pass that comes whole.
         exchange.refusal = text_error(431, "request header fields too large\n")
     exchange.is_head = event.method == b"HEAD"
     connection.exchange = exchange
@@ -343,7 +343,7 @@ def _take_body(connection: HttpConnection, octets: bytes) -> None:
 def _take_messages(
     connection: HttpConnection, exchange: Exchange, splitter: JsonSplitter, octets: bytes
 ) -> None:
-    """Take a piece of a stream of messages."""
+    """Take a chunk of a stream of messages."""
     shared, kept_bytes = connection.shared, exchange.kept_bytes
     try:
         try:
@@ -507,7 +507,7 @@ def _switch(connection: HttpConnection, exchange: Exchange) -> None:
 
 
 def _take_frames(connection: HttpConnection, reader: FrameReader, octets: bytes) -> None:
-    """Take a piece of what a client says by WebSocket."""
+    """Take a chunk of what a client says by WebSocket."""
     exchange = connection.exchange
     assert exchange is not None
     assert exchange.splitter is not None

@@ -289,7 +289,7 @@ class HttpTransport:
         return bool(self._shared.busy)
 
     def take_output(self) -> list[Output]:
-        """Return what must be written, one piece for each connection."""
+        """Return what must be written, one chunk for each connection."""
         shared = self._shared
         if not self.is_suspended:
             backlog.work(shared, _after_jobs)

@@ -227,9 +227,9 @@ def answer_in_steps(connection: HttpConnection, exchange: Exchange, message: byt
         begin_parts(connection, exchange, len(message))
         yield from part_in_steps(connection, exchange, message)
     else:
-        pieces = [b"{"]
-        yield from _collect(connection, exchange, message, pieces)
-        _respond_with(connection, exchange, b"".join(pieces))
+        chunks = [b"{"]
+        yield from _collect(connection, exchange, message, chunks)
+        _respond_with(connection, exchange, b"".join(chunks))
         return
     finish_call(connection, exchange, Status(Code.OK))
 
@@ -239,26 +239,26 @@ def line_in_steps(connection: HttpConnection, exchange: Exchange, message: bytes
     assert exchange.binding is not None
     opening = b'{"result":{'
     if len(message) <= _WHOLE_BYTES_MAX:
-        pieces = [opening]
-        yield from _collect(connection, exchange, message, pieces)
+        chunks = [opening]
+        yield from _collect(connection, exchange, message, chunks)
         _begin_line(connection, exchange)
-        _write_line(connection, b"".join([*pieces, b"}"]))
+        _write_line(connection, b"".join([*chunks, b"}"]))
         return
     _begin_line(connection, exchange)
-    _write_piece(connection, opening, TEXT_FRAME)
+    _write_chunk(connection, opening, TEXT_FRAME)
     exchange.part_left = len(message)
     exchange.writer = JsonWriter(exchange.binding.response, len(message))
     yield from part_in_steps(connection, exchange, message)
     if connection.frames is not None:
         connection.write(frame(CONTINUATION, b"}"))
     else:
-        _write_piece(connection, b"}\n")
+        _write_chunk(connection, b"}\n")
 
 
 def _collect(
-    connection: HttpConnection, exchange: Exchange, message: bytes, pieces: list[bytes]
+    connection: HttpConnection, exchange: Exchange, message: bytes, chunks: list[bytes]
 ) -> Job:
-    """Append the JSON of a message to ``pieces``, once there is room for it."""
+    """Append the JSON of a message to ``chunks``, once there is room for it."""
     assert exchange.binding is not None
     shared = connection.shared
     while len(message) > _SMALL_BYTES_MAX and shared.collecting_bytes > _COLLECTING_BYTES_MAX:
@@ -267,7 +267,7 @@ def _collect(
     connection.is_collecting = True
     try:
         for text in _texts(JsonWriter(exchange.binding.response, len(message)), message):
-            pieces.append(text)
+            chunks.append(text)
             yield work_of(text)
     finally:
         shared.collecting_bytes -= len(message)
@@ -286,7 +286,7 @@ def begin_parts(connection: HttpConnection, exchange: Exchange, length: int) -> 
     exchange.part_left = length
     exchange.writer = JsonWriter(exchange.binding.response, length)
     _begin_line(connection, exchange)
-    _write_piece(connection, b"{")
+    _write_chunk(connection, b"{")
 
 
 def part_in_steps(connection: HttpConnection, exchange: Exchange, part: bytes) -> Job:
@@ -295,12 +295,12 @@ def part_in_steps(connection: HttpConnection, exchange: Exchange, part: bytes) -
     assert len(part) <= exchange.part_left, "more parts than were announced"
     for text in _texts(exchange.writer, part):
         if text:
-            _write_piece(connection, text)
+            _write_chunk(connection, text)
         yield work_of(text)
     exchange.part_left -= len(part)
 
 
-def _write_piece(connection: HttpConnection, text: bytes, opcode: int = CONTINUATION) -> None:
+def _write_chunk(connection: HttpConnection, text: bytes, opcode: int = CONTINUATION) -> None:
     if connection.frames is not None:
         connection.write(frame(opcode, text, is_final=False))
     else:

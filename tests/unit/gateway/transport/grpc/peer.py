@@ -67,10 +67,10 @@ def headers(stream_id: int, block: bytes, flags: int = END_HEADERS) -> bytes:
 
 def data(stream_id: int, payload: bytes, *, is_last: bool = False) -> bytes:
     """Return DATA frames of at most 16 KiB."""
-    pieces = [payload[at : at + 16_384] for at in range(0, len(payload), 16_384)] or [b""]
+    chunks = [payload[at : at + 16_384] for at in range(0, len(payload), 16_384)] or [b""]
     return b"".join(
-        pack_frame(DATA, END_STREAM if is_last and piece is pieces[-1] else 0, stream_id, piece)
-        for piece in pieces
+        pack_frame(DATA, END_STREAM if is_last and chunk is chunks[-1] else 0, stream_id, chunk)
+        for chunk in chunks
     )
 
 

@@ -74,7 +74,7 @@ def test_a_whole_call_is_one_event() -> None:
     assert first.token != second.token
 
 
-def test_a_call_in_many_pieces_is_the_same_event() -> None:
+def test_a_call_in_many_chunks_is_the_same_event() -> None:
     peer = Peer()
     peer.send(headers(1, header_block()))
     for octet in message(b"hello"):

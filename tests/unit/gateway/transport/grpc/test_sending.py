@@ -278,11 +278,11 @@ def test_a_turn_writes_no_more_than_its_share() -> None:
     peer.open_window(0, 2**30)
     (token,) = opened(peer, 1, path=UNARY.path)
     peer.transport.answer(token, b"x" * 500_000)
-    pieces = []
+    chunks = []
     while peer.transport.has_output:
-        pieces += [len(output.octets) for output in peer.transport.take_output()]
-    assert max(pieces) < 50_000 + 17_000
-    assert len(pieces) >= 8
+        chunks += [len(output.octets) for output in peer.transport.take_output()]
+    assert max(chunks) < 50_000 + 17_000
+    assert len(chunks) >= 8
 
 
 def test_a_held_stream_gets_no_window_until_it_is_released() -> None:

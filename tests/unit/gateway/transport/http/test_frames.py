@@ -78,7 +78,7 @@ def test_frames_may_be_cut_anywhere(step: int) -> None:
     ],
     ids=[
         *("not masked", "continuation of nothing", "message within a message"),
-        *("ping in pieces", "ping too large", "unknown", "reserved bit", "length"),
+        *("ping in chunks", "ping too large", "unknown", "reserved bit", "length"),
     ],
 )
 def test_what_is_no_frame(octets: bytes) -> None:

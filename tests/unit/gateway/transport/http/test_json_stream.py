@@ -11,7 +11,7 @@ OBJECTS = [b"{}", b'{"a":{"b":"}{"}}', b'{"c":"\\"}\\\\"}', b'{"d":[1,"\\u007d"]
 
 
 @pytest.mark.parametrize("size", [1, 2, 3, 7, 1000])
-def test_pieces_of_any_size(size: int) -> None:
+def test_chunks_of_any_size(size: int) -> None:
     splitter = JsonSplitter(100)
     text = b" \n".join(OBJECTS) + b"\n"
     found: list[bytes] = []
