@@ -162,6 +162,10 @@ def _cells(row: str) -> list[str]:
     return [each.strip() for each in row.strip("|").split("|")]
 
 
+def _workload_of(row: str) -> str:
+    return _cells(row)[0].removesuffix(_DOUBTED)
+
+
 def _slow_leader(tables: Sequence[str]) -> str:
     """Return what both systems did at the longest delay of the leader's disk."""
     if not tables or _WHOSE["leader"] not in tables[0]:
@@ -178,7 +182,7 @@ def _slow_leader(tables: Sequence[str]) -> str:
 
 
 def _headline_table(workloads: Sequence[str]) -> str:
-    found = {cells[0].removesuffix(_DOUBTED): cells for cells in map(_cells, workloads[2:])}
+    found = {_workload_of(row): _cells(row) for row in workloads[2:]}
     rows = [
         f"| {words} | {' | '.join(found[name][1:4])} |"
         for name, words in HEADLINE.items()
@@ -192,13 +196,19 @@ def _headline_table(workloads: Sequence[str]) -> str:
 
 
 def figures_of(parts: dict[str, Summary], plot: str) -> str:
-    """Return all tables and the plot; ``plot`` is its address, if there is one."""
-    sweep, blocks = parts.get("sweep"), []
+    """Return all tables and the plot; ``plot`` is its address, if there is one.
+
+    A workload that both runs have measured stands only in the table of throughput.
+    """
+    sweep, blocks, shown = parts.get("sweep"), [], set()
     if "short" in parts:
         blocks += _workloads("Throughput", "short", parts["short"], parts["short"].workloads)
+        shown = set(map(_workload_of, parts["short"].workloads[2:]))
     if sweep is not None:
-        blocks += _workloads("Slow disks", "sweep", sweep, sweep.workloads)
-        blocks += [_DELAYED] if sweep.workloads else []
+        rows = [row for row in sweep.workloads[2:] if _workload_of(row) not in shown]
+        table = sweep.workloads[:2] + rows if rows else []
+        blocks += _workloads("Slow disks", "sweep", sweep, table)
+        blocks += [_DELAYED] if rows else []
         blocks += [*_picture(plot), "\n".join(sweep.sweep), "\n".join(sweep.instrument)]
     return "\n\n".join(filter(None, blocks))
 

@@ -77,6 +77,18 @@ def test_the_table_and_the_picture_of_the_headline_are_of_one_run() -> None:
     assert "0.90x for put-1 on zetcd (gRPC)" in figures_of(parts, "")
 
 
+def test_a_workload_of_both_runs_stands_once() -> None:
+    short, sweep = session(), session()
+    short.measurements = [measurement("zetcd", 0, 700, workload="put-1")]
+    sweep.measurements = [
+        measurement("zetcd", 0, rate, workload=name)
+        for name, rate in (("put-1", 800), ("put-1+5ms", 150))
+    ]
+    text = figures_of({"short": summary_of(short), "sweep": summary_of(sweep)}, "")
+    rows = [line.split(" | ")[:3] for line in text.splitlines() if line.startswith("| put-1")]
+    assert rows == [["| put-1", "-", "700"], ["| put-1+5ms", "-", "150"]]
+
+
 def test_a_directory_without_results_is_refused(tmp_path: Path) -> None:
     with pytest.raises(ValueError, match="no results in"):
         publish(tmp_path, tmp_path)
