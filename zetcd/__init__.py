@@ -23,7 +23,7 @@ Cores, which decide and never wait
     archive        continuous backup                        health     the verdict on a cluster
 
 What all of them use
-    messages, config, metrics, errors, defects, scalars, version, compiled, varint, name_lookup, keys,
+    api, messages, config, metrics, errors, defects, scalars, version, compiled, varint, name_lookup, keys,
     curve_keys, process_list, http2
 
 `docs/architecture.md` says how they work together.

@@ -14,10 +14,10 @@ from tests.robustness.checkers.linearizability import ANSWERS
 from tests.robustness.draws import Draws
 from tests.robustness.history import Operation, parts_of
 from tests.robustness.varied_clients import DIALOGUE_REQUESTS
+from zetcd.api.calls import CALLS
 from zetcd.client.grpc.methods import WATCH
 from zetcd.gateway import checks
 from zetcd.gateway.etcd.methods import etcd_methods
-from zetcd.gateway.request_kinds import KINDS
 from zetcd.messages import auth, browse, cluster, kv, lease, limits
 from zetcd.messages.fence import FenceRequest
 from zetcd.messages.watch import WatchCreateRequest
@@ -69,7 +69,7 @@ def drawn(count=5000):
 
 
 def test_every_request_of_the_native_protocol_has_a_model():
-    assert set(KINDS) - MODELLED - _LISTED == set()
+    assert set(CALLS) - MODELLED - _LISTED == set()
 
 
 def test_every_method_of_the_etcd_api_has_a_model():

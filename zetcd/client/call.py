@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Final, get_args
+from typing import Final
 
+from zetcd.api.calls import CALLS, Repeated, kinds_with
 from zetcd.client.requests import Request, Response, encoded
 from zetcd.errors import (
     BadFrame,
@@ -13,75 +14,20 @@ from zetcd.errors import (
     UnknownOutcome,
     ZetcdError,
 )
-from zetcd.messages.auth import (
-    AuthDisableRequest,
-    AuthEnableRequest,
-    AuthenticateRequest,
-    AuthQuestion,
-)
-from zetcd.messages.browse import BrowseRequest
 from zetcd.messages.client import BUDGETS, WRITE_RATE
 from zetcd.messages.cluster import (
-    AlarmRequest,
-    HashKVRequest,
-    HealthRequest,
-    MemberListRequest,
     MoveLeaderRequest,
-    StatusRequest,
 )
-from zetcd.messages.fence import FenceRequest
 from zetcd.messages.kv import (
-    DeleteRangeRequest,
     KeyValue,
-    PutRequest,
-    PutTTLRequest,
     RangeRequest,
     TxnRequest,
 )
-from zetcd.messages.lease import (
-    LeaseGrantRequest,
-    LeaseKeepAliveRequest,
-    LeaseLeasesRequest,
-    LeaseRevokeRequest,
-    LeaseTimeToLiveRequest,
-)
 from zetcd.messages.limits import LimitSetRequest
 
-#: Requests that change nothing, or nothing that once more would change again (keep-alive, alarm, auth).
-REPEATABLE: Final = frozenset(
-    {
-        *get_args(AuthQuestion),
-        *get_args(BrowseRequest),
-        AuthDisableRequest,
-        AuthEnableRequest,
-        AlarmRequest,
-        RangeRequest,
-        FenceRequest,
-        HashKVRequest,
-        HealthRequest,
-        LeaseKeepAliveRequest,
-        LeaseLeasesRequest,
-        LeaseTimeToLiveRequest,
-        MemberListRequest,
-        StatusRequest,
-    }
-)
-
-#: Requests that need not wait for a fence, beside serializable ranges.
-_NEVER_HELD: Final = frozenset(
-    {AuthenticateRequest, FenceRequest, HealthRequest, LeaseKeepAliveRequest, StatusRequest}
-)
-#: Writes that are sent again if the answer to their fence says that they did not happen.
-_TRACEABLE: Final = frozenset(
-    {
-        DeleteRangeRequest,
-        LeaseGrantRequest,
-        LeaseRevokeRequest,
-        PutRequest,
-        PutTTLRequest,
-        TxnRequest,
-    }
-)
+_REPEATABLE: Final = kinds_with(Repeated.ALWAYS)
+_TRACEABLE: Final = kinds_with(Repeated.IF_NOT_EXECUTED)
+_NEVER_HELD: Final = frozenset([kind for kind, row in CALLS.items() if not row.waits_for_fence])
 
 
 class ResponseLost(UnknownOutcome):
@@ -99,7 +45,7 @@ def is_repeatable(request: Request) -> bool:
     if kind is TxnRequest:
         assert isinstance(request, TxnRequest)
         return all(type(each) is RangeRequest for each in request.success + request.failure)
-    return kind in REPEATABLE
+    return kind in _REPEATABLE
 
 
 class Call:

@@ -48,7 +48,6 @@ Files
     timeouts          ends requests whose time is up
     leader_absence    ends streams that want a leader
     reads             the steps of each kind of read  read_queue        whose step is next
-    request_kinds     the table of requests: route, authorization, limit, audit
     checks, lease_ids, pending, options
 
 Not implemented

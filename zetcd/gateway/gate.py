@@ -14,6 +14,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, cast
 
+from zetcd.api.calls import Authorized, Route, is_status, kinds_with
 from zetcd.defects import Defects
 from zetcd.errors import (
     AuthOldRevision,
@@ -33,6 +34,10 @@ from zetcd.gateway.pending import Pending, Replies, begun_nothing
 from zetcd.gateway.read_rounds import ReadRounds
 from zetcd.health.serving import Need, Obstacle, Standing
 from zetcd.messages.base import Message
+from zetcd.messages.cluster import AlarmAction, AlarmRequest
+from zetcd.messages.kv import TxnRequest
+from zetcd.messages.lease import LeaseLeasesRequest
+from zetcd.mvcc.validation import is_read_only, is_serializable
 
 #: Refusals that rest on the local store or member table, and that a client may take as final.
 #: `Compacted` is not among them: no later entry brings a revision back.
@@ -61,6 +66,25 @@ Step = Callable[[Pending], None]
 Admitted = Callable[[ZetcdError | None], None]
 #: Takes whether everything is applied here that was committed when it began to wait.
 Confirmed = Callable[[bool], None]
+
+_FORWARDED: Final = kinds_with(Authorized.LATER)
+#: A list of leases is read from the store too, but has no field to ask for an old one.
+_LOCAL: Final = kinds_with(Route.STORE, Route.MAINTENANCE) - {LeaseLeasesRequest}
+
+
+def need_of(request: Message) -> Need:
+    """Return what the answer to a request rests on."""
+    if is_status(request):
+        return Need.STATUS
+    if isinstance(request, TxnRequest) and is_read_only(request):
+        return Need.LOCAL if is_serializable(request) else Need.CURRENT
+    if type(request) in _FORWARDED:
+        return Need.FORWARDING
+    if isinstance(request, AlarmRequest) and request.action is AlarmAction.GET:
+        # `endpoint health` lists the alarms, and must not pass at a member without a vote.
+        return Need.CURRENT_AT_VOTER
+    is_local = type(request) in _LOCAL and getattr(request, "serializable", True)
+    return Need.LOCAL if is_local else Need.CURRENT
 
 
 class Confirmation(Message, frozen=True):

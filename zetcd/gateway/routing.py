@@ -9,6 +9,7 @@ from typing import Final, cast, get_args
 
 from msgspec.structs import replace
 
+from zetcd.api.calls import CALLS, Route
 from zetcd.auth import has_budget, is_extended
 from zetcd.errors import (
     CannotEncrypt,
@@ -23,7 +24,6 @@ from zetcd.gateway.lease_ids import LeaseIDs
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
 from zetcd.gateway.reads.pages import check_page
-from zetcd.gateway.request_kinds import KINDS, Route
 from zetcd.membership.cluster_version import proposal_for
 from zetcd.messages.auth import (
     AuthChange,
@@ -113,7 +113,7 @@ class Routing:
             OverviewRequest: self._overview,
             **dict.fromkeys(get_args(PageRequest), self._page),
         }
-        return {kind: own.get(kind) or routes[row.route] for kind, row in KINDS.items()}
+        return {kind: own.get(kind) or routes[row.route] for kind, row in CALLS.items()}
 
     def _put(self, pending: Pending) -> None:
         request = cast(PutRequest, pending.request)

@@ -1,7 +1,7 @@
 """What becomes of a request, whatever protocol it came in: the gateway's core.
 
 `Gate` lets a request pass if this member may answer it. `Routing` checks it, and it then takes the route that
-`request_kinds` names:
+`zetcd.api.calls` names:
 
     mutation        → `ProposalQueue` → raft → log → apply → its result
     read            → `ReadRounds` (unless serializable) → `ReadServer` → answered from the store
@@ -22,6 +22,7 @@ from __future__ import annotations
 
 from typing import Final, cast
 
+from zetcd.api.calls import Route, is_served_by_etcd_learner, kinds_with
 from zetcd.errors import (
     InvariantViolation,
     NoLeader,
@@ -36,12 +37,11 @@ from zetcd.gateway import checks
 from zetcd.gateway.auth.admission import Admission
 from zetcd.gateway.auth.limits import OpenWatches
 from zetcd.gateway.destinations import Destinations, ToApply, ToRaft
-from zetcd.gateway.gate import Confirmation, Gate
+from zetcd.gateway.gate import Confirmation, Gate, need_of
 from zetcd.gateway.leader_absence import LeaderAbsence
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import INSIDE, Pending, Replies
 from zetcd.gateway.read_rounds import ReadRounds
-from zetcd.gateway.request_kinds import Route, is_served_by_etcd_learner, kinds_with, need_of
 from zetcd.gateway.routing import Routing
 from zetcd.gateway.timeouts import Timeouts
 from zetcd.health.serving import Need, Obstacle

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final, cast
 
+from zetcd.api.calls import Route, kinds_with
 from zetcd.errors import (
     NoLeader,
     Timeout,
@@ -18,7 +19,6 @@ from zetcd.gateway import checks
 from zetcd.gateway.batching import is_physical_compaction
 from zetcd.gateway.destinations import Destinations
 from zetcd.gateway.pending import Pending, Replies, begun_nothing
-from zetcd.gateway.request_kinds import Route, kinds_with
 from zetcd.health.serving import Need
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import MemberAddRequest, MoveLeaderRequest

@@ -204,7 +204,7 @@ class Json(Way):
         )
 
     def call(self, who: Who, method: str, request: Any) -> Any:
-        path = PATHS[METHODS[method].containing_service.full_name][METHODS[method].name][0]
+        path = PATHS[f"/{METHODS[method].containing_service.full_name}/{METHODS[method].name}"][0]
         with self.connect(who) as connection:
             connection.request("POST", path, MessageToJson(request), _headers(who))
             with closing(_json_answers(connection, method)) as answers:

@@ -10,7 +10,7 @@ import pytest
 
 from protocol.tables import FILE, SCHEMA
 from tools.protocol.schema import CLASSES, fields
-from zetcd.client.call import REPEATABLE
+from zetcd.api.calls import Repeated, kinds_with
 from zetcd.errors import BY_NUMBER, RetryClass
 from zetcd.gateway.native import gateway
 from zetcd.messages import client
@@ -83,7 +83,7 @@ def test_requests_are_answered_and_repeated_as_the_schema_says() -> None:
     assert [each["response"] for each in requests] == names(UnaryResponse)
     repeated = {each["request"]: each["repeat"] for each in requests if each["repeat"] != "never"}
     assert repeated.pop("TxnRequest") == "if it has ranges only"
-    assert repeated == {each.__name__: "always" for each in REPEATABLE}
+    assert repeated == {each.__name__: "always" for each in kinds_with(Repeated.ALWAYS)}
 
 
 def test_the_constants_are_those_of_the_schema() -> None:

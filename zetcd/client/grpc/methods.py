@@ -4,159 +4,25 @@ from __future__ import annotations
 
 from typing import Final
 
+from zetcd.api.calls import CALLS
 from zetcd.errors import BY_TEXT, Code, RetryClass
 from zetcd.http2.codes import Status
-from zetcd.messages import browse, limits
 from zetcd.messages.auth import (
-    AuthDisableRequest,
-    AuthDisableResponse,
-    AuthEnableRequest,
-    AuthEnableResponse,
     AuthenticateRequest,
-    AuthenticateResponse,
-    AuthStatusRequest,
-    AuthStatusResponse,
-    RoleAddRequest,
-    RoleAddResponse,
-    RoleDeleteRequest,
-    RoleDeleteResponse,
-    RoleGetRequest,
-    RoleGetResponse,
-    RoleGrantPermissionRequest,
-    RoleGrantPermissionResponse,
-    RoleListRequest,
-    RoleListResponse,
-    RoleRevokePermissionRequest,
-    RoleRevokePermissionResponse,
-    UserAddRequest,
-    UserAddResponse,
-    UserChangePasswordRequest,
-    UserChangePasswordResponse,
-    UserDeleteRequest,
-    UserDeleteResponse,
-    UserGetRequest,
-    UserGetResponse,
-    UserGrantRoleRequest,
-    UserGrantRoleResponse,
-    UserListRequest,
-    UserListResponse,
-    UserRevokeRoleRequest,
-    UserRevokeRoleResponse,
 )
-from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.cluster import (
-    AlarmRequest,
-    AlarmResponse,
-    DefragmentRequest,
-    DefragmentResponse,
-    DowngradeRequest,
-    DowngradeResponse,
-    HashKVRequest,
-    HashKVResponse,
-    HealthRequest,
-    HealthResponse,
-    MemberAddRequest,
-    MemberAddResponse,
-    MemberListRequest,
-    MemberListResponse,
-    MemberPromoteRequest,
-    MemberPromoteResponse,
-    MemberRemoveRequest,
-    MemberRemoveResponse,
-    MemberUpdateRequest,
-    MemberUpdateResponse,
-    MoveLeaderRequest,
-    MoveLeaderResponse,
     StatusRequest,
-    StatusResponse,
-)
-from zetcd.messages.kv import (
-    CompactionRequest,
-    CompactionResponse,
-    DeleteRangeRequest,
-    DeleteRangeResponse,
-    PutRequest,
-    PutResponse,
-    RangeRequest,
-    RangeResponse,
-    TxnRequest,
-    TxnResponse,
-)
-from zetcd.messages.lease import (
-    LeaseGrantRequest,
-    LeaseGrantResponse,
-    LeaseKeepAliveRequest,
-    LeaseKeepAliveResponse,
-    LeaseLeasesRequest,
-    LeaseLeasesResponse,
-    LeaseRevokeRequest,
-    LeaseRevokeResponse,
-    LeaseTimeToLiveRequest,
-    LeaseTimeToLiveResponse,
 )
 
 WATCH: Final = "/etcdserverpb.Watch/Watch"
 SNAPSHOT: Final = "/etcdserverpb.Maintenance/Snapshot"
-AUTHENTICATE: Final = "/etcdserverpb.Auth/Authenticate"
-STATUS: Final = "/etcdserverpb.Maintenance/Status"
+AUTHENTICATE: Final = CALLS[AuthenticateRequest].grpc_path
+STATUS: Final = CALLS[StatusRequest].grpc_path
 
 #: Method and response of each request that has one response.
-METHODS: Final[dict[type[Message], tuple[str, type[Message]]]] = {
-    RangeRequest: ("/etcdserverpb.KV/Range", RangeResponse),
-    PutRequest: ("/etcdserverpb.KV/Put", PutResponse),
-    DeleteRangeRequest: ("/etcdserverpb.KV/DeleteRange", DeleteRangeResponse),
-    TxnRequest: ("/etcdserverpb.KV/Txn", TxnResponse),
-    CompactionRequest: ("/etcdserverpb.KV/Compact", CompactionResponse),
-    LeaseGrantRequest: ("/etcdserverpb.Lease/LeaseGrant", LeaseGrantResponse),
-    LeaseRevokeRequest: ("/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeResponse),
-    LeaseKeepAliveRequest: ("/etcdserverpb.Lease/LeaseKeepAlive", LeaseKeepAliveResponse),
-    LeaseTimeToLiveRequest: ("/etcdserverpb.Lease/LeaseTimeToLive", LeaseTimeToLiveResponse),
-    LeaseLeasesRequest: ("/etcdserverpb.Lease/LeaseLeases", LeaseLeasesResponse),
-    MemberAddRequest: ("/etcdserverpb.Cluster/MemberAdd", MemberAddResponse),
-    MemberRemoveRequest: ("/etcdserverpb.Cluster/MemberRemove", MemberRemoveResponse),
-    MemberUpdateRequest: ("/etcdserverpb.Cluster/MemberUpdate", MemberUpdateResponse),
-    MemberListRequest: ("/etcdserverpb.Cluster/MemberList", MemberListResponse),
-    MemberPromoteRequest: ("/etcdserverpb.Cluster/MemberPromote", MemberPromoteResponse),
-    AlarmRequest: ("/etcdserverpb.Maintenance/Alarm", AlarmResponse),
-    StatusRequest: (STATUS, StatusResponse),
-    HealthRequest: ("/zetcdpb.Health/Verdict", HealthResponse),
-    browse.OverviewRequest: ("/zetcdpb.Console/Overview", browse.OverviewResponse),
-    browse.ChildrenRequest: ("/zetcdpb.Console/Children", browse.ChildrenResponse),
-    browse.HistoryRequest: ("/zetcdpb.Console/History", browse.HistoryResponse),
-    browse.LeasePageRequest: ("/zetcdpb.Console/LeasePage", browse.LeasePageResponse),
-    limits.LimitSetRequest: ("/zetcdpb.Limits/LimitSet", limits.LimitSetResponse),
-    limits.LimitListRequest: ("/zetcdpb.Limits/LimitList", limits.LimitListResponse),
-    DefragmentRequest: ("/etcdserverpb.Maintenance/Defragment", DefragmentResponse),
-    DowngradeRequest: ("/etcdserverpb.Maintenance/Downgrade", DowngradeResponse),
-    HashKVRequest: ("/etcdserverpb.Maintenance/HashKV", HashKVResponse),
-    MoveLeaderRequest: ("/etcdserverpb.Maintenance/MoveLeader", MoveLeaderResponse),
-    AuthEnableRequest: ("/etcdserverpb.Auth/AuthEnable", AuthEnableResponse),
-    AuthDisableRequest: ("/etcdserverpb.Auth/AuthDisable", AuthDisableResponse),
-    AuthStatusRequest: ("/etcdserverpb.Auth/AuthStatus", AuthStatusResponse),
-    AuthenticateRequest: (AUTHENTICATE, AuthenticateResponse),
-    UserAddRequest: ("/etcdserverpb.Auth/UserAdd", UserAddResponse),
-    UserGetRequest: ("/etcdserverpb.Auth/UserGet", UserGetResponse),
-    UserListRequest: ("/etcdserverpb.Auth/UserList", UserListResponse),
-    UserDeleteRequest: ("/etcdserverpb.Auth/UserDelete", UserDeleteResponse),
-    UserChangePasswordRequest: (
-        "/etcdserverpb.Auth/UserChangePassword",
-        UserChangePasswordResponse,
-    ),
-    UserGrantRoleRequest: ("/etcdserverpb.Auth/UserGrantRole", UserGrantRoleResponse),
-    UserRevokeRoleRequest: ("/etcdserverpb.Auth/UserRevokeRole", UserRevokeRoleResponse),
-    RoleAddRequest: ("/etcdserverpb.Auth/RoleAdd", RoleAddResponse),
-    RoleGetRequest: ("/etcdserverpb.Auth/RoleGet", RoleGetResponse),
-    RoleListRequest: ("/etcdserverpb.Auth/RoleList", RoleListResponse),
-    RoleDeleteRequest: ("/etcdserverpb.Auth/RoleDelete", RoleDeleteResponse),
-    RoleGrantPermissionRequest: (
-        "/etcdserverpb.Auth/RoleGrantPermission",
-        RoleGrantPermissionResponse,
-    ),
-    RoleRevokePermissionRequest: (
-        "/etcdserverpb.Auth/RoleRevokePermission",
-        RoleRevokePermissionResponse,
-    ),
+METHODS: Final = {
+    kind: (row.grpc_path, row.response) for kind, row in CALLS.items() if row.grpc_path
 }
 
 #: Codes of errors that no catalogue knows after which the call may have been executed.

@@ -12,13 +12,13 @@ from typing import Final
 
 import msgspec
 
+from zetcd.api.calls import Audited, kinds_with
 from zetcd.errors import CannotAudit, Code, ZetcdError
 from zetcd.gateway.audit.backlog import Backlog, LineClass
 from zetcd.gateway.audit.lines import described, has_written, is_read, is_vital, text_of
 from zetcd.gateway.auth.failure_log import no_origin, no_user
 from zetcd.gateway.auth.guard import Verdict
 from zetcd.gateway.pending import INSIDE, NOTHING, Credentials, Pending
-from zetcd.gateway.request_kinds import Audited, kinds_with
 from zetcd.messages.auth import AuthenticateRequest, Caller
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, UnaryResponse

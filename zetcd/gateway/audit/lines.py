@@ -1,6 +1,6 @@
 """Describes a request for the audit log: which keys, users or members, and what came of it.
 
-Only the fields named here are ever shown, so values, passwords, hashes and tokens cannot be.
+Only the fields named here and in `zetcd.api.calls` are ever shown, so values, passwords, hashes and tokens cannot be.
 
     >>> from zetcd.messages.kv import PutRequest
     >>> described(PutRequest(b"a", b"secret", lease=26))
@@ -14,52 +14,24 @@ from enum import IntEnum
 from itertools import islice
 from typing import Final
 
-from zetcd.gateway.request_kinds import Audited, kinds_with
+from zetcd.api.calls import CALLS, Audited, kinds_with
 from zetcd.messages.auth import (
-    AuthenticateRequest,
     Permission,
-    RoleAddRequest,
-    RoleDeleteRequest,
-    RoleGetRequest,
     RoleGrantPermissionRequest,
-    RoleRevokePermissionRequest,
-    UserAddRequest,
-    UserChangePasswordRequest,
-    UserDeleteRequest,
-    UserGetRequest,
-    UserGrantRoleRequest,
-    UserRevokeRoleRequest,
 )
 from zetcd.messages.base import Message
-from zetcd.messages.browse import ChildrenRequest, HistoryRequest
 from zetcd.messages.cluster import (
     AlarmAction,
     AlarmRequest,
-    ClusterVersionRequest,
-    DowngradeRequest,
-    MemberAddRequest,
-    MemberPromoteRequest,
-    MemberRemoveRequest,
-    MemberUpdateRequest,
-    MoveLeaderRequest,
     SnapshotReadRequest,
 )
 from zetcd.messages.kv import (
-    CompactionRequest,
     Compare,
-    DeleteRangeRequest,
     DeleteRangeResponse,
     PutRequest,
     PutTTLRequest,
-    RangeRequest,
     TxnRequest,
     TxnResponse,
-)
-from zetcd.messages.lease import (
-    LeaseGrantRequest,
-    LeaseKeepAliveRequest,
-    LeaseRevokeRequest,
-    LeaseTimeToLiveRequest,
 )
 from zetcd.messages.limits import Limit, LimitSetRequest
 from zetcd.messages.watch import WatchCreateRequest
@@ -71,43 +43,11 @@ FIELD_BYTES_MAX: Final = 1024
 ITEMS_MAX: Final = 8
 
 _RANGE: Final = ("key", "range_end")
-_LEASE: Final = ("id:lease",)
-_MEMBER: Final = ("id:member_id",)
 #: Fields that are shown, as ``field`` or ``field:name in the line``; those that are empty are left out.
 _SHOWN: Final[Mapping[type[Message], tuple[str, ...]]] = {
-    RangeRequest: _RANGE,
-    PutRequest: ("key", "lease"),
-    PutTTLRequest: ("key", "id:lease"),
-    DeleteRangeRequest: _RANGE,
-    Compare: _RANGE,
-    ChildrenRequest: ("prefix",),
-    HistoryRequest: ("key",),
-    CompactionRequest: ("revision:compact_revision",),
+    **{kind: row.shown for kind, row in CALLS.items()},
     WatchCreateRequest: _RANGE,
-    LeaseGrantRequest: _LEASE,
-    LeaseRevokeRequest: _LEASE,
-    LeaseKeepAliveRequest: _LEASE,
-    LeaseTimeToLiveRequest: _LEASE,
-    MemberAddRequest: ("peer_urls",),
-    MemberRemoveRequest: _MEMBER,
-    MemberUpdateRequest: (*_MEMBER, "peer_urls"),
-    MemberPromoteRequest: _MEMBER,
-    MoveLeaderRequest: ("target_id:member_id",),
-    DowngradeRequest: ("action", "version"),
-    ClusterVersionRequest: ("log_version", "is_downgrade"),
-    AlarmRequest: ("action", "alarm", "member_id"),
-    AuthenticateRequest: ("name",),
-    UserAddRequest: ("name",),
-    UserGetRequest: ("name",),
-    UserDeleteRequest: ("name",),
-    UserChangePasswordRequest: ("name",),
-    UserGrantRoleRequest: ("user:name", "role"),
-    UserRevokeRoleRequest: ("name", "role"),
-    RoleAddRequest: ("name:role",),
-    RoleGetRequest: ("role",),
-    RoleDeleteRequest: ("role",),
-    RoleGrantPermissionRequest: ("name:role",),
-    RoleRevokePermissionRequest: ("role", *_RANGE),
+    Compare: _RANGE,
     Permission: ("type:permission", *_RANGE),
     Limit: (
         "user:name",

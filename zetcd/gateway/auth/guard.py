@@ -16,13 +16,13 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Final
 
+from zetcd.api.calls import Authorized, is_status, kinds_with
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.auth import Rights
 from zetcd.errors import InvalidAuthToken, Timeout, UserEmpty, ZetcdError
 from zetcd.gateway.auth.identity import ANONYMOUS, Authenticator
 from zetcd.gateway.gate import Gate, unconfirmed
 from zetcd.gateway.pending import Credentials, begun_nothing
-from zetcd.gateway.request_kinds import Authorized, is_status, kinds_with
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
 from zetcd.mvcc.backend import Backend, ReadTransaction

@@ -10,7 +10,7 @@ each for another time: many such clients would otherwise come back all at once.
 
 A request takes from the account of a prefix only if its user may make it. So no team uses up the limit of another.
 
-`request_kinds` says which limits a request counts towards. A request for administrators counts if another user makes
+`zetcd.api.calls` says which limits a request counts towards. A request for administrators counts if another user makes
 it, although it is refused. A renewal is free if its lease exists and was not renewed a moment ago: a user who has used
 up the requests must not lose a lease, and one who renews in a loop must not take the leader's time.
 
@@ -25,6 +25,7 @@ from collections.abc import Callable, Iterable, Iterator
 from heapq import heappop, heappush
 from typing import Final
 
+from zetcd.api.calls import CALLS, Counted, kinds_with
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.apply.tables import load_lease
 from zetcd.errors import LimitReached, ZetcdError
@@ -35,15 +36,9 @@ from zetcd.gateway.auth.limit_accounts import Account, Rate
 from zetcd.gateway.auth.written_bytes import Payment, WrittenBytes, has_copy
 from zetcd.gateway.checks import check_request
 from zetcd.gateway.pending import Credentials, Pending, Replies
-from zetcd.gateway.request_kinds import KINDS, Counted, kinds_with
 from zetcd.messages.base import Message
-from zetcd.messages.browse import ChildrenRequest, HistoryRequest
 from zetcd.messages.fence import FenceRequest
 from zetcd.messages.kv import (
-    DeleteRangeRequest,
-    PutRequest,
-    PutTTLRequest,
-    RangeRequest,
     TxnRequest,
 )
 from zetcd.messages.lease import (
@@ -64,6 +59,7 @@ COUNT_SECONDS: Final = 0.02
 _COUNT_SECONDS_PER_WATCH: Final = 0.000_02
 #: Fences are as free as the renewals of one lease; no lease has this id.
 _FENCES: Final = 0
+_KEY_OF: Final = {kind: CALLS[kind].key_of for kind in kinds_with(Counted.KEYS)}
 _COUNTED_FOR_USER: Final = kinds_with(Counted.USER)
 _NEVER_COUNTED: Final = kinds_with(Counted.LOGIN)
 _RENEWALS: Final = kinds_with(Counted.RENEWAL)
@@ -249,7 +245,7 @@ class Limits:
             return []
         if keys is None:
             own = self._users.get(caller.user)
-            is_for_admins = KINDS[type(request)].counted is Counted.UNLESS_ADMIN
+            is_for_admins = CALLS[type(request)].counted is Counted.UNLESS_ADMIN
             if own is None or (is_for_admins and self._guard.seems_allowed(caller, request)):
                 return []
             return [own]
@@ -274,7 +270,7 @@ class Limits:
         # Ids without a lease can be tried without end.
         if lease is None:
             return False
-        if KINDS[type(request)].counted is Counted.RENEWAL:
+        if CALLS[type(request)].counted is Counted.RENEWAL:
             return own.is_first_renewal(request.id, now)
         # The grant of an own lease was counted.
         return lease.owner == own.limit.user
@@ -362,19 +358,11 @@ def _one_watch(accounts: list[Account], request: WatchCreateRequest) -> list[_Ch
 
 def _keys_of(request: Message) -> Iterable[bytes] | None:
     """Return the first key of everything that a request names; None: it may be free."""
-    if (
-        type(request) is RangeRequest
-        or type(request) is PutRequest
-        or type(request) is DeleteRangeRequest
-        or type(request) is PutTTLRequest
-    ):
-        return (request.key,)
     if type(request) is TxnRequest:
         return set(_keys_of_txn(request))
-    if type(request) is HistoryRequest:
-        return (request.key,)
-    if type(request) is ChildrenRequest:
-        return (request.prefix + request.beginning,)
+    key_of = _KEY_OF.get(type(request))
+    if key_of is not None:
+        return (key_of(request),)
     return () if type(request) in _COUNTED_FOR_USER else None
 
 

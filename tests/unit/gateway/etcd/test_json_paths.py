@@ -25,9 +25,8 @@ def test_some_have_two() -> None:
     for name in ("revoke", "timetolive", "leases"):
         assert found[f"/v3/lease/{name}"] is found[f"/v3/kv/lease/{name}"]
     own = [path for path in found if path.startswith("/v3/zetcd/")]
-    of_etcd = sum(len(paths) for calls in PATHS.values() for paths in calls.values())
-    assert len(found) == of_etcd + len(own)
-    assert (of_etcd, len(own)) == (51, 6)
+    assert len(found) == sum(map(len, PATHS.values()))
+    assert len(found) - len(own) == 51
 
 
 def test_the_messages_are_those_of_the_call() -> None:

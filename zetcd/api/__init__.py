@@ -1,0 +1,7 @@
+"""What client and server both know of each call, said once.
+
+Files
+    calls      one row for each call: its messages, its paths, and the rules that apply to it
+
+`zetcdctl` loads this package, so nothing here imports protobuf's library.
+"""

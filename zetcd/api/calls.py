@@ -1,0 +1,312 @@
+"""The table of calls: one row for each request that a client can send, with every rule that applies to it.
+
+Gateways, apply and the client derive their lists from `CALLS`, so none of them can forget a request.
+
+    >>> CALLS[lease.LeaseKeepAliveRequest].route
+    <Route.LESSOR: 4>
+    >>> kinds_with(Permitted.ANYBODY) & kinds_with(Audited.VITAL)
+    frozenset({<class 'zetcd.messages.auth.AuthenticateRequest'>})
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from enum import Enum
+from functools import partial
+from operator import attrgetter
+from typing import Any, Final
+
+from msgspec import Struct
+from msgspec.structs import astuple
+
+from zetcd.messages import auth, browse, cluster, fence, kv, lease, limits
+from zetcd.messages.base import Message
+
+
+class Route(Enum):
+    """Who answers a request."""
+
+    #: Apply, after the request was committed. A transaction or an alarm that only reads takes `CONFIRMED` instead.
+    LOG = 1
+    #: The local store; after a read index, if the request asks for one.
+    STORE = 2
+    #: The local store, always after a read index. etcd proposes these.
+    CONFIRMED = 3
+    #: The leader's lessor.
+    LESSOR = 4
+    #: The member table that apply has sent.
+    MEMBER_TABLE = 5
+    #: The leader's raft, which decides whether the members may change.
+    MEMBER_CHANGE = 6
+    #: The password actor, after a read index.
+    LOGIN = 7
+    #: Another actor of this member.
+    MAINTENANCE = 8
+    #: Apply too, but it travels beside the requests of an entry, where earlier versions skip it.
+    FENCE = 9
+
+
+class Permitted(Enum):
+    """Who may send it, while authentication is on."""
+
+    #: Also a caller who has not logged in.
+    ANYBODY = 1
+    #: Every user.
+    USER = 2
+    #: Users with the role root.
+    ADMIN = 3
+    #: That depends on its fields: it has a check in `zetcd.auth.rules`.
+    BY_CHECK = 4
+
+
+class Authorized(Enum):
+    """Where the caller's permission is checked, while authentication is on."""
+
+    #: In the transaction that reads the answer. A log-in needs no identity: it may carry an old token.
+    WHEN_READ = 1
+    #: By apply or the leader. The gateway only refuses early, without looking at the keys of leases.
+    LATER = 2
+    #: By the gateway, before the request is routed.
+    FIRST = 3
+
+
+class Counted(Enum):
+    """Which limits on requests it counts towards."""
+
+    #: Those of its user and of the prefixes of its keys.
+    KEYS = 1
+    #: That of its user.
+    USER = 2
+    #: That of its user, unless the user is an administrator.
+    UNLESS_ADMIN = 3
+    #: That of its user, unless the user owns the lease, whose grant was counted.
+    UNLESS_OWNER = 4
+    #: A renewal of a lease, or a fence: see `zetcd.gateway.auth.limits`.
+    RENEWAL = 5
+    #: None: the caller is not known yet. The queue of the password actor limits log-ins.
+    LOGIN = 6
+
+
+class Audited(Enum):
+    """When a request gets a line in the audit log; a refused one always does."""
+
+    #: A share of the successful ones.
+    READ = 1
+    #: Always, with the revision that it made.
+    WRITE = 2
+    #: Always.
+    ALWAYS = 3
+    #: Always, even when other lines are dropped.
+    VITAL = 4
+
+
+class Repeated(Enum):
+    """Whether a client sends it again after its answer was lost."""
+
+    #: No: its outcome is unknown.
+    NEVER = 1
+    #: Yes: it changes nothing, or nothing that a second time would change again.
+    ALWAYS = 2
+    #: If the answer to a fence says that it did not happen.
+    IF_NOT_EXECUTED = 3
+
+
+class Row(Struct, frozen=True):
+    """One call. The defaults are the strictest rules: those of a change that an administrator makes."""
+
+    request: type[Message]
+    response: type[Message]
+    #: Its method of gRPC; "" = it has none, or one of `COMPOSED`.
+    grpc_path: str = ""
+    #: Its paths in the JSON gateway; everything is POST.
+    json_paths: tuple[str, ...] = ()
+    route: Route = Route.LOG
+    permitted: Permitted = Permitted.ADMIN
+    authorized: Authorized = Authorized.FIRST
+    counted: Counted = Counted.UNLESS_ADMIN
+    #: With `Counted.KEYS`: returns the key by whose prefixes it counts. A transaction counts by all of its keys.
+    key_of: Callable[[Any], bytes] = attrgetter("key")
+    audited: Audited = Audited.VITAL
+    #: Fields that its audit line shows, as ``field`` or ``field:name in the line``. Never a value or a secret.
+    shown: tuple[str, ...] = ()
+    repeated: Repeated = Repeated.NEVER
+    #: A client holds it back while a fence is pending. A serializable range never waits.
+    waits_for_fence: bool = True
+    #: It asks a member about itself, so the member answers in every state, as a learner too.
+    is_status: bool = False
+    #: A learner serves it over the etcd API, although it is neither a status nor serializable.
+    is_for_learners: bool = False
+
+
+# fmt: off
+_key_write: Final = partial(
+    Row, permitted=Permitted.BY_CHECK, authorized=Authorized.LATER, counted=Counted.KEYS, audited=Audited.WRITE,
+    repeated=Repeated.IF_NOT_EXECUTED,
+)
+_lease_write: Final = partial(_key_write, audited=Audited.ALWAYS, shown=("id:lease",))
+_read: Final = partial(
+    Row, route=Route.STORE, permitted=Permitted.USER, authorized=Authorized.WHEN_READ, counted=Counted.USER,
+    audited=Audited.READ, repeated=Repeated.ALWAYS,
+)
+_key_read: Final = partial(_read, permitted=Permitted.BY_CHECK, counted=Counted.KEYS)
+_lease_read: Final = partial(
+    _read, route=Route.LESSOR, permitted=Permitted.BY_CHECK, authorized=Authorized.LATER, shown=("id:lease",),
+)
+_user_read: Final = partial(_read, route=Route.CONFIRMED, permitted=Permitted.BY_CHECK)
+_admin_read: Final = partial(_read, route=Route.CONFIRMED, permitted=Permitted.ADMIN, counted=Counted.UNLESS_ADMIN)
+_status: Final = partial(_read, route=Route.MAINTENANCE, authorized=Authorized.FIRST, is_status=True)
+_member_change: Final = partial(Row, route=Route.MEMBER_CHANGE, shown=("id:member_id",))
+_maintenance: Final = partial(Row, route=Route.MAINTENANCE, audited=Audited.ALWAYS)
+
+_ROWS: Final = (
+    # Keys.
+    _key_read(kv.RangeRequest, kv.RangeResponse, "/etcdserverpb.KV/Range", ("/v3/kv/range",),
+        shown=("key", "range_end")),
+    _key_write(kv.PutRequest, kv.PutResponse, "/etcdserverpb.KV/Put", ("/v3/kv/put",), shown=("key", "lease")),
+    _key_write(kv.PutTTLRequest, kv.PutTTLResponse, shown=("key", "id:lease")),
+    _key_write(kv.DeleteRangeRequest, kv.DeleteRangeResponse, "/etcdserverpb.KV/DeleteRange", ("/v3/kv/deleterange",),
+        shown=("key", "range_end")),
+    _key_write(kv.TxnRequest, kv.TxnResponse, "/etcdserverpb.KV/Txn", ("/v3/kv/txn",)),
+    Row(kv.CompactionRequest, kv.CompactionResponse, "/etcdserverpb.KV/Compact", ("/v3/kv/compaction",),
+        audited=Audited.ALWAYS, shown=("revision:compact_revision",)),
+    _read(fence.FenceRequest, fence.FenceResponse,
+        route=Route.FENCE, authorized=Authorized.FIRST, counted=Counted.RENEWAL, waits_for_fence=False),
+
+    # Leases.
+    _lease_write(lease.LeaseGrantRequest, lease.LeaseGrantResponse, "/etcdserverpb.Lease/LeaseGrant",
+        ("/v3/lease/grant",), permitted=Permitted.USER, counted=Counted.USER),
+    _lease_write(lease.LeaseRevokeRequest, lease.LeaseRevokeResponse, "/etcdserverpb.Lease/LeaseRevoke",
+        ("/v3/lease/revoke", "/v3/kv/lease/revoke"), counted=Counted.UNLESS_OWNER),
+    _lease_read(lease.LeaseKeepAliveRequest, lease.LeaseKeepAliveResponse, "/etcdserverpb.Lease/LeaseKeepAlive",
+        ("/v3/lease/keepalive",), counted=Counted.RENEWAL, waits_for_fence=False),
+    _lease_read(lease.LeaseTimeToLiveRequest, lease.LeaseTimeToLiveResponse, "/etcdserverpb.Lease/LeaseTimeToLive",
+        ("/v3/lease/timetolive", "/v3/kv/lease/timetolive")),
+    # It also demands every key of each lease; the gateway checks those as it reads them.
+    _read(lease.LeaseLeasesRequest, lease.LeaseLeasesResponse, "/etcdserverpb.Lease/LeaseLeases",
+        ("/v3/lease/leases", "/v3/kv/lease/leases")),
+
+    # Members.
+    _read(cluster.MemberListRequest, cluster.MemberListResponse, "/etcdserverpb.Cluster/MemberList",
+        ("/v3/cluster/member/list",), route=Route.MEMBER_TABLE, authorized=Authorized.FIRST),
+    _member_change(cluster.MemberAddRequest, cluster.MemberAddResponse, "/etcdserverpb.Cluster/MemberAdd",
+        ("/v3/cluster/member/add",), shown=("peer_urls",)),
+    _member_change(cluster.MemberRemoveRequest, cluster.MemberRemoveResponse, "/etcdserverpb.Cluster/MemberRemove",
+        ("/v3/cluster/member/remove",)),
+    _member_change(cluster.MemberUpdateRequest, cluster.MemberUpdateResponse, "/etcdserverpb.Cluster/MemberUpdate",
+        ("/v3/cluster/member/update",), shown=("id:member_id", "peer_urls")),
+    _member_change(cluster.MemberPromoteRequest, cluster.MemberPromoteResponse, "/etcdserverpb.Cluster/MemberPromote",
+        ("/v3/cluster/member/promote",)),
+
+    # Maintenance.
+    _status(cluster.StatusRequest, cluster.StatusResponse, "/etcdserverpb.Maintenance/Status",
+        ("/v3/maintenance/status",), waits_for_fence=False),
+    # For anybody, like /health and /metrics: without a quorum nobody can log in. Over HTTP it is /health/cluster.
+    _status(cluster.HealthRequest, cluster.HealthResponse, "/zetcdpb.Health/Verdict",
+        permitted=Permitted.ANYBODY, waits_for_fence=False),
+    Row(cluster.AlarmRequest, cluster.AlarmResponse, "/etcdserverpb.Maintenance/Alarm", ("/v3/maintenance/alarm",),
+        permitted=Permitted.BY_CHECK, counted=Counted.USER, shown=("action", "alarm", "member_id"),
+        repeated=Repeated.ALWAYS),
+    _admin_read(cluster.HashKVRequest, cluster.HashKVResponse, "/etcdserverpb.Maintenance/HashKV",
+        ("/v3/maintenance/hashkv",), route=Route.STORE),
+    _maintenance(cluster.MoveLeaderRequest, cluster.MoveLeaderResponse, "/etcdserverpb.Maintenance/MoveLeader",
+        ("/v3/maintenance/transfer-leadership",), shown=("target_id:member_id",)),
+    _maintenance(cluster.DefragmentRequest, cluster.DefragmentResponse, "/etcdserverpb.Maintenance/Defragment",
+        ("/v3/maintenance/defragment",)),
+    _maintenance(cluster.SnapshotReadRequest, cluster.SnapshotReadResponse, is_for_learners=True),
+    Row(cluster.DowngradeRequest, cluster.DowngradeResponse, "/etcdserverpb.Maintenance/Downgrade",
+        ("/v3/maintenance/downgrade",), shown=("action", "version")),
+    # No client sends it: a gateway proposes it in place of the one above.
+    Row(cluster.ClusterVersionRequest, cluster.DowngradeResponse, shown=("log_version", "is_downgrade")),
+
+    # Users and roles.
+    Row(auth.AuthEnableRequest, auth.AuthEnableResponse, "/etcdserverpb.Auth/AuthEnable", ("/v3/auth/enable",),
+        repeated=Repeated.ALWAYS),
+    Row(auth.AuthDisableRequest, auth.AuthDisableResponse, "/etcdserverpb.Auth/AuthDisable", ("/v3/auth/disable",),
+        repeated=Repeated.ALWAYS),
+    _user_read(auth.AuthStatusRequest, auth.AuthStatusResponse, "/etcdserverpb.Auth/AuthStatus", ("/v3/auth/status",),
+        permitted=Permitted.ANYBODY),
+    _read(auth.AuthenticateRequest, auth.AuthenticateResponse, "/etcdserverpb.Auth/Authenticate",
+        ("/v3/auth/authenticate",), route=Route.LOGIN, permitted=Permitted.ANYBODY, counted=Counted.LOGIN,
+        audited=Audited.VITAL, shown=("name",), waits_for_fence=False),
+    Row(auth.UserAddRequest, auth.UserAddResponse, "/etcdserverpb.Auth/UserAdd", ("/v3/auth/user/add",),
+        shown=("name",)),
+    _user_read(auth.UserGetRequest, auth.UserGetResponse, "/etcdserverpb.Auth/UserGet", ("/v3/auth/user/get",),
+        shown=("name",)),
+    _admin_read(auth.UserListRequest, auth.UserListResponse, "/etcdserverpb.Auth/UserList", ("/v3/auth/user/list",)),
+    Row(auth.UserDeleteRequest, auth.UserDeleteResponse, "/etcdserverpb.Auth/UserDelete", ("/v3/auth/user/delete",),
+        shown=("name",)),
+    Row(auth.UserChangePasswordRequest, auth.UserChangePasswordResponse, "/etcdserverpb.Auth/UserChangePassword",
+        ("/v3/auth/user/changepw",), shown=("name",)),
+    Row(auth.UserGrantRoleRequest, auth.UserGrantRoleResponse, "/etcdserverpb.Auth/UserGrantRole",
+        ("/v3/auth/user/grant",), shown=("user:name", "role")),
+    Row(auth.UserRevokeRoleRequest, auth.UserRevokeRoleResponse, "/etcdserverpb.Auth/UserRevokeRole",
+        ("/v3/auth/user/revoke",), shown=("name", "role")),
+    Row(auth.RoleAddRequest, auth.RoleAddResponse, "/etcdserverpb.Auth/RoleAdd", ("/v3/auth/role/add",),
+        shown=("name:role",)),
+    _user_read(auth.RoleGetRequest, auth.RoleGetResponse, "/etcdserverpb.Auth/RoleGet", ("/v3/auth/role/get",),
+        shown=("role",)),
+    _admin_read(auth.RoleListRequest, auth.RoleListResponse, "/etcdserverpb.Auth/RoleList", ("/v3/auth/role/list",)),
+    Row(auth.RoleDeleteRequest, auth.RoleDeleteResponse, "/etcdserverpb.Auth/RoleDelete", ("/v3/auth/role/delete",),
+        shown=("role",)),
+    Row(auth.RoleGrantPermissionRequest, auth.RoleGrantPermissionResponse, "/etcdserverpb.Auth/RoleGrantPermission",
+        ("/v3/auth/role/grant",), shown=("name:role",)),
+    Row(auth.RoleRevokePermissionRequest, auth.RoleRevokePermissionResponse, "/etcdserverpb.Auth/RoleRevokePermission",
+        ("/v3/auth/role/revoke",), shown=("role", "key", "range_end")),
+
+    # The console. Without a user an overview has only the verdict; lists have only what the user may read.
+    _status(browse.OverviewRequest, browse.OverviewResponse, "/zetcdpb.Console/Overview", ("/v3/zetcd/overview",),
+        permitted=Permitted.ANYBODY),
+    _key_read(browse.ChildrenRequest, browse.ChildrenResponse, "/zetcdpb.Console/Children", ("/v3/zetcd/children",),
+        key_of=lambda request: request.prefix + request.beginning, shown=("prefix",)),
+    _key_read(browse.HistoryRequest, browse.HistoryResponse, "/zetcdpb.Console/History", ("/v3/zetcd/history",),
+        shown=("key",)),
+    _read(browse.LeasePageRequest, browse.LeasePageResponse, "/zetcdpb.Console/LeasePage", ("/v3/zetcd/leasepage",)),
+
+    # Limits.
+    Row(limits.LimitSetRequest, limits.LimitSetResponse, "/zetcdpb.Limits/LimitSet", ("/v3/zetcd/limitset",)),
+    # No client sends these two: a gateway proposes them in place of the one above.
+    Row(limits.ExtendedLimitSetRequest, limits.LimitSetResponse),
+    Row(limits.BudgetLimitSetRequest, limits.LimitSetResponse),
+    _admin_read(limits.LimitListRequest, limits.LimitListResponse, "/zetcdpb.Limits/LimitList",
+        ("/v3/zetcd/limitlist",), repeated=Repeated.NEVER),
+)
+# fmt: on
+
+#: The rows, by request.
+CALLS: Final[Mapping[type[Message], Row]] = {row.request: row for row in _ROWS}
+
+#: Methods of etcd that have no request of their own, with their JSON paths: a gateway composes them of others.
+COMPOSED: Final[Mapping[str, tuple[str, ...]]] = {
+    "/etcdserverpb.KV/RangeStream": (),
+    "/etcdserverpb.Watch/Watch": ("/v3/watch",),
+    "/etcdserverpb.Maintenance/Hash": ("/v3/maintenance/hash",),
+    "/etcdserverpb.Maintenance/Snapshot": ("/v3/maintenance/snapshot",),
+    "/v3lockpb.Lock/Lock": ("/v3/lock/lock",),
+    "/v3lockpb.Lock/Unlock": ("/v3/lock/unlock",),
+    "/v3electionpb.Election/Campaign": ("/v3/election/campaign",),
+    "/v3electionpb.Election/Proclaim": ("/v3/election/proclaim",),
+    "/v3electionpb.Election/Leader": ("/v3/election/leader",),
+    "/v3electionpb.Election/Observe": ("/v3/election/observe",),
+    "/v3electionpb.Election/Resign": ("/v3/election/resign",),
+}
+
+
+def kinds_with(*rules: Enum) -> frozenset[type[Message]]:
+    """Return the requests whose row has one of these rules."""
+    return frozenset([row.request for rule in rules for row in _ROWS if rule in astuple(row)])
+
+
+_STATUS: Final = frozenset([row.request for row in _ROWS if row.is_status])
+_FOR_LEARNERS: Final = _STATUS | {row.request for row in _ROWS if row.is_for_learners}
+
+
+def is_status(request: Message) -> bool:
+    """Return whether a request asks a member about itself, and whom it takes for the members."""
+    if isinstance(request, cluster.MemberListRequest):
+        return not request.linearizable
+    return type(request) in _STATUS
+
+
+def is_served_by_etcd_learner(request: Message) -> bool:
+    """Return whether a learner of etcd serves a request; the native protocol allows all that are local."""
+    return type(request) in _FOR_LEARNERS or bool(getattr(request, "serializable", False))
