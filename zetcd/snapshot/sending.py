@@ -24,6 +24,7 @@ from typing import NamedTuple
 
 from zetcd.messages.snapshot import SnapshotRequest
 from zetcd.scalars import NodeID
+from zetcd.token_bucket import TokenBucket
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,8 +77,10 @@ class Sender:
         self._turns: deque[bytes] = deque()
         #: Forgotten because their member has connected anew; not yet taken by `take_idle`.
         self._replaced: list[bytes] = []
-        self._tokens = float(options.bytes_per_second)
-        self._filled_at = now
+        # At least one chunk fits, however low the rate.
+        rate = options.bytes_per_second
+        self._bucket = TokenBucket(rate, max(rate, options.chunk_bytes), now)
+        self._bucket.tokens = float(rate)
         #: A counter for status.
         self.dropped_count = 0
 
@@ -106,19 +109,13 @@ class Sender:
 
     def ready(self, now: float) -> list[Due]:
         """Return what may be sent now, in order."""
-        options = self._options
-        filled = self._tokens + max(0.0, now - self._filled_at) * options.bytes_per_second
-        # At least one chunk fits, however low the rate.
-        self._tokens = min(filled, max(options.bytes_per_second, options.chunk_bytes))
-        self._filled_at = now
         due: list[Due] = []
         while self._turns:
             receiver = self._turns[0]
             requests = self._receivers[receiver].requests
-            length = max(1, min(requests[0].length_max, options.chunk_bytes))
-            if length > self._tokens:
+            length = max(1, min(requests[0].length_max, self._options.chunk_bytes))
+            if not self._bucket.spend(length, now):
                 break
-            self._tokens -= length
             due.append(Due(receiver, requests.popleft(), length))
             self._turns.popleft()
             if requests:
@@ -148,8 +145,7 @@ class Sender:
         if self._turns:
             request = self._receivers[self._turns[0]].requests[0]
             length = max(1, min(request.length_max, self._options.chunk_bytes))
-            missing = max(0.0, length - self._tokens)
-            return self._filled_at + missing / self._options.bytes_per_second
+            return self._bucket.available_at(length)
         heard = [waiting.heard_at for waiting in self._receivers.values()]
         return min(heard) + self._options.idle_seconds if heard else float("inf")
 

@@ -10,6 +10,7 @@ from enum import IntEnum
 from typing import Final
 
 from zetcd.messages.node import AuditLines
+from zetcd.token_bucket import TokenBucket
 
 #: Bytes of lines of one class that may wait.
 WAITING_BYTES_MAX: Final = 4 * 1024 * 1024
@@ -54,7 +55,7 @@ class Backlog:
         self._is_required = is_required
         self._lines: list[bytes] = []
         self._bytes = [0] * len(LineClass)
-        self._credit = [float(self._rate * BURST_SECONDS)] * len(LineClass)
+        self._credit = [TokenBucket(self._rate, self._rate * BURST_SECONDS) for _ in LineClass]
         self._now = 0.0
         self._due_at = 0.0
         #: Sent, and not confirmed.
@@ -74,7 +75,7 @@ class Backlog:
     def reserve(self, kind: LineClass) -> bool:
         """Return whether a line may be added; if not, count it."""
         is_refusal = kind in _REFUSALS
-        if is_refusal and self._rate and self._credit[kind] <= 0:
+        if is_refusal and self._rate and self._credit[kind].tokens <= 0:
             self.omitted_count += 1
             return False
         if self._bytes[kind] >= WAITING_BYTES_MAX and (is_refusal or not self._is_required):
@@ -87,7 +88,7 @@ class Backlog:
         self._lines.append(line)
         self._bytes[kind] += len(line) + 1
         if kind in _REFUSALS:
-            self._credit[kind] -= len(line) + 1
+            self._credit[kind].tokens -= len(line) + 1
         elif self._is_required and self._bytes[kind] >= WAITING_BYTES_MAX:
             self.is_blocked = True
 
@@ -117,8 +118,7 @@ class Backlog:
 
     def _pass_time(self, now: float) -> None:
         for kind in _REFUSALS:
-            earned = self._credit[kind] + (now - self._now) * self._rate
-            self._credit[kind] = min(earned, float(self._rate * BURST_SECONDS))
+            self._credit[kind].fill(now)
         self._now = now
         if self._is_required:
             is_stalled = self._sent is not None and now - self._sent_at >= STALLED_SECONDS

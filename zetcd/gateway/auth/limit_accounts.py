@@ -9,6 +9,7 @@ from zetcd.errors import LimitReached, RateLimited, ZetcdError
 from zetcd.messages.limits import Limit
 from zetcd.mvcc.usage import holder_text
 from zetcd.scalars import LeaseID
+from zetcd.token_bucket import TokenBucket
 
 #: The shortest and the longest delay of a refusal.
 REFUSAL_SECONDS: Final = 0.1
@@ -31,22 +32,12 @@ class Rate:
     A request may take more than is left. The next one waits until that is paid for. So no request is too large.
     """
 
-    __slots__ = (
-        "_burst_seconds",
-        "_seconds_each",
-        "_text",
-        "_used_until",
-        "copies_count",
-        "refusals_count",
-    )
+    __slots__ = ("_bucket", "_text", "copies_count", "refusals_count")
 
-    def __init__(self, a_second: int, burst_seconds: float, what: str) -> None:
+    def __init__(self, a_second: int, burst: float, what: str) -> None:
         """Start with nothing used; ``what`` follows the number in a refusal."""
-        self._seconds_each = 1 / a_second
-        self._burst_seconds = burst_seconds
+        self._bucket = TokenBucket(a_second, burst)
         self._text = f"at most {a_second} {what}"
-        #: Monotonic seconds at which everything taken is paid for.
-        self._used_until = 0.0
         #: Answers that wait.
         self.refusals_count = 0
         #: Requests with ``ignore_value`` that have paid and have no result yet.
@@ -54,16 +45,18 @@ class Rate:
 
     def wait_seconds(self, now: float) -> float:
         """Return how long it takes until a request may be made; 0 or less: now."""
-        return self._used_until - now - self._burst_seconds
+        self._bucket.fill(now)
+        return -self._bucket.tokens / self._bucket.per_second
 
     def take(self, amount: int, now: float) -> None:
         """Note a request; a negative amount is given back."""
-        self._used_until = max(self._used_until, now) + amount * self._seconds_each
+        self._bucket.fill(now)
+        self._bucket.tokens -= amount
 
     def refusal_seconds(self, amount: int, number: int) -> float:
         """Return how long the gateway's ``number``-th refusal waits: about until all before it could be served."""
         longest = min(
-            2 * self.refusals_count * amount * self._seconds_each,
+            2 * self.refusals_count * amount / self._bucket.per_second,
             REFUSAL_SECONDS_MAX - REFUSAL_SECONDS,
         )
         return REFUSAL_SECONDS + longest * (1 - number * _GOLDEN_RATIO % 1 / 2)
@@ -99,13 +92,12 @@ class Account:
         self.writes: Rate | None = None
         if limit.requests:
             burst = min(limit.requests, max(BURST_REQUESTS, limit.requests // 10))
-            seconds = (burst - 1) * (1 / limit.requests)
-            self.requests = Rate(limit.requests, seconds, f"requests a second {self.whose}")
-            seconds = (BURST_RESUMED_WATCHES - 1) / limit.requests
-            self.resumed_watches = Rate(limit.requests, seconds, f"watches a second {self.whose}")
+            self.requests = Rate(limit.requests, burst - 1, f"requests a second {self.whose}")
+            what = f"watches a second {self.whose}"
+            self.resumed_watches = Rate(limit.requests, BURST_RESUMED_WATCHES - 1, what)
         if limit.write_rate:
             what = f"written bytes a second {self.whose}"
-            self.writes = Rate(limit.write_rate, BURST_WRITE_SECONDS, what)
+            self.writes = Rate(limit.write_rate, limit.write_rate * BURST_WRITE_SECONDS, what)
         #: At least as many as there are.
         self.watches_count = 0
         #: On which the user has asked something; some may be closed.

@@ -74,7 +74,7 @@ Why the cache of header blocks is right
 Files
     transport     all connections; the interface     head, routes       what headers say; caches
     connection    state of one connection            answers            blocks of answers
-    stream        state of one call                  timers, allowance  deadlines, floods
+    stream        state of one call                  timers             deadlines
     receiving     frames → calls                     preface            HTTP/2 or something else
     assembling    DATA → messages                    metrics            what is counted of each method
     sending       queues, turns, windows             liveness           pings, time-outs, farewell

@@ -9,7 +9,6 @@ from collections import Counter, OrderedDict, deque
 from collections.abc import Mapping
 from typing import Final
 
-from zetcd.gateway.transport.grpc.allowance import Allowance
 from zetcd.gateway.transport.grpc.events import Event
 from zetcd.gateway.transport.grpc.head import Method
 from zetcd.gateway.transport.grpc.options import TransportOptions
@@ -17,6 +16,7 @@ from zetcd.gateway.transport.grpc.routes import HeadReader, RouteReader
 from zetcd.gateway.transport.grpc.stream import Stream
 from zetcd.gateway.transport.grpc.timers import TimerWheel
 from zetcd.http2.frames import FRAME_PAYLOAD_BYTES_MAX, WINDOW_BYTES_DEFAULT
+from zetcd.token_bucket import TokenBucket
 
 #: Bits of a token below the number of its connection.
 STREAM_ID_BITS: Final = 31
@@ -181,8 +181,8 @@ class Connection:
         self.is_last_call_over = False
         #: Messages and full DATA frames since an idle frame came: they bring such frames with them.
         self.useful_count = 0
-        self.resets = Allowance(options.resets_per_second, options.resets_burst)
-        self.idle_frames = Allowance(options.idle_frames_per_second, options.idle_frames_burst)
+        self.resets = TokenBucket(options.resets_per_second, options.resets_burst)
+        self.idle_frames = TokenBucket(options.idle_frames_per_second, options.idle_frames_burst)
 
     def _start_intake(self, now: float) -> None:
         """Start without bytes of requests."""

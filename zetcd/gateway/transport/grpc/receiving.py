@@ -1,7 +1,7 @@
 """What comes in: bytes to frames, frames to calls and messages (RFC 9113).
 
 `receive` takes octets cut anywhere. A `ConnectionFault` ends the connection, a `StreamFault` the
-stream; everything a peer can repeat without end costs it tokens of an allowance.
+stream; everything a peer can repeat without end costs it tokens of a bucket.
 """
 
 from __future__ import annotations
@@ -152,7 +152,7 @@ def _spend_reset(connection: Connection) -> None:
 
 def _spend_idle(connection: Connection, count: float = 1) -> None:
     if connection.useful_count:
-        connection.idle_frames.earn(connection.useful_count * _IDLE_FRAMES_PER_USEFUL)
+        connection.idle_frames.tokens += connection.useful_count * _IDLE_FRAMES_PER_USEFUL
         connection.useful_count = 0
     if not connection.idle_frames.spend(count, connection.now):
         raise ConnectionFault(_CALM, "too many frames without content")

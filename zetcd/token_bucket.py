@@ -1,0 +1,35 @@
+"""Limits a rate and allows a short burst."""
+
+from __future__ import annotations
+
+
+class TokenBucket:
+    """Tokens that come back with time, up to the burst."""
+
+    __slots__ = ("_burst", "_filled_at", "per_second", "tokens")
+
+    def __init__(self, per_second: float, burst: float, now: float = 0.0) -> None:
+        """Start full."""
+        self.per_second = float(per_second)
+        self._burst = float(burst)
+        self._filled_at = now
+        #: As of the last `fill`. The owner may add some, or take more than there are: a debt that time pays.
+        self.tokens = float(burst)
+
+    def fill(self, now: float) -> None:
+        """Add what has come back since the last time."""
+        filled = self.tokens + max(now - self._filled_at, 0.0) * self.per_second
+        self._filled_at = max(self._filled_at, now)
+        self.tokens = min(filled, self._burst)
+
+    def spend(self, count: float, now: float) -> bool:
+        """Take ``count`` tokens; False: there are not so many."""
+        self.fill(now)
+        if self.tokens < count:
+            return False
+        self.tokens -= count
+        return True
+
+    def available_at(self, count: float) -> float:
+        """Return when there are ``count`` tokens."""
+        return self._filled_at + max(count - self.tokens, 0.0) / self.per_second
