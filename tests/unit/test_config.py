@@ -134,7 +134,7 @@ def test_every_kind_of_value_is_read() -> None:
 
 @pytest.mark.parametrize(
     ("text", "seconds"),
-    [("0", 0), ("100ms", 0.1), ("5m", 300), ("1h30m", 5400), ("1.5s", 1.5), ("250us", 0.00025)],
+    [("0", 0), ("100ms", 0.1), ("5m", 300), ("1h30m", 5400), ("1.5s", 1.5), ("250µs", 0.00025)],
 )
 def test_durations(text: str, seconds: float) -> None:
     assert parse_duration(text) == pytest.approx(seconds)

@@ -36,7 +36,7 @@ Not implemented
 from zetcd.config.cross_checks import validate
 from zetcd.config.loading import config_from_table, load_config, parse_config
 from zetcd.config.membership_id import cluster_id_of, member_id_of
-from zetcd.config.rules import format_duration, parse_duration
+from zetcd.config.rules import format_duration
 from zetcd.config.sections import (
     ApplyConfig,
     AuditConfig,
@@ -50,6 +50,7 @@ from zetcd.config.sections import (
     WatchConfig,
 )
 from zetcd.config.tree import Config, InitialMember
+from zetcd.durations import parse_duration
 from zetcd.errors import ConfigError, Problem
 
 __all__ = [

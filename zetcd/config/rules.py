@@ -7,12 +7,12 @@ A setting is an attribute of a frozen dataclass; its TOML key is the attribute w
 from __future__ import annotations
 
 import difflib
-import re
 from collections.abc import Iterable, Mapping
 from dataclasses import MISSING, Field, dataclass, field, fields
 from datetime import date, time
 from typing import Any, ClassVar, Final, Protocol, TypeVar, cast
 
+from zetcd.durations import UNIT_SECONDS, parse_duration
 from zetcd.errors import Problem
 
 T = TypeVar("T")
@@ -83,31 +83,13 @@ def key_of(attribute: str) -> str:
 
 # --- durations --------------------------------------------------------------------------------
 
-_UNITS: Final = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
-_DURATION: Final = re.compile(r"(?:\d+(?:\.\d+)?(?:ns|us|ms|s|m|h))+")
-_DURATION_PART: Final = re.compile(r"(\d+(?:\.\d+)?)(ns|us|ms|s|m|h)")
-
-
-def parse_duration(text: str) -> float:
-    """Return the seconds of a text such as ``100ms``, ``5m`` or ``1h30m``; ``0`` needs no unit.
-
-    Raises:
-        ValueError: the text is not a duration.
-    """
-    if text == "0":
-        return 0.0
-    if not _DURATION.fullmatch(text):
-        raise ValueError(f"{text!r} is not a duration")
-    parts = _DURATION_PART.findall(text)
-    return float(sum(float(amount) * _UNITS[unit] for amount, unit in parts))
-
 
 def format_duration(seconds: float) -> str:
     """Return the shortest text that `parse_duration` reads as ``seconds``."""
     if seconds == 0:
         return "0"
     for unit in ("h", "m", "s", "ms", "us"):
-        amount = round(seconds / _UNITS[unit], 6)
+        amount = round(seconds / UNIT_SECONDS[unit], 6)
         if amount >= 1 and amount == int(amount):
             return f"{int(amount)}{unit}"
     return f"{_number(round(seconds, 9))}s"
@@ -116,9 +98,9 @@ def format_duration(seconds: float) -> str:
 def duration_text(seconds: float) -> str:
     """Return a measured time for people and for `parse_duration`, to 3 digits behind the point of its unit."""
     for unit in ("s", "ms"):
-        if seconds >= _UNITS[unit]:
-            return f"{_number(round(seconds / _UNITS[unit], 3))}{unit}"
-    return f"{_number(round(seconds / _UNITS['us'], 3))}us"
+        if seconds >= UNIT_SECONDS[unit]:
+            return f"{_number(round(seconds / UNIT_SECONDS[unit], 3))}{unit}"
+    return f"{_number(round(seconds / UNIT_SECONDS['us'], 3))}us"
 
 
 def _number(value: float) -> str:

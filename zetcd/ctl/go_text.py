@@ -10,6 +10,8 @@ import os
 import re
 from typing import Final
 
+from zetcd import durations
+
 _SHORT: Final = {
     "\a": r"\a",
     "\b": r"\b",
@@ -38,17 +40,6 @@ _ESCAPE: Final = re.compile(
     r"""|u(?P<short>[0-9A-Fa-f]{4})|U(?P<long>[0-9A-Fa-f]{8}))"""
 )
 _NUMBER: Final = {10: re.compile(r"[+-]?[0-9]+"), 16: re.compile(r"[+-]?[0-9A-Fa-f]+")}
-_DURATION: Final = re.compile(r"(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|μs|ms|s|m|h)")
-_SECONDS: Final = {
-    "ns": 1e-9,
-    "us": 1e-6,
-    "µs": 1e-6,
-    "μs": 1e-6,
-    "ms": 1e-3,
-    "s": 1.0,
-    "m": 60.0,
-    "h": 3600.0,
-}
 #: Digits of a number that may have leading zeros.
 _DIGITS_MAX: Final = 100
 _SIZES: Final = ("B", "kB", "MB", "GB", "TB", "PB", "EB")
@@ -158,12 +149,10 @@ def parse_duration(text: str) -> float:
     Raises:
         ValueError: the text is not a valid duration.
     """
-    parts = _DURATION.findall(text)
-    if text == "0":
-        return 0.0
-    if not parts or "".join(number + unit for number, unit in parts) != text:
-        raise ValueError(f"invalid duration {quote(text)}")
-    return sum(float(number) * _SECONDS[unit] for number, unit in parts)
+    try:
+        return durations.parse_duration(text)
+    except ValueError:
+        raise ValueError(f"invalid duration {quote(text)}") from None
 
 
 def duration_text(seconds: float) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from zetcd.config.rules import parse_duration
+from zetcd.durations import parse_duration
 from zetcd.health.verdict import Severity, Writes
 from zetcd.health.words import timestamp
 from zetcd.operator.actions import State, Step

@@ -1,0 +1,26 @@
+"""Reads durations in Go's notation, as etcd's flags, settings and etcdctl have them."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+UNIT_SECONDS: Final = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
+_PART: Final = re.compile(r"(\d+(?:\.\d*)?|\.\d+)(ns|us|ms|s|m|h)")
+
+
+def parse_duration(text: str) -> float:
+    """Return the seconds of a text such as ``100ms``, ``5m`` or ``1h30m``; ``0`` needs no unit.
+
+    Raises:
+        ValueError: the text is not a duration.
+    """
+    # Go takes the micro sign and the Greek letter.
+    rest = text.replace("µ", "u").replace("μ", "u")
+    seconds, position = 0.0, 0
+    while part := _PART.match(rest, position):
+        seconds += float(part[1]) * UNIT_SECONDS[part[2]]
+        position = part.end()
+    if text != "0" and (not text or position < len(text)):
+        raise ValueError(f"{text!r} is not a duration")
+    return seconds
