@@ -17,8 +17,9 @@ from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
 from zetcd.health.overview import Overview, from_json
 from zetcd.health.overview_text import overview_text
 from zetcd.health.text import table
-from zetcd.health.words import printable, timestamp
+from zetcd.health.words import timestamp
 from zetcd.messages import browse
+from zetcd.messages.request_text import printable
 
 R = TypeVar("R", bound=browse.BrowseResponse)
 

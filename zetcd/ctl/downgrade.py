@@ -12,8 +12,8 @@ from zetcd.ctl.exits import CtlError, bad_arguments
 from zetcd.ctl.groups import CtlGroup
 from zetcd.ctl.status import POLL_SECONDS, survey
 from zetcd.health.downgrade import READY, WAITING
-from zetcd.health.words import printable
 from zetcd.messages.cluster import DowngradeAction, DowngradeRequest, DowngradeResponse
+from zetcd.messages.request_text import printable
 
 
 @click.group("downgrade", cls=CtlGroup, short_help="Downgrade related commands")

@@ -28,13 +28,13 @@ from zetcd.errors import (
 from zetcd.health import Verdict, Writes
 from zetcd.health.replacement import Action, Move, Order, next_move
 from zetcd.health.verdict import from_json
-from zetcd.health.words import printable
 from zetcd.messages.cluster import (
     HealthRequest,
     HealthResponse,
     MemberAddResponse,
     MemberListResponse,
 )
+from zetcd.messages.request_text import printable
 
 #: A member that has just stopped still counts as running for an election timeout, and a report.
 _SETTLE_SECONDS: Final = 2.5

@@ -18,7 +18,7 @@ from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
 from zetcd.health import Finding, Severity, Status, Step, Verdict, most_informed, unknown
 from zetcd.health.text import verdict_text
 from zetcd.health.verdict import EXIT_CODES
-from zetcd.health.words import printable
+from zetcd.messages.request_text import printable
 
 #: Members report twice a second.
 POLL_SECONDS: Final = 0.5

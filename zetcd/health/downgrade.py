@@ -7,7 +7,8 @@ from typing import Final
 
 from zetcd.health.roster import Roster
 from zetcd.health.verdict import Finding, MemberHealth, Severity, Step
-from zetcd.health.words import label, printable
+from zetcd.health.words import label
+from zetcd.messages.request_text import printable
 from zetcd.version import LOG_VERSION_PREVIOUS, first_release_with, minor_of
 
 #: Codes of the findings.

@@ -6,9 +6,9 @@ from collections import deque
 from typing import Final
 
 from zetcd.health.overview import Event
-from zetcd.health.words import printable
 from zetcd.messages.cluster import Member
 from zetcd.messages.health import ClusterView
+from zetcd.messages.request_text import printable
 
 EVENTS_MAX: Final = 50
 #: A shorter silence is no event: it may be a restart of this member's own raft.

@@ -10,9 +10,10 @@ from zetcd.health.replacement import refusal_to_replace
 from zetcd.health.roster import Roster, foreign_of, obstacle_of
 from zetcd.health.serving import Need
 from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step
-from zetcd.health.words import argument, counted, label, listed, printable, timestamp
+from zetcd.health.words import argument, counted, label, listed, timestamp
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.health import MemberReport
+from zetcd.messages.request_text import printable
 
 #: A leader that has committed nothing for this time, though entries wait, counts as stalled.
 STALLED_SECONDS: Final = 5

@@ -9,8 +9,9 @@ from msgspec.structs import replace
 from zetcd.health.findings import STALLED_SECONDS, findings_of, is_leader_busy
 from zetcd.health.roster import Roster, roster_of
 from zetcd.health.verdict import Finding, Severity, Status, Step, Verdict, Writes
-from zetcd.health.words import counted, label, printable
+from zetcd.health.words import counted, label
 from zetcd.messages.health import ClusterView
+from zetcd.messages.request_text import printable
 
 
 def judge(view: ClusterView, now: float) -> Verdict:

@@ -7,7 +7,8 @@ from typing import Final
 
 from zetcd.health.overview import Archive, MemberDetails, Overview
 from zetcd.health.text import table, verdict_text
-from zetcd.health.words import label, mebibytes, milliseconds, printable, timestamp
+from zetcd.health.words import label, mebibytes, milliseconds, timestamp
+from zetcd.messages.request_text import printable
 
 _BARS: Final = "▁▂▃▄▅▆▇█"
 _CHART_COLUMNS: Final = 60

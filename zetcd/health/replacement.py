@@ -11,8 +11,9 @@ from enum import Enum
 from typing import NamedTuple
 
 from zetcd.health.verdict import MemberHealth, MemberState, Verdict, Writes, quorum_of
-from zetcd.health.words import argument, counted, label, listed, printable
+from zetcd.health.words import argument, counted, label, listed
 from zetcd.messages.cluster import Member
+from zetcd.messages.request_text import printable
 
 
 class Action(Enum):

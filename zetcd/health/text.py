@@ -6,7 +6,8 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from zetcd.health.verdict import Finding, MemberHealth, Verdict
-from zetcd.health.words import mebibytes, printable
+from zetcd.health.words import mebibytes
+from zetcd.messages.request_text import printable
 
 _COLUMNS: Final = ("NAME", "ID", "ROLE", "STATE", "VERSION", "LAG", "STORE", "CERTIFICATE EXPIRES")
 _NOT_KNOWN: Final = "-"

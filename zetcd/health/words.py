@@ -8,18 +8,10 @@ from datetime import UTC, datetime
 from typing import Final
 
 from zetcd.health.verdict import MemberHealth
+from zetcd.messages.request_text import printable
 
 #: The last second of the year 9999, which a certificate may name.
 _TIME_MAX: Final = 253_402_300_799
-
-
-def printable(text: str) -> str:
-    r"""Return text with its control characters spelled out.
-
-    >>> print(printable("a\x1b[2Jb"))
-    a\x1b[2Jb
-    """
-    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)
 
 
 def label(member: MemberHealth) -> str:

@@ -10,10 +10,10 @@ from msgspec.structs import replace
 from zetcd.config import Config
 from zetcd.health import MemberState, Status, Verdict, Writes, judge, unknown
 from zetcd.health.recent import Recent
-from zetcd.health.words import printable
 from zetcd.messages.cluster import AlarmMember, AlarmType
 from zetcd.messages.health import ClusterView, NodeCondition
 from zetcd.messages.node import Figure
+from zetcd.messages.request_text import printable
 from zetcd.metrics import sample
 
 _ALARMS: Final = "etcd_debugging_server_alarms"

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from zetcd.health.words import printable
+from zetcd.messages.request_text import printable
 from zetcd.operator.manifests import CLAIM_MARKS, MAIN_CONTAINER
 from zetcd.operator.names import ROLE_LABEL, key_of
 from zetcd.operator.spec import Json, bytes_of

@@ -7,7 +7,7 @@ from typing import Final
 
 from zetcd.errors import ExitCode
 from zetcd.health.verdict import MemberState, quorum_of
-from zetcd.health.words import printable
+from zetcd.messages.request_text import printable
 from zetcd.operator.actions import State, Step, remark, step
 from zetcd.operator.cluster import Cluster, Replica, leader_of
 from zetcd.operator.names import place_in_pod
