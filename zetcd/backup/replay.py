@@ -12,28 +12,28 @@ from typing import Final, Self
 
 from msgspec.structs import replace
 
-from zetcd.apply import Applier, ApplierOptions, Identity, adopt, initialise
+from zetcd.apply import Identity
 from zetcd.apply.encrypted_entries import decrypted
-from zetcd.apply.tables import note_encryption_key, refound
+from zetcd.apply.tables import refound
 from zetcd.archive.splitting import requests_of
-from zetcd.config.tree import MAP_BYTES_MIN
 from zetcd.keys.encryption import EncryptionKeys, keys_of_environment, read_keys
-from zetcd.lease import Lessor, LessorOptions
 from zetcd.messages.cluster import Member
 from zetcd.messages.raft import FOUNDING_TERM, LogEntry
 from zetcd.mvcc.backend import BackendSize, ReadTransaction, Table, WriteTable, WriteTransaction
 from zetcd.mvcc.compaction import bump_revision, schedule_compaction
 from zetcd.mvcc.state import StoreState, load_state, save_state
 from zetcd.offline.restore import restored_index
+from zetcd.offline.temporary_store import (
+    NOBODY,
+    finish_compaction,
+    new_applier,
+    open_store,
+)
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.scalars import Index, Revision
 
 #: Entries executed in one transaction.
 _ENTRIES_PER_STEP: Final = 512
-#: Records of history removed in one transaction.
-_RECORDS_PER_STEP: Final = 10_000
-#: No member has this id: nobody waits for the answers, so none are built.
-_NOBODY: Final = 0
 _NO_LIMIT: Final = 2**63
 
 #: Called with the index reached; 0 = a base backup is being read or written.
@@ -122,23 +122,12 @@ class ArchiveReplay:
         """
         is_restored = any(directory.iterdir())
         self._keys = disk_keys(key_file)
-        self.backend = LmdbBackend(directory, map_bytes=MAP_BYTES_MIN, keys=self._keys)
+        identity = Identity(cluster_id, NOBODY)
+        self.backend = open_store(directory, identity, self._keys, is_restored=is_restored)
         self._bounded = _BoundedBackend(
             self.backend, _NO_LIMIT if revision_max is None else revision_max
         )
-        identity = Identity(cluster_id, _NOBODY)
-        if is_restored:
-            adopt(self.backend, identity)
-        else:
-            initialise(self.backend, identity, ())
-        if self._keys is not None:
-            with self.backend.write() as transaction:
-                note_encryption_key(transaction, self._keys.current)
-        self._applier = self._new_applier()
-
-    def _new_applier(self) -> Applier:
-        lessor = Lessor(LessorOptions(ttl_seconds_min=1))
-        return Applier(self._bounded, lessor, ApplierOptions(_NOBODY))
+        self._applier = new_applier(self._bounded)
 
     @property
     def state(self) -> StoreState:
@@ -179,7 +168,7 @@ class ArchiveReplay:
         try:
             self._applier.apply_entries(entries, now=0.0)
         except _BeyondRevisionError:
-            self._applier = self._new_applier()
+            self._applier = new_applier(self._bounded)
             return False
         return True
 
@@ -195,8 +184,7 @@ class ArchiveReplay:
 
     def finish_compaction(self) -> None:
         """Remove the history that has been compacted."""
-        while self._applier.is_compacting:
-            self._applier.compact_step(_RECORDS_PER_STEP)
+        finish_compaction(self._applier)
 
     def compact_to(self, revision: Revision) -> None:
         """Drop history that another store has dropped already."""

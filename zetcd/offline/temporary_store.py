@@ -1,0 +1,50 @@
+"""Executes entries on a store that is no member's, with the state machine that apply uses."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+from zetcd.apply import Applier, ApplierOptions, Identity, adopt, initialise
+from zetcd.apply.tables import note_encryption_key
+from zetcd.config.tree import MAP_BYTES_MIN
+from zetcd.keys.encryption import EncryptionKeys
+from zetcd.lease import Lessor, LessorOptions
+from zetcd.mvcc.backend import Backend
+from zetcd.runtime.lmdb.backend import LmdbBackend
+
+#: Records of history removed, or hashed, in one transaction.
+RECORDS_PER_STEP: Final = 10_000
+#: No member has this id: nobody waits for the answers, so none are built.
+NOBODY: Final = 0
+
+
+def open_store(
+    directory: Path, identity: Identity, keys: EncryptionKeys | None, *, is_restored: bool
+) -> LmdbBackend:
+    """Open what ``directory`` holds: restored tables, or nothing.
+
+    Raises:
+        DataDirMismatch: the tables are of another cluster or version.
+        MissingEncryptionKey: they are encrypted with a key that is not there.
+    """
+    backend = LmdbBackend(directory, map_bytes=MAP_BYTES_MIN, keys=keys)
+    if is_restored:
+        adopt(backend, identity)
+    else:
+        initialise(backend, identity, ())
+    if keys is not None:
+        with backend.write() as transaction:
+            note_encryption_key(transaction, keys.current)
+    return backend
+
+
+def new_applier(backend: Backend) -> Applier:
+    """Return a state machine that builds no answers."""
+    return Applier(backend, Lessor(LessorOptions(ttl_seconds_min=1)), ApplierOptions(NOBODY))
+
+
+def finish_compaction(applier: Applier) -> None:
+    """Remove the history that has been compacted."""
+    while applier.is_compacting:
+        applier.compact_step(RECORDS_PER_STEP)
