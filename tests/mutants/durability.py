@@ -148,7 +148,7 @@ DURABILITY: Final = (
         "a message that was meant for an earlier incarnation of an actor is acted upon",
         (
             Edit(
-                _MAILBOX,
+                "tests/doubles/mailbox.py",
                 "if meant_for == self.incarnation and type(message) is not Hello:",
                 "if type(message) is not Hello:",
             ),
