@@ -1299,7 +1299,7 @@ func (m *OverviewRequest) walk(c *coder) {
 type OverviewResponse struct {
 	// Where the store stood.
 	Header ResponseHeader
-	// A JSON object; docs/console.md has its fields. Only the verdict while authentication is on and nobody has logged in.
+	// A JSON object; docs/console-api.md has its fields. Only the verdict while authentication is on and nobody has logged in.
 	Overview string
 }
 

@@ -951,8 +951,8 @@ struct zetcd_overview_response {
     /** Where the store stood. */
     zetcd_response_header header;
     /**
-     * A JSON object; docs/console.md has its fields. Only the verdict while authentication is on
-     * and nobody has logged in.
+     * A JSON object; docs/console-api.md has its fields. Only the verdict while authentication is
+     * on and nobody has logged in.
      */
     zetcd_bytes overview;
 };

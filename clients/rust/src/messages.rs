@@ -780,7 +780,7 @@ messages! {
     OverviewResponse = 85 {
         /// Where the store stood.
         header: ResponseHeader,
-        /// A JSON object; docs/console.md has its fields. Only the verdict while authentication is on and nobody has logged in.
+        /// A JSON object; docs/console-api.md has its fields. Only the verdict while authentication is on and nobody has logged in.
         overview: String,
     }
 
