@@ -1,21 +1,21 @@
-"""protobuf's wire format: numbers, seven bits to an octet, and the fields of a message."""
+"""protobuf's wire format: numbers, seven bits to a byte, and the fields of a message."""
 
 from __future__ import annotations
 
 from typing import Final
 
-#: Every last octet of a number, and every octet that others follow.
+#: Every last byte of a number, and every byte that others follow.
 _LAST: Final = tuple([bytes((bits,)) for bits in range(0x80)])
 _MORE: Final = tuple([bytes((bits | 0x80,)) for bits in range(0x80)])
 
 #: How the value of a field is written: the low three bits of what comes before it.
 VARINT: Final = 0
 _FIXED64: Final = 1
-OCTETS: Final = 2
+LENGTH_DELIMITED: Final = 2
 _FIXED32: Final = 5
 _MASK64: Final = 2**64 - 1
 _SIGN64: Final = 2**63
-#: Bits before the last octet of a number of ten octets.
+#: Bits before the last byte of a number of ten bytes.
 _SHIFT_MAX: Final = 63
 
 
@@ -24,12 +24,12 @@ def varint(value: int) -> bytes:
     assert value >= 0
     if value < 0x80:
         return _LAST[value]
-    octets = _MORE[value & 0x7F]
+    data = _MORE[value & 0x7F]
     value >>= 7
     while value >= 0x80:
-        octets += _MORE[value & 0x7F]
+        data += _MORE[value & 0x7F]
         value >>= 7
-    return octets + _LAST[value]
+    return data + _LAST[value]
 
 
 def number_field(field: int, value: int) -> bytes:
@@ -39,9 +39,9 @@ def number_field(field: int, value: int) -> bytes:
     return varint(field << 3 | VARINT) + varint(value if value > 0 else value & _MASK64)
 
 
-def octets_field(field: int, value: bytes) -> bytes:
-    """Return a field that holds octets: bytes, text or a message, empty or not."""
-    return varint(field << 3 | OCTETS) + varint(len(value)) + value
+def bytes_field(field: int, value: bytes) -> bytes:
+    """Return a field that is length-delimited: bytes, text or a message, empty or not."""
+    return varint(field << 3 | LENGTH_DELIMITED) + varint(len(value)) + value
 
 
 def signed(value: int) -> int:
@@ -57,17 +57,17 @@ def read_varint(content: bytes, offset: int) -> tuple[int, int]:
     """
     value = shift = 0
     while offset < len(content) and shift <= _SHIFT_MAX:
-        octet = content[offset]
+        byte = content[offset]
         offset += 1
-        value |= (octet & 0x7F) << shift
-        if not octet & 0x80:
+        value |= (byte & 0x7F) << shift
+        if not byte & 0x80:
             return value & _MASK64, offset
         shift += 7
     raise ValueError("a number is cut off")
 
 
 def read_fields(content: bytes) -> list[tuple[int, int | bytes]]:
-    """Return the fields of a message in their order: number of the field, and its number or octets.
+    """Return the fields of a message in their order: number of the field, and its number or bytes.
 
     Fields of fixed length are left out: no message of etcd has any.
 
@@ -82,8 +82,8 @@ def read_fields(content: bytes) -> list[tuple[int, int | bytes]]:
         if tag >= 0x80:
             tag, offset = read_varint(content, offset - 1)
         kind = tag & 7
-        if kind in (VARINT, OCTETS):
-            # Most numbers have one octet; reading that here halves the time of a long list.
+        if kind in (VARINT, LENGTH_DELIMITED):
+            # Most numbers have one byte; reading that here halves the time of a long list.
             value = content[offset] if offset < end else 0x80
             offset += 1
             if value >= 0x80:

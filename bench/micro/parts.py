@@ -56,10 +56,10 @@ def proposal(puts: int) -> ProposalBatch:
 def codec(puts: int) -> dict[str, float]:
     """Encode and decode a batch, for each put."""
     batch = proposal(puts)
-    octets, decode = encode(batch), decoder_of(ProposalBatch).decode
+    raw, decode = encode(batch), decoder_of(ProposalBatch).decode
     return {
         "encode a proposal": cpu_us(lambda: encode(batch)) / puts,
-        "decode a proposal": cpu_us(lambda: decode(octets)) / puts,
+        "decode a proposal": cpu_us(lambda: decode(raw)) / puts,
     }
 
 

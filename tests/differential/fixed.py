@@ -29,7 +29,7 @@ _CUT_SHORT = b"\x0a\x7f"
 def fixed_steps() -> Iterator[Step]:
     """Yield them; the store is empty."""
     yield from _empty_store()
-    yield from _octets()
+    yield from _bytes()
     yield from _sizes()
     yield from _leases()
     yield from _fragments()
@@ -69,7 +69,7 @@ def _empty_store() -> Iterator[Step]:
     yield Dialogue((Create(pb.WatchCreateRequest(key=b"a", watch_id=-1)),))
 
 
-def _octets() -> Iterator[Step]:
+def _bytes() -> Iterator[Step]:
     for path in (
         "/etcdserverpb.KV/Range",
         "/etcdserverpb.KV/Put",

@@ -109,9 +109,9 @@ class Peer:
         )
         try:
             if kind == "unary_unary":
-                call(step.octets, timeout=SECONDS_MAX)
+                call(step.data, timeout=SECONDS_MAX)
             else:
-                list(call(iter([step.octets]), timeout=SECONDS_MAX))
+                list(call(iter([step.data]), timeout=SECONDS_MAX))
         except grpc.RpcError as error:
             return _refused(error)
         return Answer()
@@ -150,8 +150,8 @@ class Peer:
         except grpc.RpcError as error:
             return _refused(error)
         answer = Answer()
-        octets = b"".join(blobs)
-        if hashlib.sha256(octets[:-_SHA256_BYTES]).digest() != octets[-_SHA256_BYTES:]:
+        data = b"".join(blobs)
+        if hashlib.sha256(data[:-_SHA256_BYTES]).digest() != data[-_SHA256_BYTES:]:
             answer.complaints.append("the snapshot does not end with its SHA-256")
         if remaining != sorted(remaining, reverse=True) or remaining[-1]:
             answer.complaints.append("remaining_bytes do not go down to nothing")

@@ -29,10 +29,10 @@ class Call:
 
 @dataclass(frozen=True)
 class RawCall:
-    """Octets that may be no message, sent to a path that may not exist."""
+    """Bytes that may be no message, sent to a path that may not exist."""
 
     path: str
-    octets: bytes
+    data: bytes
 
     requests = 1
 

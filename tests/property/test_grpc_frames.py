@@ -102,15 +102,15 @@ def odd_frames(draw: st.DrawFn) -> bytes:
 
 @st.composite
 def damaged(draw: st.DrawFn) -> bytes:
-    """Return good frames with some octets changed, cut, or repeated."""
-    octets = bytearray(b"".join(draw(st.lists(good_frames(), min_size=1, max_size=4))))
+    """Return good frames with some bytes changed, cut, or repeated."""
+    raw = bytearray(b"".join(draw(st.lists(good_frames(), min_size=1, max_size=4))))
     for _ in range(draw(st.integers(1, 4))):
-        octets[draw(st.integers(0, len(octets) - 1))] = draw(st.integers(0, 255))
-    cut = draw(st.integers(0, len(octets)))
-    return bytes(octets[:cut] if draw(st.booleans()) else octets + octets[cut:])
+        raw[draw(st.integers(0, len(raw) - 1))] = draw(st.integers(0, 255))
+    cut = draw(st.integers(0, len(raw)))
+    return bytes(raw[:cut] if draw(st.booleans()) else raw + raw[cut:])
 
 
-any_octets = st.lists(good_frames() | good_frames() | odd_frames() | damaged(), max_size=12).map(
+any_bytes = st.lists(good_frames() | good_frames() | odd_frames() | damaged(), max_size=12).map(
     b"".join
 )
 
@@ -184,30 +184,30 @@ def check_connection(connection: Connection) -> None:
     assert len(connection.partial) < 16_384 + 9
 
 
-def run(octets: bytes, cuts: list[int]) -> tuple[list[tuple[object, ...]], bytes, Transport]:
-    """Feed octets in chunks, answering after all of them; return what was heard and said."""
+def run(raw: bytes, cuts: list[int]) -> tuple[list[tuple[object, ...]], bytes, Transport]:
+    """Feed bytes in chunks, answering after all of them; return what was heard and said."""
     transport = Transport(Peer(OPTIONS, is_started=False).transport.methods, OPTIONS)
     number = transport.connect(0.0)
     assert number is not None
     echo = Echo(transport)
-    edges = [0, *sorted(min(cut, len(octets)) for cut in cuts), len(octets)]
+    edges = [0, *sorted(min(cut, len(raw)) for cut in cuts), len(raw)]
     for start, end in pairwise(edges):
         if start < end:
-            transport.receive(number, octets[start:end], 0.0)
+            transport.receive(number, raw[start:end], 0.0)
             check(transport)
     echo.handle(transport.take_events())
     said = b""
     while transport.has_output:
-        said += b"".join(output.octets for output in transport.take_output())
+        said += b"".join(output.data for output in transport.take_output())
         check(transport)
         echo.handle(transport.take_events())
     return echo.log, said, transport
 
 
-@given(any_octets, st.lists(st.integers(0, 3000), max_size=12))
-def test_cutting_changes_nothing(octets: bytes, cuts: list[int]) -> None:
-    whole_log, whole_said, _ = run(START + octets, [])
-    log, said, transport = run(START + octets, cuts)
+@given(any_bytes, st.lists(st.integers(0, 3000), max_size=12))
+def test_cutting_changes_nothing(raw: bytes, cuts: list[int]) -> None:
+    whole_log, whole_said, _ = run(START + raw, [])
+    log, said, transport = run(START + raw, cuts)
     assert log == whole_log
     assert said == whole_said
     if transport.connection_count == 0:
@@ -215,15 +215,15 @@ def test_cutting_changes_nothing(octets: bytes, cuts: list[int]) -> None:
 
 
 @given(st.lists(good_frames(), max_size=6).map(b"".join))
-def test_octet_by_octet_is_the_same(octets: bytes) -> None:
-    whole = run(START + octets, [])
-    single = run(START + octets, list(range(len(START) + len(octets))))
+def test_byte_by_byte_is_the_same(raw: bytes) -> None:
+    whole = run(START + raw, [])
+    single = run(START + raw, list(range(len(START) + len(raw))))
     assert single[:2] == whole[:2]
 
 
 @given(
     st.lists(
-        st.tuples(any_octets, st.floats(0, 30), st.sampled_from(["pause", "resume", ""])),
+        st.tuples(any_bytes, st.floats(0, 30), st.sampled_from(["pause", "resume", ""])),
         min_size=1,
         max_size=10,
     )
@@ -238,14 +238,14 @@ def test_in_many_turns_with_time_nothing_breaks_and_nothing_is_left(
     for number in numbers:
         assert number is not None
         transport.receive(number, START, now)
-    for position, (octets, seconds, what) in enumerate(turns):
+    for position, (raw, seconds, what) in enumerate(turns):
         number = numbers[position % 2]
         assert number is not None
         if what == "pause":
             transport.pause(number, now)
         elif what == "resume":
             transport.resume(number)
-        transport.receive(number, octets, now)
+        transport.receive(number, raw, now)
         echo.handle(transport.take_events())
         transport.take_output()
         check(transport)
@@ -268,7 +268,7 @@ def test_noise_after_the_preface_is_refused_or_awaited(noise: bytes) -> None:
 
 
 def test_much_noise_quickly() -> None:
-    """Plain random octets and flipped bits, many more than Hypothesis would try."""
+    """Plain random bytes and flipped bits, many more than Hypothesis would try."""
     import random  # noqa: PLC0415 - only this test rolls its own dice
 
     rng = random.Random(7)
@@ -276,12 +276,12 @@ def test_much_noise_quickly() -> None:
         [call(1, b"x" * 50), headers(3, header_block(BIDI.path)), data(3, message(b"y")), call(5)]
     )
     for _ in range(int(os.environ.get("GRPC_FUZZ_ROUNDS", "400"))):
-        octets = bytearray(good)
+        raw = bytearray(good)
         for _ in range(rng.randint(1, 6)):
-            octets[rng.randrange(len(START), len(octets))] = rng.randrange(256)
+            raw[rng.randrange(len(START), len(raw))] = rng.randrange(256)
         if rng.random() < 0.3:
-            octets[rng.randrange(len(START), len(octets)) :] = rng.randbytes(rng.randrange(200))
-        _, _, transport = run(bytes(octets), [rng.randrange(len(octets)) for _ in range(3)])
+            raw[rng.randrange(len(START), len(raw)) :] = rng.randbytes(rng.randrange(200))
+        _, _, transport = run(bytes(raw), [rng.randrange(len(raw)) for _ in range(3)])
         check(transport)
 
 
@@ -351,7 +351,7 @@ def test_windows_are_kept_and_used(initial: int, script: list[tuple[str, int, in
     peer.open_window(0, 2**29)
     for token, stream_id in zip(tokens, windows, strict=True):
         peer.open_window(stream_id, 2**29)
-        # Of calls that were answered, only octets may be left.
+        # Of calls that were answered, only bytes may be left.
         peer.transport.finish(token)
     assert {each: peer.body(each) for each in wanted} == wanted
     assert peer.transport.stream_count == 0

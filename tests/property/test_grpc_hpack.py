@@ -30,20 +30,20 @@ values = st.one_of(
 
 
 class Blocks:
-    """Representations of RFC 7541 §6, as octets."""
+    """Representations of RFC 7541 §6, as bytes."""
 
     @staticmethod
     def integer(value: int, prefix_bits: int, first: int) -> bytes:
         limit = (1 << prefix_bits) - 1
         if value < limit:
             return bytes((first | value,))
-        octets = bytearray((first | limit,))
+        raw = bytearray((first | limit,))
         value -= limit
         while value >= 0x80:
-            octets.append(value & 0x7F | 0x80)
+            raw.append(value & 0x7F | 0x80)
             value >>= 7
-        octets.append(value)
-        return bytes(octets)
+        raw.append(value)
+        return bytes(raw)
 
     @classmethod
     def string(cls, text: bytes, *, is_huffman: bool) -> bytes:
@@ -134,7 +134,7 @@ def test_what_the_library_encodes_is_decoded(
 
 @given(st.binary(max_size=60))
 @example(b"\x82\x40\x80")
-def test_any_octets_decode_alike(block: bytes) -> None:
+def test_any_bytes_decode_alike(block: bytes) -> None:
     expected = decode_with_library(library_decoder(), block)
     try:
         assert HeaderDecoder().decode(block) == expected

@@ -30,30 +30,30 @@ GOOD = [
 @st.composite
 def damaged(draw: st.DrawFn) -> bytes:
     """Draw requests with something wrong somewhere."""
-    octets = bytearray(
+    data = bytearray(
         "".join(draw(st.lists(st.sampled_from(GOOD), min_size=1, max_size=3))), "ascii"
     )
     for _ in range(draw(st.integers(0, 4))):
-        place = draw(st.integers(0, max(0, len(octets) - 1)))
+        place = draw(st.integers(0, max(0, len(data) - 1)))
         match draw(st.integers(0, 2)):
             case 0:
-                octets[place : place + 1] = draw(st.binary(max_size=3))
+                data[place : place + 1] = draw(st.binary(max_size=3))
             case 1:
-                octets[place:place] = octets[place : place + draw(st.integers(0, 40))]
+                data[place:place] = data[place : place + draw(st.integers(0, 40))]
             case _:
-                del octets[place : place + draw(st.integers(1, 20))]
-    return bytes(octets)
+                del data[place : place + draw(st.integers(1, 20))]
+    return bytes(data)
 
 
 @given(damaged() | st.binary(max_size=200), st.lists(st.integers(1, 60), max_size=6))
-def test_anything_may_come(octets: bytes, sizes: list[int]) -> None:
+def test_anything_may_come(data: bytes, sizes: list[int]) -> None:
     browser = Browser()
     transport = browser.transport
     chunks, start = [], 0
     for size in sizes:
-        chunks.append(octets[start : start + size])
+        chunks.append(data[start : start + size])
         start += size
-    for chunk in (*chunks, octets[start:]):
+    for chunk in (*chunks, data[start:]):
         events = browser.say(chunk) if chunk else []
         while events:
             for event in events:
@@ -102,9 +102,9 @@ def test_any_json_is_a_message_or_is_refused(value: object) -> None:
 
 
 @given(st.binary(max_size=200))
-def test_any_octets_are_a_message_or_are_refused(octets: bytes) -> None:
+def test_any_bytes_are_a_message_or_are_refused(data: bytes) -> None:
     try:
-        read_json(octets, pb.TxnRequest)
+        read_json(data, pb.TxnRequest)
     except BadJson as error:
         assert str(error)  # noqa: PT017 - see above
 

@@ -42,7 +42,7 @@ from zetcd.messages.kv import (
     ResponseHeader,
 )
 from zetcd.messages.watch import WatchResponse
-from zetcd.varint import number_field, octets_field
+from zetcd.varint import bytes_field, number_field
 
 RANGE_STREAM: Final = "/etcdserverpb.KV/RangeStream"
 _LOCK: Final = "/v3lockpb.Lock/Lock"
@@ -279,15 +279,15 @@ class GrpcCaller:
 
     async def watch(self, history: WatchHistory, seconds: float) -> None:
         """Follow ``history.request`` for a while, ask for progress, and cancel it."""
-        create = octets_field(_CREATE, encode(history.request))
+        create = bytes_field(_CREATE, encode(history.request))
         loop = asyncio.get_running_loop()
         try:
             async with self._open(WATCH, create, seconds + _WATCH_SECONDS_MAX) as stream:
                 while not history.ended and (message := await stream.next()) is not None:
                     response = decode(WatchResponse, message)
                     if response.created:
-                        cancel = octets_field(_CANCEL, number_field(1, response.watch_id))
-                        loop.call_later(seconds / 2, stream.send, octets_field(_PROGRESS, b""))
+                        cancel = bytes_field(_CANCEL, number_field(1, response.watch_id))
+                        loop.call_later(seconds / 2, stream.send, bytes_field(_PROGRESS, b""))
                         loop.call_later(seconds, stream.send, cancel)
                     _note(history, response)
         except ZetcdError as error:

@@ -38,7 +38,7 @@ from zetcd.messages.watch import (
     WatchResponse,
 )
 from zetcd.runtime.mailbox import Address
-from zetcd.varint import number_field, octets_field
+from zetcd.varint import bytes_field, number_field
 
 _BODIES: Final = UnionDecoder(UnaryResponse | ErrorBody | Welcome | WatchResponse)
 #: Fields of etcd's WatchRequest.
@@ -208,7 +208,7 @@ class GrpcConnection(Connection):
         if type(request) is EtcdRequest:
             call_id = self._http.call(request.path, request.message.SerializeToString(), {})
         elif type(request) is WatchCreateRequest:
-            message = octets_field(_CREATE, protobuf.encode(request))
+            message = bytes_field(_CREATE, protobuf.encode(request))
             call_id = self._http.call(WATCH, message, {}, ends=False)
         else:
             call_id = self._http.call(METHODS[type(request)][0], protobuf.encode(request), {})
@@ -223,10 +223,10 @@ class GrpcConnection(Connection):
     def tell_watch(self, request: WatchCancelRequest | WatchProgressRequest | WatchCredit) -> None:
         if type(request) is WatchCancelRequest:
             self._http.send(
-                request.stream_id, octets_field(_CANCEL, number_field(1, request.watch_id))
+                request.stream_id, bytes_field(_CANCEL, number_field(1, request.watch_id))
             )
         elif type(request) is WatchProgressRequest:
-            self._http.send(request.stream_id, octets_field(_PROGRESS, b""))
+            self._http.send(request.stream_id, bytes_field(_PROGRESS, b""))
         self._flush()
 
     def _flush(self) -> None:

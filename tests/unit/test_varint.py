@@ -11,7 +11,7 @@ from zetcd.varint import varint
 
 
 @pytest.mark.parametrize(
-    ("value", "octets"),
+    ("value", "data"),
     [
         (0, b"\x00"),
         (0x7F, b"\x7f"),
@@ -20,8 +20,8 @@ from zetcd.varint import varint
         (2**64 - 1, b"\xff" * 9 + b"\x01"),
     ],
 )
-def test_known_numbers(value: int, octets: bytes) -> None:
-    assert varint(value) == octets
+def test_known_numbers(value: int, data: bytes) -> None:
+    assert varint(value) == data
 
 
 def test_a_negative_number_is_refused() -> None:

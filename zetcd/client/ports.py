@@ -46,7 +46,7 @@ class Service(Enum):
 class _Answer(NamedTuple):
     """What a server has said to a question."""
 
-    octets: bytes
+    data: bytes
     #: It ended the connection, so it has understood that the question is not for it.
     is_ended: bool
 
@@ -99,7 +99,7 @@ def _service(zmtp_answer: bytes, host: str, port: int) -> Service:
         # Only members listen with a PULL socket; ZeroMQ says so behind its greeting.
         return Service.PEERS if b"PULL" in zmtp_answer else Service.NATIVE
     question = f"GET /version HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n".encode()
-    answer = _ask(host, port, question, b"\n").octets
+    answer = _ask(host, port, question, b"\n").data
     if answer.startswith(b"HTTP/") and b"HTTPS" not in answer:
         return Service.ETCD
     return Service.ETCD_TLS if _speaks_tls(host, port) else Service.UNKNOWN
@@ -122,7 +122,7 @@ def is_encrypted(host: str, port: int) -> bool:
         OSError: nobody takes the connection.
     """
     question = _ZMTP_GREETING[:_ZMTP_VERSION_BYTES]
-    return b"CURVE" in _ask(host, port, question, _ZMTP_FILLER).octets
+    return b"CURVE" in _ask(host, port, question, _ZMTP_FILLER).data
 
 
 def misdirected(endpoints: Sequence[str], *, has_keys: bool = False) -> str:
@@ -204,9 +204,9 @@ def _zmtp_answer(host: str, port: int, on_reached: Callable[[], object] = bool) 
         OSError: nobody takes the connection.
     """
     answer = _ask(host, port, _ZMTP_GREETING, _ZMTP_READY, on_reached)
-    if answer.octets or not answer.is_ended:
-        return answer.octets
-    return _ask(host, port, _ZMTP_GREETING[:_ZMTP_VERSION_BYTES], _ZMTP_FILLER).octets
+    if answer.data or not answer.is_ended:
+        return answer.data
+    return _ask(host, port, _ZMTP_GREETING[:_ZMTP_VERSION_BYTES], _ZMTP_FILLER).data
 
 
 def _ask(
@@ -224,10 +224,10 @@ def _ask(
         try:
             connection.sendall(question)
             while end not in answer:
-                octets = connection.recv(_READ_BYTES)
-                if not octets:
+                data = connection.recv(_READ_BYTES)
+                if not data:
                     return _Answer(answer, is_ended=True)
-                answer += octets
+                answer += data
         except TimeoutError:
             return _Answer(answer, is_ended=False)
         except OSError:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from zetcd.errors import CorruptSnapshot
-from zetcd.varint import number_field, octets_field, read_fields, signed
+from zetcd.varint import bytes_field, number_field, read_fields, signed
 
 
 class StoredKeyValue(NamedTuple):
@@ -42,11 +42,11 @@ def encode_key_value(kv: StoredKeyValue) -> bytes:
     """Return the bytes of a KeyValue."""
     return b"".join(
         (
-            _octets(1, kv.key),
+            _optional_bytes(1, kv.key),
             number_field(2, kv.create_revision),
             number_field(3, kv.mod_revision),
             number_field(4, kv.version),
-            _octets(5, kv.value),
+            _optional_bytes(5, kv.value),
             number_field(6, kv.lease),
         )
     )
@@ -58,13 +58,13 @@ def decode_key_value(content: bytes) -> StoredKeyValue:
     Raises:
         CorruptSnapshot: it does not decode.
     """
-    numbers, octets = _decode(content)
+    numbers, strings = _decode(content)
     return StoredKeyValue(
-        octets.get(1, b""),
+        strings.get(1, b""),
         signed(numbers.get(2, 0)),
         signed(numbers.get(3, 0)),
         signed(numbers.get(4, 0)),
-        octets.get(5, b""),
+        strings.get(5, b""),
         signed(numbers.get(6, 0)),
     )
 
@@ -96,8 +96,8 @@ def encode_alarm(alarm: StoredAlarm) -> bytes:
 # --- the wire format ------------------------------------------------------------------------------
 
 
-def _octets(field: int, value: bytes) -> bytes:
-    return octets_field(field, value) if value else b""
+def _optional_bytes(field: int, value: bytes) -> bytes:
+    return bytes_field(field, value) if value else b""
 
 
 def _decode(content: bytes) -> tuple[dict[int, int], dict[int, bytes]]:
@@ -107,5 +107,5 @@ def _decode(content: bytes) -> tuple[dict[int, int], dict[int, bytes]]:
     except ValueError as error:
         raise CorruptSnapshot(f"a record does not decode: {error}") from None
     numbers = {field: value for field, value in fields if isinstance(value, int)}
-    octets = {field: value for field, value in fields if isinstance(value, bytes)}
-    return numbers, octets
+    strings = {field: value for field, value in fields if isinstance(value, bytes)}
+    return numbers, strings

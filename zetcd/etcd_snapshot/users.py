@@ -18,7 +18,7 @@ from zetcd.messages.auth import AuthState, Permission, PermissionType, Role, Use
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of
 from zetcd.messages.limits import Limit, StoredUse
 from zetcd.mvcc.backend import ReadTransaction, WriteTransaction
-from zetcd.varint import number_field, octets_field, read_fields
+from zetcd.varint import bytes_field, number_field, read_fields
 
 _ON: Final = b"\x01"
 _REVISION_BYTES: Final = 8
@@ -111,10 +111,10 @@ def encode_user(user: User) -> bytes:
     """Return the bytes of an authpb.User."""
     return b"".join(
         (
-            octets_field(_NAME, user.name.encode()),
-            octets_field(_PASSWORD, user.password_hash) if user.password_hash else b"",
-            *(octets_field(_ROLES, each.encode()) for each in user.roles),
-            octets_field(_OPTIONS, number_field(_NO_PASSWORD, user.no_password)),
+            bytes_field(_NAME, user.name.encode()),
+            bytes_field(_PASSWORD, user.password_hash) if user.password_hash else b"",
+            *(bytes_field(_ROLES, each.encode()) for each in user.roles),
+            bytes_field(_OPTIONS, number_field(_NO_PASSWORD, user.no_password)),
         )
     )
 
@@ -126,7 +126,7 @@ def decode_user(content: bytes, *, since: int) -> User:
         CorruptSnapshot: it does not decode.
     """
     try:
-        fields = _octets(content)
+        fields = _bytes_fields(content)
         options = read_fields(b"".join(fields.get(_OPTIONS, ())))
         return User(
             _last(fields, _NAME).decode(),
@@ -141,16 +141,16 @@ def decode_user(content: bytes, *, since: int) -> User:
 
 def encode_role(role: Role) -> bytes:
     """Return the bytes of an authpb.Role."""
-    name = octets_field(_NAME, role.name.encode())
+    name = bytes_field(_NAME, role.name.encode())
     return name + b"".join(
-        [octets_field(_PERMISSIONS, _encode_permission(each)) for each in role.permissions]
+        [bytes_field(_PERMISSIONS, _encode_permission(each)) for each in role.permissions]
     )
 
 
 def _encode_permission(permission: Permission) -> bytes:
     kind = number_field(_TYPE, permission.type)
-    key = octets_field(_KEY, permission.key) if permission.key else b""
-    end = octets_field(_RANGE_END, permission.range_end) if permission.range_end else b""
+    key = bytes_field(_KEY, permission.key) if permission.key else b""
+    end = bytes_field(_RANGE_END, permission.range_end) if permission.range_end else b""
     return kind + key + end
 
 
@@ -161,7 +161,7 @@ def decode_role(content: bytes) -> Role:
         CorruptSnapshot: it does not decode.
     """
     try:
-        fields = _octets(content)
+        fields = _bytes_fields(content)
         permissions = tuple(map(_decode_permission, fields.get(_PERMISSIONS, ())))
         return Role(_last(fields, _NAME).decode(), permissions)
     except ValueError as error:
@@ -169,14 +169,14 @@ def decode_role(content: bytes) -> Role:
 
 
 def _decode_permission(content: bytes) -> Permission:
-    fields = _octets(content)
+    fields = _bytes_fields(content)
     kinds = [value for field, value in read_fields(content) if field == _TYPE]
     kind = PermissionType(int(kinds[-1]) if kinds else 0)
     return Permission(kind, _last(fields, _KEY), _last(fields, _RANGE_END))
 
 
-def _octets(content: bytes) -> dict[int, list[bytes]]:
-    """Return the fields of a message that hold octets: all values of each."""
+def _bytes_fields(content: bytes) -> dict[int, list[bytes]]:
+    """Return the fields of a message that hold bytes: all values of each."""
     found: dict[int, list[bytes]] = {}
     for field, value in read_fields(content):
         if isinstance(value, bytes):

@@ -10,7 +10,7 @@ from typing import Final
 
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-#: Length and type in one number, flags, stream: the nine octets before every payload.
+#: Length and type in one number, flags, stream: the nine bytes before every payload.
 FRAME_HEADER: Final = struct.Struct(">IBI")
 FRAME_HEADER_BYTES: Final = 9
 #: Largest payload without an agreement on more, and the largest one we take or send.
@@ -80,7 +80,7 @@ def pack_rst_stream(stream_id: int, code: int) -> bytes:
 
 
 def pack_ping(opaque: bytes, *, is_ack: bool) -> bytes:
-    """Return a PING frame with its eight opaque octets."""
+    """Return a PING frame with its eight opaque bytes."""
     return pack_frame(PING, ACK if is_ack else 0, 0, opaque)
 
 

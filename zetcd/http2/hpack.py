@@ -15,16 +15,16 @@ from typing import Final
 from zetcd.http2.codes import ConnectionFault, ErrorCode
 from zetcd.http2.huffman import decode_huffman
 
-#: Name and value. Not written as a pair: compiled, pairs are copied, and a block of a few octets may name
+#: Name and value. Not written as a pair: compiled, pairs are copied, and a block of a few bytes may name
 #: a large entry of the table thousands of times.
 Field = tuple[bytes, ...]
 
 #: SETTINGS_HEADER_TABLE_SIZE; we leave it at its default.
 TABLE_BYTES_AGREED: Final = 4096
-#: What an entry costs beside its octets.
+#: What an entry costs beside its bytes.
 ENTRY_OVERHEAD_BYTES: Final = 32
-#: Octets of one integer; five hold 28 bits and more than any length we accept.
-_INTEGER_OCTETS_MAX: Final = 5
+#: Bytes of one integer; five hold 28 bits and more than any length we accept.
+_INTEGER_BYTES_MAX: Final = 5
 
 _STATIC_NAMES: Final = (
     b":authority|:method GET|:method POST|:path /|:path /index.html|:scheme http|:scheme https|"
@@ -68,7 +68,7 @@ class HeaderDecoder:
         self._table: list[Field] = []
         self._table_bytes_max = TABLE_BYTES_AGREED
         self.table_bytes = 0
-        #: Whether the last block touched the table: the same octets may then mean something else.
+        #: Whether the last block touched the table: the same bytes may then mean something else.
         self.has_changed = False
 
     def decode(self, block: bytes) -> list[Field]:
@@ -88,25 +88,25 @@ class HeaderDecoder:
         fields: list[Field] = []
         position, end = 0, len(block)
         while position < end:
-            octet = block[position]
+            byte = block[position]
             position += 1
-            if octet >= 0x80:
-                index = octet & 0x7F
+            if byte >= 0x80:
+                index = byte & 0x7F
                 if index == 0x7F:
                     index, position = _integer(block, position, 0x7F)
                 fields.append(self._entry(index))
                 continue
-            if octet & 0xE0 == 0x20:
+            if byte & 0xE0 == 0x20:
                 if fields:
                     raise _fault("a table size update after a header")
-                size = octet & 0x1F
+                size = byte & 0x1F
                 if size == 0x1F:
                     size, position = _integer(block, position, 0x1F)
                 self._resize(size)
                 continue
-            is_indexed = octet >= 0x40
+            is_indexed = byte >= 0x40
             mask = 0x3F if is_indexed else 0x0F
-            index = octet & mask
+            index = byte & mask
             if index == mask:
                 index, position = _integer(block, position, mask)
             if index:
@@ -155,11 +155,11 @@ class HeaderDecoder:
 def _integer(block: bytes, position: int, prefix: int) -> tuple[int, int]:
     """Return an integer whose prefix was full, and where it ends (RFC 7541 §5.1)."""
     value, shift = prefix, 0
-    for _ in range(_INTEGER_OCTETS_MAX):
-        octet = block[position]
+    for _ in range(_INTEGER_BYTES_MAX):
+        byte = block[position]
         position += 1
-        value += (octet & 0x7F) << shift
-        if octet < 0x80:
+        value += (byte & 0x7F) << shift
+        if byte < 0x80:
             return value, position
         shift += 7
     raise _fault("an integer of too many bytes")
@@ -167,16 +167,16 @@ def _integer(block: bytes, position: int, prefix: int) -> tuple[int, int]:
 
 def _string(block: bytes, position: int) -> tuple[bytes, int]:
     """Return a string literal and where it ends (RFC 7541 §5.2)."""
-    octet = block[position]
+    byte = block[position]
     position += 1
-    length = octet & 0x7F
+    length = byte & 0x7F
     if length == 0x7F:
         length, position = _integer(block, position, 0x7F)
     end = position + length
     if end > len(block):
         raise _fault("a string longer than its block")
     literal = block[position:end]
-    return (decode_huffman(literal) if octet & 0x80 else literal), end
+    return (decode_huffman(literal) if byte & 0x80 else literal), end
 
 
 # --- our own blocks -----------------------------------------------------------------------------
@@ -189,13 +189,13 @@ def _pack_string(text: bytes) -> bytes:
     length = len(text)
     if length < 0x7F:
         return bytes((length,)) + text
-    octets = bytearray((0x7F,))
+    data = bytearray((0x7F,))
     length -= 0x7F
     while length >= 0x80:
-        octets.append(length & 0x7F | 0x80)
+        data.append(length & 0x7F | 0x80)
         length >>= 7
-    octets.append(length)
-    return bytes(octets) + text
+    data.append(length)
+    return bytes(data) + text
 
 
 def pack_status(status: int) -> bytes:

@@ -1,7 +1,7 @@
-"""HPACK's Huffman code (RFC 7541 §5.2 and Appendix B), octet by octet.
+"""HPACK's Huffman code (RFC 7541 §5.2 and Appendix B), byte by byte.
 
 The code is canonical: the lengths of its words say everything. Decoding walks a table with one row
-for each inner node of the code's tree and one column for each octet; a row is made when it is first
+for each inner node of the code's tree and one column for each byte; a row is made when it is first
 needed, since text needs a few dozen of the 256.
 """
 
@@ -50,7 +50,7 @@ _SYMBOLS: Final[dict[int, tuple[int, ...]]] = {
 }
 
 _LEAF: Final = -2
-#: State after an octet that no code word can hold; nothing leads out of it.
+#: State after a byte that no code word can hold; nothing leads out of it.
 _FAILED: Final = 256
 
 
@@ -92,12 +92,12 @@ _ROWS: Final[list[_Row | None]] = [None] * _FAILED + [[(_FAILED, b"")] * 256]
 
 
 def _make_row(state: int) -> _Row:
-    """Return, for each octet, the state it leads to and the symbols it completes."""
+    """Return, for each byte, the state it leads to and the symbols it completes."""
     row: _Row = []
-    for octet in range(256):
+    for byte in range(256):
         node, completed = state, bytearray()
         for position in range(7, -1, -1):
-            node = _TREE[node][octet >> position & 1]
+            node = _TREE[node][byte >> position & 1]
             if node <= _LEAF:
                 symbol = _LEAF - node
                 if symbol == _END_OF_STRING:
@@ -118,8 +118,8 @@ def decode_huffman(coded: bytes) -> bytes:
     """
     state = 0
     parts: list[bytes] = []
-    for octet in coded:
-        state, completed = (_ROWS[state] or _make_row(state))[octet]
+    for byte in coded:
+        state, completed = (_ROWS[state] or _make_row(state))[byte]
         parts.append(completed)
     if state not in _ENDS:
         raise ConnectionFault(ErrorCode.COMPRESSION_ERROR, "wrong end of a Huffman string")

@@ -58,7 +58,7 @@ def _decompress(message: bytes, bytes_max: int, *, is_gzip: bool) -> bytes:
         raise BadMessage(Code.INTERNAL, "grpc: compressed flag set with identity or empty encoding")
     inflater = zlib.decompressobj(_GZIP)
     try:
-        # One octet more than allowed shows that there would be more.
+        # One byte more than allowed shows that there would be more.
         plain = inflater.decompress(message, bytes_max + 1)
     except zlib.error as error:
         raise BadMessage(

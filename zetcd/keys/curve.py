@@ -178,14 +178,14 @@ def _lines(path: str) -> Iterator[_Line]:
 def _content(path: str) -> str:
     try:
         with Path(path).open("rb") as stream:
-            octets = stream.read(_FILE_BYTES_MAX + 1)
+            data = stream.read(_FILE_BYTES_MAX + 1)
     except (OSError, ValueError) as error:
         # A path with a null character is a ValueError.
         reason = error.strerror if isinstance(error, OSError) else error
         raise UnusableKeys(path, f"cannot be read: {reason}", mend_of(error)) from None
     try:
-        if len(octets) <= _FILE_BYTES_MAX:
-            return octets.decode("utf-8")
+        if len(data) <= _FILE_BYTES_MAX:
+            return data.decode("utf-8")
     except UnicodeDecodeError:
         pass
     raise UnusableKeys(path, "is no text with keys", _MAKE)

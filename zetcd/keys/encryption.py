@@ -251,9 +251,9 @@ def _key(text: str) -> bytes:
 def _text(path: str) -> str:
     try:
         with Path(path).open("rb") as stream:
-            octets = stream.read(_FILE_BYTES_MAX + 1)
-        if len(octets) <= _FILE_BYTES_MAX:
-            return octets.decode("ascii")
+            data = stream.read(_FILE_BYTES_MAX + 1)
+        if len(data) <= _FILE_BYTES_MAX:
+            return data.decode("ascii")
     except OSError as error:
         raise _unusable(path, f"cannot be read: {error.strerror}", mend_of(error)) from None
     except ValueError:

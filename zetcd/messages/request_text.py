@@ -119,7 +119,7 @@ def printable(text: str) -> str:
     return "".join([each if each.isprintable() else ascii(each)[1:-1] for each in text])
 
 
-def escaped(octets: bytes) -> str:
+def escaped(data: bytes) -> str:
     """Return what a client sent as text on one line, cut if it is long."""
-    text = octets[:_KEY_MAX].decode("latin-1").translate(_ESCAPES)
-    return text if len(octets) <= _KEY_MAX else f"{text}..."
+    text = data[:_KEY_MAX].decode("latin-1").translate(_ESCAPES)
+    return text if len(data) <= _KEY_MAX else f"{text}..."

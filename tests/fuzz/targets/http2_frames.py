@@ -32,10 +32,10 @@ def samples():
     ]
 
 
-def feed(octets):
+def feed(raw):
     stage = small_cluster()
     peer = stage.peer()
-    peer.send(octets)
+    peer.send(raw)
     stage.finish()
     assert stage.is_serving()
     stage.gateway.transport.lost(peer.number)

@@ -26,8 +26,8 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 JsonObject = dict[str, Any]
 
 
-def b64(octets: bytes) -> str:
-    return base64.b64encode(octets).decode()
+def b64(data: bytes) -> str:
+    return base64.b64encode(data).decode()
 
 
 class HttpClient:
@@ -130,17 +130,17 @@ def test_transactions(follower: HttpClient) -> None:
 
 def test_a_snapshot_is_a_stream_of_lines(follower: HttpClient) -> None:
     """The blobs make a database of bbolt and its SHA-256, as in etcd's stream."""
-    octets, left = b"", []
+    data, left = b"", []
     with follower.lines("/v3/maintenance/snapshot", {}) as lines:
         for line in lines:
             result = line["result"]
             assert set(result) <= {"remaining_bytes", "blob", "version"}
-            octets += base64.b64decode(result["blob"])
+            data += base64.b64decode(result["blob"])
             left.append(int(result.get("remaining_bytes", "0")))
     assert left == sorted(left, reverse=True)
     assert left[-1] == 0
-    assert hashlib.sha256(octets[:-32]).digest() == octets[-32:]
-    assert (len(octets) - 32) % 4096 == 0
+    assert hashlib.sha256(data[:-32]).digest() == data[-32:]
+    assert (len(data) - 32) % 4096 == 0
 
 
 def test_a_watch_is_a_stream_of_lines(follower: HttpClient, client: EtcdClient) -> None:

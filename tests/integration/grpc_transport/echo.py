@@ -47,9 +47,9 @@ METADATA: Final = Method("/echo.Echo/Metadata")
 NEVER: Final = Method("/echo.Echo/Never")
 #: Sends ``count size``: so many messages of such a size.
 SERVER_STREAM: Final = Method("/echo.Echo/ServerStream", server_streams=True)
-#: Sends one message of ``size`` octets, in parts.
+#: Sends one message of ``size`` bytes, in parts.
 HUGE: Final = Method("/echo.Echo/Huge")
-#: Answers with ``count octets``.
+#: Answers with ``count bytes``.
 CLIENT_STREAM: Final = Method("/echo.Echo/ClientStream", client_streams=True)
 BIDI: Final = Method("/echo.Echo/Bidi", client_streams=True, server_streams=True)
 #: Answers with how many calls have ended without an answer of the service: ``CANCELLED=1 …``.

@@ -356,9 +356,9 @@ def test_without_anybody_else_other_protocols_are_closed(server: EchoThread) -> 
         assert client.recv(65_536) == b""
 
 
-@pytest.mark.parametrize("first_octets", [b"", b"\x16\x03\x01\x02\x00\x01"])
+@pytest.mark.parametrize("first_bytes", [b"", b"\x16\x03\x01\x02\x00\x01"])
 def test_a_tls_handshake_that_never_ends_is_ended(
-    certificate: tuple[Path, Path], first_octets: bytes
+    certificate: tuple[Path, Path], first_bytes: bytes
 ) -> None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(*certificate)
@@ -367,7 +367,7 @@ def test_a_tls_handshake_that_never_ends_is_ended(
         EchoThread(options, context=context) as server,
         socket.create_connection(("127.0.0.1", server.port), PATIENCE) as client,
     ):
-        client.sendall(first_octets)
+        client.sendall(first_bytes)
         client.settimeout(PATIENCE)
         with contextlib.suppress(ConnectionResetError):
             assert client.recv(65_536) == b""
@@ -380,13 +380,13 @@ def test_a_client_that_reads_nothing_is_cut() -> None:
         with socket.socket() as client:
             client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
             client.connect(("127.0.0.1", server.port))
-            client.sendall(greedy_octets())
+            client.sendall(greedy_bytes())
             wait_until(lambda: server.echo.transport.connection_count == 1)
             wait_until(lambda: server.echo.transport.connection_count == 0)
         assert server.echo.transport.queued_bytes_total == 0
 
 
-def greedy_octets() -> bytes:
+def greedy_bytes() -> bytes:
     """Return the start of a client that opens every window, asks for 100 MB, and is never heard of."""
     return (
         PREFACE

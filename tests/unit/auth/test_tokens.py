@@ -38,7 +38,7 @@ def test_it_proves_nothing_to_whoever_has_another_key(key: bytes) -> None:
     assert not is_genuine(token, key)
 
 
-def test_no_octet_of_a_token_can_be_changed() -> None:
+def test_no_byte_of_a_token_can_be_changed() -> None:
     packed = base64.urlsafe_b64decode(VECTOR + "=" * (-len(VECTOR) % 4))
     for position in range(len(packed)):
         changed = bytearray(packed)

@@ -7,11 +7,11 @@ from io import BytesIO
 import pytest
 
 from zetcd.etcd_snapshot.etcd_log import files_after, unapplied
-from zetcd.varint import number_field, octets_field
+from zetcd.varint import bytes_field, number_field
 
 
 def frame(kind: int, content: bytes) -> bytes:
-    record = number_field(1, kind) + octets_field(3, content)
+    record = number_field(1, kind) + bytes_field(3, content)
     padding = -len(record) % 8
     length = len(record) | ((0x80 | padding) << 56 if padding else 0)
     return length.to_bytes(8, "little") + record + bytes(padding)
@@ -19,7 +19,7 @@ def frame(kind: int, content: bytes) -> bytes:
 
 def entry(index: int, field: int = 4) -> bytes:
     """Return an entry with a request in ``field``: 4 is a put, 11 a checkpoint of leases."""
-    return frame(2, number_field(3, index) + octets_field(4, octets_field(field, b"request")))
+    return frame(2, number_field(3, index) + bytes_field(4, bytes_field(field, b"request")))
 
 
 @pytest.mark.parametrize(

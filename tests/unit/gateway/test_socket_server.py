@@ -82,9 +82,9 @@ def test_a_failure_of_the_system_in_one_turn_does_not_end_all_turns() -> None:
             reader, answered = await ask(listener)
             transport.respond((await application.requests.get()).token, ANSWER)
             server.flush()
-            octets = await reader.readuntil(ANSWER.body)
+            data = await reader.readuntil(ANSWER.body)
         await end(server, unanswered, answered)
-        return octets
+        return data
 
     assert uvloop.run(main()).startswith(b"HTTP/1.1 200 OK\r\n")
 
@@ -102,9 +102,9 @@ def test_an_answer_outside_of_a_turn_sets_the_timer_that_it_makes_necessary() ->
                 await asyncio.sleep(0.01)
             transport.respond(request.token, ANSWER)
             server.flush()
-            octets = await reader.read()
+            data = await reader.read()
         await end(server, writer)
-        return octets
+        return data
 
     assert uvloop.run(main()).endswith(ANSWER.body)
 

@@ -54,7 +54,7 @@ def test_a_size_update_evicts_the_oldest() -> None:
         pytest.param("00ff01", id="string longer than its block"),
         pytest.param("823f00", id="size update after a field"),
         pytest.param("3fe2ff7f", id="table larger than agreed"),
-        pytest.param("40", id="nothing after the first octet"),
+        pytest.param("40", id="nothing after the first byte"),
     ],
 )
 def test_bad_blocks_are_compression_errors(block: str) -> None:

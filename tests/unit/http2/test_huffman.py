@@ -12,7 +12,7 @@ from zetcd.http2.huffman import decode_huffman
 encoder = HuffmanEncoder(REQUEST_CODES, REQUEST_CODES_LENGTH)
 
 
-def test_every_octet_alone_and_beside_every_other() -> None:
+def test_every_byte_alone_and_beside_every_other() -> None:
     for first in range(256):
         text = bytes((first,)) + bytes(range(256))
         assert decode_huffman(encoder.encode(text)) == text

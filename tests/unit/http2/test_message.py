@@ -14,9 +14,9 @@ from zetcd.http2.message import BadMessage, take_message
 LIMIT = 1000
 
 
-def status_of(octets: bytes, *, is_gzip: bool = False) -> tuple[Code, str]:
+def status_of(data: bytes, *, is_gzip: bool = False) -> tuple[Code, str]:
     with pytest.raises(BadMessage) as caught:
-        take_message(bytearray(octets), LIMIT, is_gzip=is_gzip)
+        take_message(bytearray(data), LIMIT, is_gzip=is_gzip)
     return caught.value.status.code, caught.value.status.message
 
 
@@ -64,7 +64,7 @@ def test_a_bomb_costs_no_more_memory_than_the_limit() -> None:
 
 
 @pytest.mark.parametrize(
-    ("octets", "is_gzip", "text"),
+    ("data", "is_gzip", "text"),
     [
         (message(gzip.compress(b"a"), flag=1), False, "compressed flag set with identity"),
         (message(b"a", flag=2), True, "unexpected payload format 2"),
@@ -73,10 +73,10 @@ def test_a_bomb_costs_no_more_memory_than_the_limit() -> None:
         (message(gzip.compress(b"a") + b"more", flag=1), True, "failed to decompress"),
         (message(b"", flag=1), True, "failed to decompress"),
     ],
-    # Compressed octets hold the time of day, and names of tests must not.
+    # Compressed bytes hold the time of day, and names of tests must not.
     ids=["not agreed", "unknown flag", "no gzip", "cut short", "more after it", "empty"],
 )
-def test_other_bad_messages_are_internal_errors(octets: bytes, is_gzip: bool, text: str) -> None:
-    code, found = status_of(octets, is_gzip=is_gzip)
+def test_other_bad_messages_are_internal_errors(data: bytes, is_gzip: bool, text: str) -> None:
+    code, found = status_of(data, is_gzip=is_gzip)
     assert code is Code.INTERNAL
     assert text in found

@@ -9,15 +9,15 @@ How it works
             │ frames ▲
         Translation        frames ↔ calls of the etcd API
             │ calls  ▲
-        Connection         calls ↔ octets of HTTP/2
-            │ octets ▲
+        Connection         calls ↔ bytes of HTTP/2
+            │ bytes ▲
         Carrier            name look-up, TCP and TLS, in a thread
 
 Files
     transport      joins the others       protobuf    our messages ↔ etcd's
     translation    frames ↔ calls         methods     which request is which method; errors
-    connection     calls ↔ octets         tls         how certificates are checked
-    carrier        octets ↔ the server
+    connection     calls ↔ bytes         tls         how certificates are checked
+    carrier        bytes ↔ the server
 
 Worked example
     >>> from zetcd.client import Client

@@ -1,7 +1,7 @@
 """The bytes between a client and a server: look-up, connection, TLS, in a thread.
 
 A name server may keep silent, and a TLS handshake takes its time. Neither may hold up the client, whose
-deadlines go on. So a thread does all of it, and hands the octets on through a pair of sockets.
+deadlines go on. So a thread does all of it, and hands the bytes on through a pair of sockets.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ _READ_BYTES: Final = 256 * 1024
 _WAITING_BYTES_MAX: Final = 4 * 1024 * 1024
 #: What the client sends is bounded by the server's windows, and must never hold the client up.
 _UNLIMITED: Final = 2**62
-#: The type of a frame is in its fourth octet, and the first frame of a server is SETTINGS.
-_KIND_OCTET: Final = 3
+#: The type of a frame is in its fourth byte, and the first frame of a server is SETTINGS.
+_KIND_OFFSET: Final = 3
 
 
 class Carrier:
@@ -104,7 +104,7 @@ class Carrier:
             raise
 
     def _carry(self, server: socket.socket) -> bool:
-        """Carry octets in both directions until one side ends; False: the server does not speak HTTP/2."""
+        """Carry bytes in both directions until one side ends; False: the server does not speak HTTP/2."""
         server.setblocking(False)
         self._other.setblocking(False)
         outgoing, incoming = bytearray(), bytearray()
@@ -115,8 +115,8 @@ class Carrier:
                 _write(server, outgoing)
                 return True
             is_over = not _read(server, incoming, _WAITING_BYTES_MAX)
-            if not is_greeted and len(incoming) > _KIND_OCTET:
-                if incoming[_KIND_OCTET] != SETTINGS:
+            if not is_greeted and len(incoming) > _KIND_OFFSET:
+                if incoming[_KIND_OFFSET] != SETTINGS:
                     return False
                 is_greeted = True
             if is_over:
@@ -145,20 +145,20 @@ def _read(source: socket.socket, target: bytearray, bytes_max: int) -> bool:
     """Read what is there until ``target`` is full; False: the other side has ended."""
     while len(target) < bytes_max:
         try:
-            octets = source.recv(_READ_BYTES)
+            data = source.recv(_READ_BYTES)
         except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
             return True
-        if not octets:
+        if not data:
             return False
-        target += octets
+        target += data
     return True
 
 
-def _write(target: socket.socket, octets: bytearray) -> None:
+def _write(target: socket.socket, data: bytearray) -> None:
     """Write as much as finds room."""
-    while octets:
+    while data:
         try:
-            count = target.send(octets)
+            count = target.send(data)
         except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
             return
-        del octets[:count]
+        del data[:count]

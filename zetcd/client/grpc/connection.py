@@ -1,6 +1,6 @@
 """The client's end of one gRPC connection: calls become bytes, bytes become messages.
 
-Pure: octets go in and out, and the owner of the socket carries them. RFC 9113 and "gRPC over HTTP2".
+Pure: bytes go in and out, and the owner of the socket carries them. RFC 9113 and "gRPC over HTTP2".
 
 Invariants
     - A call that ended says nothing more: its stream is forgotten with `Ended`.
@@ -58,7 +58,7 @@ _CONNECTION_WINDOW_BYTES: Final = 64 * 1024 * 1024
 UNREAD_BYTES_MAX: Final = 8 * 1024 * 1024
 #: Largest message; etcdctl's limit too.
 _MESSAGE_BYTES_MAX: Final = 2**31 - 1
-_PING_OCTETS: Final = b"zetcdctl"
+_PING_PAYLOAD: Final = b"zetcdctl"
 #: What the code of RST_STREAM says about a call ("gRPC over HTTP2", HTTP2 errors).
 _CODES_OF_RESETS: Final = {
     ErrorCode.REFUSED_STREAM: Code.UNAVAILABLE,
@@ -123,16 +123,16 @@ class _Stream:
 
 
 class Connection:
-    """One connection to a server, from its first octet on."""
+    """One connection to a server, from its first byte on."""
 
     def __init__(self, *, authority: str, scheme: str, agent: str) -> None:
-        """Begin; the first octets are in `output`."""
+        """Begin; the first bytes are in `output`."""
         settings = {
             SETTINGS_ENABLE_PUSH: 0,
             SETTINGS_INITIAL_WINDOW_SIZE: _CALL_WINDOW_BYTES,
         }
         more = _CONNECTION_WINDOW_BYTES - WINDOW_BYTES_DEFAULT
-        #: The octets to send. The caller clears them when it sends them.
+        #: The bytes to send. The caller clears them when it sends them.
         self.output = bytearray(PREFACE + pack_settings(settings) + pack_window_update(0, more))
         # Fields that begin with a colon come first (RFC 9113 §8.3); the path is added to them.
         self._head = (
@@ -147,7 +147,7 @@ class Connection:
         )
         self._decoder = HeaderDecoder()
         self._input = bytearray()
-        #: A header block that goes on in the next frame: its stream, flags and octets.
+        #: A header block that goes on in the next frame: its stream, flags and bytes.
         self._block: tuple[int, int, bytes] | None = None
         self._streams: dict[int, _Stream] = {}
         self._last_id = -1
@@ -198,7 +198,7 @@ class Connection:
             self.output += pack_rst_stream(stream_id, ErrorCode.CANCEL)
 
     def consumed(self, stream_id: int, size: int) -> None:
-        """Note that the caller has read messages of ``size`` octets."""
+        """Note that the caller has read messages of ``size`` bytes."""
         stream = self._streams.get(stream_id)
         if stream is not None:
             stream.unread -= size
@@ -206,7 +206,7 @@ class Connection:
 
     def ping(self) -> None:
         """Ask the server whether it is there."""
-        self.output += pack_ping(_PING_OCTETS, is_ack=False)
+        self.output += pack_ping(_PING_PAYLOAD, is_ack=False)
 
     @property
     def is_busy(self) -> bool:
@@ -230,13 +230,13 @@ class Connection:
 
     # --- what the server says -----------------------------------------------------------------------
 
-    def receive(self, octets: bytes) -> list[Event]:
+    def receive(self, data: bytes) -> list[Event]:
         """Consume what has arrived; returns what came of it.
 
         Raises:
             ConnectionFault: it is not HTTP/2; the connection is of no use any more.
         """
-        self._input += octets
+        self._input += data
         position = 0
         while len(self._input) - position >= FRAME_HEADER_BYTES:
             length_and_kind, flags, stream_id = FRAME_HEADER.unpack_from(self._input, position)

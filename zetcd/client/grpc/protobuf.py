@@ -31,7 +31,7 @@ from zetcd.messages.kv import (
 )
 from zetcd.messages.lease import LeaseLeasesResponse
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
-from zetcd.varint import number_field, octets_field, read_fields, signed, varint
+from zetcd.varint import bytes_field, number_field, read_fields, signed, varint
 
 M = TypeVar("M", bound=Message)
 
@@ -120,21 +120,21 @@ def encode(message: Message) -> bytes:
 def _written(number: int, value: object, *, is_repeated: bool) -> bytes:
     if isinstance(value, tuple) and is_repeated:
         if value and isinstance(value[0], int):
-            return octets_field(number, b"".join(map(varint, value)))
-        return b"".join([octets_field(number, _octets(each)) for each in value])
+            return bytes_field(number, b"".join(map(varint, value)))
+        return b"".join([bytes_field(number, _to_bytes(each)) for each in value])
     if isinstance(value, int):
         return number_field(number, value)
-    return octets_field(number, _octets(value)) if value else b""
+    return bytes_field(number, _to_bytes(value)) if value else b""
 
 
-def _octets(value: object) -> bytes:
+def _to_bytes(value: object) -> bytes:
     if isinstance(value, bytes):
         return value
     if isinstance(value, str):
         return value.encode()
     assert isinstance(value, Message)
     operation = _OPERATIONS.get(type(value))
-    return encode(value) if operation is None else octets_field(operation, encode(value))
+    return encode(value) if operation is None else bytes_field(operation, encode(value))
 
 
 def _compare(compare: Compare) -> bytes:
@@ -143,29 +143,27 @@ def _compare(compare: Compare) -> bytes:
         (
             number_field(1, compare.result),
             number_field(2, compare.target),
-            octets_field(3, compare.key),
+            bytes_field(3, compare.key),
             # One of several fields: it is written even if it is 0.
-            octets_field(number, operand)
+            bytes_field(number, operand)
             if isinstance(operand, bytes)
             else number_field(number, operand) or bytes((number << 3, 0)),
-            octets_field(_COMPARE_RANGE_END, compare.range_end) if compare.range_end else b"",
+            bytes_field(_COMPARE_RANGE_END, compare.range_end) if compare.range_end else b"",
         )
     )
 
 
 def _user_add(request: UserAddRequest) -> bytes:
-    options = octets_field(3, number_field(1, 1)) if request.no_password else b""
+    options = bytes_field(3, number_field(1, 1)) if request.no_password else b""
     return (
-        octets_field(1, request.name.encode())
-        + octets_field(2, request.password.encode())
-        + options
+        bytes_field(1, request.name.encode()) + bytes_field(2, request.password.encode()) + options
     )
 
 
 # --- responses ------------------------------------------------------------------------------------
 
 
-def decode(kind: type[M], octets: bytes) -> M:
+def decode(kind: type[M], data: bytes) -> M:
     """Return our response that a protobuf message stands for.
 
     Raises:
@@ -174,7 +172,7 @@ def decode(kind: type[M], octets: bytes) -> M:
     plan = _plan(kind)
     values = plan.missing.copy()
     repeated: dict[int, list[object]] = {}
-    for number, raw in read_fields(octets):
+    for number, raw in read_fields(data):
         found = plan.places.get(number)
         if found is None:
             continue  # A later version of etcd may say more.
@@ -190,14 +188,14 @@ def decode(kind: type[M], octets: bytes) -> M:
 
 def _key_value(raw: int | bytes) -> KeyValue:
     """Return what most responses consist of, in a third of the time that `decode` takes."""
-    found = dict(read_fields(_as_octets(raw)))
+    found = dict(read_fields(_as_bytes(raw)))
     get = found.get
     return KeyValue(
-        _as_octets(get(1, b"")),
+        _as_bytes(get(1, b"")),
         _as_number(get(2, 0)),
         _as_number(get(3, 0)),
         _as_number(get(4, 0)),
-        _as_octets(get(5, b"")),
+        _as_bytes(get(5, b"")),
         signed(_as_number(get(6, 0))),
     )
 
@@ -264,17 +262,17 @@ def _reader(hint: object, *, is_unsigned: bool) -> Callable[[int | bytes], objec
     if hint is KeyValue:
         return _key_value
     if issubclass(hint, Message):
-        return lambda raw: decode(hint, _as_octets(raw))
+        return lambda raw: decode(hint, _as_bytes(raw))
     if hint is bytes:
-        return _as_octets
+        return _as_bytes
     if hint is str:
-        return lambda raw: _as_octets(raw).decode()
+        return lambda raw: _as_bytes(raw).decode()
     if hint is bool or issubclass(hint, IntEnum):
         return lambda raw: hint(_as_number(raw))
     return _as_number if is_unsigned else lambda raw: signed(_as_number(raw))
 
 
-def _as_octets(raw: int | bytes) -> bytes:
+def _as_bytes(raw: int | bytes) -> bytes:
     if isinstance(raw, int):
         raise ValueError("a number where bytes are expected")  # noqa: TRY004 - of the message, not the caller
     return raw
@@ -288,13 +286,13 @@ def _as_number(raw: int | bytes) -> int:
 
 def _operation(raw: int | bytes) -> Message:
     """Return the one response that a ResponseOp holds."""
-    for number, octets in read_fields(_as_octets(raw)):
+    for number, data in read_fields(_as_bytes(raw)):
         if number in _RESPONSE_OPERATIONS:
-            return decode(_RESPONSE_OPERATIONS[number], _as_octets(octets))
+            return decode(_RESPONSE_OPERATIONS[number], _as_bytes(data))
     raise ValueError("an operation without a response")
 
 
 def _lease_status(raw: int | bytes) -> int:
     """Return the id of a lease, which is all that a LeaseStatus holds."""
-    fields = dict(read_fields(_as_octets(raw)))
+    fields = dict(read_fields(_as_bytes(raw)))
     return signed(_as_number(fields.get(1, 0)))

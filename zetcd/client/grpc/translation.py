@@ -78,7 +78,7 @@ from zetcd.messages.watch import (
     WatchProgressRequest,
     WatchResponse,
 )
-from zetcd.varint import octets_field, read_fields
+from zetcd.varint import bytes_field, read_fields
 
 _decode_request: Final = cast(
     "Callable[[bytes | memoryview], Request]", UnionDecoder(Request).decode
@@ -97,7 +97,7 @@ _DEAD_AFTER_MS: Final = 16_000
 #: etcd's limits are its server's to tell.
 _REQUEST_BYTES_MAX: Final = 2**31 - 1
 _TXN_OPS_MAX: Final = 2**31 - 1
-#: Octets of a snapshot that one answer holds at most, beside its last message.
+#: Bytes of a snapshot that one answer holds at most, beside its last message.
 _SNAPSHOT_PART_BYTES: Final = 1024 * 1024
 _DIGEST_BYTES: Final = 32
 #: Fields of WatchRequest, and of Authenticate's request.
@@ -214,7 +214,7 @@ class Translation:
     def _authenticate(self) -> None:
         self._metadata = {}
         name, password = self._user.encode(), self._password.encode()
-        self._greet(AUTHENTICATE, octets_field(_NAME, name) + octets_field(_PASSWORD, password))
+        self._greet(AUTHENTICATE, bytes_field(_NAME, name) + bytes_field(_PASSWORD, password))
 
     def _greet(self, path: str, message: bytes = b"") -> None:
         self._calls[self._connection.call(path, message, self._metadata)] = _Greeting(path)
@@ -246,7 +246,7 @@ class Translation:
 
     def _watch(self, request: WatchRequest) -> None:
         if isinstance(request, WatchCreateRequest):
-            message = octets_field(_CREATE, encode(request))
+            message = bytes_field(_CREATE, encode(request))
             # Without a leader etcd ends the call, and the session goes on at another member.
             metadata = {**self._metadata, "hasleader": "true"}
             call = self._connection.call(WATCH, message, metadata, ends=False)
@@ -254,7 +254,7 @@ class Translation:
             self._of_frames[request.stream_id] = call
         elif isinstance(request, WatchProgressRequest):
             call = self._of_frames.get(request.stream_id, 0)
-            self._connection.send(call, octets_field(_PROGRESS, b""))
+            self._connection.send(call, bytes_field(_PROGRESS, b""))
         elif isinstance(request, WatchCloseRequest):
             self._forget(request.stream_id)
 
@@ -274,13 +274,13 @@ class Translation:
 
     # --- what the server says -------------------------------------------------------------------------
 
-    def receive(self, octets: bytes) -> list[bytes]:
+    def receive(self, data: bytes) -> list[bytes]:
         """Return the frames that the session gets.
 
         Raises:
             ConnectionFault: the server does not speak HTTP/2.
         """
-        for event in self._connection.receive(octets):
+        for event in self._connection.receive(data):
             try:
                 self._on_event(event)
             except ValueError as error:

@@ -90,13 +90,13 @@ class GrpcTransport:
             self._wakeup[0].recv(1)
             self._is_woken = False
         try:
-            octets = self._carrier.socket.recv(_READ_BYTES, socket.MSG_DONTWAIT)
+            data = self._carrier.socket.recv(_READ_BYTES, socket.MSG_DONTWAIT)
         except BlockingIOError:
-            octets = b""
+            data = b""
         except OSError:
             return []
         try:
-            frames = self._translation.receive(octets)
+            frames = self._translation.receive(data)
         except ConnectionFault as error:
             self._fault = f"it broke HTTP/2: {error.reason}"
             return []

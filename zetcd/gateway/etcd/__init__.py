@@ -6,8 +6,8 @@ How it works
     translated into the same requests that the native protocol has, and handed to the gateway's
     `Service`, which batches, checks and reads for both protocols alike:
 
-        octets ─► Call ─► pb.PutRequest ─► PutRequest ─► Service ─► Propose  ─► raft … apply
-        octets ◄─ answer ◄─ pb.PutResponse ◄─ PutResponse ◄─ replies ◄─ ApplyResults ◄─┘
+        bytes ─► Call ─► pb.PutRequest ─► PutRequest ─► Service ─► Propose  ─► raft … apply
+        bytes ◄─ answer ◄─ pb.PutResponse ◄─ PutResponse ◄─ replies ◄─ ApplyResults ◄─┘
 
     All calls of one turn of the event loop are one batch: their puts one proposal, their reads one
     ReadIndex.

@@ -42,7 +42,7 @@ from zetcd.messages.auth import (
 from zetcd.messages.base import Message
 
 P = TypeVar("P", bound=ProtoMessage)
-#: Octets of a call → request; raises `DecodeError` or `InvalidArgument`.
+#: Bytes of a call → request; raises `DecodeError` or `InvalidArgument`.
 Read = Callable[[bytes], Message]
 
 _TYPES: Final = {int(each): each for each in PermissionType}
@@ -50,7 +50,7 @@ _TYPES: Final = {int(each): each for each in PermissionType}
 
 def _reader(kind: type[P], translate: Callable[[P], Message]) -> Read:
     parse = kind.FromString
-    return lambda octets: translate(parse(octets))
+    return lambda data: translate(parse(data))
 
 
 def _user_add(message: pb.AuthUserAddRequest) -> UserAddRequest:

@@ -28,7 +28,7 @@ class CallTransport(Protocol):
         ...
 
     def send_part(self, token: int, part: bytes) -> Sent:
-        """Send the next octets of the message begun."""
+        """Send the next bytes of the message begun."""
         ...
 
     def send_headers(self, token: int) -> None:
@@ -44,7 +44,7 @@ class CallTransport(Protocol):
         ...
 
     def queued_bytes(self, token: int) -> int:
-        """Return the octets that wait for the client."""
+        """Return the bytes that wait for the client."""
         ...
 
     def takes_answer(self, token: int, now: float, *, is_small: bool = False) -> bool:
@@ -81,11 +81,11 @@ class SplitTransport:
         return (self._grpc if token < HTTP_TOKENS else self._http).send(token, message)
 
     def begin_message(self, token: int, length: int) -> Sent:
-        """Begin a message of ``length`` octets."""
+        """Begin a message of ``length`` bytes."""
         return self._of(token).begin_message(token, length)
 
     def send_part(self, token: int, part: bytes) -> Sent:
-        """Send the next octets of the message begun."""
+        """Send the next bytes of the message begun."""
         return self._of(token).send_part(token, part)
 
     def send_headers(self, token: int) -> None:
@@ -101,7 +101,7 @@ class SplitTransport:
         self._of(token).release(token)
 
     def queued_bytes(self, token: int) -> int:
-        """Return the octets that wait for the client."""
+        """Return the bytes that wait for the client."""
         return self._of(token).queued_bytes(token)
 
     def takes_answer(self, token: int, now: float, *, is_small: bool = False) -> bool:

@@ -19,7 +19,7 @@ from zetcd.messages.kv import (
     ResponseOp,
     TxnResponse,
 )
-from zetcd.varint import number_field, octets_field, varint
+from zetcd.varint import bytes_field, number_field, varint
 
 #: Fields of a response: the keys of a range, and the events of a watch.
 _KVS: Final = 2
@@ -31,7 +31,7 @@ def kv_field(field: int, kv: KeyValue) -> bytes:
     key, value = kv.key, kv.value
     head = b"".join(
         [
-            octets_field(1, key) if key else b"",
+            bytes_field(1, key) if key else b"",
             number_field(2, kv.create_revision),
             number_field(3, kv.mod_revision),
             number_field(4, kv.version),
@@ -78,25 +78,25 @@ def delete_fields(response: DeleteRangeResponse) -> bytes:
 
 def txn_fields(response: TxnResponse) -> bytes:
     """Return a transaction's response without its header."""
-    operations = [octets_field(3, _operation(each)) for each in response.responses]
+    operations = [bytes_field(3, _operation(each)) for each in response.responses]
     return (b"\x10\x01" if response.succeeded else b"") + b"".join(operations)
 
 
 def _operation(response: ResponseOp) -> bytes:
     """Return a ResponseOp. As in etcd, its header has only the revision, and that of a transaction is empty."""
     if isinstance(response, TxnResponse):
-        return octets_field(4, octets_field(1, b"") + txn_fields(response))
-    header = octets_field(1, number_field(3, response.header.revision))
+        return bytes_field(4, bytes_field(1, b"") + txn_fields(response))
+    header = bytes_field(1, number_field(3, response.header.revision))
     if isinstance(response, PutResponse):
-        return octets_field(2, header + put_fields(response))
+        return bytes_field(2, header + put_fields(response))
     if isinstance(response, RangeResponse):
-        return octets_field(1, b"".join([header, encoded_kvs(response.kvs), range_end(response)]))
-    return octets_field(3, header + delete_fields(response))
+        return bytes_field(1, b"".join([header, encoded_kvs(response.kvs), range_end(response)]))
+    return bytes_field(3, header + delete_fields(response))
 
 
 def encoded_events(events: Iterable[Event]) -> bytes:
     """Return the field ``events`` of a watch's response."""
-    return b"".join([octets_field(_EVENTS, _event(each)) for each in events])
+    return b"".join([bytes_field(_EVENTS, _event(each)) for each in events])
 
 
 def _event(event: Event) -> bytes:

@@ -18,7 +18,7 @@ from zetcd.gateway.etcd.proto import rpc_pb2
 from zetcd.messages import browse, limits
 from zetcd.messages.base import Message
 from zetcd.messages.kv import ResponseHeader
-from zetcd.varint import number_field, octets_field
+from zetcd.varint import bytes_field, number_field
 
 _PACKAGE: Final = "zetcdpb"
 _SCALARS: Final[dict[object, int]] = {
@@ -47,7 +47,7 @@ _PARTS: Final[tuple[type[Message], ...]] = (
 
 
 def _text(number: int, text: str) -> bytes:
-    return octets_field(number, text.encode())
+    return bytes_field(number, text.encode())
 
 
 def _field_descriptor(number: int, name: str, hint: type) -> bytes:
@@ -67,7 +67,7 @@ def _field_descriptor(number: int, name: str, hint: type) -> bytes:
 def _message_descriptor(kind: type[Message]) -> bytes:
     hints = get_type_hints(kind)
     fields = [
-        octets_field(2, _field_descriptor(number, name, hints[name]))
+        bytes_field(2, _field_descriptor(number, name, hints[name]))
         for number, name in enumerate(kind.__struct_fields__, 1)
     ]
     return _text(1, kind.__name__) + b"".join(fields)
@@ -76,7 +76,7 @@ def _message_descriptor(kind: type[Message]) -> bytes:
 def _classes() -> dict[type[Message], type[ProtoMessage]]:
     kinds = (*_REQUESTS, *RESPONSES, *_PARTS)
     parts = [_text(1, "zetcd/console.proto"), _text(2, _PACKAGE), _text(3, rpc_pb2.DESCRIPTOR.name)]
-    parts += [octets_field(4, _message_descriptor(each)) for each in kinds]
+    parts += [bytes_field(4, _message_descriptor(each)) for each in kinds]
     file = descriptor_pool.Default().AddSerializedFile(b"".join([*parts, _text(12, "proto3")]))
     return {each: GetMessageClass(file.message_types_by_name[each.__name__]) for each in kinds}
 

@@ -66,12 +66,12 @@ _FILTERS: Final = {int(each): each for each in WatchFilter}
 
 _FIRST_KEY: Final = b"\0"
 
-#: Tags of the first two fields where both are octets: keys and values.
+#: Tags of the first two fields where both are bytes: keys and values.
 _FIRST_TAG: Final = 0x0A
 _SECOND_TAG: Final = 0x12
 #: What follows the key of a serializable range.
 _SERIALIZABLE: Final = b"\x38\x01"
-#: Numbers below it have one octet.
+#: Numbers below it have one byte.
 _MORE: Final = 0x80
 
 E = TypeVar("E")
@@ -84,47 +84,47 @@ def _member(members: dict[int, E], field: str, value: int) -> E:
     return member
 
 
-def read_range(octets: bytes) -> RangeRequest:
+def read_range(data: bytes) -> RangeRequest:
     """Return the range of a call; most have nothing but a key, and are read by hand in a fifth of the time.
 
     Raises:
         DecodeError: it is not protobuf.
         InvalidSortOption: see `range_request`.
     """
-    if len(octets) >= 2 and octets[0] == _FIRST_TAG and octets[1] < _MORE:
-        end = 2 + octets[1]
-        if len(octets) == end:
-            return RangeRequest(octets[2:])
-        if octets[end:] == _SERIALIZABLE:
-            return RangeRequest(octets[2:end], serializable=True)
-    return range_request(pb.RangeRequest.FromString(octets))
+    if len(data) >= 2 and data[0] == _FIRST_TAG and data[1] < _MORE:
+        end = 2 + data[1]
+        if len(data) == end:
+            return RangeRequest(data[2:])
+        if data[end:] == _SERIALIZABLE:
+            return RangeRequest(data[2:end], serializable=True)
+    return range_request(pb.RangeRequest.FromString(data))
 
 
-def read_put(octets: bytes) -> PutRequest:
+def read_put(data: bytes) -> PutRequest:
     """Return the put of a call; most have nothing but key and value, and are read by hand.
 
     Raises:
         DecodeError: it is not protobuf.
     """
-    return _plain_put(octets) or put_request(pb.PutRequest.FromString(octets))
+    return _plain_put(data) or put_request(pb.PutRequest.FromString(data))
 
 
-def _plain_put(octets: bytes) -> PutRequest | None:
+def _plain_put(data: bytes) -> PutRequest | None:
     """Return a put of a short key and a value of less than 16 KiB, None if it is anything else."""
-    size = len(octets)
-    if size < 2 or octets[0] != _FIRST_TAG or octets[1] >= _MORE:
+    size = len(data)
+    if size < 2 or data[0] != _FIRST_TAG or data[1] >= _MORE:
         return None
-    key_end = 2 + octets[1]
+    key_end = 2 + data[1]
     start = key_end + 2
-    if size < start or octets[key_end] != _SECOND_TAG:
+    if size < start or data[key_end] != _SECOND_TAG:
         return None
-    length = octets[start - 1]
+    length = data[start - 1]
     if length >= _MORE:
-        if size == start or octets[start] >= _MORE:
+        if size == start or data[start] >= _MORE:
             return None
-        length += (octets[start] - 1) * _MORE
+        length += (data[start] - 1) * _MORE
         start += 1
-    return PutRequest(octets[2:key_end], octets[start:]) if size == start + length else None
+    return PutRequest(data[2:key_end], data[start:]) if size == start + length else None
 
 
 def range_request(message: pb.RangeRequest) -> RangeRequest:
@@ -186,14 +186,14 @@ def txn_request(message: pb.TxnRequest) -> TxnRequest:
     )
 
 
-def read_large_txn(octets: bytes, ops_max: int) -> TxnRequest:
+def read_large_txn(data: bytes, ops_max: int) -> TxnRequest:
     """Return a large transaction; what is wrong with a part of it is raised before the rest is translated.
 
     Raises:
         DecodeError: it is not protobuf.
         ZetcdError: as `txn_request`, or as `zetcd.mvcc.validation.check_txn` for lengths and empty keys.
     """
-    return _checked_txn(pb.TxnRequest.FromString(octets), ops_max)
+    return _checked_txn(pb.TxnRequest.FromString(data), ops_max)
 
 
 def _checked_txn(message: pb.TxnRequest, budget: int) -> TxnRequest:

@@ -57,7 +57,7 @@ from zetcd.messages.lease import (
 )
 from zetcd.messages.limits import LimitListResponse, LimitSetResponse
 from zetcd.scalars import NodeID, Revision, Term
-from zetcd.varint import number_field, octets_field, varint
+from zetcd.varint import bytes_field, number_field, varint
 from zetcd.version import API_MINOR
 
 #: Tag of field 1, length-delimited: every response's header.
@@ -153,13 +153,13 @@ class Responses:
         revision, term = header.revision, header.raft_term
         if revision != self._last_revision or term != self._last_term or not self._last_header:
             # By hand: every put has a revision of its own.
-            octets = self._ids
+            data = self._ids
             if revision:
-                octets += b"\x18" + varint(revision)
+                data += b"\x18" + varint(revision)
             if term:
-                octets += b"\x20" + varint(term)
+                data += b"\x20" + varint(term)
             self._last_revision, self._last_term = revision, term
-            self._last_header = _HEADER_TAG + varint(len(octets)) + octets
+            self._last_header = _HEADER_TAG + varint(len(data)) + data
         return self._last_header
 
     def _header_only(self, response: CompactionResponse | LeaseRevokeResponse) -> bytes:
@@ -242,8 +242,8 @@ class Responses:
 
     def health(self, response: HealthResponse) -> bytes:
         """Return the answer of zetcd's own method: header, verdict and removed members."""
-        removed = [octets_field(3, member(each).SerializeToString()) for each in response.removed]
-        verdict = octets_field(2, response.verdict.encode())
+        removed = [bytes_field(3, member(each).SerializeToString()) for each in response.removed]
+        verdict = bytes_field(2, response.verdict.encode())
         return b"".join([self.header(response.header), verdict, *removed])
 
     def downgrade(self, response: DowngradeResponse) -> bytes:

@@ -74,8 +74,8 @@ def _reader(kind: type[P], translate: Callable[[P], Message]) -> Callable[[bytes
     """Return a function from the bytes of a ``kind`` to our request."""
     parse = kind.FromString
 
-    def read(octets: bytes) -> Message:
-        return translate(parse(octets))
+    def read(data: bytes) -> Message:
+        return translate(parse(data))
 
     return read
 
@@ -156,8 +156,8 @@ Starter = Callable[[bytes, Responses], Callable[[RecipeContext], Steps]]
 def _starter(kind: type[P], recipe: Callable[[P, Responses, RecipeContext], Steps]) -> Starter:
     parse = kind.FromString
 
-    def start(octets: bytes, responses: Responses) -> Callable[[RecipeContext], Steps]:
-        request = parse(octets)
+    def start(data: bytes, responses: Responses) -> Callable[[RecipeContext], Steps]:
+        request = parse(data)
         return lambda context: recipe(request, responses, context)
 
     return start
@@ -200,7 +200,7 @@ def _looking(request: v3election_pb2.LeaderRequest) -> Message:
     return RangeRequest(request.name + b"/")
 
 
-def _without_key(_octets: bytes) -> Message:
+def _without_key(_data: bytes) -> Message:
     return StatusRequest()
 
 

@@ -19,19 +19,19 @@ from zetcd.gateway.transport.grpc import Event, Output, Transport, connection_of
 from zetcd.gateway.transport.stream_requests import RequestStreams
 from zetcd.name_lookup import shown_address
 
-#: Octets in a socket's buffer beyond which no more DATA is made, and below which it goes on.
+#: Bytes in a socket's buffer beyond which no more DATA is made, and below which it goes on.
 WRITE_BUFFER_BYTES_HIGH: Final = 256 * 1024
 WRITE_BUFFER_BYTES_LOW: Final = 64 * 1024
 #: In the smallest calls of gRPC, this is about 2,000 of them.
 READ_BYTES_MAX: Final = 64 * 1024
-#: How long the last octets of a connection may take to leave.
+#: How long the last bytes of a connection may take to leave.
 CLOSE_SECONDS_MAX: Final = 5.0
 #: How long a client that is not admitted has to hear of it.
 REFUSAL_SECONDS: Final = 0.5
 #: Connections that wait to be accepted.
 BACKLOG: Final = 4096
 
-#: Takes over a connection that does not speak HTTP/2, with the octets seen so far.
+#: Takes over a connection that does not speak HTTP/2, with the bytes seen so far.
 TakeOver = Callable[[asyncio.Transport, bytes], None]
 
 
@@ -51,7 +51,7 @@ class Application(Protocol[E_contra]):
 class SocketTransport(Protocol[E]):
     """The calculation between sockets and application; see `zetcd.gateway.transport.grpc.Transport`."""
 
-    #: Octets of all connections.
+    #: Bytes of all connections.
     received_bytes: int
     sent_bytes: int
 
@@ -70,8 +70,8 @@ class SocketTransport(Protocol[E]):
         """Whether `take_output` may return something."""
         ...
 
-    def receive(self, number: int, octets: bytes, now: float) -> bytes | None:
-        """Take in octets; returns all of a connection that is somebody else's."""
+    def receive(self, number: int, raw: bytes, now: float) -> bytes | None:
+        """Take in bytes; returns all of a connection that is somebody else's."""
         ...
 
     def lost(self, number: int) -> None:
@@ -247,11 +247,11 @@ class SocketServer(Generic[E]):
         return self.transport.take_events()
 
     def _write(self) -> None:
-        for number, octets, is_last in self.transport.take_output():
+        for number, raw, is_last in self.transport.take_output():
             connection = self._connections.get(number)
             if connection is not None:
-                if octets:
-                    connection.socket.write(octets)
+                if raw:
+                    connection.socket.write(raw)
                 if is_last:
                     connection.close()
 
@@ -288,9 +288,9 @@ class SocketServer(Generic[E]):
         connection.socket.set_write_buffer_limits(WRITE_BUFFER_BYTES_HIGH, WRITE_BUFFER_BYTES_LOW)
         self._set_timer()
 
-    def received(self, connection: SocketConnection[E], octets: bytes) -> None:
-        """Take in octets."""
-        foreign = self.transport.receive(connection.number, octets, self._loop.time())
+    def received(self, connection: SocketConnection[E], raw: bytes) -> None:
+        """Take in bytes."""
+        foreign = self.transport.receive(connection.number, raw, self._loop.time())
         if foreign is None:
             self.wake()
             return
@@ -321,7 +321,7 @@ class SocketServer(Generic[E]):
         self._loop.call_soon(callback)
 
     def abort_later(self, connection: SocketConnection[E]) -> None:
-        """Cut a connection that cannot get rid of its last octets."""
+        """Cut a connection that cannot get rid of its last bytes."""
         self._loop.call_later(CLOSE_SECONDS_MAX, connection.socket.abort)
 
     def _forget(self, connection: SocketConnection[E]) -> None:

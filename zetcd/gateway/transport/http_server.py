@@ -19,13 +19,13 @@ class HttpServer(SocketServer[HttpEvent]):
         """Serve a bound socket that speaks nothing but HTTP/1.1."""
         await self.listen(listener, context, protocol=lambda: _HttpConnection(self, surface))
 
-    def adopt(self, taken: asyncio.Transport, octets: bytes) -> None:
-        """Take over a connection of a client, with the octets seen so far."""
+    def adopt(self, taken: asyncio.Transport, data: bytes) -> None:
+        """Take over a connection of a client, with the bytes seen so far."""
         connection = _HttpConnection(self, Surface.CLIENT)
         taken.set_protocol(connection)
         connection.connection_made(taken)
         if connection.number:
-            connection.data_received(octets)
+            connection.data_received(data)
 
     def connect(self, connection: SocketConnection[HttpEvent], now: float) -> int | None:
         """Tell the transport of a connection."""

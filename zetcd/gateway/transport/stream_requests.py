@@ -31,9 +31,9 @@ from zetcd.gateway.transport.grpc.head import REQUEST
 
 #: Fields that say how HTTP/1.1 frames a body or keeps a connection (RFC 9113 §8.2.2).
 _OF_CONNECTIONS: Final = frozenset({b"connection", b"keep-alive", b"transfer-encoding"})
-#: Octets that may wait here before the other side must pause.
+#: Bytes that may wait here before the other side must pause.
 _PENDING_BYTES_MAX: Final = 256 * 1024
-#: Takes a connection over, with its first octets.
+#: Takes a connection over, with its first bytes.
 Adopt = Callable[[asyncio.Transport, bytes], None]
 
 
@@ -137,9 +137,9 @@ class StreamSocket(asyncio.Transport):
             self._refuse(f"malformed request: {error}\n")
             return b""
 
-    def receive(self, octets: bytes) -> None:
+    def receive(self, raw: bytes) -> None:
         """Take a chunk of the body."""
-        self._send(h11.Data(data=octets))
+        self._send(h11.Data(data=raw))
 
     def receive_end(self) -> None:
         """Take the end of the request."""
@@ -149,12 +149,12 @@ class StreamSocket(asyncio.Transport):
         if self._is_closed or self._protocol is None:
             return
         try:
-            octets = self._machine.send(event)
+            raw = self._machine.send(event)
         except h11.LocalProtocolError:
             # More than the method or the length allows, or the answer is there already.
             return
-        if octets:
-            self._protocol.data_received(octets)
+        if raw:
+            self._protocol.data_received(raw)
 
     def lose(self) -> None:
         """Note that the client has gone."""
@@ -163,7 +163,7 @@ class StreamSocket(asyncio.Transport):
     # --- from the server ------------------------------------------------------------------------
 
     def write(self, data: bytes | bytearray | memoryview) -> None:
-        """Send octets of an answer in HTTP/1.1."""
+        """Send bytes of an answer in HTTP/1.1."""
         if self._is_closed or self._has_ended:
             return
         self._machine.receive_data(bytes(data))
@@ -185,7 +185,7 @@ class StreamSocket(asyncio.Transport):
     def go_on(self) -> None:
         """Send what waits, as far as there is room."""
         while self._pending:
-            if self._streams.transport.send_octets(self._token, self._pending[0]) is Sent.FULL:
+            if self._streams.transport.send_bytes(self._token, self._pending[0]) is Sent.FULL:
                 break
             self._pending_bytes -= len(self._pending.popleft())
         if self._has_ended and not self._pending:
@@ -220,7 +220,7 @@ class StreamSocket(asyncio.Transport):
     def _refuse(self, text: str) -> None:
         transport = self._streams.transport
         transport.respond(self._token, 400, [(b"content-type", b"text/plain; charset=utf-8")])
-        transport.send_octets(self._token, text.encode())
+        transport.send_bytes(self._token, text.encode())
         transport.end_response(self._token)
         self._end()
         self._streams.wake()
@@ -263,7 +263,7 @@ class StreamSocket(asyncio.Transport):
         """Keep the limits of this side."""
 
     def get_write_buffer_size(self) -> int:
-        """Return the octets that wait here."""
+        """Return the bytes that wait here."""
         return self._pending_bytes
 
     def is_closing(self) -> bool:

@@ -1,6 +1,6 @@
 """The server's half of SOCKS5's beginning (RFC 1928), as far as ZeroMQ speaks it; pure.
 
-No authentication, CONNECT only. Octets go in, octets to send come out.
+No authentication, CONNECT only. Bytes go in, bytes to send come out.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class SocksRequest:
         self.target: SocksTarget | None = None
 
     def feed(self, data: bytes) -> bytes:
-        """Take octets; return what to send. `target` is set once the request is whole.
+        """Take bytes; return what to send. `target` is set once the request is whole.
 
         Raises:
             ValueError: this is not what ZeroMQ says.

@@ -1,4 +1,4 @@
-"""The server's end of gRPC in memory, beside a client's connection; a test says when octets travel."""
+"""The server's end of gRPC in memory, beside a client's connection; a test says when bytes travel."""
 
 from __future__ import annotations
 
@@ -34,28 +34,28 @@ class Pair:
         self.seen: list[ServerEvent] = []
         self._cuts = random.Random(1)
 
-    def _chunks(self, octets: bytes) -> list[bytes]:
+    def _chunks(self, data: bytes) -> list[bytes]:
         chunks = []
-        while octets:
+        while data:
             size = self._cuts.choice((1, 9, 100, 20_000))
-            chunks.append(octets[:size])
-            octets = octets[size:]
+            chunks.append(data[:size])
+            data = data[size:]
         return chunks
 
     def exchange(self) -> list[Event]:
-        """Carry octets to and fro until nobody has any; return what the client heard."""
+        """Carry bytes to and fro until nobody has any; return what the client heard."""
         events: list[Event] = []
         is_moving = True
         while is_moving:
             is_moving = False
-            octets, self.client.output = bytes(self.client.output), bytearray()
-            for chunk in self._chunks(octets):
+            data, self.client.output = bytes(self.client.output), bytearray()
+            for chunk in self._chunks(data):
                 is_moving = True
                 self.server.receive(self.number, chunk, 0.0)
             self.seen += self.server.take_events()
             for output in self.server.take_output():
                 is_moving = True
-                for chunk in self._chunks(output.octets):
+                for chunk in self._chunks(output.data):
                     events += self.client.receive(chunk)
         return events
 

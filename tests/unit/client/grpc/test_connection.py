@@ -165,12 +165,12 @@ def test_an_answer_that_is_not_grpcs() -> None:
 
 
 @pytest.mark.parametrize(
-    "octets",
+    "data",
     [b"HTTP/1.1 400 Bad Request\r\n\r\n", b"\xff\0\0\0\0\0\0\0\1\x7f", b"\x00\x40\x01" + bytes(6)],
 )
-def test_what_is_no_http2_ends_the_connection(octets: bytes) -> None:
+def test_what_is_no_http2_ends_the_connection(data: bytes) -> None:
     with pytest.raises(ConnectionFault):
-        Connection(authority="h:1", scheme="http", agent="test/1").receive(octets)
+        Connection(authority="h:1", scheme="http", agent="test/1").receive(data)
 
 
 def test_unknown_frames_are_passed_over() -> None:

@@ -158,8 +158,8 @@ MEMBER = Member(LARGE, "a", ("http://a:1", "http://b:1"), ("http://a:2",), is_le
     ],
 )
 def test_the_client_reads_what_the_gateway_writes(response: Message) -> None:
-    octets = Responses(1, 2).encode(response)
-    assert decode(type(response), octets) == response
+    data = Responses(1, 2).encode(response)
+    assert decode(type(response), data) == response
 
 
 def test_responses_of_a_transaction_keep_their_kinds() -> None:
@@ -198,8 +198,8 @@ def test_events_of_a_watch() -> None:
 
 
 @pytest.mark.parametrize(
-    "octets", [b"\x0a\x05a", b"\x0a", b"\x80", b"\x0b", b"\x08\x01", b"\x12\x00"]
+    "data", [b"\x0a\x05a", b"\x0a", b"\x80", b"\x0b", b"\x08\x01", b"\x12\x00"]
 )
-def test_what_is_no_response_is_refused(octets: bytes) -> None:
+def test_what_is_no_response_is_refused(data: bytes) -> None:
     with pytest.raises(ValueError):
-        decode(LeaseGrantResponse, octets)
+        decode(LeaseGrantResponse, data)

@@ -55,8 +55,8 @@ class Member(Pair):
         self.client = cast(Connection, _Tapped(self.client, self.translation, self.frames))
 
     def say(self, kind: FrameType, request_id: int = 0, body: Message | None = None) -> None:
-        octets = b"" if body is None else encode(body)
-        self.translation.send([pack_frame(kind, request_id, octets, 1_000)])
+        data = b"" if body is None else encode(body)
+        self.translation.send([pack_frame(kind, request_id, data, 1_000)])
         self.frames += self.translation.take_frames()
         self.exchange()
 
@@ -91,11 +91,11 @@ class _Tapped:
         return self._connection.output
 
     @output.setter
-    def output(self, octets: bytearray) -> None:
-        self._connection.output = octets
+    def output(self, data: bytearray) -> None:
+        self._connection.output = data
 
-    def receive(self, octets: bytes) -> list[object]:
-        self._frames += self._translation.receive(octets)
+    def receive(self, data: bytes) -> list[object]:
+        self._frames += self._translation.receive(data)
         return []
 
 

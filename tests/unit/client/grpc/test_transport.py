@@ -43,8 +43,8 @@ class EtcdLike:
         assert number is not None
         secure = self._context and self._context.wrap_socket(plain, server_side=True)
         with secure or plain as connection:
-            while octets := connection.recv(65_536):
-                transport.receive(number, octets, 0.0)
+            while data := connection.recv(65_536):
+                transport.receive(number, data, 0.0)
                 for event in transport.take_events():
                     assert isinstance(event, Call)
                     if b"break" in event.message:
@@ -52,7 +52,7 @@ class EtcdLike:
                     transport.answer(event.token, self.answer(event))
                 while transport.has_output:
                     for output in transport.take_output():
-                        connection.sendall(output.octets)
+                        connection.sendall(output.data)
 
     def answer(self, call: Call) -> bytes:
         if call.head.method.path.endswith("/Put"):

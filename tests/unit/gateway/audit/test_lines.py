@@ -138,7 +138,7 @@ def test_reads_are_many_and_changes_of_users_are_vital() -> None:
     assert [is_vital(each) for each in changes] == [False, False, False, True, True]
 
 
-def octets_of(text: str) -> bytes:
+def bytes_of(text: str) -> bytes:
     """Undo `text_of` as the manual says it."""
     return re.sub(
         rb"\\(\\|x..)",
@@ -148,10 +148,10 @@ def octets_of(text: str) -> bytes:
 
 
 @given(st.binary() | st.text().map(str.encode) | st.sampled_from([rb"\x00", b"\x9b", b"\xc2\x9b"]))
-def test_keys_can_be_told_from_their_text(octets: bytes) -> None:
-    text = text_of(octets)
+def test_keys_can_be_told_from_their_text(raw: bytes) -> None:
+    text = text_of(raw)
     assert text.isprintable()
-    assert octets_of(text) == octets
+    assert bytes_of(text) == raw
 
 
 def test_text_stays_text() -> None:

@@ -45,9 +45,9 @@ class EtcdStage(Stage):
         self.to_watch += ready.to_watch
         for output in gateway.transport.take_output():
             if output.number in self.peers:
-                self.peers[output.number].frames += parse(output.octets)
+                self.peers[output.number].frames += parse(output.data)
         for output in gateway.http.take_output():
-            self.heard[output.number] += output.octets
+            self.heard[output.number] += output.data
             if output.is_last:
                 self.closed.add(output.number)
         return ready
@@ -134,9 +134,9 @@ class EtcdStage(Stage):
 
     # --- HTTP -------------------------------------------------------------------------------------
 
-    def connect(self, octets: bytes) -> int:
+    def connect(self, raw: bytes) -> int:
         number = self.gateway.http.connect(self.now)
-        self.gateway.http.receive(number, octets, self.now)
+        self.gateway.http.receive(number, raw, self.now)
         return number
 
     def post(self, path: str, body: str) -> int:

@@ -34,33 +34,33 @@ def as_protobuf(read: Callable[[], Message]) -> Message | type[Exception]:
 
 
 SIZES = st.sampled_from([0, 1, 2, 126, 127, 128, 129, 16_382, 16_383, 16_384, 16_385])
-OCTETS = st.one_of(
+LENGTH_DELIMITED = st.one_of(
     st.binary(max_size=4),
-    st.builds(lambda size, octet: octet * size, SIZES, st.binary(min_size=1, max_size=1)),
+    st.builds(lambda size, byte: byte * size, SIZES, st.binary(min_size=1, max_size=1)),
 )
 PUTS = st.builds(
     lambda key, value, more: pb.PutRequest(key=key, value=value, **more).SerializeToString(),
-    OCTETS,
-    OCTETS,
+    LENGTH_DELIMITED,
+    LENGTH_DELIMITED,
     st.sampled_from([{}, {"lease": 1}, {"prev_kv": True}]),
 )
 RANGES = st.builds(
     lambda key, more: pb.RangeRequest(key=key, **more).SerializeToString(),
-    OCTETS,
+    LENGTH_DELIMITED,
     st.sampled_from(
         [{}, {"serializable": True}, {"range_end": b"b"}, {"limit": 1, "serializable": True}]
     ),
 )
-#: What may be wrong with them: cut, octets changed or added, numbers longer than they need be.
+#: What may be wrong with them: cut, bytes changed or added, numbers longer than they need be.
 EDITS = st.lists(
     st.tuples(st.integers(0, 300), st.binary(max_size=2), st.integers(0, 2)), max_size=3
 )
 
 
-def edited(octets: bytes, edits: list[tuple[int, bytes, int]]) -> bytes:
+def edited(data: bytes, edits: list[tuple[int, bytes, int]]) -> bytes:
     for at, added, removed in edits:
-        octets = octets[:at] + added + octets[at + removed :]
-    return octets
+        data = data[:at] + added + data[at + removed :]
+    return data
 
 
 @given(st.one_of(PUTS, RANGES, st.binary(max_size=12)), EDITS)
@@ -68,10 +68,10 @@ def edited(octets: bytes, edits: list[tuple[int, bytes, int]]) -> bytes:
 @example(b"\x0a\x01a\x12\x81\x00v", [])
 @example(b"\x0a\x01a\x0a\x01b", [])
 def test_what_is_read_by_hand_is_what_protobuf_reads(
-    octets: bytes, edits: list[tuple[int, bytes, int]]
+    data: bytes, edits: list[tuple[int, bytes, int]]
 ) -> None:
-    octets = edited(octets, edits)
-    by_protobuf = as_protobuf(lambda: requests.put_request(pb.PutRequest.FromString(octets)))
-    assert as_protobuf(lambda: requests.read_put(octets)) == by_protobuf
-    by_protobuf = as_protobuf(lambda: requests.range_request(pb.RangeRequest.FromString(octets)))
-    assert as_protobuf(lambda: requests.read_range(octets)) == by_protobuf
+    data = edited(data, edits)
+    by_protobuf = as_protobuf(lambda: requests.put_request(pb.PutRequest.FromString(data)))
+    assert as_protobuf(lambda: requests.read_put(data)) == by_protobuf
+    by_protobuf = as_protobuf(lambda: requests.range_request(pb.RangeRequest.FromString(data)))
+    assert as_protobuf(lambda: requests.read_range(data)) == by_protobuf

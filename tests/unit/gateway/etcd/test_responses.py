@@ -17,8 +17,8 @@ HEADER = ResponseHeader(7, 3)
 
 def test_only_the_outermost_transaction_has_a_revision() -> None:
     nested = TxnResponse(HEADER, True, (PutResponse(HEADER),))
-    octets = Responses(1, 2).encode(TxnResponse(HEADER, True, (nested,)))
-    response = pb.TxnResponse.FromString(octets)
+    data = Responses(1, 2).encode(TxnResponse(HEADER, True, (nested,)))
+    response = pb.TxnResponse.FromString(data)
     assert response.header == pb.ResponseHeader(cluster_id=1, member_id=2, revision=7, raft_term=3)
     inner = response.responses[0].response_txn
     assert inner.HasField("header")
@@ -28,8 +28,8 @@ def test_only_the_outermost_transaction_has_a_revision() -> None:
 
 @pytest.mark.parametrize(("compacted", "shown"), [(0, -1), (4, 4)])
 def test_a_store_that_was_never_compacted_says_so_as_etcd_does(compacted: int, shown: int) -> None:
-    octets = Responses(1, 2).encode(HashKVResponse(HEADER, 11, compacted, 7))
-    response = pb.HashKVResponse.FromString(octets)
+    data = Responses(1, 2).encode(HashKVResponse(HEADER, 11, compacted, 7))
+    response = pb.HashKVResponse.FromString(data)
     assert (response.hash, response.compact_revision, response.hash_revision) == (11, shown, 7)
 
 
@@ -62,8 +62,8 @@ def test_a_range_is_what_protobuf_writes(kvs: list[KeyValue], more: bool, count:
     message = pb.RangeResponse(
         header=header, kvs=[key_value(kv) for kv in kvs], more=more, count=count
     )
-    octets = Responses(1, 2).encode(RangeResponse(HEADER, tuple(kvs), more, count))
-    assert octets == message.SerializeToString()
+    data = Responses(1, 2).encode(RangeResponse(HEADER, tuple(kvs), more, count))
+    assert data == message.SerializeToString()
 
 
 @given(st.lists(st.tuples(st.integers(0, 2**63 - 1), st.integers(0, 2**63 - 1)), max_size=5))

@@ -75,7 +75,7 @@ async def receive(sock: socket.socket, count: int) -> bytes:
     return data
 
 
-def test_octets_go_both_ways() -> None:
+def test_bytes_go_both_ways() -> None:
     async def play(pair: Pair) -> None:
         loop = asyncio.get_running_loop()
         await loop.sock_sendall(pair.left, b"early")

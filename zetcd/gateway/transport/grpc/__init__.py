@@ -1,18 +1,18 @@
-r"""gRPC over HTTP/2 for a server, as a calculation: octets and time in, calls out, and back.
+r"""gRPC over HTTP/2 for a server, as a calculation: bytes and time in, calls out, and back.
 
 How it works
     gRPC needs little of HTTP/2, and what it needs repeats: the same header blocks in, the same
     header blocks out. So this is not an HTTP/2 library with gRPC on top. A request's header block
-    is looked up by its octets, a whole call in one DATA frame becomes an event without being copied
+    is looked up by its bytes, a whole call in one DATA frame becomes an event without being copied
     around, and an answer is three packed frames between constants. Everything else (padding,
     windows, continuations, resets, floods) takes the long way, and is taken just as seriously.
 
     No socket, clock or loop is in here. The driver (`zetcd.gateway.transport.grpc_server`) goes in turns:
 
-        receive(number, octets, now)     any number of connections, octets cut anywhere
+        receive(number, data, now)     any number of connections, bytes cut anywhere
         take_events() → [Event]          the batch of this turn, for the application
         answer, send, finish, …          now, or in a later turn
-        take_output() → [Output]         one chunk of octets for each connection
+        take_output() → [Output]         one chunk of bytes for each connection
         next_timer, handle_timer(now)    deadlines, keep-alive, time-outs
 
     A call is named by a *token*, an integer that is never used again. What is sent to a token whose
@@ -40,7 +40,7 @@ Worked example
     ('/echo.Echo/Say', 'true', b'hello')
     >>> transport.answer(call.token, b"hello yourself")
     >>> (output,) = transport.take_output()
-    >>> b"hello yourself" in output.octets, output.is_last
+    >>> b"hello yourself" in output.data, output.is_last
     (True, False)
 
 Who waits for whom
@@ -67,9 +67,9 @@ Who waits for whom
     All limits are in `options`, each with its reason.
 
 Why the cache of header blocks is right
-    What a block means depends on its octets and on the dynamic table before it. A block is kept only
+    What a block means depends on its bytes and on the dynamic table before it. A block is kept only
     if decoding it left the table as it was, and all are forgotten when a block changes the table. So
-    between two changes equal octets mean equal fields.
+    between two changes equal bytes mean equal fields.
 
 Files
     transport     all connections; the interface     head, routes       what headers say; caches

@@ -17,7 +17,7 @@ ANSWER_HEADERS: Final = pack_status(200) + pack_field(b"content-type", b"applica
 OK_TRAILERS: Final = pack_field(b"grpc-status", b"0")
 #: What the server can decompress.
 ACCEPTED_ENCODINGS: Final = b"identity,gzip"
-#: Octets of a status text; three times as many when percent-encoded, and still one frame.
+#: Bytes of a status text; three times as many when percent-encoded, and still one frame.
 _MESSAGE_BYTES_MAX: Final = 4096
 
 _PLAIN: Final = frozenset(range(0x20, 0x7F)) - {ord("%")}
@@ -25,10 +25,10 @@ _PLAIN: Final = frozenset(range(0x20, 0x7F)) - {ord("%")}
 
 def percent_encode(message: str) -> bytes:
     """Return a text as ``grpc-message`` carries it: printable ASCII, the rest as ``%XX``."""
-    octets = message.encode("utf-8", "replace")[:_MESSAGE_BYTES_MAX]
+    data = message.encode("utf-8", "replace")[:_MESSAGE_BYTES_MAX]
     # A character that was cut in two would not decode.
-    octets = octets.decode("utf-8", "ignore").encode()
-    return b"".join(bytes((octet,)) if octet in _PLAIN else b"%%%02X" % octet for octet in octets)
+    data = data.decode("utf-8", "ignore").encode()
+    return b"".join(bytes((byte,)) if byte in _PLAIN else b"%%%02X" % byte for byte in data)
 
 
 def trailers_of(status: Status) -> bytes:

@@ -94,12 +94,12 @@ class Reading:
 
     def __init__(self) -> None:
         """Start before the first look."""
-        #: Octets that waited and have left.
+        #: Bytes that waited and have left.
         self.taken_bytes = 0
         #: What waits on streams that nobody reads, as of the last look; and when that was.
         self.stalled_bytes = 0
         self.looked_at = float("-inf")
-        #: Octets that each stream without a window had sent.
+        #: Bytes that each stream without a window had sent.
         self.sent_bytes: dict[int, int] = {}
 
 
@@ -114,18 +114,18 @@ class Connection:
     """
 
     def __init__(self, number: int, shared: Shared, now: float, common_name: str = "") -> None:
-        """Start before the first octet; for ``common_name`` see `Head`."""
+        """Start before the first byte; for ``common_name`` see `Head`."""
         options = shared.options
         self.number = number
         self.shared = shared
         self.options = options
         #: Time of the call that is being served.
         self.now = now
-        # What comes in; first octets before it is known what the client speaks.
+        # What comes in; first bytes before it is known what the client speaks.
         self.greeting = b""
         self.is_http2 = False
         self.has_settings = False
-        #: Octets of a frame whose end is missing.
+        #: Bytes of a frame whose end is missing.
         self.partial = b""
         self.routes = RouteReader(shared.head_reader, common_name)
         #: Stream whose header block goes on in CONTINUATION; 0: none.
@@ -200,6 +200,6 @@ class Connection:
         return self.number << STREAM_ID_BITS | stream_id
 
     def put(self, frame: bytes) -> None:
-        """Add octets that need no window."""
+        """Add bytes that need no window."""
         self.output.append(frame)
         self.output_bytes += len(frame)

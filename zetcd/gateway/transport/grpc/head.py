@@ -1,7 +1,7 @@
 """What a request's headers say: which method, how long, in which encoding.
 
 Checks are thorough because they are rare: heads are kept by the fields they were made of, and
-blocks by their octets (see `routes`). A request that cannot be served yields a `Refusal`.
+blocks by their bytes (see `routes`). A request that cannot be served yields a `Refusal`.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class Head:
     authority: str
     #: Whether messages may be compressed with gzip.
     is_gzip: bool = False
-    #: Octets of the request's body as announced; None: not announced.
+    #: Bytes of the request's body as announced; None: not announced.
     content_length: int | None = None
     #: Of the client's certificate, if that says who it is; empty: it does not.
     common_name: str = ""
@@ -59,7 +59,7 @@ class Head:
         return next((value for key, value in self.metadata if key == name), None)
 
 
-#: What every plain request is a call of, where such are served: the octets of its body are the messages, and its
+#: What every plain request is a call of, where such are served: the bytes of its body are the messages, and its
 #: metadata has the pseudo-header fields too.
 REQUEST: Final = Method("", client_streams=True, server_streams=True)
 
@@ -74,7 +74,7 @@ class Refusal:
     body: bytes = b""
     #: Not gRPC at all; answered in HTTP's form once the request has ended.
     is_foreign: bool = False
-    #: Octets of the request's body as announced.
+    #: Bytes of the request's body as announced.
     content_length: int | None = None
     #: What is served instead, where plain requests are.
     request: Head | None = None

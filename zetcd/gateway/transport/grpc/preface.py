@@ -18,7 +18,7 @@ class Protocol(IntEnum):
 def protocol_of(seen: bytes) -> Protocol:
     """Say what a connection that begins with ``seen`` speaks.
 
-    HTTP/1.1's methods all differ from ``PRI`` in the second octet, so that one packet decides.
+    HTTP/1.1's methods all differ from ``PRI`` in the second byte, so that one packet decides.
     """
     if seen.startswith(PREFACE):
         return Protocol.HTTP2

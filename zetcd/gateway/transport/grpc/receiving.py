@@ -1,6 +1,6 @@
 """What comes in: bytes to frames, frames to calls and messages (RFC 9113).
 
-`receive` takes octets cut anywhere. A `ConnectionFault` ends the connection, a `StreamFault` the
+`receive` takes bytes cut anywhere. A `ConnectionFault` ends the connection, a `StreamFault` the
 stream; everything a peer can repeat without end costs it tokens of a bucket.
 """
 
@@ -87,25 +87,25 @@ def start_http2(connection: Connection) -> None:
     )
 
 
-def receive(connection: Connection, octets: bytes, now: float) -> None:
-    """Take in octets of a connection that speaks HTTP/2, after the preface."""
+def receive(connection: Connection, data: bytes, now: float) -> None:
+    """Take in bytes of a connection that speaks HTTP/2, after the preface."""
     connection.now = now
     connection.received_at = now
     try:
-        _read_frames(connection, octets)
+        _read_frames(connection, data)
     except ConnectionFault as fault:
         close_connection(connection, fault.code, fault.reason)
     if connection.partial and connection.is_closed:
         connection.partial = b""
 
 
-def _read_frames(connection: Connection, octets: bytes) -> None:
+def _read_frames(connection: Connection, data: bytes) -> None:
     if connection.partial:
-        octets = connection.partial + octets
-    position, end = 0, len(octets)
+        data = connection.partial + data
+    position, end = 0, len(data)
     unpack = FRAME_HEADER.unpack_from
     while end - position >= FRAME_HEADER_BYTES:
-        length_and_type, flags, stream_id = unpack(octets, position)
+        length_and_type, flags, stream_id = unpack(data, position)
         length = length_and_type >> 8
         if length > FRAME_PAYLOAD_BYTES_MAX:
             raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "a frame larger than agreed")
@@ -118,12 +118,12 @@ def _read_frames(connection: Connection, octets: bytes) -> None:
             _check_expected(connection, kind, flags, stream_id & LOW_31_BITS)
         handler = _HANDLERS.get(kind, _receive_unknown)
         try:
-            handler(connection, flags, stream_id & LOW_31_BITS, octets[start:position])
+            handler(connection, flags, stream_id & LOW_31_BITS, data[start:position])
         except StreamFault as fault:
             _reset_faulty(connection, fault)
         if connection.is_closed:
             return
-    connection.partial = octets[position:]
+    connection.partial = data[position:]
 
 
 def _check_expected(connection: Connection, kind: int, flags: int, stream_id: int) -> None:
@@ -159,7 +159,7 @@ def _spend_idle(connection: Connection, count: float = 1) -> None:
 
 
 def _strip_padding(payload: bytes, start: int) -> bytes:
-    """Return the payload from ``start`` without its padding, whose length is its first octet."""
+    """Return the payload from ``start`` without its padding, whose length is its first byte."""
     if not payload or payload[0] > len(payload) - 1 - start:
         raise ConnectionFault(_PROTOCOL, "more padding than payload")
     return payload[1 + start : len(payload) - payload[0]]
@@ -298,7 +298,7 @@ def _refuse_request(connection: Connection, flags: int, stream_id: int, refusal:
 
 
 def _open_request(connection: Connection, flags: int, stream_id: int, head: Head) -> None:
-    """Begin a plain request: its body is a stream of octets."""
+    """Begin a plain request: its body is a stream of bytes."""
     stream = _open(connection, stream_id, head)
     stream.is_announced = True
     connection.shared.request_count += 1

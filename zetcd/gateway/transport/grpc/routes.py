@@ -1,9 +1,9 @@
 """Recognizes a request's headers without decoding them again.
 
 Two caches, both plain dictionaries that are emptied when full:
-    by octets  per connection: block → head. A block may be kept only if decoding it left the dynamic
+    by bytes  per connection: block → head. A block may be kept only if decoding it left the dynamic
                table as it was, and everything kept is forgotten when a later block changes the table:
-               equal octets then mean equal fields.
+               equal bytes then mean equal fields.
     by fields  per process: what the client said apart from its time-out → head. Clients with
                deadlines change the table with every call, so that only this one helps them.
 """

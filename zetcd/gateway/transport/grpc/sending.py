@@ -129,12 +129,12 @@ def begin_response(connection: Connection, stream: Stream, block: bytes) -> None
     stream.has_headers = connection.has_answered = True
 
 
-def send_octets(connection: Connection, stream: Stream, octets: bytes) -> Sent:
+def send_bytes(connection: Connection, stream: Stream, data: bytes) -> Sent:
     """Send a chunk of the body of such an answer, if there is room."""
     if not has_room(connection, stream):
         stream.wants_room = True
         return Sent.FULL
-    _enqueue(connection, stream, octets)
+    _enqueue(connection, stream, data)
     return Sent.TAKEN
 
 
@@ -173,7 +173,7 @@ def send(connection: Connection, stream: Stream, message: bytes) -> Sent:
 
 
 def begin_message(connection: Connection, stream: Stream, length: int) -> Sent:
-    """Begin a message whose octets come in parts, by `send_part`."""
+    """Begin a message whose bytes come in parts, by `send_part`."""
     assert not stream.has_trailers, "a message after the end of the call"
     assert not stream.part_left, "a message within a message"
     assert 0 <= length <= MESSAGE_BYTES_MAX
@@ -188,7 +188,7 @@ def begin_message(connection: Connection, stream: Stream, length: int) -> Sent:
 
 
 def send_part(connection: Connection, stream: Stream, part: bytes) -> Sent:
-    """Send the next octets of the message that was begun, if there is room."""
+    """Send the next bytes of the message that was begun, if there is room."""
     assert len(part) <= stream.part_left, "more bytes than announced"
     if not has_room(connection, stream):
         stream.wants_room = True
@@ -274,7 +274,7 @@ def schedule(connection: Connection, stream: Stream) -> None:
 
 
 def pump(connection: Connection) -> None:
-    """Turn queued octets into frames: one for each stream in turn, as far as windows and turn go."""
+    """Turn queued bytes into frames: one for each stream in turn, as far as windows and turn go."""
     ready = connection.ready
     turn_bytes_max = connection.options.turn_bytes_max
     while (
@@ -326,12 +326,12 @@ def _send_frame(connection: Connection, stream: Stream) -> None:
     connection.reading.taken_bytes += size
     _count_queued(connection, stream, -size)
     if size >= _USEFUL_BYTES_MIN or not stream.queued_bytes:
-        # A window opened by the octet earns nothing.
+        # A window opened by the byte earns nothing.
         connection.useful_count += 1
 
 
 def _take_queued(stream: Stream, size: int) -> bytes:
-    """Remove and return ``size`` octets of the queue, which has as many."""
+    """Remove and return ``size`` bytes of the queue, which has as many."""
     queue = stream.queue
     assert queue is not None
     start = stream.sent_of_first
@@ -427,7 +427,7 @@ def announce_end(connection: Connection, stream: Stream, ending: Ending, code: C
 def refuse_call(connection: Connection, stream: Stream, status: Status, ending: Ending) -> None:
     """End a call by ourselves: its queue is dropped, the status is sent."""
     if stream.has_trailers:
-        # The application finished it before; its octets never found a window.
+        # The application finished it before; its bytes never found a window.
         reset(connection, stream.id, ErrorCode.CANCEL)
         forget(connection, stream)
         return

@@ -59,9 +59,9 @@ class Stream:
         self.head = head
         #: What the metrics of the method gave when the call began.
         self.began_at = 0.0
-        #: Octets of DATA the client lets us send; below 0 after it shrank its windows.
+        #: Bytes of DATA the client lets us send; below 0 after it shrank its windows.
         self.send_window = send_window
-        #: Octets of DATA the client may still send.
+        #: Bytes of DATA the client may still send.
         self.receive_window = receive_window
         #: The client has ended its side.
         self.is_remote_closed = False
@@ -78,16 +78,16 @@ class Stream:
         self.message_count = 0
         #: Complete message of a call whose end has not come.
         self.only_message: bytes | None = None
-        #: Octets of DATA that content-length still promises; None: no promise.
+        #: Bytes of DATA that content-length still promises; None: no promise.
         self.content_left: int | None = head.content_length
-        #: Message octets to be sent as DATA.
+        #: Message bytes to be sent as DATA.
         self.queue: deque[bytes] | None = None
         self.queued_bytes = 0
-        #: Octets of the queue that have left.
+        #: Bytes of the queue that have left.
         self.sent_bytes = 0
-        #: Octets of the first chunk of `queue` that are sent.
+        #: Bytes of the first chunk of `queue` that are sent.
         self.sent_of_first = 0
-        #: Octets that `send_part` still owes to the message that was begun.
+        #: Bytes that `send_part` still owes to the message that was begun.
         self.part_left = 0
         #: Block that ends the stream once the queue is empty; empty: DATA ends it.
         self.trailers = b""

@@ -50,8 +50,8 @@ from zetcd.gateway.transport.grpc.sending import (
     release_acks,
     reset,
     send,
+    send_bytes,
     send_headers,
-    send_octets,
     send_part,
 )
 from zetcd.gateway.transport.grpc.stream import Stream
@@ -66,7 +66,7 @@ class Output(NamedTuple):
     """What one connection writes in a turn."""
 
     number: int
-    octets: bytes
+    data: bytes
     #: Close the socket after that; the connection is already forgotten here.
     is_last: bool
 
@@ -92,7 +92,7 @@ class Transport:
         self._now = 0.0
         self._last_number = 0
         self._is_draining = False
-        #: Octets of all connections, for ``etcd_network_client_grpc_*_bytes_total``.
+        #: Bytes of all connections, for ``etcd_network_client_grpc_*_bytes_total``.
         self.received_bytes = 0
         self.sent_bytes = 0
 
@@ -119,30 +119,30 @@ class Transport:
         set_timer(connection, now + self.options.handshake_timeout, now)
         return connection.number
 
-    def receive(self, number: int, octets: bytes, now: float) -> bytes | None:
-        """Take in octets of a connection, cut anywhere.
+    def receive(self, number: int, data: bytes, now: float) -> bytes | None:
+        """Take in bytes of a connection, cut anywhere.
 
         Returns:
-            None, or, when the connection does not speak HTTP/2, all its octets so far: it is
+            None, or, when the connection does not speak HTTP/2, all its bytes so far: it is
             forgotten here and somebody else's.
         """
         connection = self._connections.get(number)
         if connection is None or connection.is_closed:
             return None
-        self.received_bytes += len(octets)
+        self.received_bytes += len(data)
         self._now = now
         if not connection.is_http2:
-            connection.greeting += octets
+            connection.greeting += data
             protocol = protocol_of(connection.greeting)
             if protocol is Protocol.OTHER:
                 self.lost(number)
                 return connection.greeting
             if protocol is Protocol.UNDECIDED:
                 return None
-            octets = connection.greeting[len(PREFACE) :]
+            data = connection.greeting[len(PREFACE) :]
             connection.greeting = b""
             start_http2(connection)
-        receive(connection, octets, now)
+        receive(connection, data, now)
         self._touch(connection)
         if connection.is_paused:
             self._check_control_backlog(connection)
@@ -247,14 +247,14 @@ class Transport:
         return Sent.GONE if found is None else self._after(found[0], send(*found, message))
 
     def begin_message(self, token: int, length: int) -> Sent:
-        """Begin a message of ``length`` octets that come by `send_part`, so that it may be huge."""
+        """Begin a message of ``length`` bytes that come by `send_part`, so that it may be huge."""
         found = self._find(token)
         if found is None:
             return Sent.GONE
         return self._after(found[0], begin_message(*found, length))
 
     def send_part(self, token: int, part: bytes) -> Sent:
-        """Send the next octets of the message begun."""
+        """Send the next bytes of the message begun."""
         found = self._find(token)
         return Sent.GONE if found is None else self._after(found[0], send_part(*found, part))
 
@@ -304,7 +304,7 @@ class Transport:
         return 0 if connection is None else len(connection.streams)
 
     def queued_bytes(self, token: int) -> int:
-        """Return the octets that wait on a call for the client; 0 if it is over."""
+        """Return the bytes that wait on a call for the client; 0 if it is over."""
         found = self._find(token)
         return 0 if found is None else found[1].queued_bytes
 
@@ -327,10 +327,10 @@ class Transport:
             begin_response(*found, block)
             self._touch(found[0])
 
-    def send_octets(self, token: int, octets: bytes) -> Sent:
+    def send_bytes(self, token: int, data: bytes) -> Sent:
         """Send a chunk of its body."""
         found = self._find(token)
-        return Sent.GONE if found is None else self._after(found[0], send_octets(*found, octets))
+        return Sent.GONE if found is None else self._after(found[0], send_bytes(*found, data))
 
     def end_response(self, token: int) -> None:
         """End it, after what was sent."""
@@ -387,11 +387,11 @@ class Transport:
             if connection.acks and (connection.output or not connection.streams):
                 release_acks(connection)
             if connection.output or connection.is_closed:
-                octets = b"".join(connection.output)
+                data = b"".join(connection.output)
                 connection.output.clear()
                 connection.output_bytes = 0
-                self.sent_bytes += len(octets)
-                outputs.append(Output(number, octets, connection.is_closed))
+                self.sent_bytes += len(data)
+                outputs.append(Output(number, data, connection.is_closed))
             if connection.is_closed:
                 self._connections.pop(number, None)
                 shared.dirty.pop(number, None)
@@ -443,12 +443,12 @@ class Transport:
 
     @property
     def queued_bytes_total(self) -> int:
-        """Octets that wait for clients, of all calls."""
+        """Bytes that wait for clients, of all calls."""
         return self._shared.queued_bytes
 
     @property
     def assembling_bytes_total(self) -> int:
-        """Octets of unfinished messages, of all calls."""
+        """Bytes of unfinished messages, of all calls."""
         return self._shared.assembling_bytes
 
     # --- inside -----------------------------------------------------------------------------------

@@ -1,13 +1,13 @@
-r"""HTTP/1.1 for a server, without I/O: octets and time in, requests and calls out, and back.
+r"""HTTP/1.1 for a server, without I/O: bytes and time in, requests and calls out, and back.
 
 How it works
     h11 tells where a request's head, body and end are; this package routes the request. The driver goes
     in the same turns as that of gRPC (`zetcd.gateway.transport.grpc`), and calls of the JSON gateway are the same
     events, answered with the same verbs. JSON is translated on the way in and out, nowhere else:
 
-        octets ─► h11 ─► exchange ─► screened ─┬─► JSON ─► protobuf ─► Call, Opened, StreamMessage …
+        bytes ─► h11 ─► exchange ─► screened ─┬─► JSON ─► protobuf ─► Call, Opened, StreamMessage …
                                                └─► HttpRequest          for /health and its like
-        octets ◄─ h11 ◄─ JSON ◄─ protobuf ◄────┬── answer, send, finish …
+        bytes ◄─ h11 ◄─ JSON ◄─ protobuf ◄────┬── answer, send, finish …
                                                └── respond
 
     So a put over HTTP joins the same batch as one over gRPC, and what a call means is decided once.
@@ -23,7 +23,7 @@ Worked example
     ('/health', ('true',))
     >>> transport.respond(asked.token, Answer(200, "text/plain", b"fine"))
     >>> (output,) = transport.take_output()
-    >>> output.octets.partition(b"\r\n")[0], output.octets[-4:], output.is_last
+    >>> output.data.partition(b"\r\n")[0], output.data[-4:], output.is_last
     (b'HTTP/1.1 200 OK', b'fine', False)
 
 Streams
@@ -45,7 +45,7 @@ Files
     transport     all connections; the interface    binding        path → call
     connection    state of one connection           json_messages  JSON ↔ protobuf
     exchange      one request and its answer        json_stream    where an object ends
-    reading       octets → requests, calls          errors         status → HTTP
+    reading       bytes → requests, calls          errors         status → HTTP
     writing       answers                           access         hosts, origins
     web_socket    who may switch to WebSocket       frames         what is said then
     backlog       long work, in turns               json_writer    protobuf → JSON in steps

@@ -50,7 +50,7 @@ class HttpShared:
         #: Requests that the application was told of, and the connection of each.
         self.open: dict[int, HttpConnection] = {}
         self.last_token = HTTP_TOKENS
-        #: Octets of bodies whose end is missing, and of answers that wait, of all connections.
+        #: Bytes of bodies whose end is missing, and of answers that wait, of all connections.
         self.body_bytes = 0
         self.queued_bytes = 0
         #: Time of the call that is being served.
@@ -77,7 +77,7 @@ class HttpConnection:
     def __init__(
         self, number: int, shared: HttpShared, surface: Surface, *, is_secure: bool
     ) -> None:
-        """Start before the first octet."""
+        """Start before the first byte."""
         self.number = number
         self.shared = shared
         self.surface = surface
@@ -91,9 +91,9 @@ class HttpConnection:
         self.exchange: Exchange | None = None
         #: Reads what comes since the client has switched to WebSocket; h11 has no part in that.
         self.frames: FrameReader | None = None
-        #: Octets have come of a request that has not begun.
+        #: Bytes have come of a request that has not begun.
         self.has_partial = True
-        #: When the request's first octet came, or the last answer left.
+        #: When the request's first byte came, or the last answer left.
         self.since = shared.now
         self.is_reading = False
         self.output: deque[bytes | memoryview] = deque()
@@ -103,7 +103,7 @@ class HttpConnection:
         self.backlog_bytes = 0
         #: The first job holds memory that others wait for, and writes nothing yet.
         self.is_collecting = False
-        #: Octets that went to the socket.
+        #: Bytes that went to the socket.
         self.sent_bytes = 0
         #: The socket takes nothing at the moment; since when.
         self.is_paused = False
@@ -135,12 +135,12 @@ class HttpConnection:
             self.timer_at = due
             self.shared.timers.add(self.number, self.number, due, self.shared.now)
 
-    def write(self, octets: bytes | None) -> None:
-        """Queue octets for the socket."""
-        if octets:
-            self.output.append(octets)
-            self.output_bytes += len(octets)
-            self.shared.queued_bytes += len(octets)
+    def write(self, data: bytes | None) -> None:
+        """Queue bytes for the socket."""
+        if data:
+            self.output.append(data)
+            self.output_bytes += len(data)
+            self.shared.queued_bytes += len(data)
         self.shared.dirty[self.number] = self
 
     def take_output(self, bytes_max: int = sys.maxsize) -> bytes:

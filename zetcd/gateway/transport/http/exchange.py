@@ -105,7 +105,7 @@ class Exchange:
     binding: Binding | None = None
     #: What the metrics of the method gave when the call began.
     began_at: float = 0.0
-    #: Octets of the body so far, kept or not.
+    #: Bytes of the body so far, kept or not.
     body_bytes: int = 0
     #: Body of a request that is one message.
     body: bytearray = field(default_factory=bytearray)
@@ -121,7 +121,7 @@ class Exchange:
     is_open: bool = False
     #: The head of the answer has been sent; what is wrong from here on cannot be said in it.
     has_begun: bool = False
-    #: Octets that `send_part` still owes to the message that was begun.
+    #: Bytes that `send_part` still owes to the message that was begun.
     part_left: int = 0
     #: Translates that message.
     writer: JsonWriter | None = None
@@ -140,5 +140,5 @@ class Exchange:
 
     @property
     def kept_bytes(self) -> int:
-        """Octets of the body that are kept, as all bodies together are counted."""
+        """Bytes of the body that are kept, as all bodies together are counted."""
         return len(self.body) + (0 if self.splitter is None else self.splitter.kept_bytes)

@@ -37,9 +37,9 @@ class WebSocketFault(Exception):
 
 
 class FramePart(NamedTuple):
-    """Octets of a message; where it ends is for JSON to say."""
+    """Bytes of a message; where it ends is for JSON to say."""
 
-    octets: bytes
+    data: bytes
 
 
 class Control(NamedTuple):
@@ -83,43 +83,43 @@ class FrameReader:
     def __init__(self) -> None:
         """Expect a frame."""
         self._buffer = b""
-        #: Octets that the payload of a data frame still has.
+        #: Bytes that the payload of a data frame still has.
         self._left = 0
         self._mask = b""
-        #: Octets of that payload so far, modulo the mask.
+        #: Bytes of that payload so far, modulo the mask.
         self._offset = 0
         #: A message has begun whose last frame has not come.
         self._is_in_message = False
 
-    def feed(self, octets: bytes) -> Iterator[FramePart | Control]:
-        """Yield what ``octets`` bring.
+    def feed(self, data: bytes) -> Iterator[FramePart | Control]:
+        """Yield what ``data`` bring.
 
         Raises:
             WebSocketFault: what comes is no frame of a client.
         """
-        octets, self._buffer = self._buffer + octets, b""
+        data, self._buffer = self._buffer + data, b""
         position = 0
-        while position < len(octets):
+        while position < len(data):
             if self._left:
-                payload = octets[position : position + self._left]
+                payload = data[position : position + self._left]
                 position += len(payload)
                 yield FramePart(unmask(payload, self._mask, self._offset))
                 self._left -= len(payload)
                 self._offset = (self._offset + len(payload)) % 4
                 continue
-            header = _read_header(octets, position)
+            header = _read_header(data, position)
             if header is None:
                 break
             if header.opcode in _CONTROLS:
                 end = header.end + header.length
-                if end > len(octets):
+                if end > len(data):
                     break
-                yield Control(header.opcode, unmask(octets[header.end : end], header.mask, 0))
+                yield Control(header.opcode, unmask(data[header.end : end], header.mask, 0))
                 position = end
             else:
                 position = header.end
                 self._begin(header)
-        self._buffer = octets[position:]
+        self._buffer = data[position:]
 
     def _begin(self, header: _Header) -> None:
         """Note a frame of a message; its payload follows."""
@@ -139,11 +139,11 @@ class _Header(NamedTuple):
     end: int
 
 
-def _read_header(octets: bytes, start: int) -> _Header | None:
+def _read_header(data: bytes, start: int) -> _Header | None:
     """Return the header at ``start``; None: its end is missing."""
-    if len(octets) < start + 2:
+    if len(data) < start + 2:
         return None
-    first, second = octets[start], octets[start + 1]
+    first, second = data[start], data[start + 1]
     opcode, is_final, length = first & 0xF, bool(first & _FINAL), second & ~_MASKED
     if first & _RESERVED or opcode not in _OPCODES:
         raise WebSocketFault("a frame of an extension that was not agreed on")
@@ -154,17 +154,17 @@ def _read_header(octets: bytes, start: int) -> _Header | None:
     extended = {126: _SHORT, 127: _LONG}.get(length)
     at = start + 2
     end = at + (extended.size if extended else 0) + 4
-    if len(octets) < end:
+    if len(data) < end:
         return None
     if extended is not None:
-        (length,) = extended.unpack_from(octets, at)
+        (length,) = extended.unpack_from(data, at)
         if length >> 63:
             raise WebSocketFault("a frame of an impossible length")
-    return _Header(opcode, is_final, length, octets[end - 4 : end], end)
+    return _Header(opcode, is_final, length, data[end - 4 : end], end)
 
 
 def unmask(payload: bytes, mask: bytes, offset: int) -> bytes:
-    """Return what a client has said; ``offset`` octets of it came before."""
+    """Return what a client has said; ``offset`` bytes of it came before."""
     size = len(payload)
     keys = (mask[offset:] + mask[:offset]) * (size // 4 + 1)
     both = int.from_bytes(payload, "big") ^ int.from_bytes(keys[:size], "big")

@@ -92,7 +92,7 @@ def _writer(field: FieldDescriptor) -> Callable[[object], JsonValue]:
 # --- in --------------------------------------------------------------------------------------------
 
 
-def read_json(octets: bytes, kind: type[P], options: HttpOptions = _USUAL) -> P:
+def read_json(data: bytes, kind: type[P], options: HttpOptions = _USUAL) -> P:
     """Return the message of ``kind`` that a text begins with; an empty one is an empty message.
 
     As in etcd, what follows the first value is not looked at.
@@ -100,7 +100,7 @@ def read_json(octets: bytes, kind: type[P], options: HttpOptions = _USUAL) -> P:
     Raises:
         BadJson: it is no JSON, not of such a message, or beyond a limit of ``options``.
     """
-    reader = JsonReader(octets, kind, options)
+    reader = JsonReader(data, kind, options)
     while not reader.is_done:
         reader.step()
     return reader.message
@@ -109,10 +109,10 @@ def read_json(octets: bytes, kind: type[P], options: HttpOptions = _USUAL) -> P:
 class JsonReader(Generic[P]):
     """Reads a message as `read_json` does, in steps."""
 
-    def __init__(self, octets: bytes, kind: type[P], options: HttpOptions) -> None:
+    def __init__(self, data: bytes, kind: type[P], options: HttpOptions) -> None:
         """Parse the text; raises as `read_json`."""
-        if len(octets) > options.json_values_max:
-            count = octets.count(b"{") + octets.count(b"[") + octets.count(b",")
+        if len(data) > options.json_values_max:
+            count = data.count(b"{") + data.count(b"[") + data.count(b",")
             if count > options.json_values_max:
                 raise BadJson(
                     f"the message has {count} objects, lists and commas, at most {options.json_values_max} are allowed"
@@ -121,7 +121,7 @@ class JsonReader(Generic[P]):
         self._items_max = options.json_list_items_max
         #: Messages that are not filled yet: each with its JSON, its path and its depth.
         self._left: deque[tuple[ProtoMessage, JsonValue, str, int]] = deque()
-        self._left.append((self.message, _parse(octets), "", 0))
+        self._left.append((self.message, _parse(data), "", 0))
 
     @property
     def is_done(self) -> bool:
@@ -182,9 +182,9 @@ class JsonReader(Generic[P]):
                 target.append(scalar)
 
 
-def _parse(octets: bytes) -> JsonValue:
+def _parse(data: bytes) -> JsonValue:
     try:
-        text = octets.decode().lstrip(" \t\r\n")
+        text = data.decode().lstrip(" \t\r\n")
         if not text:
             return {}
         return cast(JsonValue, _DECODER.raw_decode(text)[0])

@@ -1,6 +1,6 @@
 """A client's stream of JSON objects: where one ends and the next begins.
 
-Knows nothing of what is in them. Each octet is looked at once, however small the chunks it comes in.
+Knows nothing of what is in them. Each byte is looked at once, however small the chunks it comes in.
 """
 
 from __future__ import annotations
@@ -17,16 +17,16 @@ _WHITE_SPACE: Final = b" \t\r\n"
 
 
 class JsonSplitter:
-    """Cuts octets into the objects they contain.
+    """Cuts bytes into the objects they contain.
 
-    Invariant: `_buffer` begins with the object that is not complete, `_scanned` octets of which have
+    Invariant: `_buffer` begins with the object that is not complete, `_scanned` bytes of which have
     been looked at.
     """
 
     __slots__ = ("_buffer", "_bytes_max", "_depth", "_is_in_text", "_scanned")
 
     def __init__(self, bytes_max: int) -> None:
-        """Expect objects of at most ``bytes_max`` octets."""
+        """Expect objects of at most ``bytes_max`` bytes."""
         self._bytes_max = bytes_max
         self._buffer = bytearray()
         self._scanned = 0
@@ -35,20 +35,20 @@ class JsonSplitter:
 
     @property
     def kept_bytes(self) -> int:
-        """Octets of the object that is not complete."""
+        """Bytes of the object that is not complete."""
         return len(self._buffer)
 
     def drop(self) -> None:
         """Forget it."""
         self._buffer.clear()
 
-    def feed(self, octets: bytes) -> list[bytes]:
-        """Take octets; return the objects that are now complete.
+    def feed(self, data: bytes) -> list[bytes]:
+        """Take bytes; return the objects that are now complete.
 
         Raises:
             BadJson: something else than an object, or one that is too large.
         """
-        self._buffer += octets
+        self._buffer += data
         objects: list[bytes] = []
         while (end := self._find_end()) is not None:
             objects.append(bytes(self._buffer[:end]))
@@ -80,17 +80,17 @@ class JsonSplitter:
         position = self._scanned
         while (mark := _MARK.search(buffer, position)) is not None:
             position = mark.end()
-            octet = mark[0]
-            if octet == b"\\":
+            byte = mark[0]
+            if byte == b"\\":
                 if position == len(buffer):
-                    # The escaped octet is still to come: look at both then.
+                    # The escaped byte is still to come: look at both then.
                     self._scanned = mark.start()
                     return None
                 position += 1
-            elif octet == b'"':
+            elif byte == b'"':
                 self._is_in_text = not self._is_in_text
             elif not self._is_in_text:
-                self._depth += 1 if octet == b"{" else -1
+                self._depth += 1 if byte == b"{" else -1
                 if not self._depth:
                     return position
         self._scanned = max(position, len(buffer))

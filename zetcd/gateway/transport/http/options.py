@@ -73,7 +73,7 @@ class HttpOptions:
 
     # --- time
 
-    #: For TLS, and for the first line and the headers of a request once its first octet came (etcd has
+    #: For TLS, and for the first line and the headers of a request once its first byte came (etcd has
     #: five minutes).
     handshake_timeout: float = 10.0
     #: For a body that is one message; a stream of messages may take as long as it likes.

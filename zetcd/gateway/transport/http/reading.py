@@ -89,17 +89,17 @@ _TOO_LARGE: Final = Status(Code.RESOURCE_EXHAUSTED, "http: request body too larg
 _NO_ROOM: Final = Status(Code.RESOURCE_EXHAUSTED, "etcdserver: too many requests")
 
 
-def receive(connection: HttpConnection, octets: bytes) -> None:
-    """Take in octets of a connection, cut anywhere."""
+def receive(connection: HttpConnection, data: bytes) -> None:
+    """Take in bytes of a connection, cut anywhere."""
     if connection.is_closed or connection.is_lingering:
         return
     if connection.frames is not None:
-        _take_frames(connection, connection.frames, octets)
+        _take_frames(connection, connection.frames, data)
         return
     if connection.exchange is None and not connection.has_partial:
         connection.has_partial = True
         connection.since = connection.shared.now
-    connection.machine.receive_data(octets)
+    connection.machine.receive_data(data)
     read_on(connection)
 
 
@@ -319,35 +319,35 @@ def _length(exchange: Exchange) -> int:
 # --- the body ----------------------------------------------------------------------------------------
 
 
-def _take_body(connection: HttpConnection, octets: bytes) -> None:
+def _take_body(connection: HttpConnection, data: bytes) -> None:
     exchange, shared = connection.exchange, connection.shared
     if exchange is None:
         return
-    exchange.body_bytes += len(octets)
+    exchange.body_bytes += len(data)
     if exchange.splitter is not None:
-        _take_messages(connection, exchange, exchange.splitter, octets)
+        _take_messages(connection, exchange, exchange.splitter, data)
     elif exchange.refusal is not None or exchange.binding is None:
         if exchange.body_bytes > _UNWANTED_BYTES_MAX:
             too_large = text_error(413, "request body too large\n")
             respond(connection, exchange, exchange.refusal or too_large)
     elif max(exchange.body_bytes, _length(exchange)) > shared.options.body_bytes_max:
         respond(connection, exchange, call_error(_TOO_LARGE, 413))
-    elif shared.body_bytes + len(octets) > shared.options.process_body_bytes_max:
+    elif shared.body_bytes + len(data) > shared.options.process_body_bytes_max:
         shared.refusals["request-memory"] += 1
         respond(connection, exchange, call_error(_NO_ROOM))
     else:
-        exchange.body += octets
-        shared.body_bytes += len(octets)
+        exchange.body += data
+        shared.body_bytes += len(data)
 
 
 def _take_messages(
-    connection: HttpConnection, exchange: Exchange, splitter: JsonSplitter, octets: bytes
+    connection: HttpConnection, exchange: Exchange, splitter: JsonSplitter, data: bytes
 ) -> None:
     """Take a chunk of a stream of messages."""
     shared, kept_bytes = connection.shared, exchange.kept_bytes
     try:
         try:
-            texts = splitter.feed(octets)
+            texts = splitter.feed(data)
         finally:
             shared.body_bytes += exchange.kept_bytes - kept_bytes
         for text in texts:
@@ -506,15 +506,15 @@ def _switch(connection: HttpConnection, exchange: Exchange) -> None:
     _take_frames(connection, connection.frames, machine.trailing_data[0])
 
 
-def _take_frames(connection: HttpConnection, reader: FrameReader, octets: bytes) -> None:
+def _take_frames(connection: HttpConnection, reader: FrameReader, data: bytes) -> None:
     """Take a chunk of what a client says by WebSocket."""
     exchange = connection.exchange
     assert exchange is not None
     assert exchange.splitter is not None
     try:
-        for each in reader.feed(octets):
+        for each in reader.feed(data):
             if type(each) is FramePart:
-                _take_messages(connection, exchange, exchange.splitter, each.octets)
+                _take_messages(connection, exchange, exchange.splitter, each.data)
             elif type(each) is Control:
                 _take_control(connection, exchange, each)
             if not exchange.is_open:

@@ -100,13 +100,13 @@ class HttpTransport:
         connection.set_timer()
         return connection.number
 
-    def receive(self, number: int, octets: bytes, now: float) -> bytes | None:
-        """Take in octets; there is nobody else to hand them to: the answer is None."""
+    def receive(self, number: int, data: bytes, now: float) -> bytes | None:
+        """Take in bytes; there is nobody else to hand them to: the answer is None."""
         self._shared.now = now
         connection = self._connections.get(number)
         if connection is not None:
-            self.received_bytes += len(octets)
-            receive(connection, octets)
+            self.received_bytes += len(data)
+            receive(connection, data)
         return None
 
     def is_connected(self, number: int) -> bool:
@@ -263,7 +263,7 @@ class HttpTransport:
         return self._shared.refusals
 
     def queued_bytes(self, token: int) -> int:
-        """Return the octets that wait for the client; 0 if the call is over."""
+        """Return the bytes that wait for the client; 0 if the call is over."""
         found = self._find(token)
         return 0 if found is None else found[0].queued_bytes
 
@@ -272,7 +272,7 @@ class HttpTransport:
         return True
 
     def taken_bytes(self, token: int) -> int:
-        """Return a number that grows with what the client takes: the octets of its connection."""
+        """Return a number that grows with what the client takes: the bytes of its connection."""
         found = self._find(token)
         return 0 if found is None else found[0].sent_bytes
 
@@ -301,13 +301,13 @@ class HttpTransport:
                 continue
             if connection.output or connection.is_closed:
                 is_ending = connection.is_closed or connection.is_lingering
-                octets = connection.take_output(
+                data = connection.take_output(
                     sys.maxsize if is_ending else self.options.turn_bytes_max
                 )
                 if connection.output:
                     shared.dirty[number] = connection
-                self.sent_bytes += len(octets)
-                outputs.append(Output(number, octets, connection.is_closed))
+                self.sent_bytes += len(data)
+                outputs.append(Output(number, data, connection.is_closed))
             if connection.is_closed:
                 self._connections.pop(number, None)
             self._tell_room(connection)
@@ -353,7 +353,7 @@ class HttpTransport:
 
     @property
     def queued_bytes_total(self) -> int:
-        """Octets that wait for clients, of all connections."""
+        """Bytes that wait for clients, of all connections."""
         return self._shared.queued_bytes
 
     # --- inside -----------------------------------------------------------------------------------

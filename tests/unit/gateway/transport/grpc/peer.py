@@ -89,15 +89,15 @@ class Frame:
     payload: bytes = field(repr=False)
 
 
-def parse(octets: bytes) -> list[Frame]:
-    """Return the frames of ``octets``, which must be whole."""
+def parse(raw: bytes) -> list[Frame]:
+    """Return the frames of ``raw``, which must be whole."""
     frames, position = [], 0
-    while position < len(octets):
-        first, flags, stream_id = FRAME_HEADER.unpack_from(octets, position)
+    while position < len(raw):
+        first, flags, stream_id = FRAME_HEADER.unpack_from(raw, position)
         start = position + 9
         position = start + (first >> 8)
-        assert position <= len(octets), "a frame cut short"
-        frames.append(Frame(first & 0xFF, flags, stream_id, octets[start:position]))
+        assert position <= len(raw), "a frame cut short"
+        frames.append(Frame(first & 0xFF, flags, stream_id, raw[start:position]))
     return frames
 
 
@@ -126,9 +126,9 @@ class Peer:
             assert [frame.kind for frame in started] == [SETTINGS, WINDOW_UPDATE, SETTINGS]
             self.send(pack_frame(SETTINGS, ACK, 0, b""))
 
-    def send(self, *octets: bytes) -> None:
+    def send(self, *raw: bytes) -> None:
         """Say something."""
-        assert self.transport.receive(self.number, b"".join(octets), self.now) is None
+        assert self.transport.receive(self.number, b"".join(raw), self.now) is None
 
     def events(self) -> list[Event]:
         """Return what the application hears."""
@@ -136,16 +136,16 @@ class Peer:
 
     def take(self) -> list[Frame]:
         """Return what the server says now, until it has nothing more to say."""
-        octets = b""
+        raw = b""
         while self.transport.has_output:
             outputs = self.transport.take_output()
             if not outputs:
                 break
             for output in outputs:
                 if output.number == self.number:
-                    octets += output.octets
+                    raw += output.data
                     self.is_closed |= output.is_last
-        frames = parse(octets)
+        frames = parse(raw)
         self.frames += frames
         return frames
 

@@ -19,7 +19,7 @@ from zetcd.http2.codes import OK, Status
 )
 def test_texts_survive_percent_encoding(text: str) -> None:
     encoded = percent_encode(text)
-    assert all(0x20 <= octet < 0x7F for octet in encoded)
+    assert all(0x20 <= byte < 0x7F for byte in encoded)
     assert urllib.parse.unquote(encoded.decode()) == text
 
 

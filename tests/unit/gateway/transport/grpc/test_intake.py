@@ -49,7 +49,7 @@ def turn(transport: Transport, senders: list[Sender], *, silent=()) -> list:
     calls = transport.take_events()
     by_number = {sender.peer.number: sender for sender in senders}
     for output in transport.take_output():
-        for frame in parse(output.octets):
+        for frame in parse(output.data):
             assert frame.kind == WINDOW_UPDATE
             by_number[output.number].windows[frame.stream_id] += int.from_bytes(frame.payload)
     return calls

@@ -60,7 +60,7 @@ def test_the_answer_to_a_ping_leaves_with_the_answer_to_the_call() -> None:
     assert not peer.take()
     peer.transport.answer(peer.events()[0].token, b"x")
     (output,) = peer.transport.take_output()
-    kinds = [frame.kind for frame in parse(output.octets)]
+    kinds = [frame.kind for frame in parse(output.data)]
     assert kinds == [HEADERS, DATA, HEADERS, PING]
 
 

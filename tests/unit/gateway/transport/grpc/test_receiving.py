@@ -77,8 +77,8 @@ def test_a_whole_call_is_one_event() -> None:
 def test_a_call_in_many_chunks_is_the_same_event() -> None:
     peer = Peer()
     peer.send(headers(1, header_block()))
-    for octet in message(b"hello"):
-        peer.send(data(1, bytes((octet,))))
+    for byte in message(b"hello"):
+        peer.send(data(1, bytes((byte,))))
         assert not peer.events()
     peer.send(data(1, b"", is_last=True))
     (event,) = peer.events()
@@ -159,9 +159,9 @@ def test_a_block_may_be_continued() -> None:
 
 def test_the_reserved_bit_is_ignored() -> None:
     peer = Peer()
-    octets = bytearray(call(1, b"hello"))
-    octets[5] |= 0x80
-    peer.send(bytes(octets))
+    raw = bytearray(call(1, b"hello"))
+    raw[5] |= 0x80
+    peer.send(bytes(raw))
     assert len(peer.events()) == 1
 
 

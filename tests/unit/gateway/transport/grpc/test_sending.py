@@ -280,7 +280,7 @@ def test_a_turn_writes_no_more_than_its_share() -> None:
     peer.transport.answer(token, b"x" * 500_000)
     chunks = []
     while peer.transport.has_output:
-        chunks += [len(output.octets) for output in peer.transport.take_output()]
+        chunks += [len(output.data) for output in peer.transport.take_output()]
     assert max(chunks) < 50_000 + 17_000
     assert len(chunks) >= 8
 

@@ -40,20 +40,20 @@ from zetcd.http2.frames import (
 
 
 @pytest.mark.parametrize(
-    "request_octets",
+    "request_bytes",
     [b"GET / HTTP/1.1\r\n\r\n", b"POST /v3/kv/range HTTP/1.1\r\n", b"PUT", b"\x16\x03\x01", b"PRX"],
 )
-def test_other_protocols_are_handed_back_with_all_their_octets(request_octets: bytes) -> None:
-    for cut in range(len(request_octets)):
+def test_other_protocols_are_handed_back_with_all_their_bytes(request_bytes: bytes) -> None:
+    for cut in range(len(request_bytes)):
         transport = Transport(methods())
         number = transport.connect(0.0)
         assert number is not None
-        seen = transport.receive(number, request_octets[:cut], 0.0) if cut else None
+        seen = transport.receive(number, request_bytes[:cut], 0.0) if cut else None
         if seen is None:
-            seen = transport.receive(number, request_octets[cut:], 0.0)
-            assert seen == request_octets
+            seen = transport.receive(number, request_bytes[cut:], 0.0)
+            assert seen == request_bytes
         else:
-            assert seen == request_octets[:cut]
+            assert seen == request_bytes[:cut]
         assert transport.connection_count == 0
         assert not transport.has_output
 
@@ -62,9 +62,9 @@ def test_the_preface_may_be_cut_anywhere() -> None:
     for cut in range(len(PREFACE)):
         assert protocol_of(PREFACE[:cut]) is Protocol.UNDECIDED
     peer = Peer(is_started=False)
-    for octet in PREFACE:
+    for byte in PREFACE:
         assert not peer.frames
-        peer.send(bytes((octet,)))
+        peer.send(bytes((byte,)))
     assert len(peer.take()) == 2
 
 
@@ -113,7 +113,7 @@ def test_a_batch_of_answers_goes_to_each_its_own() -> None:
     first.transport.answer(12345, b"nobody")
     outputs = {output.number: output for output in first.transport.take_output()}
     assert sorted(outputs) == [first.number, second.number]
-    assert outputs[second.number].octets.count(message(b"x")) == 2
+    assert outputs[second.number].data.count(message(b"x")) == 2
 
 
 def test_a_thousand_streams_and_calls_may_be_open_at_once_on_one_connection() -> None:
@@ -149,7 +149,7 @@ def test_two_methods_of_one_path_are_a_defect() -> None:
         Transport([UNARY, Method(UNARY.path)])
 
 
-def test_octets_are_counted() -> None:
+def test_bytes_are_counted() -> None:
     peer = Peer()
     before = peer.transport.received_bytes, peer.transport.sent_bytes
     request = call(1, b"hello")

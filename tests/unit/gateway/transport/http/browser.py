@@ -29,17 +29,17 @@ class Browser:
         self.heard = b""
         self.is_closed = False
 
-    def say(self, octets: bytes | str) -> list[HttpEvent]:
-        """Send octets; return what the application hears."""
-        octets = octets.encode() if isinstance(octets, str) else octets
-        self.transport.receive(self.number, octets, self.now)
+    def say(self, data: bytes | str) -> list[HttpEvent]:
+        """Send bytes; return what the application hears."""
+        data = data.encode() if isinstance(data, str) else data
+        self.transport.receive(self.number, data, self.now)
         return self.listen()
 
     def listen(self) -> list[HttpEvent]:
         """Take what the server says; return what the application hears."""
         events = self.transport.take_events()
         while outputs := self.transport.take_output():
-            self.heard += b"".join(output.octets for output in outputs)
+            self.heard += b"".join(output.data for output in outputs)
             self.is_closed = self.is_closed or any(output.is_last for output in outputs)
         return events + self.transport.take_events()
 

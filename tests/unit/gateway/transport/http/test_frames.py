@@ -27,13 +27,13 @@ from zetcd.gateway.transport.http.frames import (
 HELLO = bytes.fromhex("818537fa213d7f9f4d5158")
 
 
-def read(octets: bytes, *, step: int = 1 << 30) -> tuple[bytes, list[Control]]:
-    """Return the octets of messages, and the control frames."""
+def read(data: bytes, *, step: int = 1 << 30) -> tuple[bytes, list[Control]]:
+    """Return the bytes of messages, and the control frames."""
     reader, content, controls = FrameReader(), b"", []
-    for at in range(0, len(octets), step):
-        for each in reader.feed(octets[at : at + step]):
+    for at in range(0, len(data), step):
+        for each in reader.feed(data[at : at + step]):
             if isinstance(each, FramePart):
-                content += each.octets
+                content += each.data
             else:
                 controls.append(each)
     return content, controls
@@ -65,7 +65,7 @@ def test_frames_may_be_cut_anywhere(step: int) -> None:
 
 
 @pytest.mark.parametrize(
-    "octets",
+    "data",
     [
         bytes.fromhex("810548656c6c6f"),
         masked(CONTINUATION, b"x"),
@@ -81,9 +81,9 @@ def test_frames_may_be_cut_anywhere(step: int) -> None:
         *("ping in chunks", "ping too large", "unknown", "reserved bit", "length"),
     ],
 )
-def test_what_is_no_frame(octets: bytes) -> None:
+def test_what_is_no_frame(data: bytes) -> None:
     with pytest.raises(WebSocketFault):
-        read(octets)
+        read(data)
 
 
 @given(st.binary(max_size=40), st.binary(min_size=4, max_size=4), st.integers(0, 3))
@@ -93,6 +93,6 @@ def test_unmasking(payload: bytes, mask: bytes, offset: int) -> None:
 
 
 @given(st.binary(max_size=64))
-def test_nothing_but_faults_comes_of_anything(octets: bytes) -> None:
+def test_nothing_but_faults_comes_of_anything(data: bytes) -> None:
     with contextlib.suppress(WebSocketFault):
-        read(octets)
+        read(data)

@@ -1,4 +1,4 @@
-"""From octets to calls: what is served, what is refused, and what it may cost."""
+"""From bytes to calls: what is served, what is refused, and what it may cost."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ def test_a_call_is_protobuf_by_the_time_it_is_heard_of() -> None:
     assert call.deadline is None
 
 
-def test_octets_may_be_cut_anywhere() -> None:
+def test_bytes_may_be_cut_anywhere() -> None:
     browser = Browser()
     text = request_of("POST", "/v3/kv/put", '{"key":"YQ=="}').encode()
-    events = [event for octet in text for event in browser.say(bytes((octet,)))]
+    events = [event for byte in text for event in browser.say(bytes((byte,)))]
     assert [type(event) for event in events] == [Call]
 
 
@@ -130,7 +130,7 @@ def test_no_gateway_is_nowhere_else() -> None:
 
 
 @pytest.mark.parametrize(
-    ("octets", "status"),
+    ("data", "status"),
     [
         (b"\x16\x03\x01\x02\x00\x01\x00", 400),
         (b"hello\r\n\r\n", 400),
@@ -146,9 +146,9 @@ def test_no_gateway_is_nowhere_else() -> None:
         (b"GET /" + b"x" * 70_000, 431),
     ],
 )
-def test_what_is_not_http(octets: bytes, status: int) -> None:
+def test_what_is_not_http(data: bytes, status: int) -> None:
     browser = Browser()
-    assert browser.say(octets) == []
+    assert browser.say(data) == []
     assert browser.status() == status
     assert browser.transport.stream_count == 0
 

@@ -116,7 +116,7 @@ def test_farewell() -> None:
     assert browser.answer()[1]["connection"] == "close"
 
 
-def test_octets_are_counted() -> None:
+def test_bytes_are_counted() -> None:
     browser = Browser()
     text = request_of("GET", "/nowhere")
     browser.say(text)

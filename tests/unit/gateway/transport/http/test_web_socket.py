@@ -138,11 +138,11 @@ def test_pings_are_answered_and_a_flood_of_them_is_not_kept() -> None:
     assert browser.is_closed
 
 
-@pytest.mark.parametrize("octets", [b"GET / HTTP/1.1\r\n\r\n", b"\x81\x05Hello"])
-def test_what_is_no_frame_ends_the_call(octets: bytes) -> None:
+@pytest.mark.parametrize("data", [b"GET / HTTP/1.1\r\n\r\n", b"\x81\x05Hello"])
+def test_what_is_no_frame_ends_the_call(data: bytes) -> None:
     browser = Browser()
     switched(browser)
-    (closed,) = endings(browser.say(octets))
+    (closed,) = endings(browser.say(data))
     assert closed.ending is Ending.REFUSED
     ((opcode, payload),) = frames(browser)
     assert (opcode, payload[:2]) == (CLOSE, b"\x03\xea")
