@@ -1,4 +1,4 @@
-"""The fixtures of the stories on Kubernetes; docs/testing.md says what the rig is.
+"""The fixtures of the stories on Kubernetes; README.md here says what the rig is.
 
 They use the rig that `python -m tests.kubernetes up` has left running. Otherwise they start one and remove it.
 """

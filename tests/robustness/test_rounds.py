@@ -9,7 +9,7 @@ import pytest
 from tests.robustness.catalogue import SHORT, FaultFactory, all_faults
 from tests.robustness.round import Verdict, run_round
 
-_ROWS = {1, 2, 3, 4, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22}
+_ROWS = set(range(1, 22))
 
 
 @pytest.mark.robustness
@@ -29,7 +29,7 @@ def test_every_promise_holds_when(make: FaultFactory, tmp_path: Path) -> None:
 
 
 def test_the_short_selection_has_every_row_but_the_longest() -> None:
-    assert {make().row for make in SHORT} == _ROWS - {22}
+    assert {make().row for make in SHORT} == _ROWS - {21}
     assert {make().row for make in all_faults()} == _ROWS
 
 

@@ -40,7 +40,15 @@ _PATTERNS = {
 }
 #: Code, and the targets of links.
 _NOT_PROSE = re.compile(r"^ *```.*?^ *```$|`[^`\n]*`|\]\([^)]*\)", re.MULTILINE | re.DOTALL)
-_PAGES = ("README.md", "CONTRIBUTING.md", "docs/**/*.md", "protocol/**/*.md", "clients/*.md")
+_PAGES = (
+    "README.md",
+    "CONTRIBUTING.md",
+    "docs/**/*.md",
+    "tests/*/README.md",
+    "tests/simulation/*/README.md",
+    "protocol/**/*.md",
+    "clients/*.md",
+)
 _OTHER_TEXTS = ("clients/*/README.md", "deploy/*", "charts/*/values.yaml", "examples/*", "Makefile")
 
 

@@ -24,8 +24,12 @@ ROOTED = re.compile(r"(?<![\w./-])(?:bench|deploy|docs|examples|tests|tools|zetc
 MODULE_FILE = re.compile(r"(?<![\w./*-])[\w/]*\w\.py\b")
 #: A module, or what is in it, as it is imported.
 DOTTED = re.compile(r"(?<![\w./-])zetcd(?:\.[A-Za-z_]\w*)+(?![\w/-])")
-PAGES = {str(file.relative_to(ROOT)): file.read_text() for file in sorted(DOCS.rglob("*.md"))}
-MARKDOWN = sorted(
+#: The pages beside the test suites.
+SUITES = sorted([*ROOT.glob("tests/*/README.md"), *ROOT.glob("tests/simulation/*/README.md")])
+PAGES = {
+    str(file.relative_to(ROOT)): file.read_text() for file in sorted(DOCS.rglob("*.md")) + SUITES
+}
+MARKDOWN = SUITES + sorted(
     file
     for pattern in ("*.md", "docs/**/*.md", "protocol/**/*.md", "clients/*.md", "clients/*/*.md")
     for file in ROOT.glob(pattern)
@@ -73,6 +77,12 @@ def test_the_index_of_the_manual_lists_every_page() -> None:
     assert sorted(pages - set(LINK.findall(PAGES["docs/README.md"]))) == ["README.md"]
 
 
+def test_the_overview_of_the_tests_leads_to_the_page_of_each_suite() -> None:
+    pages = {f"../{file.relative_to(ROOT)}" for file in SUITES}
+    assert len(pages) > 10
+    assert sorted(pages - set(LINK.findall(PAGES["docs/testing.md"]))) == []
+
+
 def anchors_of(file: Path) -> set[str]:
     """Return the names that GitHub gives to the headings of a page."""
     text = re.sub(r"^ *```.*?^ *```$", "", file.read_text(), flags=re.MULTILINE | re.DOTALL)
@@ -94,8 +104,8 @@ def test_names_that_the_glossary_finds_in_the_code_are_there() -> None:
 def test_tests_that_documents_name_exist() -> None:
     named = {
         (path, name)
-        for file in DOCS.rglob("*.md")
-        for path, name in re.findall(r"`(tests/[\w/]+\.py)::(\w+)`", file.read_text())
+        for text in PAGES.values()
+        for path, name in re.findall(r"`(tests/[\w/]+\.py)::(\w+)`", text)
     }
     assert len(named) > 50
     missing = []

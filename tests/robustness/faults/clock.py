@@ -1,4 +1,4 @@
-"""Row 9: clocks that jump, with libfaketime."""
+"""Row 8: clocks that jump, with libfaketime."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def _library() -> str:
 class ClockJump(Fault):
     """The clock of every member jumps, forth and back, or every second anew."""
 
-    row = 9
+    row = 8
 
     def __init__(self, what: str, offsets: tuple[str, ...], *, is_monotonic_too: bool) -> None:
         """``offsets`` are those of libfaketime, one after the other."""

@@ -1,4 +1,4 @@
-"""Rows 18 and 19: thousands of leases that end at once, and floods of watches."""
+"""Rows 17 and 18: thousands of leases that end at once, and floods of watches."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ _GROWTH_BYTES_MAX: Final = 64 * 1024 * 1024
 class MassExpiry(Fault):
     """Ten thousand leases end in the same second, while the leader is killed."""
 
-    row = 18
+    row = 17
 
     def __init__(self, *, kills_leader: bool) -> None:
         self.kills_leader = kills_leader
@@ -109,7 +109,7 @@ def _grant_many(client: Client) -> None:
 class WatchFlood(Fault):
     """Many watchers and writes, and clients that stand still for a long time."""
 
-    row = 19
+    row = 18
     # Its watchers begin at the first revision, and its history makes snapshots large.
     spared = (CompactionRequest, SnapshotReadRequest)
 

@@ -1,4 +1,4 @@
-"""Rows 10 to 12: disks that are full, that fail, and that are slow."""
+"""Rows 9 to 11: disks that are full, that fail, and that are slow."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _SLOW_SECONDS: Final = 8.0
 class DiskFull(Fault):
     """The disk of one member fills up; then there is room again, and the member starts."""
 
-    row = 10
+    row = 9
 
     def __init__(self, what: str, role: str) -> None:
         """Prepare for ``log`` or ``store``."""
@@ -102,7 +102,7 @@ class DiskFull(Fault):
 class FailingDisk(Fault):
     """One write or sync of one actor fails with EIO; the member stops and says so."""
 
-    row = 11
+    row = 10
 
     def __init__(self, actor: str, call: str, role: str, nth: int) -> None:
         self.actor, self.call, self.role, self.nth = actor, call, role, nth
@@ -157,7 +157,7 @@ class FailingDisk(Fault):
 class SlowDisk(Fault):
     """Every fdatasync of one member's log takes longer for a while."""
 
-    row = 12
+    row = 11
 
     def __init__(self, role: str, delay_ms: int) -> None:
         """``role`` is ``leader``, ``follower`` or ``all``."""

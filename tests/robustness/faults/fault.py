@@ -98,7 +98,7 @@ class Fault:
     enough, then `heal`, which mends the cluster: all members run and nothing is injected any more.
     """
 
-    #: Row of the fault table in ``docs/testing.md``.
+    #: Row of the fault table in ``tests/robustness/README.md``.
     row: int = 0
     #: Log lines that are the fault's own doing and no defect.
     expected_log: tuple[str, ...] = ()

@@ -1,4 +1,4 @@
-"""Rows 14 to 16: what a crash or a bad disk does to the log files of a stopped member.
+"""Rows 13 to 15: what a crash or a bad disk does to the log files of a stopped member.
 
 The cluster is loaded and stopped; then the real log of one member is damaged in a copy, again and again,
 and recovered each time. What recovery returns is compared with what was there before.
@@ -136,7 +136,7 @@ class _LogFault(Fault):
 class TornTail(_LogFault):
     """The file ends within its last bytes: what was before is recovered, and nothing else."""
 
-    row = 14
+    row = 13
     name = "torn log: cut anywhere in the last 64 KiB"
 
     def damage(self, copy: _LogCopy, stage: Stage) -> Iterator[str]:
@@ -154,7 +154,7 @@ class TornTail(_LogFault):
 class LostSectors(_LogFault):
     """Any of the sectors of the last batches, written and not yet synced, is missing."""
 
-    row = 15
+    row = 14
     name = "torn log: any subset of the last batch's sectors"
 
     def damage(self, copy: _LogCopy, stage: Stage) -> Iterator[str]:
@@ -204,7 +204,7 @@ def _compare(copy: _LogCopy, what: str, last_index: int) -> Iterator[str]:
 class FlippedBits(_LogFault):
     """A bit of the log changes: it is noticed, and nothing that was committed is cut off."""
 
-    row = 16
+    row = 15
     name = "log: flipped bits"
 
     def __init__(self) -> None:
@@ -253,7 +253,7 @@ def _flipped(content: bytes, position: int, bit: int) -> bytes:
 class FlippedStoreBits(Fault):
     """A bit of a value in the store changes: a check of the stopped member notices."""
 
-    row = 16
+    row = 15
     name = "store: flipped bits"
 
     def inject(self, stage: Stage) -> None:

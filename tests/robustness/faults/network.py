@@ -1,4 +1,4 @@
-"""Rows 6 and 8: cut, one-way, bridged and flapping networks; slow and lossy ones."""
+"""Rows 5 and 7: cut, one-way, bridged and flapping networks; slow and lossy ones."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class _NetworkFault(Fault):
 class Partition(_NetworkFault):
     """A network that falls into parts and comes together again."""
 
-    row = 6
+    row = 5
 
     def __init__(self, shape: str) -> None:
         """Prepare ``leader alone``, ``leader is not heard``, ``leader hears nothing`` or ``bridge``."""
@@ -99,7 +99,7 @@ class Partition(_NetworkFault):
 class Flapping(_NetworkFault):
     """The leader's links are cut and mended again and again."""
 
-    row = 6
+    row = 5
     name = f"partition: leader flaps {_FLAPS} x {_FLAP_SECONDS * 1000:.0f} ms"
 
     def inject(self, stage: Stage) -> None:
@@ -121,7 +121,7 @@ def _cut(links: Iterable[Link]) -> None:
 class BadNetwork(_NetworkFault):
     """Every link delays, loses, doubles or re-orders messages, or closes connections."""
 
-    row = 8
+    row = 7
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""Row 13: the power of one machine, or of all, goes and comes back."""
+"""Row 12: the power of one machine, or of all, goes and comes back."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class PowerLoss(Fault):
     The machine is in fact not booted again: that the store was on another mount must do.
     """
 
-    row = 13
+    row = 12
 
     def __init__(self, who: str) -> None:
         self.who = who

@@ -1,4 +1,4 @@
-"""Rows 7 and 17: a follower that needs a snapshot, and a stream that is hurt on its way."""
+"""Rows 6 and 16: a follower that needs a snapshot, and a stream that is hurt on its way."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ class NeedsSnapshot(Fault):
 class Blackhole(NeedsSnapshot):
     """Nothing reaches a follower, or leaves it, until the log that it needs is gone."""
 
-    row = 7
+    row = 6
     name = "network: a follower hears nothing until it needs a snapshot"
 
     def inject(self, stage: Stage) -> None:
@@ -79,7 +79,7 @@ class Blackhole(NeedsSnapshot):
 class HurtStream(NeedsSnapshot):
     """The stream of a snapshot is cut, or a bit of it flips; the digest tells, and it is sent again."""
 
-    row = 17
+    row = 16
 
     def __init__(self, what: str) -> None:
         """Prepare ``cut`` or ``altered``."""

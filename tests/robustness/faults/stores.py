@@ -1,4 +1,4 @@
-"""Rows 20 to 22: members whose store or disk is not what it was."""
+"""Rows 19 to 21: members whose store or disk is not what it was."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ class _StoreFault(Fault):
 class RebuiltStore(_StoreFault):
     """A reader of the store dies of SIGSEGV, so the member builds it again while its gateways run."""
 
-    row = 20
+    row = 19
     name = "SIGSEGV of a reader: the store is rebuilt under the gateways"
     expected_log = ("Fatal Python error",)
 
@@ -78,7 +78,7 @@ class RebuiltStore(_StoreFault):
 class LongReplay(_StoreFault):
     """A member without a checkpoint loses its store, as after a power loss, and replays a long log."""
 
-    row = 20
+    row = 19
 
     def __init__(self, release: str = "") -> None:
         """With ``release``, that version founds the cluster and writes most of the log."""
@@ -134,7 +134,7 @@ def _has_fence(node: Node) -> bool:
 class EmptyDisk(_StoreFault):
     """A member starts on an empty disk, beside the others or while they are down."""
 
-    row = 21
+    row = 20
 
     def __init__(self, *, is_alone: bool) -> None:
         self._is_alone = is_alone
@@ -171,7 +171,7 @@ class ReturningDisk(_StoreFault):
     are lost: what remains to be checked is that no answer is wrong afterwards, not even the keeper's.
     """
 
-    row = 22
+    row = 21
 
     def __init__(self, *, is_superseded: bool, is_keeper_away: bool) -> None:
         self._is_superseded, self._is_keeper_away = is_superseded, is_keeper_away
