@@ -20,7 +20,7 @@ _CALLS = 500
 _STEPS = {
     "whether authentication is on": "identity.is_enabled",
     "whose token it is": "identity.caller(token, '', 0.0)",
-    "whether he may read a key": "rights.judge(caller, request, None)",
+    "whether he may read a key": "rights.authorize(caller, request, None)",
 }
 
 

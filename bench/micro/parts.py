@@ -1,6 +1,6 @@
 """`python -m bench.micro.parts`: what the parts of a put cost alone, without processes, disks or sockets.
 
-The codec of messages, a batch of the log, a step of a follower's raft, the matching of watchers, and the judging
+The codec of messages, a batch of the log, a step of a follower's raft, the matching of watchers, and the authorizing
 of users.
 """
 
@@ -116,8 +116,8 @@ def watchers() -> dict[str, float]:
     }
 
 
-def judging() -> dict[str, float]:
-    """Judge a user with many ranges who reads one key, and ask whether anybody is judged at all."""
+def authorizing() -> dict[str, float]:
+    """Judge a user with many ranges who reads one key, and ask whether anybody is authorized at all."""
     tables = WritableAuthTables(MemoryBackend().write())
     ranges = [
         Permission(PermissionType.READWRITE, b"/%03d/" % each, b"/%03d0" % each)
@@ -127,11 +127,11 @@ def judging() -> dict[str, float]:
     tables.save_role(Role("r", tuple(ranges)))
     tables.save_user(User("al", roles=("r",)))
     rights, caller, request = Rights(tables), Caller("al", 9), RangeRequest(b"/077/name")
-    judge = rights.judge
+    authorize = rights.authorize
     nothing = cpu_us(lambda: None)
     return {
         "authentication is off": cpu_us(lambda: rights.is_enabled) - nothing,
-        "authentication is on": cpu_us(lambda: judge(caller, request, no_keys)) - nothing,
+        "authentication is on": cpu_us(lambda: authorize(caller, request, no_keys)) - nothing,
     }
 
 
@@ -153,7 +153,7 @@ def main() -> None:
     for name, us in watchers().items():
         print(f"{name:<28}{us:>12.2f}")
     print(f"us of CPU for each read of a key, by a user with {_RANGES} ranges")
-    for name, us in judging().items():
+    for name, us in authorizing().items():
         print(f"{name:<28}{us:>12.2f}")
 
 

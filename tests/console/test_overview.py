@@ -14,7 +14,7 @@ from tests.console.browser import press, url_of
 from tests.datadriven.health_text import NOW, described, view_of
 from tests.datadriven.runner import run
 from tests.datadriven.test_health import SCENARIOS, handle
-from zetcd.health import judge
+from zetcd.health import assess
 from zetcd.health.overview import Archive, MemberDetails, Overview, Process
 from zetcd.health.text import verdict_text
 
@@ -25,7 +25,7 @@ def golden_verdicts():
     found = {}
 
     def note(command):
-        verdict = judge(view_of(described(command.body)), NOW)
+        verdict = assess(view_of(described(command.body)), NOW)
         found[verdict] = None
         return handle(command)
 
@@ -71,7 +71,7 @@ def test_the_slow_process_and_the_archive_are_shown_and_names_stay_text(page, no
         processes=(Process("apply-0", "ready", problem="apply-0 is slow."),),
         archive=Archive(3, NOW, 2, "proof FAILED", True, ("prune",)),
     )
-    verdict = judge(view_of(described("<u>a\\u202e leader")), NOW)
+    verdict = assess(view_of(described("<u>a\\u202e leader")), NOW)
     open_with(page, node, [Overview(time=NOW, verdict=verdict, details=(details,))])
     expect(page.locator(".problem")).to_have_text("<u>a\\u{202e}: apply-0 is slow.")
     expect(page.locator("section:has(> h2:text-is('Archive')) dd")).to_contain_text(

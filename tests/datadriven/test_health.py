@@ -8,7 +8,7 @@ import pytest
 
 from tests.datadriven.health_text import NOW, described, view_of
 from tests.datadriven.runner import run
-from zetcd.health import judge
+from zetcd.health import assess
 from zetcd.health.replacement import Order, next_move
 from zetcd.health.text import verdict_text
 
@@ -18,7 +18,7 @@ SCENARIOS = sorted((Path(__file__).parents[1] / "testdata" / "health").glob("*.t
 def handle(command):
     lines = described(command.body)
     view = view_of(lines)
-    verdict = judge(view, NOW)
+    verdict = assess(view, NOW)
     if command.verb == "replace":
         urls = tuple(filter(None, command.options.get("urls", "").split(",")))
         order = Order(command.words[0], urls, "running" in command.words)

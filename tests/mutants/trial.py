@@ -1,4 +1,4 @@
-"""One trial: plant a bug in a copy of the code, run who has to notice it, judge the outcome."""
+"""One trial: plant a bug in a copy of the code, run who has to notice it, authorize the outcome."""
 
 from __future__ import annotations
 

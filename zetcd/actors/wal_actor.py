@@ -264,7 +264,7 @@ class WalActor(Actor):
         """Make one batch durable, release its responses, then answer the reads among it."""
         group, reads = self._take_group()
         if self._mark is not None:
-            # First, so that whether the log has reached it is judged by what is already durable.
+            # First, so that whether the log has reached it is decided by what is already durable.
             group = [*self._take_mark(self._mark), *group]
         if group:
             self._commit(group)

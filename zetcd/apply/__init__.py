@@ -22,9 +22,9 @@ How it works
     physically.
 
 Users
-    While authentication is on, each request is judged just before it runs, by the rights that the entries before it
+    While authentication is on, each request is authorized just before it runs, by the rights that the entries before it
     have led to (`zetcd.auth`). `ProposalBatch` says on whose behalf it is made. What the node itself proposes is
-    marked there as internal and not judged. A request that is refused changes nothing, but its entry counts as
+    marked there as internal and not checked. A request that is refused changes nothing, but its entry counts as
     applied.
 
 Errors

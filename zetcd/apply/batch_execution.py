@@ -203,7 +203,7 @@ class BatchExecution:
         #: What its requests so far count towards `_ENTRY_RESPONSE_BYTES_MAX`.
         self._response_bytes = 0
         self._position = 0
-        #: Of the last request that was judged.
+        #: Of the last request that was authorized.
         self._caller = _NOBODY
         #: Of the entry that is being executed.
         self.index: Index = 0
@@ -238,7 +238,7 @@ class BatchExecution:
                 self.alarms.check(request)
             if self._rights.is_enabled and not self.is_internal:
                 self._caller = caller_at(self.callers, self.caller_of, position)
-                self._rights.judge(self._caller, request, self._keys_of_lease)
+                self._rights.authorize(self._caller, request, self._keys_of_lease)
             return _HANDLERS[type(request)](self, request), False
         except _ResponseGivenUp:
             self._writer.room.is_exceeded = False

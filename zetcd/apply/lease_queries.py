@@ -333,12 +333,12 @@ class LeaseQueries:
         """Refuse what the caller may not ask; return the keys that the answer lists."""
         rights = self._applier.rights
         if not _lists_keys(question):
-            rights.judge(caller, question, partial(self._deciding_keys, transaction, caller))
+            rights.authorize(caller, question, partial(self._deciding_keys, transaction, caller))
             return []
         # First without keys: a stranger must not cost their listing.
-        rights.judge(caller, question, lambda _: ())
+        rights.authorize(caller, question, lambda _: ())
         keys = self._attached_keys(transaction, question.id)
-        rights.judge(caller, question, lambda _: keys)
+        rights.authorize(caller, question, lambda _: keys)
         return keys
 
     def _answer_all(

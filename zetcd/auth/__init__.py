@@ -6,9 +6,9 @@ How it works
     role ``root`` allows everything.
 
     `RULES` says for each type of request what it demands. A type that is missing there is refused to everybody, so
-    a new request cannot be forgotten. `Rights` judges a request against the records of one transaction.
-    A read is judged in the transaction that reads, and writes are judged by apply, at their place in the log. So no
-    judgement is older than what it is about.
+    a new request cannot be forgotten. `Rights` authorizes a request against the records of one transaction.
+    A read is authorized in the transaction that reads, and writes are authorized by apply, at their place in the log.
+    So no decision is older than what it is about.
 
     Worked example: the role ``r`` may read and write [/r/, /r0), and the user ``al`` has it.
 

@@ -52,7 +52,7 @@ class Rights:
     def __init__(self, records: Records) -> None:
         """Look at ``records``, as `refresh` does."""
         self._grants: dict[str, Grants] = {}
-        #: Nothing is judged while this is false: ask first, it costs one ``if``.
+        #: Nothing is checked while this is false: ask first, it costs one ``if``.
         self.is_enabled = False
         #: Auth revision.
         self.revision = 0
@@ -63,7 +63,7 @@ class Rights:
         """Take in what has changed: one small read, unless it is much.
 
         Args:
-            records: Must be readable until the last judgement before the next call.
+            records: Must be readable until the last `authorize` before the next call.
         """
         state = records.state()
         if state.revision != self.revision:
@@ -72,7 +72,7 @@ class Rights:
         self.revision = state.revision
         self._records = records
 
-    def judge(self, caller: Caller, request: Message, keys_of_lease: KeysOfLease) -> None:
+    def authorize(self, caller: Caller, request: Message, keys_of_lease: KeysOfLease) -> None:
         """Refuse what the caller may not do.
 
         Args:
@@ -103,7 +103,7 @@ class Rights:
             check(grants, request, keys_of_lease)
 
     def knows(self, user: str) -> bool:
-        """Whether a user can be judged without reading the records."""
+        """Whether a user can be authorized without reading the records."""
         return user in self._grants
 
     def grants_of(self, caller: Caller) -> Grants:

@@ -1,6 +1,6 @@
 """The table that says what each kind of request demands; one that is missing is refused to everybody.
 
-Requests of the node itself (`ProposalBatch.is_internal`) are not judged, so those that no client makes are missing.
+Requests of the node itself (`ProposalBatch.is_internal`) are not checked, so those that no client makes are missing.
 """
 
 from __future__ import annotations

@@ -141,7 +141,7 @@ class Keyring:
         return self._verdict_without_reason(endpoint)
 
     def _verdict_without_reason(self, endpoint: str) -> str:
-        """Judge a handshake that the member has ended: because of the key, because it stops, or for lack of one."""
+        """Explain a handshake that the member has ended: because of the key, because it stops, or for lack of one."""
         self._positions[endpoint] = self._positions.get(endpoint, 0) + 1
         failures = self._failures[endpoint] = self._failures.get(endpoint, 0) + 1
         if failures == 1:

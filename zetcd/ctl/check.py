@@ -72,7 +72,7 @@ def check() -> None:
 @click.option("--auto-defrag", is_flag=True, help="not implemented")
 @click.pass_obj
 def perf(cli: Cli, *, load: str, prefix: str, auto_compact: bool, auto_defrag: bool) -> None:
-    """Write at a fixed rate for a minute and judge what came of it; deletes the keys afterwards."""
+    """Write at a fixed rate for a minute and assess the result; deletes the keys afterwards."""
     cli.check()
     if auto_defrag:
         raise CtlError("--auto-defrag: not implemented yet")
@@ -104,7 +104,7 @@ def verdict(tally: Tally, load: Load, elapsed: float) -> tuple[list[str], bool]:
     mean = sum(seconds) / count if count else 0.0
     deviation = math.sqrt(sum((each - mean) ** 2 for each in seconds) / count) if count else 0.0
     slowest = max(seconds, default=0.0)
-    judged = [
+    criteria = [
         (
             not tally.errors,
             "No errors",
@@ -127,11 +127,11 @@ def verdict(tally: Tally, load: Load, elapsed: float) -> tuple[list[str], bool]:
         ),
     ]
     lines = [
-        f"{'PASS' if is_ok else 'FAIL'}: {good if is_ok else bad}" for is_ok, good, bad in judged
+        f"{'PASS' if is_ok else 'FAIL'}: {good if is_ok else bad}" for is_ok, good, bad in criteria
     ]
     if not tally.errors:
         del lines[0]
-    is_ok = all(each[0] for each in judged)
+    is_ok = all(each[0] for each in criteria)
     return [*lines, "PASS" if is_ok else "FAIL"], is_ok
 
 

@@ -22,7 +22,7 @@ from zetcd.errors import (
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies
 from zetcd.gateway.read_server import ReadServer
-from zetcd.health import judge
+from zetcd.health import assess
 from zetcd.messages.cluster import (
     DefragmentResponse,
     HealthRequest,
@@ -140,7 +140,7 @@ class Maintenance:
         """Return the verdict as JSON; the store has newer alarms than raft."""
         condition = replace(view.own.condition, alarms=tuple(self._reads.alarms()))
         view = replace(view, own=replace(view.own, condition=condition))
-        return msgspec.json.encode(judge(view, self._options.wall_seconds())).decode()
+        return msgspec.json.encode(assess(view, self._options.wall_seconds())).decode()
 
     def raft_restarted(self, now: float) -> None:
         """Ask again: the new raft knows nothing of the question."""

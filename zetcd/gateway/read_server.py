@@ -260,7 +260,7 @@ class ReadServer:
             return
         if pending.caller is None:
             pending.caller = self._guard.caller_of(pending.credentials, now)
-        self._guard.judge_read(pending.caller, pending.request, self._turn.transaction)
+        self._guard.authorize_read(pending.caller, pending.request, self._turn.transaction)
 
     def _get(self, pending: Pending, request: RangeRequest) -> int:
         """Answer a read of one key; by far the most frequent one."""
@@ -414,14 +414,14 @@ class ReadServer:
         if caller is None or not self._is_guarded:
             return None
         try:
-            self._guard.judge_read(caller, _EVERYTHING, self._turn.transaction)
+            self._guard.authorize_read(caller, _EVERYTHING, self._turn.transaction)
         except PermissionDenied:
             return partial(self._check_keys, caller)
         return None
 
     def _check_keys(self, caller: Caller, keys: list[bytes]) -> None:
         for key in keys:
-            self._guard.judge_read(caller, RangeRequest(key), self._turn.transaction)
+            self._guard.authorize_read(caller, RangeRequest(key), self._turn.transaction)
 
     def alarms(self) -> tuple[AlarmMember, ...]:
         """Return the alarms that are on in the store as it is here."""

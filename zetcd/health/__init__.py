@@ -2,11 +2,11 @@
 
 How it works
     Every member sends the others a report about itself twice a second; the leader's also says how far each
-    follower is. So any member can judge from memory, without a quorum. `judge` turns what one member knows
-    into a `Verdict`. ``zetcd status``, ``zetcdctl status``, ``/health/cluster`` and the metrics all show it.
+    follower is. So any member can assess the cluster from memory, without a quorum. `assess` turns what one member
+    knows into a `Verdict`. ``zetcd status``, ``zetcdctl status``, ``/health/cluster`` and the metrics all show it.
 
 Invariants
-    - A sentence says only what the judging member knows. Without a leader it speaks of writes through
+    - A sentence says only what the assessing member knows. Without a leader it speaks of writes through
       that member: the others may be a majority on the far side of a broken network.
     - ``failures_tolerated`` is a lower bound. A member counts only if it answers, votes and keeps up.
     - No step advises to delete data, and none advises a change of the members that costs the quorum.
@@ -14,7 +14,7 @@ Invariants
 Files
     `serving` is the rule for whether a member may answer; the gateways and probes ask it too.
     `verdict` has the result, which is also the JSON. `roster` finds the state of each member, `findings` what
-    is wrong and what to do, `judgement` the conclusion. `text` writes a verdict for people, in `words`. `replacement`
+    is wrong and what to do, `assessment` the conclusion. `text` writes a verdict for people, in `words`. `replacement`
     finds the next step of replacing a member. `recent` keeps the last minutes of a counter.
     `downgrade` says whether a downgrade is ready.
     `overview` is what the console shows beside the verdict: `timeline` keeps its last hour, `events` what happened,
@@ -24,14 +24,14 @@ Worked example
     >>> from zetcd.messages.cluster import Member
     >>> from zetcd.messages.health import ClusterView, MemberReport
     >>> members = tuple(Member(number, f"node{number}") for number in (1, 2, 3))
-    >>> judge(ClusterView(7, MemberReport(1, "node1", "0.3.0"), members), now=0).summary
+    >>> assess(ClusterView(7, MemberReport(1, "node1", "0.3.0"), members), now=0).summary
     'Writes through node1 are stopped. It reaches 1 of 3 voting members; 2 are needed.'
 
 Not implemented
-    The state of the archive and the free space of disks are not judged: they have alerts of their own.
+    The state of the archive and the free space of disks are not assessed: they have alerts of their own.
 """
 
-from zetcd.health.judgement import judge, most_informed, unknown
+from zetcd.health.assessment import assess, most_informed, unknown
 from zetcd.health.verdict import (
     Finding,
     MemberHealth,
@@ -52,7 +52,7 @@ __all__ = [
     "Step",
     "Verdict",
     "Writes",
-    "judge",
+    "assess",
     "most_informed",
     "unknown",
 ]

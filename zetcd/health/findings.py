@@ -61,7 +61,7 @@ def _ids(members: Sequence[MemberHealth]) -> tuple[str, ...]:
 
 
 def _histories(roster: Roster) -> Iterator[Finding]:
-    """Name both sides, and take neither: the judging member may be the one that should not run."""
+    """Name both sides, and take neither: the assessing member may be the one that should not run."""
     names = {each.id: label(each) for each in roster.members}
     by_history: dict[str, list[str]] = {}
     for number, history in sorted(foreign_of(roster.reports.values()).items()):

@@ -20,7 +20,7 @@ class Roster(NamedTuple):
     #: The recent reports, the own one included, by the id of `MemberHealth`.
     reports: dict[str, MemberReport]
     own: MemberReport
-    #: None: the judging member reaches no leader.
+    #: None: the assessing member reaches no leader.
     leader: MemberHealth | None
     #: None: there is no leader, or it has not reported as one.
     leader_report: MemberReport | None
@@ -55,7 +55,7 @@ class Roster(NamedTuple):
 
     @property
     def waits_for_keys(self) -> bool:
-        """Whether the judging member refuses writes until the others have the encryption key."""
+        """Whether the assessing member refuses writes until the others have the encryption key."""
         condition = self.own.condition
         return condition.requires_encryption and condition.members_without_key > 0
 

@@ -52,7 +52,7 @@ class MemberState(StrEnum):
     FOREIGN = "foreign"
     #: It was added, and has never run.
     UNSTARTED = "unstarted"
-    #: The leader does not hear it; without a leader, the judging member does not.
+    #: The leader does not hear it; without a leader, the assessing member does not.
     MISSING = "missing"
     #: Its log is new and has no vote yet.
     RECOVERING = "recovering"
@@ -147,7 +147,7 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     cluster_id: str = ""
     #: Tells clusters with the same id apart, such as one and its restored copy; empty = it has none yet.
     history: str = ""
-    #: Id of the member that judged; empty = none answered.
+    #: Id of the member that made the assessment; empty = none answered.
     seen_by: str = ""
     #: Id of the leader; empty = none is known.
     leader: str = ""

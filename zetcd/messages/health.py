@@ -1,4 +1,4 @@
-"""What members report about themselves, so that each of them can judge the cluster (`zetcd.health`)."""
+"""What members report about themselves, so that each of them can assess the cluster (`zetcd.health`)."""
 
 from __future__ import annotations
 

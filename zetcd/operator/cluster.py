@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from zetcd.health.judgement import most_informed
+from zetcd.health.assessment import most_informed
 from zetcd.health.verdict import MemberHealth, Verdict, Writes, quorum_of
 from zetcd.messages.cluster import Member
 from zetcd.operator.actions import CreateClaim, MarkClaim, Save, State

@@ -81,7 +81,7 @@ class Fitness:
 
 
 def tick(r: Raft) -> None:
-    """Judge anew."""
+    """Advance by one tick, and decide again whether this member is fit."""
     fitness, disk = r.fitness, r.persistence
     fitness.now += 1
     disk.is_turn_due = True

@@ -1,4 +1,4 @@
-"""judging, by their silence, whether wal and apply of this node do their work.
+"""Decides, by their silence, whether wal and apply of this node do their work.
 
 Raft lives in a process of its own, so it can be well while the two that make a member useful are not: dead,
 stopped by a signal, stuck. Whatever they say shows that they live. One that has said nothing for a while is

@@ -1,4 +1,4 @@
-"""The supervisor's part of the verdict: it sums the node up for raft, and judges what raft knows."""
+"""The supervisor's part of the verdict: it sums the node up for raft, and assesses what raft knows."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.config import Config
-from zetcd.health import MemberState, Status, Verdict, Writes, judge, unknown
+from zetcd.health import MemberState, Status, Verdict, Writes, assess, unknown
 from zetcd.health.recent import Recent
 from zetcd.messages.cluster import AlarmMember, AlarmType
 from zetcd.messages.health import ClusterView, NodeCondition
@@ -75,7 +75,7 @@ class NodeHealth:
             return unknown(
                 f"The raft process of {self._name} has been silent for {now - at:.0f} s."
             )
-        return judge(view, wall_seconds)
+        return assess(view, wall_seconds)
 
     def _condition(
         self, samples: Iterable[Figure], restarts: Mapping[str, int], now: float

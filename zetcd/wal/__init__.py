@@ -61,7 +61,7 @@ from zetcd.wal.record import (
     append_records,
     decode_records,
 )
-from zetcd.wal.recovery import Tail, TailVerdict, judge_tail
+from zetcd.wal.recovery import Tail, TailVerdict, classify_tail
 from zetcd.wal.segment import (
     SegmentHeader,
     decode_segment_header,
@@ -87,11 +87,11 @@ __all__ = [
     "TrailerRecord",
     "append_records",
     "batch_bytes",
+    "classify_tail",
     "decode_records",
     "decode_segment_header",
     "draft_batch",
     "encode_batch",
-    "judge_tail",
     "next_batch",
     "parse_segment_name",
     "segment_name",

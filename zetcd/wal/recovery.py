@@ -46,7 +46,7 @@ class TailVerdict(NamedTuple):
     dirty_bytes: int = 0
 
 
-def judge_tail(rest: bytes, cursor: Cursor, segment: SegmentHeader, seed: int) -> TailVerdict:
+def classify_tail(rest: bytes, cursor: Cursor, segment: SegmentHeader, seed: int) -> TailVerdict:
     """Decide about the bytes after the last valid batch.
 
     Args:
@@ -67,7 +67,7 @@ def judge_tail(rest: bytes, cursor: Cursor, segment: SegmentHeader, seed: int) -
         )
     header = _header_at_start(rest, seed)
     if header is None:
-        return _judge_headless(rest, dirty_bytes)
+        return _classify_headless(rest, dirty_bytes)
     reason = continuation_error(header, cursor, segment)
     if reason:
         return TailVerdict(Tail.CORRUPT, reason)
@@ -88,7 +88,7 @@ def _header_at_start(rest: bytes, seed: int) -> BatchHeader | None:
     return decode_batch_header(rest, 0, seed)
 
 
-def _judge_headless(rest: bytes, dirty_bytes: int) -> TailVerdict:
+def _classify_headless(rest: bytes, dirty_bytes: int) -> TailVerdict:
     """Decide about a batch whose header is not valid: its length is unknown."""
     head = rest[:BATCH_ALIGNMENT_BYTES]
     if not any(head):

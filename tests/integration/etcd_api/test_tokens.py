@@ -145,7 +145,7 @@ def test_a_watch_outlives_its_token(tmp_path: Path) -> None:
         wait_ended(
             scene, scene.admin("Lease.LeaseGrant", pb.LeaseGrantRequest(TTL=_SHORT_SECONDS + 1)).ID
         )
-        # This makes the gateways judge their watches again.
+        # This makes the gateways authorize their watches again.
         scene.admin("Auth.RoleAdd", pb.AuthRoleAddRequest(name="other"))
         revision = scene.write(b"foo")
         for way, (al, watches) in watching.items():

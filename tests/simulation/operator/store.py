@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from zetcd.health import judge
+from zetcd.health import assess
 from zetcd.health.verdict import quorum_of
 from zetcd.messages.cluster import AlarmMember, Member
 from zetcd.messages.health import ClusterView, Follower, MemberReport, NodeCondition
@@ -116,6 +116,6 @@ def verdict_of(process: Process, connected: list[Process], now: float):
 
     others = tuple(report(each) for each in peers.values() if each is not process)
     members = tuple(history.members.values())
-    return judge(
+    return assess(
         ClusterView(history.cluster_id, report(process), members, others, tuple(peers)), now
     )

@@ -1,4 +1,4 @@
-"""Writes are judged at their place in the log, and the same rights come out of a restart and of a replay."""
+"""Writes are authorized at their place in the log, and the same rights come out of a restart and of a replay."""
 
 from __future__ import annotations
 
@@ -317,9 +317,9 @@ def test_a_member_that_joins_by_snapshot_knows_users_tokens_and_limits(tmp_path:
         proof = tokens.read(token, tables)
         assert proof is not None
         rights = Rights(tables)
-        rights.judge(proof.caller, PutRequest(b"foo"), lambda _: ())
+        rights.authorize(proof.caller, PutRequest(b"foo"), lambda _: ())
         with pytest.raises(PermissionDenied):
-            rights.judge(proof.caller, PutRequest(b"bar"), lambda _: ())
+            rights.authorize(proof.caller, PutRequest(b"bar"), lambda _: ())
         assert list(tables.limits()) == [LIMIT]
         assert tables.uses() == {("", b"/w/"): StoredUse(1, 4)}
     second.close()

@@ -83,13 +83,13 @@ REFUSED = [
 
 @pytest.mark.parametrize(("user", "request_"), ALLOWED)
 def test_allowed(user: str, request_: Message) -> None:
-    rights().judge(by(user), request_, keys_of_lease)
+    rights().authorize(by(user), request_, keys_of_lease)
 
 
 @pytest.mark.parametrize(("user", "request_"), REFUSED)
 def test_refused(user: str, request_: Message) -> None:
     with pytest.raises(PermissionDenied):
-        rights().judge(by(user), request_, keys_of_lease)
+        rights().authorize(by(user), request_, keys_of_lease)
 
 
 @pytest.mark.parametrize(
@@ -104,7 +104,7 @@ def test_a_watch_is_judged_by_what_it_sees(key: bytes, range_end: bytes) -> None
             WatchCreateRequest(1, seen.key, seen.end),
         ):
             try:
-                rights().judge(by(user), create, keys_of_lease)
+                rights().authorize(by(user), create, keys_of_lease)
                 outcomes.append(True)
             except PermissionDenied:
                 outcomes.append(False)

@@ -16,52 +16,52 @@ from zetcd.messages.lease import LeaseExpireRequest
 def test_nothing_is_judged_while_authentication_is_off() -> None:
     off = Rights(records(is_enabled=False))
     assert not off.is_enabled
-    off.judge(by(""), PutRequest(b"bar"), keys_of_lease)
+    off.authorize(by(""), PutRequest(b"bar"), keys_of_lease)
 
 
 def test_who_has_not_logged_in_may_only_log_in() -> None:
-    judge = rights().judge
-    judge(by(""), AuthenticateRequest("al"), keys_of_lease)
+    authorize = rights().authorize
+    authorize(by(""), AuthenticateRequest("al"), keys_of_lease)
     with pytest.raises(UserEmpty):
-        judge(by(""), RangeRequest(b"foo"), keys_of_lease)
+        authorize(by(""), RangeRequest(b"foo"), keys_of_lease)
 
 
 def test_a_user_who_is_gone_is_refused() -> None:
-    judge = rights().judge
+    authorize = rights().authorize
     with pytest.raises(PermissionDenied):
-        judge(by("gone"), RangeRequest(b"foo"), keys_of_lease)
+        authorize(by("gone"), RangeRequest(b"foo"), keys_of_lease)
     with pytest.raises(UserNotFound):
-        judge(by("gone"), UserListRequest(), keys_of_lease)
+        authorize(by("gone"), UserListRequest(), keys_of_lease)
 
 
 def test_credentials_from_before_the_last_change_are_void() -> None:
-    judge = rights().judge
-    judge(by("al", 7), RangeRequest(b"foo"), keys_of_lease)
+    authorize = rights().authorize
+    authorize(by("al", 7), RangeRequest(b"foo"), keys_of_lease)
     with pytest.raises(AuthOldRevision):
-        judge(by("al", 6), RangeRequest(b"foo"), keys_of_lease)
+        authorize(by("al", 6), RangeRequest(b"foo"), keys_of_lease)
 
 
 def test_what_no_client_may_ask_for_is_refused_to_admins_too() -> None:
     with pytest.raises(PermissionDenied):
-        rights().judge(by("root"), LeaseExpireRequest((1,), 1), keys_of_lease)
+        rights().authorize(by("root"), LeaseExpireRequest((1,), 1), keys_of_lease)
 
 
 def test_reading_and_writing_are_judged_apart() -> None:
-    judge = rights().judge
-    judge(by("bo"), RangeRequest(b"/r/", b"/r0"), keys_of_lease)
-    judge(by("bo"), PutRequest(b"/w/1"), keys_of_lease)
-    judge(by("adm"), DeleteRangeRequest(b"\0", b"\0", prev_kv=True), keys_of_lease)
+    authorize = rights().authorize
+    authorize(by("bo"), RangeRequest(b"/r/", b"/r0"), keys_of_lease)
+    authorize(by("bo"), PutRequest(b"/w/1"), keys_of_lease)
+    authorize(by("adm"), DeleteRangeRequest(b"\0", b"\0", prev_kv=True), keys_of_lease)
     both = [PutRequest(key, prev_kv=True) for key in (b"/r/1", b"/w/1")]
     for request in (PutRequest(b"/r/1"), RangeRequest(b"/w/1"), *both):
         with pytest.raises(PermissionDenied):
-            judge(by("bo"), request, keys_of_lease)
+            authorize(by("bo"), request, keys_of_lease)
 
 
 def test_a_change_counts_from_the_next_refresh_on() -> None:
     tables = records()
     current = Rights(tables)
     request = RangeRequest(b"foo")
-    current.judge(by("al"), request, keys_of_lease)
+    current.authorize(by("al"), request, keys_of_lease)
     user = tables.user("al")
     assert user is not None
     tables.save_user(replace(user, roles=()))
@@ -69,7 +69,7 @@ def test_a_change_counts_from_the_next_refresh_on() -> None:
     tables.save_state(replace(state, revision=state.revision + 1))
     current.refresh(tables)
     with pytest.raises(PermissionDenied):
-        current.judge(by("al"), request, keys_of_lease)
+        current.authorize(by("al"), request, keys_of_lease)
     tables.save_state(replace(tables.state(), is_enabled=False))
     current.refresh(tables)
-    current.judge(by("al"), request, keys_of_lease)
+    current.authorize(by("al"), request, keys_of_lease)

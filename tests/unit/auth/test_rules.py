@@ -182,7 +182,7 @@ def test_who_may_do_what(rights: Rights, number: int) -> None:
         for name, caller in CALLERS.items():
             error: type[ZetcdError] | None = None
             try:
-                rights.judge(caller, request, lambda lease_id: (bytes([lease_id]),))
+                rights.authorize(caller, request, lambda lease_id: (bytes([lease_id]),))
             except ZetcdError as raised:
                 error = type(raised)
             wanted = expected(name, key, range_end, demands)

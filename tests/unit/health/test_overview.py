@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.datadriven.health_text import NOW, described, view_of
-from zetcd.health import judge
+from zetcd.health import assess
 from zetcd.health.events import EVENTS_MAX, Events
 from zetcd.health.overview import Archive, Event, MemberDetails, Overview, Point, Process
 from zetcd.health.overview_text import overview_text
@@ -96,7 +96,7 @@ def test_the_text_has_processes_archive_charts_and_events_without_control_charac
     )
     overview = Overview(
         time=NOW,
-        verdict=judge(view_of(described("a leader")), NOW),
+        verdict=assess(view_of(described("a leader")), NOW),
         details=(details,),
         points=(Point(NOW, 1, None, 0, None, 0), Point(NOW + 10, 2, 1, 8, None, 0)),
         events=(Event(NOW, "\x1b[2J"),),

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from tests.datadriven.health_text import NOW, described, view_of
 from zetcd.errors import RetryClass
-from zetcd.health import MemberState, Status, judge
+from zetcd.health import MemberState, Status, assess
 from zetcd.health.serving import Need, Obstacle, Standing
 from zetcd.messages.node import LeaderInfo, Role
 
@@ -64,7 +64,7 @@ def test_only_the_refusal_of_a_learner_is_final() -> None:
 def test_a_member_that_serves_no_data_does_not_count(reported, state, code, words) -> None:
     view = view_of(described("n0 leader\nn1\nn2"))
     reports = [replace(each, **reported) if each.name == "n2" else each for each in view.reports]
-    verdict = judge(replace(view, reports=tuple(reports)), NOW)
+    verdict = assess(replace(view, reports=tuple(reports)), NOW)
     assert (verdict.status, verdict.members[2].state) == (Status.AT_RISK, state)
     [finding] = verdict.findings
     assert finding.code == code

@@ -1,4 +1,4 @@
-"""The supervisor sums its node up, and does not judge by an old view."""
+"""The supervisor sums its node up, and does not assess by an old view."""
 
 from __future__ import annotations
 

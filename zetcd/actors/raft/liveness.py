@@ -1,6 +1,6 @@
 """raft's questions whether wal and apply live, and telling the core what follows.
 
-The judgement itself is in the pure modules `zetcd.raft.liveness` and `zetcd.raft.fitness`; here messages are
+The decision itself is in the pure modules `zetcd.raft.liveness` and `zetcd.raft.fitness`; here messages are
 sent and the kernel is asked. Must never wait: it runs with every tick, on the path of heartbeats.
 """
 

@@ -131,7 +131,7 @@ class Audit:
             line["request"] = method.rpartition("/")[2]
             self._add(LineClass.REFUSAL, line, error.code, error.text)
 
-    def judged(
+    def note_verdict(
         self,
         asked: tuple[int, Credentials, Message],
         then: Verdict,

@@ -65,10 +65,10 @@ class Admission:
 
     def admit(self, pending: Pending) -> None:
         """Let a request go on, or refuse it: now, or when a refusal is certain."""
-        then = partial(self._judged, pending)
+        then = partial(self._decided, pending)
         self.guard.ask(pending.credentials, pending.request, pending.started, then)
 
-    def judge(
+    def authorize(
         self,
         credentials: Credentials,
         request: Message,
@@ -81,7 +81,7 @@ class Admission:
         """Tell ``then`` who wants to watch, or why he may not, and the audit log too."""
         audit = self._options.audit
         if audit is not None:
-            then = partial(audit.judged, (call, credentials, request), then)
+            then = partial(audit.note_verdict, (call, credentials, request), then)
         if self.limits.is_active and type(request) is WatchCreateRequest:
             then = partial(self._limit_watch, (request, connection), now, then)
         if self.identity.is_enabled:
@@ -145,7 +145,7 @@ class Admission:
             raise UserEmpty
         self._submit(pending)
 
-    def _judged(self, pending: Pending, verdict: Caller | ZetcdError) -> None:
+    def _decided(self, pending: Pending, verdict: Caller | ZetcdError) -> None:
         """Let a request go on, or refuse it."""
         if not pending.is_open:
             return

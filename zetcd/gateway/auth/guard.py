@@ -1,10 +1,10 @@
 """Who may do what at a gateway. It is asked only while authentication is on.
 
-    reads                      judged in the turn that reads them, by records as new as the keys
-    writes                     judged by apply, at their place in the log; one that this member would refuse
+    reads                      authorized in the turn that reads them, by records as new as the keys
+    writes                     authorized by apply, at their place in the log; one that this member would refuse
                                neither reaches the log nor counts towards the quota
-    keep-alive, time-to-live   judged by the leader, who knows the keys of a lease
-    all else                   judged here, by what this member has applied
+    keep-alive, time-to-live   authorized by the leader, who knows the keys of a lease
+    all else                   authorized here, by what this member has applied
 
 Nobody gets further than this without a user. This member may be behind, so a refusal is no answer yet:
 it is certain once everything is applied that was committed when the request came.
@@ -31,8 +31,8 @@ from zetcd.scalars import LeaseID
 #: Takes who makes a request, or why he may not.
 Verdict = Callable[[Caller | ZetcdError], None]
 
-_JUDGED_WHEN_READ: Final = kinds_with(Authorized.WHEN_READ)
-_JUDGED_LATER: Final = kinds_with(Authorized.LATER)
+_AUTHORIZED_WHEN_READ: Final = kinds_with(Authorized.WHEN_READ)
+_AUTHORIZED_LATER: Final = kinds_with(Authorized.LATER)
 
 
 def _no_keys(_lease: LeaseID) -> Iterable[bytes]:
@@ -40,7 +40,7 @@ def _no_keys(_lease: LeaseID) -> Iterable[bytes]:
 
 
 class Guard:
-    """The judge of one gateway."""
+    """Authorizes the requests of one gateway."""
 
     def __init__(self, identity: Authenticator, gate: Gate) -> None:
         """Start without a store: nobody may do anything."""
@@ -51,7 +51,7 @@ class Guard:
         #: Auth revision that was seen last, and whether authentication was on.
         self.revision = 0
         self._is_enabled = True
-        #: Long-running calls, such as watches, must be judged again. The code that judges them resets this.
+        #: Long-running calls, such as watches, must be authorized again. The code that authorizes them resets this.
         self.has_changed = False
 
     def set_backend(self, backend: Backend | None) -> None:
@@ -62,7 +62,7 @@ class Guard:
         self.look_again()
 
     def look(self, transaction: ReadTransaction) -> bool:
-        """Take in what has changed. Until the next look, all callers are judged in ``transaction``.
+        """Take in what has changed. Until the next look, all callers are authorized in ``transaction``.
 
         Returns:
             Whether authentication is on.
@@ -95,10 +95,10 @@ class Guard:
     def must_ask(self, request: Message) -> bool:
         """Whether a request must go through `ask` before anything else is done about it."""
         kind = type(request)
-        if kind in _JUDGED_WHEN_READ:
+        if kind in _AUTHORIZED_WHEN_READ:
             return False
         # Without a store nobody is known here. Apply will want a user, if there must be one.
-        return self._backend is not None or kind not in _JUDGED_LATER
+        return self._backend is not None or kind not in _AUTHORIZED_LATER
 
     def ask(self, credentials: Credentials, request: Message, now: float, then: Verdict) -> None:
         """Tell ``then`` who makes a request, or why he may not: at once, or when a refusal is certain."""
@@ -151,10 +151,10 @@ class Guard:
     def _admit(self, credentials: Credentials, request: Message, now: float) -> Caller:
         """Return who makes a request that is not read here; raises why he may not, as far as this member knows."""
         caller = self.caller_of(credentials, now)
-        if type(request) not in _JUDGED_LATER:
-            self._judge(caller, request)
+        if type(request) not in _AUTHORIZED_LATER:
+            self._authorize(caller, request)
         elif caller.user:
-            self._judge_by_last_look(caller, request)
+            self._authorize_from_cache(caller, request)
         elif self._identity.is_enabled:
             raise UserEmpty
         return caller
@@ -162,27 +162,27 @@ class Guard:
     def seems_allowed(self, caller: Caller, request: Message) -> bool:
         """Whether a caller may make a request, as far as this gateway has heard; the verdict comes later."""
         try:
-            self._judge_by_last_look(caller, request)
+            self._authorize_from_cache(caller, request)
         except ZetcdError:
             return False
         return True
 
-    def _judge_by_last_look(self, caller: Caller, request: Message) -> None:
-        """Judge as `_judge` does, but spare the transaction for a user who is known."""
+    def _authorize_from_cache(self, caller: Caller, request: Message) -> None:
+        """Authorize as `_authorize` does, but spare the transaction for a user who is known."""
         rights = self._rights
         if rights is not None and rights.knows(caller.user):
-            rights.judge(caller, request, _no_keys)
+            rights.authorize(caller, request, _no_keys)
         else:
-            self._judge(caller, request)
+            self._authorize(caller, request)
 
-    def _judge(self, caller: Caller, request: Message) -> None:
-        """Refuse what the caller may not do by what is applied here now; raises as `Rights.judge`."""
+    def _authorize(self, caller: Caller, request: Message) -> None:
+        """Refuse what the caller may not do by what is applied here now; raises as `Rights.authorize`."""
         if self._backend is None:
             raise begun_nothing(Timeout("the store is not open"))
         with self._backend.read() as transaction:
             self.look(transaction)
             assert self._rights is not None
-            self._rights.judge(caller, request, _no_keys)
+            self._rights.authorize(caller, request, _no_keys)
 
     def refusal_of(
         self, caller: Caller, credentials: Credentials, request: Message, now: float
@@ -198,7 +198,7 @@ class Guard:
                 credentials.token, caller.user
             ):
                 return InvalidAuthToken("its key was withdrawn")
-            self._judge(caller, request)
+            self._authorize(caller, request)
         except ZetcdError as refusal:
             return refusal
         return None
@@ -212,7 +212,9 @@ class Guard:
             return [(b"\0", None)]
         return rights.grants_of(caller).readable()
 
-    def judge_read(self, caller: Caller, request: Message, transaction: ReadTransaction) -> None:
+    def authorize_read(
+        self, caller: Caller, request: Message, transaction: ReadTransaction
+    ) -> None:
         """Refuse what the caller may not read.
 
         Args:
@@ -221,7 +223,7 @@ class Guard:
             transaction: that of the last `look`.
 
         Raises:
-            ZetcdError: as `Rights.judge`.
+            ZetcdError: as `Rights.authorize`.
         """
         assert self._rights is not None
-        self._rights.judge(caller, request, _no_keys)
+        self._rights.authorize(caller, request, _no_keys)

@@ -254,7 +254,7 @@ class Watches:
             self._decided(stream, request, refusal)
             return
         then = partial(self._decided, stream, request)
-        self._service.admission.judge(
+        self._service.admission.authorize(
             session.credentials,
             request,
             self._now,

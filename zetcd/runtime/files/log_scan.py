@@ -15,7 +15,7 @@ from zetcd.runtime.files.durable import File, FileSystem
 from zetcd.scalars import NodeID
 from zetcd.wal.batch import Batch, BatchFlag, Cursor, Stop, next_batch, start_of
 from zetcd.wal.record import Record, TrailerRecord, decode_records
-from zetcd.wal.recovery import Tail, TailVerdict, judge_tail
+from zetcd.wal.recovery import Tail, TailVerdict, classify_tail
 from zetcd.wal.segment import (
     SEGMENT_HEADER_BYTES,
     SegmentHeader,
@@ -201,7 +201,7 @@ class LogScan:
                 clean = TailVerdict(Tail.CLEAN)
                 yield SegmentEnd(header, cursor, records[-1], clean, is_prepared)
                 return
-        verdict = self._judge(file, header, cursor)
+        verdict = self._classify(file, header, cursor)
         if not is_last:
             raise self.error(scan.reason or "the segment ends here, but later segments exist")
         if cursor == start_of(header):
@@ -215,12 +215,12 @@ class LogScan:
         except WalCorruption as error:
             raise self.error(error.detail) from None
 
-    def _judge(self, file: File, header: SegmentHeader, cursor: Cursor) -> TailVerdict:
+    def _classify(self, file: File, header: SegmentHeader, cursor: Cursor) -> TailVerdict:
         """Decide about what follows the last valid batch of a segment."""
         if self._is_zero_from(file, cursor.offset, header.segment_bytes):
             return TailVerdict(Tail.CLEAN)
         rest = file.pread(header.segment_bytes - cursor.offset, cursor.offset)
-        verdict = judge_tail(rest, cursor, header, header.seed)
+        verdict = classify_tail(rest, cursor, header, header.seed)
         if verdict.tail is Tail.CORRUPT:
             raise self.error(verdict.reason)
         return verdict

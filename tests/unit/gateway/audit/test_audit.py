@@ -134,8 +134,8 @@ def test_watches_are_written_when_they_are_judged() -> None:
     audit, verdicts = audit_with(), []
     request = WatchCreateRequest(1, b"a")
     for verdict in (Caller("al"), Caller(), PermissionDenied()):
-        audit.judged((7, Certificate(), request), verdicts.append, verdict)
-        audit.judged((7, Certificate(), GET), verdicts.append, verdict)
+        audit.note_verdict((7, Certificate(), request), verdicts.append, verdict)
+        audit.note_verdict((7, Certificate(), GET), verdicts.append, verdict)
     assert len(verdicts) == 6
     found = [(each["user"], each["result"]) for each in lines(audit)]
     assert found == [("al", "ok"), ("cn", "ok"), ("cn", "PERMISSION_DENIED")]

@@ -36,7 +36,7 @@ def receive_ping(connection: Connection, opaque: bytes, *, is_ack: bool) -> None
         if opaque == _FAREWELL_PING and connection.is_draining:
             end_last_call(connection)
         return
-    _judge_ping(connection)
+    _check_ping_rate(connection)
     ack = pack_ping(opaque, is_ack=True)
     if len(connection.acks) >= _ACKS_MAX:
         connection.put(ack)
@@ -63,7 +63,7 @@ def acks_due(shared: Shared) -> float | None:
     return None
 
 
-def _judge_ping(connection: Connection) -> None:
+def _check_ping_rate(connection: Connection) -> None:
     now, options = connection.now, connection.options
     if connection.has_answered:
         connection.has_answered = False

@@ -11,7 +11,7 @@ import pytest
 
 from tests.datadriven.health_text import NOW, described, view_of
 from zetcd.errors import BadFrame
-from zetcd.health import Status, Writes, judge, most_informed
+from zetcd.health import Status, Writes, assess, most_informed
 from zetcd.health.replacement import Action, Order, next_move
 from zetcd.health.verdict import from_json
 from zetcd.messages.health import ClusterView, MemberReport
@@ -45,14 +45,14 @@ def test_writes_are_said_to_work_exactly_if_a_leader_has_a_quorum():
     for lines in clusters():
         voters = [each for each in lines if not each.has("learner")]
         is_writable = lines[0].has("leader") and can_write(voters)
-        assert (judge(view_of(lines), NOW).writes is Writes.WORK) == is_writable
+        assert (assess(view_of(lines), NOW).writes is Writes.WORK) == is_writable
 
 
 def test_any_of_the_tolerated_failures_leaves_a_quorum():
     tried = 0
     for lines in clusters():
         voters = [each for each in lines if not each.has("learner")]
-        tolerated = judge(view_of(lines), NOW).failures_tolerated
+        tolerated = assess(view_of(lines), NOW).failures_tolerated
         for failed in itertools.combinations(voters, tolerated) if tolerated else ():
             tried += 1
             assert can_write(voters, failed)
@@ -62,7 +62,7 @@ def test_any_of_the_tolerated_failures_leaves_a_quorum():
 def test_a_cluster_with_a_voter_that_is_not_well_is_never_healthy():
     for lines in clusters():
         if any(each.words.keys() - {"leader"} for each in lines if not each.has("learner")):
-            verdict = judge(view_of(lines), NOW)
+            verdict = assess(view_of(lines), NOW)
             assert verdict.status is not Status.HEALTHY
             assert verdict.findings[0].steps
 
@@ -71,7 +71,7 @@ def test_a_change_of_the_members_is_advised_only_if_a_quorum_remains():
     advised = set()
     for lines in clusters():
         view = view_of(lines)
-        verdict = judge(view, NOW)
+        verdict = assess(view, NOW)
         for step in (step for finding in verdict.findings for step in finding.steps):
             if not step.command.startswith("zetcdctl member"):
                 continue
@@ -90,30 +90,30 @@ def test_writes_are_not_said_to_work_while_the_leader_executes_a_long_entry():
     view, replace = view_of(described("a leader\nb\nc")), msgspec.structs.replace
     for seconds, writes, codes in ((4, Writes.WORK, []), (5, Writes.STOPPED, ["long-entry"])):
         own = replace(view.own, condition=replace(view.own.condition, long_entry_seconds=seconds))
-        verdict = judge(replace(view, own=own), NOW)
+        verdict = assess(replace(view, own=own), NOW)
         assert (verdict.writes, [each.code for each in verdict.findings]) == (writes, codes)
     assert verdict.summary.startswith("Writes wait.")
 
 
 def test_the_word_of_a_leader_counts_more_than_that_of_a_member_that_is_cut_off():
-    alone = judge(view_of(described("a\nb down\nc down")), NOW)
+    alone = assess(view_of(described("a\nb down\nc down")), NOW)
     majority = described("a down\nb\nc leader")
-    follower, leader = (judge(view_of(majority, at), NOW) for at in (1, 2))
+    follower, leader = (assess(view_of(majority, at), NOW) for at in (1, 2))
     assert most_informed([alone, follower, leader]) is leader
     assert most_informed([alone, follower]) is follower
 
 
 @pytest.mark.parametrize("field", ["cluster_id", "history"])
 def test_members_of_two_clusters_give_no_common_verdict(field):
-    one = judge(view_of(described("a leader")), NOW)
+    one = assess(view_of(described("a leader")), NOW)
     both = most_informed([one, msgspec.structs.replace(one, **{field: "c2"})])
     assert (both.status, both.findings[0].code) == (Status.UNKNOWN, "different-clusters")
 
 
 def test_each_history_is_shown_with_its_members_and_its_own_conclusion():
-    alone = judge(view_of(described("a\nb down\nc down")), NOW)
+    alone = assess(view_of(described("a\nb down\nc down")), NOW)
     majority = described("a down\nb\nc leader")
-    others = [judge(view_of(majority, at), NOW) for at in (1, 2)]
+    others = [assess(view_of(majority, at), NOW) for at in (1, 2)]
     both = most_informed(
         [
             msgspec.structs.replace(each, history=history)
@@ -128,11 +128,11 @@ def test_each_history_is_shown_with_its_members_and_its_own_conclusion():
 
 
 def test_a_member_that_knows_no_members_does_not_judge():
-    assert judge(ClusterView(1, MemberReport(1, "a", "0.3.0")), NOW).status is Status.UNKNOWN
+    assert assess(ClusterView(1, MemberReport(1, "a", "0.3.0")), NOW).status is Status.UNKNOWN
 
 
 def test_a_verdict_survives_json():
-    verdict = judge(view_of(described("a leader expires=1\nb\nc down")), NOW)
+    verdict = assess(view_of(described("a leader expires=1\nb\nc down")), NOW)
     assert from_json(msgspec.json.encode(verdict).decode()) == verdict
     with pytest.raises(BadFrame, match="verdict cannot be read"):
         from_json("{}")

@@ -14,7 +14,7 @@ from zetcd.messages.health import ClusterView
 from zetcd.messages.request_text import printable
 
 
-def judge(view: ClusterView, now: float) -> Verdict:
+def assess(view: ClusterView, now: float) -> Verdict:
     """Return the verdict of the member that has this view; ``now`` is in seconds since 1970."""
     roster = roster_of(view)
     if not roster.voters:
@@ -50,7 +50,7 @@ def judge(view: ClusterView, now: float) -> Verdict:
 
 
 def unknown(reason: str, findings: Sequence[Finding] = ()) -> Verdict:
-    """Return the verdict when no member could judge; ``reason`` is a sentence."""
+    """Return the verdict when no member could assess the cluster; ``reason`` is a sentence."""
     return Verdict(
         status=Status.UNKNOWN,
         writes=Writes.UNKNOWN,
@@ -100,13 +100,13 @@ def _split(what: str, sides: Mapping[str, Sequence[Verdict]], last: Step) -> Fin
     """Return a finding with a line for each side: who answered for it, and its own conclusion."""
     lines = []
     for name, verdicts in sides.items():
-        judges = {
+        observers = {
             label(member)
             for each in verdicts
             for member in each.members
             if member.id == each.seen_by
         }
-        lines.append(Step(f"{name} ({', '.join(sorted(judges))}): {_best(verdicts).summary}"))
+        lines.append(Step(f"{name} ({', '.join(sorted(observers))}): {_best(verdicts).summary}"))
     text = f"The members that were asked belong to different {what}."
     return Finding("different-clusters", Severity.CRITICAL, text, (*lines, last))
 
@@ -116,7 +116,7 @@ def _writes(roster: Roster) -> Writes:
     if roster.leader is None:
         return Writes.STOPPED
     if not roster.has_quorum:
-        # A leader that has not reported may hear members that the judging one does not.
+        # A leader that has not reported may hear members that the assessing one does not.
         return Writes.UNKNOWN if lead is None else Writes.STOPPED
     if is_leader_busy(roster) or (lead is not None and lead.stalled_seconds >= STALLED_SECONDS):
         return Writes.STOPPED
