@@ -134,8 +134,8 @@ def test_two_members_archive_and_join_and_every_revision_comes_back(
             )
         with closing(archivers[0]), closing(archivers[1]):
             for second in range(1, 21):
-                one.go_on(2)
-                two.go_on(2)
+                one.add_entries(2)
+                two.add_entries(2)
                 archivers[second % 2].step(second, second * 1000)
                 while archivers[second % 2].join():
                     pass

@@ -648,9 +648,9 @@ class SimulatedNode:
         self.world.note("stop", self.name)
         living = [each for each in self.processes if each != SUPERVISOR]
         self._plan = ShutdownPlan(living, self.world.now, _DRAIN_SECONDS)
-        self._go_on_stopping(self._plan)
+        self._continue_stopping(self._plan)
 
-    def _go_on_stopping(self, plan: ShutdownPlan) -> None:
+    def _continue_stopping(self, plan: ShutdownPlan) -> None:
         if plan is not self._plan:
             return
         for request in plan.advance(self.world.now):
@@ -663,7 +663,7 @@ class SimulatedNode:
             self.crash(is_power_loss=False)
             self.went_down(self)
         else:
-            self.world.after(_STOP_LOOK_SECONDS, lambda: self._go_on_stopping(plan))
+            self.world.after(_STOP_LOOK_SECONDS, lambda: self._continue_stopping(plan))
 
     def exited(self, process: Process) -> None:
         """Note that an actor has ended by itself."""

@@ -109,7 +109,7 @@ _Inbox = (
 #: Decodes what this actor may receive.
 INBOX: Final = UnionDecoder(_Inbox)
 
-#: Election timeouts for which a removed member goes on: the others may need its vote before they know that
+#: Election timeouts for which a removed member keeps running: the others may need its vote before they know that
 #: it has none. It ends earlier if they say that they know (raft is told so).
 _REMOVED_ELECTIONS: Final = 3
 #: Raft is told of the applied index after this many entries, or this long after the last time: each
@@ -502,7 +502,7 @@ class ApplyActor(Actor):
             self._maintenance.begin_defragmentation()
 
     def _encrypt(self, encryption: StoreEncryption, now: float) -> None:
-        """Go on with encrypting the store anew, if that is due."""
+        """Continue encrypting the store anew, if that is due."""
         if now >= encryption.wake_at():
             encryption.advance()
         if encryption.wants_new_file and not self._backend.is_defragmenting:

@@ -10,7 +10,7 @@ from typing import Final
 
 from zetcd.runtime.clock import Clock
 
-#: The longest rest, in slices. Long work always goes on.
+#: The longest rest, in slices. Long work always continues.
 REST_MAX: Final = 39.0
 #: A thread that waits for this share of the time that it works gets the longest rest.
 _CROWDED_SHARE: Final = 0.4

@@ -1,7 +1,7 @@
 """The listeners of an etcd gateway: which speak TLS, with which certificates, and whom.
 
 Certificates are read again when their files change. Each listener is then opened anew on the same
-bound socket, so no connection that waits is lost, and those that are open go on as they are.
+bound socket, so no connection that waits is lost, and those that are open stay as they are.
 """
 
 from __future__ import annotations

@@ -97,7 +97,7 @@ class PeerTlsActor(Actor):
 
 
 def _on_loop_failure(_loop: asyncio.AbstractEventLoop, context: dict[str, object]) -> None:
-    """Log what went wrong in one connection; the others go on."""
+    """Log what went wrong in one connection; the others continue."""
     failure = context.get("exception")
     if not isinstance(failure, OSError):
         structlog.get_logger().error(

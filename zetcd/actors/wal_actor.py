@@ -4,7 +4,7 @@ The only actor that waits for fdatasync. What raft has sent until then becomes o
 pwrite, one fdatasync. Then the responses leave: those for other members straight from here, which
 spares a follower's answer the way through raft; those for raft itself together. Must never look into
 entries or responses, and never try again after a failed write: the error ends the process, and with
-it raft, which must not go on with what may not be durable.
+it raft, which must not continue with what may not be durable.
 """
 
 from __future__ import annotations

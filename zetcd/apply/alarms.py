@@ -1,11 +1,11 @@
 """alarms: which are on, and which requests they forbid. Replicated like everything here.
 
 As in etcd, an alarm of one member concerns the whole cluster: what it forbids is refused on every
-member, so that all go on executing the same requests with the same results.
+member, so that all keep executing the same requests with the same results.
 
     NOSPACE    forbids what needs room: put, lease grant, transactions that may put
     CORRUPT    forbids every change: put, delete, transaction, compaction, lease grant and revoke,
-               and a range that goes through the log; reads outside the log go on
+               and a range that goes through the log; reads outside the log continue
 """
 
 from __future__ import annotations

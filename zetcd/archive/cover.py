@@ -76,7 +76,7 @@ def path_from(segments: Sequence[SegmentName], index: Index) -> tuple[SegmentNam
     while True:
         following = followers.get((at + 1, digest)) or _overlapping(segments, at, is_begin=not path)
         if following is None and path:
-            # Another member has cut its segment at the same entry, and goes on with its own running digest.
+            # Another member has cut its segment at the same entry, and continues with its own running digest.
             twins = (e for e in segments if e.last == at and (at + 1, e.after) in followers)
             following = next(twins, None)
         if following is None:

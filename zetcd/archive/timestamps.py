@@ -36,7 +36,7 @@ class Sightings:
     """Marks that are not in a segment yet."""
 
     def __init__(self, last: Mark | None = None) -> None:
-        """Go on after ``last``, the newest mark of the archive."""
+        """Continue after ``last``, the newest mark of the archive."""
         self._index: Index = 0 if last is None else last.index
         self._wall_ms = 0 if last is None else last.wall_ms
         #: When the log was last known to be as new as the cluster's; 0 = not since the start.

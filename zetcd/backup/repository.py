@@ -446,7 +446,7 @@ def overlap_is_equal(before: ArchiveSegment, segment: ArchiveSegment) -> bool:
 
 
 def check_continues(before: Description | None, segment: ArchiveSegment) -> None:
-    """Check that a segment goes on where the one before it ends, or overlaps it; None = there is none.
+    """Check that a segment begins where the one before it ends, or overlaps it; None = there is none.
 
     Raises:
         CorruptArchive: entries differ, or are missing.

@@ -7,7 +7,7 @@
                        freelist page 8 · pages 8 · transaction id 8 · checksum 8
     bucket, a value    root page 8 · sequence 8; root page 0: the page itself follows
 
-A position counts from its element. A page with ``overflow`` goes on in so many pages behind it.
+A position counts from its element. A page with ``overflow`` continues in that many pages behind it.
 """
 
 from __future__ import annotations

@@ -99,7 +99,7 @@ class BoltReader:
 
     @staticmethod
     def _ascending(elements: Iterator[_Leaf]) -> Iterator[_Leaf]:
-        # What ascends visits no page twice: a cycle cannot go on for ever.
+        # What ascends visits no page twice: a cycle cannot continue for ever.
         last: bytes | None = None
         for element in elements:
             if last is not None and element.key <= last:

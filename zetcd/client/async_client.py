@@ -69,7 +69,7 @@ class AsyncClient(AsyncCalls):
             raise
 
     async def wait(self, seconds: float) -> None:
-        """Let time pass; other tasks go on."""
+        """Let time pass; other tasks continue."""
         await asyncio.sleep(seconds)
 
     async def _wait_news(self, stream: WatchStream, until: float) -> None:

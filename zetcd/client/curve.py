@@ -118,7 +118,7 @@ class Keyring:
         self._failures.pop(endpoint, None)
 
     def verdict(self, endpoint: str, event: int, value: int) -> str:
-        """Return why connections to ``endpoint`` will go on to fail, "" if they may not.
+        """Return why connections to ``endpoint`` will keep failing, "" if they may not.
 
         Args:
             endpoint: of the connection that has ended.

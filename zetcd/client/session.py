@@ -283,7 +283,7 @@ class ClientSession:
     # --- watches ----------------------------------------------------------------------------------
 
     def watch(self, request: WatchCreateRequest, now: float) -> WatchStream:
-        """Begin a watch; it goes on across connections until `close_watch` or an error.
+        """Begin a watch; it continues across connections until `close_watch` or an error.
 
         Raises:
             InvalidArgument: the request cannot be encoded.
@@ -504,7 +504,7 @@ class ClientSession:
         is_handshake = self.state is SessionState.CONNECTING
         if is_handshake and error.retry is RetryClass.NEVER and self.connection is not None:
             self._refusals[self.connection.endpoint] = error
-        # A session that only fell asleep may go on where it was.
+        # A session that only fell asleep may continue where it was.
         self._end_connection(error, now, moves=not isinstance(error, SessionExpired))
         if len(self._refusals) >= len(self.options.endpoints):
             self._fail_everything(error)
@@ -618,7 +618,7 @@ class ClientSession:
     def _end_connection(
         self, error: ZetcdError, now: float, *, pause: float = 0.0, moves: bool = True
     ) -> None:
-        """Give the connection up, and go on with the next endpoint if anything is wanted."""
+        """Give the connection up, and continue with the next endpoint if anything is wanted."""
         logger().info("connection ended: %s", error)
         self.last_error = error
         self.connection = None

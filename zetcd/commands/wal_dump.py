@@ -126,7 +126,7 @@ class _Replay:
         self.end: SegmentEnd | None = None
 
     def begin(self, header: SegmentHeader) -> None:
-        """Go on with a segment."""
+        """Continue with a segment."""
         from zetcd.wal.log_index import LogIndex  # noqa: PLC0415 - see the top
 
         if self._index is None:

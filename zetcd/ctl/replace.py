@@ -125,7 +125,7 @@ class _Replacement:
         """Take step after step.
 
         Raises:
-            CtlError: the replacement is refused, or cannot go on.
+            CtlError: the replacement is refused, or cannot continue.
         """
         worked_at = time.monotonic()
         while True:

@@ -169,7 +169,7 @@ def _lines(cli: Cli, watchings: list[Watching]) -> Iterator[str]:
 
 
 def _drain(cli: Cli, watchings: list[Watching]) -> None:
-    """Go on printing after the end of stdin, as etcdctl does not end either."""
+    """Keep printing after the end of stdin, as etcdctl does not end either."""
     while watchings:
         _serve(cli, watchings)
 

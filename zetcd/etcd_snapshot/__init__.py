@@ -30,7 +30,7 @@ Worked example: put a=1 (revision 2), delete a (3), put b=2 (4)
               0000000000000004_0000000000000000    key "b" create 4 mod 4 version 1 value "2"
 
 Not implemented
-    A compaction of etcd's that was under way goes on after the import, as etcd's own would.
+    A compaction of etcd's that was under way continues after the import, as etcd's own would.
 """
 
 from zetcd.etcd_snapshot.exporting import Export

@@ -1,7 +1,7 @@
 """Decides whose answer is read next: connections take turns, and so do the answers of each.
 
 It also keeps the memory of all answers together bounded. From half of `read-memory-bytes-max` on, memory is *short*:
-only the answer that holds most goes on growing, and the others wait for it.
+only the answer that holds most keeps growing, and the others wait for it.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from zetcd.gateway.pending import Pending
 from zetcd.gateway.reads.turn import Slices
 from zetcd.messages.kv import RangeResponse
 
-#: An answer that cannot go on is tried again after this time.
+#: An answer that cannot continue is tried again after this time.
 RETRY_SECONDS: Final = 0.01
 #: An answer that holds less is never made to wait for memory.
 _SMALL_BYTES: Final = 32 * 1024

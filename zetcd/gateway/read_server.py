@@ -7,7 +7,7 @@ of answer, and `read_queue` decides whose step is next.
 Invariants
     - No step reads a store that the rule forbids (`zetcd.health.serving`), such as one that is rebuilt and has
       not reached the read's index again. Only the probe of liveness does.
-    - No view outlives a turn: its pages could not be reused meanwhile. What is not finished goes on
+    - No view outlives a turn: its pages could not be reused meanwhile. What is not finished continues
       in the next turn at the revision it began with.
     - A turn reads about `TURN_COST_MAX`, then the rest waits: reads never starve writes.
     - A client that does not read its answers holds up nobody else, and is read for no more.
@@ -208,18 +208,18 @@ class ReadServer:
                     return
             self._release(index)
             # Half of the turn for answers already begun, so that neither kind starves the other.
-            cost = self._go_on(now, TURN_COST_MAX // 2)
+            cost = self._step_answers(now, TURN_COST_MAX // 2)
             while self._ready and cost < TURN_COST_MAX:
                 pending = self._ready.popleft()
                 if pending.is_open:
                     cost += self._start(pending, now)
-            self._go_on(now, TURN_COST_MAX - cost)
+            self._step_answers(now, TURN_COST_MAX - cost)
 
     def _is_forbidden(self) -> bool:
         return not self._gate.is_clear and self._standing.obstacle(Need.READING) is not None
 
     def _release(self, consistent_index: Index) -> None:
-        """Let reads go on whose index the store already has."""
+        """Resume the reads whose index the store already has."""
         waiting: list[_Wait] = []
         for wait in self._waits:
             if wait.index <= consistent_index and not wait.needs_message:
@@ -272,7 +272,7 @@ class ReadServer:
         self._replies.answer(pending, response)
         return _READ_COST + value_bytes // _BYTES_PER_COST
 
-    def _go_on(self, now: float, cost_max: int) -> int:
+    def _step_answers(self, now: float, cost_max: int) -> int:
         """Give the answers a step each, in turn; returns the cost."""
         cost = 0
         while cost < cost_max:

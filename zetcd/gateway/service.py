@@ -8,7 +8,7 @@
     lease question  → `LeaderQuestions` → the leader's lessor
     anything else   → answered here, perhaps after a question to another actor (`Maintenance`)
 
-While authentication is on, `Admission` lets a request go on once it is known who asks.
+While authentication is on, `Admission` lets a request proceed once it is known who asks.
 
 Nothing here waits or has side effects: messages to the node collect for `take_messages`,
 answers in the `Replies` of the protocol. What comes back from the node goes into `step`.
@@ -319,7 +319,7 @@ class Service:
         self._to.changes.fail_asked(f"{actor} restarted while the change was proposed")
 
     def _on_read_index(self, message: ReadIndexResult, now: float) -> None:
-        """Let the reads of a round go on once their index is applied."""
+        """Resume the reads of a round once their index is applied."""
         confirmed = self._to.rounds.result(message, now)
         if confirmed is None:
             return
@@ -334,7 +334,7 @@ class Service:
             self._to.reads.wait_for_message(index, ordered)
 
     def _on_apply_reached(self, message: ApplyReached, now: float) -> None:
-        """Let everything that waited for this index go on."""
+        """Resume everything that waited for this index."""
         waited = self._to.reads.reached(message.index)
         if not self.gate.is_clear:
             self.gate.changed()

@@ -140,7 +140,7 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     writes: Writes
     #: The conclusion, in two or three sentences.
     summary: str
-    #: Writes go on if this many more voting members fail, whichever they are.
+    #: Writes continue if this many more voting members fail, whichever they are.
     failures_tolerated: int = 0
     voters: int = 0
     quorum: int = 0

@@ -153,7 +153,7 @@ def read_public(path: str) -> dict[bytes, str]:
 
 
 def _need_encryption(path: str) -> None:
-    """Refuse to go on with a ZeroMQ that was built without it."""
+    """Refuse to continue with a ZeroMQ that was built without it."""
     if not zmq.has("curve"):
         why = "needs encryption, and ZeroMQ was built without it"
         raise UnusableKeys(path, why, "install pyzmq from its wheels, or libzmq with libsodium")

@@ -41,7 +41,7 @@ class _Search:
         self.patience = _PATIENCE
 
     def observe(self, *, is_connected: bool) -> None:
-        """Go on to the next place if this one has had its time."""
+        """Move to the next place if this one has had its time."""
         self.misses = 0 if is_connected else self.misses + 1
         if self.misses >= self.patience:
             self.places.append(self.places.pop(0))

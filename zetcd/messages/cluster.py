@@ -206,7 +206,7 @@ class AlarmResponse(Message, frozen=True, tag=98):
 
 
 class DefragmentRequest(Message, frozen=True, tag=46):
-    """Gives the free pages of the serving member's store back to its file system, while it goes on."""
+    """Gives the free pages of the serving member's store back to its file system, while the member serves."""
 
 
 class DefragmentResponse(Message, frozen=True, tag=110):

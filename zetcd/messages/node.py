@@ -550,7 +550,7 @@ class WatchInterest(Message, frozen=True, tag=210):
 
     Without one apply sends no `EventBatch`, and raft need not hear of every commit at once. Not said by
     a new incarnation: no interest. Apply answers new interest with an empty `EventBatch`, whose
-    revision is where the events go on; what came before is read from LMDB.
+    revision is where the events continue; what came before is read from LMDB.
     """
 
     is_wanted: bool
@@ -580,7 +580,7 @@ class WatchResume(Message, frozen=True):
 class WatchRegister(Message, frozen=True, tag=208):
     """gateway → watch, for each stream, first thing after the `Hello` of a new incarnation of watch.
 
-    The stream goes on where it was: nothing is answered, no second ``created`` is sent. Requests that
+    The stream continues where it was: nothing is answered, no second ``created`` is sent. Requests that
     were never answered (creates and cancels) follow as `WatchForward`, then new ones.
     """
 

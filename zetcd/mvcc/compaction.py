@@ -11,7 +11,7 @@ Why it does not look at every live key: changes before the previous compaction a
 ones of their keys. So each record from there to R removes the one change before it of the same
 key, and the work is proportional to the changes since, whatever the number of live keys.
 
-A restart goes on where the persisted state says; doing a record twice changes nothing.
+A restart resumes where the persisted state says; doing a record twice changes nothing.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ def schedule_compaction(state: StoreState, revision: Revision) -> None:
         Compacted, FutureRev: see `check_compaction`.
     """
     check_compaction(state, revision)
-    # An unfinished older compaction is taken over: its removal goes on with the new revision. Only a
+    # An unfinished older compaction is taken over: its removal continues with the new revision. Only a
     # tombstone exactly at the old one, which was kept when it was looked at, may go now.
     if state.compact_next_main == state.compact_revision:
         state.compact_next_sub = 0

@@ -18,7 +18,7 @@ class HistorySlice(NamedTuple):
     """Changes of consecutive revisions."""
 
     revisions: tuple[RevisionEvents, ...]
-    #: Where to go on; greater than the current revision = nothing is left.
+    #: Where to continue; greater than the current revision = nothing is left.
     next_revision: Revision
 
 

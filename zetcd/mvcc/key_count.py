@@ -47,7 +47,7 @@ class KeyCounts(KeyBlocks):
         self._due = list(self._starts)
 
     def restore(self, transaction: ReadTransaction, state: StoreState) -> None:
-        """Go on with the counts of a store that is opened, if they belong to its ``state``."""
+        """Continue with the counts of a store that is opened, if they belong to its ``state``."""
         super().refresh(transaction, state)
         if self._version:
             self._is_new = False

@@ -183,7 +183,7 @@ class KeyScan:
 
 
 def _whole_groups(items: list[Found]) -> list[Found]:
-    """Return index keys without the long ones at their end, whose group may go on."""
+    """Return index keys without the long ones at their end, whose group may continue."""
     head, end = items[-1][0][:PLAIN_BYTES_MAX], len(items)
     while end and len(items[end - 1][0]) > PLAIN_BYTES_MAX and items[end - 1][0].startswith(head):
         end -= 1

@@ -1,7 +1,7 @@
 """Collects the keys of responses that are built in a write transaction, in bounded memory.
 
 A budget refuses a request with too large a response before it changes anything. But an entry without a budget must
-be executed whatever it costs. Then the response is given up once it exceeds the room, and the request goes on.
+be executed whatever it costs. Then the response is given up once it exceeds the room, and the request continues.
 """
 
 from __future__ import annotations

@@ -32,7 +32,7 @@ class StoreState:
     compact_revision: Revision = 0
     #: Everything that compaction at this revision drops has been removed; <= compact_revision.
     compact_finished_revision: Revision = 0
-    #: Where the removal goes on: main and sub-revision of the next record to look at.
+    #: Where the removal continues: main and sub-revision of the next record to look at.
     compact_next_main: Revision = 0
     compact_next_sub: int = 0
 

@@ -108,7 +108,7 @@ class Usage:
     __slots__ = ("_by_span", "_uses", "changed_uses", "is_counting")
 
     def __init__(self, uses: Iterable[Use] = ()) -> None:
-        """Go on with what was stored."""
+        """Continue with what was stored."""
         self._uses = {each.holder: each for each in uses}
         self._by_span = SpanMap([(span, use) for use in self.uses for span in use.spans])
         #: Something that was there before its limit is not counted yet.
@@ -198,7 +198,7 @@ class Usage:
         self.is_counting = any(use.place is not None for use in self._uses.values())
 
     def _scans(self) -> list[tuple[bytes, list[Use]]]:
-        """Return where counts go on; uses with the same place, rule and spans share one scan."""
+        """Return where counts continue; uses with the same place, rule and spans share one scan."""
         scans: dict[tuple[bytes, bool, tuple[Span, ...]], list[Use]] = {}
         for use in self.uses:
             if use.place is not None:

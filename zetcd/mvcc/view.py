@@ -146,7 +146,7 @@ class View:
         """Count live keys of ``[start, stop)`` until ``keys_max`` index keys were visited.
 
         Returns:
-            Their number, and the index key to go on from; None = there is none.
+            Their number, and the index key to continue from; None = there is none.
         """
         if stop is not None and stop <= start:
             return 0, None

@@ -9,7 +9,7 @@ its log is as before. Its new history id is stored first, so in the second case 
 run again.
 
 If the store is ahead of the log, as after the death of all processes beside a slow disk, a checkpoint is made of the
-store first, and the log goes on from there.
+store first, and the log continues from there.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ class _End(NamedTuple):
 
     last_index: Index
     conf: ConfState
-    #: The log has to go on from here; None = it has everything.
+    #: The log has to continue from here; None = it has everything.
     snapshot: SnapshotMetadata | None
 
 

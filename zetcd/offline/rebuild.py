@@ -2,11 +2,11 @@
 
     store                   log               checkpoints                 what is read
     believed                ends with it      -                           the store
-    believed                goes on           -                           a copy of the store, and the rest of the log
+    believed                continues         -                           a copy of the store, and the rest of the log
     believed                damaged or gone   -                           the store; what only the log had is lost
-    gone or not believed    whole             one that it goes on from    that one and the log
+    gone or not believed    whole             one it continues from       that one and the log
     gone or not believed    whole from 1 on   -                           the log
-    gone or not believed    whole             none that it goes on from   nothing: `NothingToRestore`
+    gone or not believed    whole             none it continues from      nothing: `NothingToRestore`
     gone or not believed    damaged or gone   -                           nothing: `WalCorruption`, `DataDirMismatch`
 
 Everything in the log counts: an entry at its end may have been acknowledged, even if this member had not heard of it.
@@ -79,7 +79,7 @@ def no_log(paths: MemberPaths) -> DataDirMismatch:
 
 
 def base_of(paths: MemberPaths, log: LogContent) -> tuple[Checkpoints, Base]:
-    """Return the newest state that the log goes on from, and the checkpoints that have it.
+    """Return the newest state that the log continues from, and the checkpoints that have it.
 
     Raises:
         NothingToRestore: there is none; the text says what is missing.

@@ -3,7 +3,7 @@
 The problem
     Several nodes shall agree on one sequence of commands, the *log*, although nodes crash, lose what was
     not on disk, and the network delays, repeats, re-orders and loses messages. What is once *committed*
-    (acknowledged to anybody) must stay, and the nodes must go on as long as a majority of them can talk.
+    (acknowledged to anybody) must stay, and the nodes must continue as long as a majority of them can talk.
 
 How it works
     Time is divided into *terms*. In each term at most one *leader* is elected by a majority of votes; a

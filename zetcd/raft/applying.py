@@ -35,7 +35,7 @@ class Applying:
         self.read_low: Index = 0
         #: The answer to it, until it is handed out.
         self.read: LogReadResp | None = None
-        #: Snapshot that apply has to become before it goes on; None = none.
+        #: Snapshot that apply has to become before it continues; None = none.
         self.snapshot_to_load: SnapshotMetadata | None = None
 
     def forget_batches(self) -> None:

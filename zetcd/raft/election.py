@@ -73,7 +73,7 @@ def _leave_to_better_log(r: Raft) -> None:
     """Wait a timeout longer before the next campaign: another member has the better log.
 
     It may need the vote that this one would give to itself by campaigning first. Without pre-vote, two
-    whose memberships differ, so that one does not even ask the other, went on like that until their
+    whose memberships differ, so that one does not even ask the other, continued like that until their
     timeouts fell well. And without an entry that is committed this log cannot win at all (Raft §5.4.1).
     As in openraft (`smaller_log_timeout`); for etcd's raft it was proposed (etcd-io/raft#169). With
     pre-vote (thesis §9.6) only who could win raises the term, so that a refused pre-vote changes nothing.

@@ -8,7 +8,7 @@ has not taken, and it cannot say for how long. So a member that is not fit to le
 * leaves an election to the others for its first timeouts, if it follows, and
 * says so in every answer to a heartbeat, so that nobody hands over to it.
 
-Nobody steps down for want of fitness: if no one is fit, the leader goes on as well as it can.
+Nobody steps down for want of fitness: if no one is fit, the leader continues as well as it can.
 
 Worked example, with ``unstable_ticks_max`` = 500 and a tick of 20 ms: fdatasync takes 1 s. What is handed to
 the wal waits for 2 s at most, 100 ticks: fit. Then it hangs. 500 ticks later the oldest write is too old,

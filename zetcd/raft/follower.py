@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 def _acknowledge_leader(r: Raft, m: Append | Heartbeat | InstallSnapshot) -> None:
     """Follow the sender, which leads this term: a candidate has lost (Raft §5.2)."""
     # Two leaders in one term would mean that consensus is broken, for example because a member's
-    # data directory was copied: going on could only spread the damage.
+    # data directory was copied: continuing could only spread the damage.
     assert r.role is not Role.LEADER, f"{m.sender:x} also leads term {m.term}"
     r.become_follower(m.term, m.sender)
     r.election_elapsed = 0

@@ -164,7 +164,7 @@ def _has_change(r: Raft, through: Index, matters: Callable[[ConfChange], bool]) 
     if low > through:
         return False
     if low < log.tail.first_index:
-        # Not in memory: assume the worst. Handing out goes on, so this does not last.
+        # Not in memory: assume the worst. Handing out continues, so this does not last.
         return True
     return any(
         entry.type == EntryType.CONF_CHANGE and matters(decode_conf_change(entry.data))

@@ -153,7 +153,7 @@ def _offer(r: Raft, peer: NodeID, progress: Progress, snapshot: SnapshotMetadata
 def offer_snapshots_again(r: Raft) -> None:
     """Offer a snapshot again to every peer that still waits for one and is there.
 
-    It may have lost the offer, or the bytes, in a crash. The same one, as long as the log goes on from
+    It may have lost the offer, or the bytes, in a crash. The same one, as long as the log continues from
     there: the peer may be about to have it, and would have to begin anew.
     """
     for peer, progress in r.progress.items():
@@ -191,7 +191,7 @@ def handle_append_resp(r: Raft, m: AppendResp) -> None:
         _step_back(r, m, progress)
         return
     if m.index < progress.admission_index:
-        # Perhaps the word of a log that was lost since. It counts for nothing, but tells where to go on.
+        # Perhaps the word of a log that was lost since. It counts for nothing, but tells where to continue.
         _note_match(r, progress, m.index)
         return
     is_admitted = progress.recovering_log_id != 0

@@ -1,7 +1,7 @@
 """Fetches one checkpoint from a peer, chunk by chunk; decides, and never touches a file or socket.
 
 The receiver asks, the sender answers: so the receiver sets the pace, an answer that is lost is asked for
-again, and a transfer that was interrupted goes on where it stopped. A few requests are always under way.
+again, and a transfer that was interrupted resumes where it stopped. A few requests are always under way.
 One connection keeps order, so what arrives is either the next chunk or of no use (go-back-n)::
 
     held            0 ──────────► 3 MiB                    asked, not here yet ──► 5 MiB        total 9 MiB

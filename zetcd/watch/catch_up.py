@@ -130,7 +130,7 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
         fragment_bytes=hub.options.fragment_bytes,
         room_bytes=hub.options.response_bytes_max,
     )
-    #: Where those go on that could not be sent everything.
+    #: Where to resume the watchers that could not be sent everything.
     stopped: dict[Watcher, Revision] = {}
     #: Those for whom one revision alone is too much.
     large: list[Watcher] = []

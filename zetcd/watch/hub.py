@@ -216,7 +216,7 @@ class Hub:
     def withhold(self, watcher: Watcher, chunks: tuple[Chunk, ...], now: float) -> None:
         """Let a watcher that is in no group wait with ``chunks``, or without if they are too many.
 
-        ``pending_revision`` and ``next_revision`` must say where to go on without and with them.
+        ``pending_revision`` and ``next_revision`` must say where to continue without and with them.
         """
         size = sum(chunk.size for chunk in chunks)
         if self.victim_bytes + size > self.options.victim_bytes_max:
@@ -327,6 +327,8 @@ class Hub:
         assert all(bool(watcher.pending) == (watcher in stream.victims) for watcher in watchers)
         if not (stream.answers or unsynced or victims):
             return
-        can_go_on = stream in self.runnable or stream in self.woken or stream.transfer is not None
+        can_continue = (
+            stream in self.runnable or stream in self.woken or stream.transfer is not None
+        )
         is_out_of_credit = stream.credit_messages <= 0 or stream.credit_bytes <= 0
-        assert can_go_on or is_out_of_credit or stream in stream.session.gateway.waiting
+        assert can_continue or is_out_of_credit or stream in stream.session.gateway.waiting

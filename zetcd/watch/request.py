@@ -61,7 +61,7 @@ def handle_forward(hub: Hub, gateway: Gateway, message: WatchForward, now: float
 
 
 def handle_register(hub: Hub, gateway: Gateway, message: WatchRegister, now: float) -> None:
-    """Go on with a stream that an earlier incarnation served; nothing is answered."""
+    """Resume a stream that an earlier incarnation served; nothing is answered."""
     stream = _open(hub, gateway, message.session_id, message.stream_id)
     assert not stream.watchers, "a stream is registered once, before anything is said on it"
     stream.next_sequence = message.next_sequence

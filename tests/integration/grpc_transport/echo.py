@@ -90,7 +90,7 @@ class Echo:
                     self.endings[name] = self.endings.get(name, 0) + 1
                     self.forget(event.token)
                 case Writable():
-                    self.go_on(event.token)
+                    self.send_waiting(event.token)
 
     def call(self, token: int, head: Head, message: bytes) -> None:
         answer = self.transport.answer
@@ -109,14 +109,14 @@ class Echo:
         elif head.method is SERVER_STREAM:
             count, size = map(int, message.split())
             self.sources[token] = iter([b"x" * size] * count)
-            self.go_on(token)
+            self.send_waiting(token)
         elif head.method is HUGE:
             size = int(message)
             assert self.transport.begin_message(token, size) is Sent.TAKEN
             full, rest = divmod(size, PART_BYTES)
             self.sources[token] = iter([b"x" * PART_BYTES] * full + [b"x" * rest])
             self.methods[token] = HUGE
-            self.go_on(token)
+            self.send_waiting(token)
 
     def message(self, token: int, message: bytes) -> None:
         method = self.methods[token]
@@ -141,7 +141,7 @@ class Echo:
         else:
             self.sources[token] = iter(())
 
-    def go_on(self, token: int) -> None:
+    def send_waiting(self, token: int) -> None:
         """Send what a call has to send, as far as there is room."""
         is_huge = self.methods.get(token) is HUGE
         send = self.transport.send_part if is_huge else self.transport.send

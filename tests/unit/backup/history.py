@@ -81,7 +81,7 @@ class History:
         index = self.storage.last_index + 1
         self._write([LogEntry(EntryType.NORMAL, 2, index, encode(batch))])
 
-    def go_on(self, entries: int) -> None:
+    def add_entries(self, entries: int) -> None:
         """Commit random entries."""
         for _ in range(entries):
             self.execute(*(self._request() for _ in range(self.random.randint(1, 5))))

@@ -95,7 +95,7 @@ def test_a_restore_says_when_it_does_not_know_what_to_pass(
     tmp_path: Path, history: History
 ) -> None:
     """The archiver learns revisions from a running member only."""
-    history.go_on(5)
+    history.add_entries(5)
     archive(history, archive_of(tmp_path / "archive"))
     bump = ("--above-archive", "--bump-revision", 20, "--mark-compacted")
     done = run("restore", "--from", tmp_path / "archive", "--data-dir", tmp_path / "new", *bump)
@@ -105,11 +105,11 @@ def test_a_restore_says_when_it_does_not_know_what_to_pass(
 
 def test_an_upgraded_member_continues_its_archive(tmp_path: Path, history: History) -> None:
     stored = archive_of(tmp_path / "archive")
-    history.go_on(5)
+    history.add_entries(5)
     archive(history, stored)
     assert stored.records.history() is None
     history.name_history(0xA)
-    history.go_on(5)
+    history.add_entries(5)
     archive(history, stored)
     assert folders(tmp_path / "archive") == [FIRST]
     assert stored.records.history().history_id == f"{0xA:016x}"
@@ -119,7 +119,7 @@ def test_an_upgraded_member_continues_its_archive(tmp_path: Path, history: Histo
 def test_a_log_that_shares_no_entry_with_an_old_archive_does_not_continue_it(
     tmp_path: Path, history: History
 ) -> None:
-    history.go_on(3)
+    history.add_entries(3)
     archive(history, archive_of(tmp_path / "archive"))
     with closing(member(tmp_path / "two", b"b", 200, 0xB)) as two:
         two.release(two.checkpoint())
@@ -156,7 +156,7 @@ def test_an_old_copy_of_a_disk_is_noticed_although_it_was_behind(tmp_path: Path)
         once = ("run", "--data-dir", tmp_path / "copy", "--to", tmp_path / "archive", "--once")
         asked = run(*once, "--base-every", "1s")
         assert (asked.exit_code, "its disk is an old copy" in asked.output) == (1, True)
-        copy.go_on(9)
+        copy.add_entries(9)
         with pytest.raises(AnotherHistory):
             archive(copy, stored)
 
@@ -206,7 +206,7 @@ def test_a_read_only_data_directory_ends_the_archiver(
 @pytest.mark.parametrize("restarts", [False, True])
 def test_an_archive_that_was_emptied_counts_as_a_gap(tmp_path: Path, history, restarts) -> None:
     stored = archive_of(tmp_path / "archive")
-    history.go_on(3)
+    history.add_entries(3)
     archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0)
     archiver.step(1.0)
     shutil.rmtree(tmp_path / "archive" / FIRST)
@@ -216,7 +216,7 @@ def test_an_archive_that_was_emptied_counts_as_a_gap(tmp_path: Path, history, re
             archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0)
         with closing(archiver):
             for now in (100.0, 200.0):
-                history.go_on(1)
+                history.add_entries(1)
                 archiver.step(now)
                 maintenance.step(archiver, now, waits=True)
     assert any("archived before" in each["event"] for each in logs)
@@ -252,7 +252,7 @@ def test_a_stray_history_is_not_taken_for_the_newest_state(tmp_path: Path) -> No
         archive(real, stored, 10)
         with closing(member(tmp_path / "stray", b"b", 1, 0xB)) as stray:
             archive(stray, stored, 20)
-        real.go_on(1)
+        real.add_entries(1)
         archive(real, stored, 30)
     done = run("get", tmp_path / "archive", "--cluster", "c1")
     assert (done.exit_code, "name one with --cluster" in done.stderr) == (1, True)

@@ -87,7 +87,7 @@ def test_a_place_that_is_full_or_lies_gets_everything_later(
 
     with closing(Following(begin)) as following:
         for count in (1, 3, 0):
-            history.go_on(3)
+            history.add_entries(3)
             store.troubles = [trouble] * count
             pauses = [following.turn(is_last=False) for _ in range(count + 1)]
             assert pauses[-1] == POLL_SECONDS
@@ -104,7 +104,7 @@ def test_a_full_directory_is_named_with_the_next_step(tmp_path: Path) -> None:
 
 def test_what_another_leader_has_replaced_is_not_archived(tmp_path: Path, history: History) -> None:
     stored = archive_of(tmp_path / "archive")
-    history.go_on(3)
+    history.add_entries(3)
     last = history.storage.last_index
     lost = LogEntry(EntryType.NORMAL, 2, last + 1, b"never committed")
     history.storage.append([StorageAppend((lost,), HardState(2, 1, last))])
@@ -125,7 +125,7 @@ def test_a_clock_that_jumps_never_brings_later_changes(tmp_path: Path, history: 
     stored = archive_of(tmp_path / "archive")
     seen = {}
     for true_second, shown in ((10, 10), (20, 9999), (30, 30), (40, 5), (50, 50)):
-        history.go_on(3)
+        history.add_entries(3)
         archive(history, stored, shown)
         seen[true_second] = history.revision
     for second in (10, 30, 50):
@@ -160,7 +160,7 @@ def test_of_a_damaged_archive_comes_the_newest_state_or_the_last_good_point(
 ) -> None:
     history, stored = History(tmp_path / "member", seed), archive_of(tmp_path / "archive")
     for part in range(6):
-        history.go_on(4)
+        history.add_entries(4)
         archive(history, stored)
         if part in (1, 3):
             history.checkpoint()
@@ -183,7 +183,7 @@ def test_of_a_damaged_archive_comes_the_newest_state_or_the_last_good_point(
     with closing(at(stored, tmp_path / "good", Target(revision=wanted))) as replay:
         assert history_hash(replay.backend, 0) == history_hash(history.backend, wanted)
     # The member goes on, and then everything new can be restored.
-    history.go_on(4)
+    history.add_entries(4)
     history.checkpoint()
     archive(history, stored)
     history.execute(PutRequest(b"new"))
@@ -194,7 +194,7 @@ def test_of_a_damaged_archive_comes_the_newest_state_or_the_last_good_point(
 
 
 def test_too_little_disk_is_told_before_anything_is_read(tmp_path: Path, history: History) -> None:
-    history.go_on(3)
+    history.add_entries(3)
     index = history.checkpoint()
     (name,) = history.checkpoints.names()
     info = history.checkpoints.info(name)

@@ -33,7 +33,7 @@ def join(stored: StoredArchive, looks: int) -> None:
 def test_who_reads_goes_on_with_the_joined_segments(tmp_path: Path, history: History) -> None:
     stored = archive_of(tmp_path / "archive")
     for _ in range(16):
-        history.go_on(2)
+        history.add_entries(2)
         archive(history, stored)
     last = stored.contents().segments[-1]
     reading = stored.segments(find(stored, Target()).route)
@@ -50,7 +50,7 @@ def test_who_reads_goes_on_with_the_joined_segments(tmp_path: Path, history: His
 def test_a_damaged_segment_stays_and_is_named(tmp_path: Path, history: History) -> None:
     stored = archive_of(tmp_path / "archive")
     for _ in range(16):
-        history.go_on(2)
+        history.add_entries(2)
         archive(history, stored)
     damaged = stored.contents().segments[5]
     path = tmp_path / "archive" / f"{CLUSTER:016x}" / str(damaged)

@@ -141,7 +141,7 @@ def test_bases_proofs_and_pruning_need_no_other_process(tmp_path: Path, history:
     archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0, base_seconds=1e-9)
     with closing(archiver), closing(Maintenance(1e-9, Retention(0), tmp_path)) as maintenance:
         for now in range(100, 600, 100):
-            history.go_on(3)
+            history.add_entries(3)
             settle(history, archiver, maintenance, now)
         maintenance.raise_failure()
         written = archiver.bases.written_count
@@ -156,7 +156,7 @@ def test_a_failed_proof_is_shown_and_stops_pruning(tmp_path: Path, history: Hist
     stored = archive_of(tmp_path / "archive")
     days_of(history, stored, 4)
     stored.put_proof(1000, 2)
-    history.go_on(1)
+    history.add_entries(1)
     archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0)
     with closing(archiver), closing(Maintenance(DAY, Retention(0), tmp_path)) as maintenance:
         archiver.step(1.0)
@@ -173,13 +173,13 @@ def test_a_failed_proof_is_shown_and_stops_pruning(tmp_path: Path, history: Hist
 def test_a_new_recipient_alone_restores_the_newest_state(tmp_path: Path, history, changes) -> None:
     old, new = sealing(tmp_path, "old"), sealing(tmp_path, "new")
     days_of(history, in_folder(tmp_path, old), 2)
-    history.go_on(changes)
+    history.add_entries(changes)
     stored = in_folder(tmp_path, new)
     archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0, segments_kept=1)
     with closing(archiver), closing(Maintenance(0, None, None)) as maintenance:
         for now in range(100, 700, 100):
             settle(history, archiver, maintenance, now)
-            history.go_on(changes)
+            history.add_entries(changes)
         archiver.step(time.monotonic())
         assert archiver.bases.written_count == 1
     place = tmp_path / "archive"
@@ -207,7 +207,7 @@ def test_a_proof_after_a_change_of_keys_waits_for_the_new_base_backup(
     days_of(history, in_folder(tmp_path, sealing(tmp_path, "old")), 2)
     age_keys = pytest.importorskip("zetcd.backup.stores.age_keys")
     keys = sealing(tmp_path, "new")._replace(unseal=age_keys.Identities(tmp_path / "new").unseal)
-    history.go_on(3)
+    history.add_entries(3)
     archiver = Archiver(history.paths, in_folder(tmp_path, keys), history.seen, seconds_max=0.0)
     with closing(archiver), closing(Maintenance(DAY, None, tmp_path)) as maintenance:
         archiver.step(1.0)

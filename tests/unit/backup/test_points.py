@@ -40,7 +40,7 @@ def test_a_time_at_which_the_member_was_behind_gets_a_note(tmp_path: Path, histo
     with closing(Archiver(history.paths, stored, seen, seconds_max=0.0)) as archiver:
         for second in range(1, 60):
             # It catches up for eight seconds.
-            history.go_on(second == 5 or 30 < second < 39 or second == 55)
+            history.add_entries(second == 5 or 30 < second < 39 or second == 55)
             archiver.step(second, second * 1000)
     notes = {each: find(stored, Target(wall_ms=each * 1000)).note for each in (9, 28, 36, 54)}
     assert (notes[9], notes[54]) == ("", "")
@@ -52,7 +52,7 @@ def test_a_time_is_found_among_many_segments(tmp_path: Path, history: History) -
     stored, last = archive_of(tmp_path / "archive"), {}
     with closing(Archiver(history.paths, stored, history.seen, seconds_max=0.0)) as archiver:
         for second in range(1, 50):
-            history.go_on(1)
+            history.add_entries(1)
             archiver.step(second, second * 1000)
             last[second] = history.storage.last_index
     assert {e: find(stored, Target(wall_ms=e * 1000 + 500)).index for e in last} == last

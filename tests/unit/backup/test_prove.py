@@ -57,10 +57,10 @@ def test_a_cluster_that_has_gone_on_is_the_same_at_that_revision(
     tmp_path: Path, history: History
 ) -> None:
     stored = archive_of(tmp_path / "archive")
-    history.go_on(20)
+    history.add_entries(20)
     archive(history, stored)
     archived = history.revision
-    history.go_on(5)
+    history.add_entries(5)
     compact(history, archived - 3)
     proof = prove(stored, Live(archived, lambda at: live(history, at)), tmp_path, ignored)
     assert proof == (archived, live(history, archived).hash)
@@ -68,10 +68,10 @@ def test_a_cluster_that_has_gone_on_is_the_same_at_that_revision(
 
 def test_another_value_is_noticed(tmp_path: Path, history: History) -> None:
     stored = archive_of(tmp_path / "archive")
-    history.go_on(20)
+    history.add_entries(20)
     archive(history, stored)
     other = History(tmp_path / "other")
-    other.go_on(19)
+    other.add_entries(19)
     while other.revision < history.revision:
         other.execute(PutRequest(b"k", b"another"))
     with pytest.raises(CorruptArchive, match=f"the cluster at revision {history.revision}: "):
@@ -83,9 +83,9 @@ def test_an_archive_that_is_behind_a_compaction_is_waited_for(
     tmp_path: Path, history: History
 ) -> None:
     stored = archive_of(tmp_path / "archive")
-    history.go_on(20)
+    history.add_entries(20)
     archive(history, stored)
-    history.go_on(5)
+    history.add_entries(5)
     compact(history, history.revision)
     proof = prove(
         stored,
@@ -95,7 +95,7 @@ def test_an_archive_that_is_behind_a_compaction_is_waited_for(
         pause=lambda _: archive(history, stored),
     )
     assert proof.revision == history.revision
-    history.go_on(5)
+    history.add_entries(5)
     compact(history, history.revision)
     with pytest.raises(NotArchived, match="compacted its history beyond revision"):
         prove(
@@ -109,7 +109,7 @@ def test_an_archive_that_lacks_one_write_fails(
 ) -> None:
     stored = archive_of(tmp_path / "archive")
     write = archive if knows_revisions else archive_without_member
-    history.go_on(20)
+    history.add_entries(20)
     write(history, stored)
     history.execute(PutRequest(b"late"))
     cluster = Live(history.revision, lambda at: live(history, at), patience=3)

@@ -44,7 +44,7 @@ def following(history: History, stored: StoredArchive) -> Iterator[Archiver]:
     """Archive four segments, at the seconds 1 to 4."""
     with closing(Archiver(history.paths, stored, Seen, seconds_max=0.0)) as made:
         for second in range(1, 5):
-            history.go_on(3)
+            history.add_entries(3)
             made.step(second, second * SECOND)
         yield made
 
@@ -63,16 +63,16 @@ def test_members_that_begin_at_different_checkpoints_write_one_archive(
         members = [opened.enter_context(closing(History(tmp_path / each))) for each in "ab"]
         archivers = {}
         for name, member, early in zip("ab", members, (60, 63), strict=True):
-            member.go_on(early)
+            member.add_entries(early)
             member.release(member.checkpoint())
-            member.go_on(65 - early)
+            member.add_entries(65 - early)
             made = Archiver(member.paths, stored, Seen, seconds_max=0.0)
             archivers[name] = opened.enter_context(closing(made))
         assert len(stored.contents().bases) == 2
 
         def turn(names: str) -> None:
             for member in members:
-                member.go_on(4)
+                member.add_entries(4)
             for name in names:
                 archivers[name].step(1.0, SECOND)
             revision = members[0].revision
@@ -136,7 +136,7 @@ def test_prune_removes_nothing_if_a_base_that_stays_is_damaged(
     tmp_path: Path, history: History, stored: StoredArchive
 ) -> None:
     for second in (10, 20, 30):
-        history.go_on(3)
+        history.add_entries(3)
         archive(history, stored, second)
         history.checkpoint()
         stored.put_base(history.checkpoints, history.checkpoints.names()[-1])

@@ -68,10 +68,10 @@ def at(stored: StoredArchive, directory: Path, target: Target) -> ArchiveReplay:
 @pytest.mark.parametrize("seed", range(3))
 def test_every_revision_comes_back(tmp_path: Path, seed: int) -> None:
     history, stored = History(tmp_path / "member", seed), archive_of(tmp_path / "archive")
-    history.go_on(12)
+    history.add_entries(12)
     archive(history, stored)
     history.checkpoint()
-    history.go_on(12)
+    history.add_entries(12)
     archive(history, stored)
     # A base in the middle, as if the first half had been long.
     stored.put_base(history.checkpoints, history.checkpoints.names()[0])
@@ -102,7 +102,7 @@ def test_a_time_has_what_was_seen_by_then(tmp_path: Path, history: History) -> N
     stored = archive_of(tmp_path / "archive")
     revisions = {}
     for second in (10, 20, 21):
-        history.go_on(5)
+        history.add_entries(5)
         revisions[second] = history.revision
         archive(history, stored, second)
     for second, expected in ((10, 10), (19, 10), (20, 20), (21, 21), (99, 21)):
@@ -119,7 +119,7 @@ def test_a_time_has_what_was_seen_by_then(tmp_path: Path, history: History) -> N
 def test_a_time_at_which_nobody_looked_is_told(tmp_path: Path, history: History) -> None:
     stored = archive_of(tmp_path / "archive")
     archive(history, stored, 10, 11)
-    history.go_on(3)
+    history.add_entries(3)
     archive(history, stored, 3600)
     found = find(stored, Target(wall_ms=parse_time("1970-01-01T00:30:00Z", "")))
     assert "between 1970-01-01T00:00:10Z and 1970-01-01T01:00:00Z" in (found.note)
@@ -129,7 +129,7 @@ def test_what_is_not_there_is_told(tmp_path: Path, history: History) -> None:
     stored = archive_of(tmp_path / "archive")
     with pytest.raises(NotArchived, match="no base backup yet"):
         find(stored, Target())
-    history.go_on(5)
+    history.add_entries(5)
     archive(history, stored)
     with pytest.raises(
         NotArchived, match=f"ends at revision {history.revision}, before revision 999"
@@ -152,13 +152,13 @@ def test_a_log_that_did_not_wait_leaves_a_gap_and_a_new_base(
     tmp_path: Path, history: History
 ) -> None:
     stored = archive_of(tmp_path / "archive")
-    history.go_on(20)
+    history.add_entries(20)
     archive(history, stored)
     before = history.revision
-    history.go_on(60)
+    history.add_entries(60)
     lost, index = history.revision, history.checkpoint()
     history.release(index)
-    history.go_on(5)
+    history.add_entries(5)
     archive(history, stored)
     assert stored.contents().bases[-1].index == index
     for revision in (before, lost, history.revision):
@@ -171,11 +171,11 @@ def test_a_log_that_did_not_wait_leaves_a_gap_and_a_new_base(
 
 def test_another_history_is_refused(tmp_path: Path, history: History) -> None:
     stored = archive_of(tmp_path / "archive")
-    history.go_on(20)
+    history.add_entries(20)
     archive(history, stored)
     other = History(tmp_path / "other", seed=8)
     for entries in (3, 30):
-        other.go_on(entries)
+        other.add_entries(entries)
         with pytest.raises(ArchiveMismatch, match="another history of cluster 00000000000000c1"):
             archive(other, stored)
     other.close()
@@ -184,7 +184,7 @@ def test_another_history_is_refused(tmp_path: Path, history: History) -> None:
 def test_damage_is_named_and_mended_while_the_log_has_it(tmp_path: Path, history: History) -> None:
     stored = archive_of(tmp_path / "archive")
     for _ in range(3):
-        history.go_on(5)
+        history.add_entries(5)
         archive(history, stored)
     assert verify(stored, tmp_path, ignored)[0].revision == history.revision
     name = str(stored.contents().segments[-1])
@@ -193,7 +193,7 @@ def test_damage_is_named_and_mended_while_the_log_has_it(tmp_path: Path, history
     path.write_bytes(content[:-9] + bytes([content[-9] ^ 1]) + content[-8:])
     with pytest.raises(CorruptArchive, match=re.escape(name)):
         verify(stored, tmp_path, ignored)
-    history.go_on(5)
+    history.add_entries(5)
     archive(history, stored)
     assert verify(stored, tmp_path, ignored)[0].revision == history.revision
 
@@ -202,7 +202,7 @@ def test_a_new_cluster_begins_with_the_keys_and_without_the_members(
     tmp_path: Path, history: History
 ) -> None:
     stored = archive_of(tmp_path / "archive")
-    history.go_on(20)
+    history.add_entries(20)
     archive(history, stored)
     config = founder_from_table(
         {

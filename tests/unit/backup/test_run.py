@@ -46,7 +46,7 @@ def test_a_log_and_a_place_that_come_later_are_waited_for(tmp_path: Path) -> Non
         assert "it comes with its first start" in logs[0]["error"]
 
         history = History(tmp_path / "member")
-        history.go_on(3)
+        history.add_entries(3)
         with capture_logs() as logs:
             pauses = [following.turn(is_last=False) for _ in range(9)]
         assert pauses == [min(60.0, POLL_SECONDS * 2**each) for each in range(1, 10)]
@@ -58,7 +58,7 @@ def test_a_log_and_a_place_that_come_later_are_waited_for(tmp_path: Path) -> Non
 
         # The disk goes away for a while.
         (tmp_path / "archive").rename(tmp_path / "gone")
-        history.go_on(3)
+        history.add_entries(3)
         assert following.turn(is_last=False) > POLL_SECONDS
         (tmp_path / "gone").rename(tmp_path / "archive")
         assert following.turn(is_last=False) == POLL_SECONDS
@@ -71,7 +71,7 @@ def test_what_a_person_must_look_at_ends_it(tmp_path: Path) -> None:
     (tmp_path / "archive").mkdir()
     for seed, name in enumerate(("one", "two")):
         history = History(tmp_path / name, seed)
-        history.go_on(9)
+        history.add_entries(9)
         config = config_of(tmp_path / name)
         with closing(Following(lambda: opened_archiver(config, store, 0.0))) as following:  # noqa: B023
             if seed:
@@ -162,7 +162,7 @@ def test_changes_do_not_wait_for_a_slow_base(tmp_path: Path) -> None:
         history.checkpoint()
         upload.offer(history.checkpoints.names()[0], 0.0)
         assert upload.finished(0.0, waits=False) is None
-        history.go_on(3)
+        history.add_entries(3)
         archive(history, stored)
         assert find(stored, Target()).route.base is None
         may_finish.set()

@@ -50,7 +50,7 @@ def test_who_archives_needs_no_secret_and_who_restores_does(
 ) -> None:
     writing = opened(tmp_path, Keys(age_keys.sealing_for([key])))
     for part in range(16):
-        history.go_on(2)
+        history.add_entries(2)
         archive(history, writing)
         if part == 7:
             history.checkpoint()
@@ -73,14 +73,14 @@ def test_another_history_and_a_missing_key_are_refused(
     tmp_path: Path, history: History, key: str
 ) -> None:
     writing = opened(tmp_path, Keys(age_keys.sealing_for([key])))
-    history.go_on(9)
+    history.add_entries(9)
     archive(history, writing)
     with pytest.raises(ArchiveMismatch, match="give its public key with --recipient KEY"):
         archive(history, opened(tmp_path))
     other = History(tmp_path / "other", seed=8)
     with pytest.raises(OSError, match="entries up to 11, and this member up to 1 so far"):
         archive(other, writing)
-    other.go_on(20)
+    other.add_entries(20)
     with pytest.raises(ArchiveMismatch, match="another history"):
         archive(other, writing)
     other.close()
@@ -90,7 +90,7 @@ def test_members_that_archive_together_compare_digests(tmp_path: Path, key: str)
     stored = opened(tmp_path, Keys(age_keys.sealing_for([key])))
     members = [History(tmp_path / name) for name in ("one", "two")]
     for each in members:
-        each.go_on(5)
+        each.add_entries(5)
     one, two = (Archiver(each.paths, stored, Seen, seconds_max=0.0) for each in members)
     with closing(one), closing(two):
         one.step(1.0, 1000)

@@ -1,6 +1,6 @@
 """What becomes of a store that fails: the next apply does not believe a damaged file.
 
-Log and checkpoints have everything that the file has, so a member with a damaged one goes on.
+Log and checkpoints have everything that the file has, so a member with a damaged one recovers.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _SIGNALS: Final = frozenset({signal.SIGBUS, signal.SIGSEGV, signal.SIGABRT})
 
 
 def store_failed(config: Config, error: lmdb.Error) -> ExitCode:
-    """Log why an actor cannot go on with its store, and return the exit code of its process."""
+    """Log why an actor cannot continue with its store, and return the exit code of its process."""
     log = structlog.get_logger()
     failure = disk_failure(error, Path(config.store_dir()) / "data.mdb")
     if failure is not None:

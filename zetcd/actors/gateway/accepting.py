@@ -1,4 +1,4 @@
-"""Lets a busy gateway accept the connections that wait before it goes on with long work.
+"""Lets a busy gateway accept the connections that wait before it continues with long work.
 
 The event loop accepts one connection in each of its rounds. If every round also had a full turn, the hundredth
 connection of a burst would wait for a hundred turns.
@@ -20,7 +20,7 @@ class Accepting:
     """Suspends turns for some rounds of the loop after each new connection."""
 
     def __init__(self, suspend: Callable[[bool], None]) -> None:
-        """Tell ``suspend`` when turns stop, and when they go on."""
+        """Tell ``suspend`` when turns stop, and when they resume."""
         self._suspend = suspend
         self._rounds = 0
         self._quiet_rounds = 0

@@ -46,7 +46,7 @@ from zetcd.version import API_VERSION
 _JOIN_DECODER: Final = UnionDecoder(PeerJoin)
 _CONTROL_DECODER: Final = UnionDecoder(PeerControl)
 
-#: What peers do wrong is logged at most this often: they go on doing it with every heartbeat.
+#: What peers do wrong is logged at most this often: they repeat it with every heartbeat.
 _COMPLAINT_INTERVAL_SECONDS: Final = 5.0
 #: Send this member's address again and again to a member that has been silent for this time.
 _INTRODUCTION_INTERVAL_SECONDS: Final = 1.0

@@ -259,7 +259,7 @@ class Checkpointer:
         self._next_mark = 0.0
 
     def _give_up(self, error: OSError, now: float) -> None:
-        """Do without this checkpoint: the disk may be full. The log is the truth, and it goes on."""
+        """Do without this checkpoint: the disk may be full. The log still has everything."""
         if self._draft is not None:
             self._draft.close()
             self._draft = None

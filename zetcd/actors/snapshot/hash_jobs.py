@@ -86,12 +86,12 @@ class HashJobs:
     def __init__(self, clock: Clock) -> None:
         """Start idle."""
         self._clock = clock
-        #: By who asked, the one to go on with first.
+        #: By who asked, the one to continue first.
         self._jobs: dict[NodeID, _Job] = {}
         self._rest_until = 0.0
 
     def ask(self, query: HashQuery, now: float) -> HashAnswer:
-        """Begin what a query asks for, or go on with it; return how far it is."""
+        """Begin what a query asks for, or continue it; return how far it is."""
         job = self._jobs.get(query.sender)
         if job is None or job.query.round_id != query.round_id:
             while len(self._jobs) >= JOBS_MAX:

@@ -94,7 +94,7 @@ class DirectoryStore:
         return is_new
 
     def _give_to_owner(self, path: Path) -> None:
-        """Give what root makes to the owner of the cluster's folder, who must be able to go on archiving."""
+        """Give what root makes to the owner of the cluster's folder, who must be able to keep archiving."""
         if os.geteuid() == 0:
             owner = (self._root / path.relative_to(self._root).parts[0]).stat()
             # Some network file systems have no owners.

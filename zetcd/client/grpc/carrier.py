@@ -1,7 +1,7 @@
 """The bytes between a client and a server: look-up, connection, TLS, in a thread.
 
 A name server may keep silent, and a TLS handshake takes its time. Neither may hold up the client, whose
-deadlines go on. So a thread does all of it, and hands the bytes on through a pair of sockets.
+deadlines keep running. So a thread does all of it, and hands the bytes on through a pair of sockets.
 """
 
 from __future__ import annotations

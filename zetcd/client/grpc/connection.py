@@ -147,7 +147,7 @@ class Connection:
         )
         self._decoder = HeaderDecoder()
         self._input = bytearray()
-        #: A header block that goes on in the next frame: its stream, flags and bytes.
+        #: A header block that continues in the next frame: its stream, flags and bytes.
         self._block: tuple[int, int, bytes] | None = None
         self._streams: dict[int, _Stream] = {}
         self._last_id = -1

@@ -247,7 +247,7 @@ class Translation:
     def _watch(self, request: WatchRequest) -> None:
         if isinstance(request, WatchCreateRequest):
             message = bytes_field(_CREATE, encode(request))
-            # Without a leader etcd ends the call, and the session goes on at another member.
+            # Without a leader etcd ends the call, and the session continues at another member.
             metadata = {**self._metadata, "hasleader": "true"}
             call = self._connection.call(WATCH, message, metadata, ends=False)
             self._calls[call] = _Watch(request.stream_id, request.need_leader)

@@ -1,6 +1,6 @@
-"""Lets a request go on once it is known who makes it, while authentication is on.
+"""Lets a request proceed once it is known who makes it, while authentication is on.
 
-    request ──► `Guard` ──► it may go on    → the way that its kind takes (`Service`)
+    request ──► `Guard` ──► it may proceed  → the way that its kind takes (`Service`)
                         └─► it is refused   → everything that is committed now gets applied first: this
                                               member may be behind. Then `Guard` authorizes it again (`Gate`)
 
@@ -29,7 +29,7 @@ from zetcd.messages.watch import WatchCreateRequest
 
 
 class Admission:
-    """Lets the requests of one gateway go on, or refuses them; see the module."""
+    """Lets the requests of one gateway proceed, or refuses them; see the module."""
 
     def __init__(
         self,
@@ -37,7 +37,7 @@ class Admission:
         replies: Replies,
         gate: Gate,
         submit: Callable[[Pending], None],
-        go_on: Callable[[Pending], None],
+        proceed: Callable[[Pending], None],
         *,
         watches: OpenWatches,
     ) -> None:
@@ -48,14 +48,14 @@ class Admission:
             replies: take refusals.
             gate: confirms refusals that are not certain yet.
             submit: takes a request from the beginning.
-            go_on: takes a request whose caller is known.
+            proceed: takes a request whose caller is known.
             watches: yields those that count towards limits.
         """
         self._options = options
         self._replies = replies
         self._gate = gate
         self._submit = submit
-        self._go_on = go_on
+        self._proceed = proceed
         self.identity = Authenticator(options.tokens, options.wall_seconds)
         self.guard = Guard(self.identity, gate)
         self.limits = Limits(self.identity, self.guard, replies, Budgets(options.limits), watches)
@@ -64,7 +64,7 @@ class Admission:
             options.audit.user_of = self.identity.user_of
 
     def admit(self, pending: Pending) -> None:
-        """Let a request go on, or refuse it: now, or when a refusal is certain."""
+        """Let a request proceed, or refuse it: now, or when a refusal is certain."""
         then = partial(self._decided, pending)
         self.guard.ask(pending.credentials, pending.request, pending.started, then)
 
@@ -146,12 +146,12 @@ class Admission:
         self._submit(pending)
 
     def _decided(self, pending: Pending, verdict: Caller | ZetcdError) -> None:
-        """Let a request go on, or refuse it."""
+        """Let a request proceed, or refuse it."""
         if not pending.is_open:
             return
         if isinstance(verdict, Caller):
             pending.caller = verdict
-            self._gate.run(self._go_on, pending)
+            self._gate.run(self._proceed, pending)
             return
         try:
             self._check_alone(pending.request)

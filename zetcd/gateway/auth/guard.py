@@ -187,7 +187,7 @@ class Guard:
     def refusal_of(
         self, caller: Caller, credentials: Credentials, request: Message, now: float
     ) -> ZetcdError | None:
-        """Return why somebody may not go on with something, by what is applied here; None: he may.
+        """Return the error that ends a running watch or recipe, by what is applied here; or None.
 
         A caller that began while authentication was off is identified by its credentials.
         """

@@ -141,7 +141,7 @@ class Limits:
     # --- requests ---------------------------------------------------------------------------------
 
     def admit(self, pending: Pending) -> bool:
-        """Whether a request may go on; if not, it is answered a little later.
+        """Whether a request may proceed; if not, it is answered a little later.
 
         Raises:
             LimitReached: its connection is one too many.

@@ -1,7 +1,7 @@
 """Handles the requests that need a password checked or hashed; that takes long, so another actor does it.
 
     log-in          password and stored hash → password actor → a token, or AuthFailed
-    new password    password → password actor → its hash takes its place, and the request goes on
+    new password    password → password actor → its hash takes its place, and the request proceeds
 
 Invariants
     - No password leaves the gateway but for the password actor: none reaches the log.
@@ -53,7 +53,7 @@ class _Waiting(NamedTuple):
     pending: Pending
     question: PasswordCheck | PasswordHash
     #: Takes a request whose password was hashed.
-    go_on: Callable[[Pending], None] | None = None
+    proceed: Callable[[Pending], None] | None = None
 
 
 class Logins:
@@ -112,12 +112,12 @@ class Logins:
         )
         self._ask(_Waiting(pending, question))
 
-    def hash(self, pending: Pending, go_on: Callable[[Pending], None]) -> None:
+    def hash(self, pending: Pending, proceed: Callable[[Pending], None]) -> None:
         """Put a hash in the place of the password of a `UserAddRequest` or `UserChangePasswordRequest`.
 
         Args:
             pending: of somebody who may do that: to hash is expensive.
-            go_on: takes the request afterwards; what it raises is the answer.
+            proceed: takes the request afterwards; what it raises is the answer.
 
         Raises:
             PasswordTooLong: bcrypt would look at a part of it only.
@@ -129,7 +129,7 @@ class Logins:
         if len(request.password) < self._password_length_min:
             raise PasswordTooShort(f"at least {self._password_length_min} characters are needed")
         question = PasswordHash(self._next_id(), request.password, pending.deadline)
-        self._ask(_Waiting(pending, question, go_on))
+        self._ask(_Waiting(pending, question, proceed))
 
     def _next_id(self) -> int:
         self._last_id += 1
@@ -176,18 +176,18 @@ class Logins:
         self._replies.answer(pending, AuthenticateResponse(self._header(), token))
 
     def hashed(self, message: PasswordHashed) -> None:
-        """Let a request with a new password go on."""
+        """Let a request with a new password proceed."""
         waiting = self._waiting.pop(message.request_id, None)
         if waiting is None or not waiting.pending.is_open:
             return
-        pending, go_on = waiting.pending, waiting.go_on
-        assert go_on is not None, "a hash was asked for"
+        pending, proceed = waiting.pending, waiting.proceed
+        assert proceed is not None, "a hash was asked for"
         try:
             if message.error:
                 raise error_of(message.error)
             request = cast(UserAddRequest | UserChangePasswordRequest, pending.request)
             pending.request = replace(request, password="", password_hash=message.password_hash)
-            go_on(pending)
+            proceed(pending)
         except ZetcdError as error:
             self._replies.fail(pending, error)
 

@@ -251,7 +251,7 @@ class Endpoints:
         elif request.path == "/version":
             self._http.respond(asked.token, self._version())
         else:
-            self._go_on(asked.token, self._probe(request), None)
+            self._resume_probe(asked.token, self._probe(request), None)
 
     def _version(self) -> Answer:
         cluster = CLUSTER_VERSION if self._member.has_cluster_version else "not_decided"
@@ -272,8 +272,8 @@ class Endpoints:
             names = tuple(each for each in names if each not in excluded)
         return check_answer(request, kind, names, self._member, self.metrics)
 
-    def _go_on(self, token: int, probe: Probe, error: ZetcdError | None) -> None:
-        """Let a probe go on until it reads or is done."""
+    def _resume_probe(self, token: int, probe: Probe, error: ZetcdError | None) -> None:
+        """Run a probe until it reads or is done."""
         try:
             request = next(probe) if error is None else probe.send(error)
         except StopIteration as end:
@@ -345,7 +345,7 @@ class Endpoints:
     # --- answers to reads -----------------------------------------------------------------------------
 
     def answered(self, pending: Pending, response: Message) -> None:
-        """Go on: the member can read."""
+        """Resume: the member can read."""
         self._resume(pending, None)
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:
@@ -353,10 +353,10 @@ class Endpoints:
         raise AssertionError("a probe reads one key")
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
-        """Go on with what is wrong."""
+        """Resume with the error."""
         self._resume(pending, error)
 
     def _resume(self, pending: Pending, error: ZetcdError | None) -> None:
         waiting = self._waiting.pop(pending.request_id, None)
         if waiting is not None:
-            self._go_on(*waiting, error)
+            self._resume_probe(*waiting, error)

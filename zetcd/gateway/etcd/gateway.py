@@ -432,7 +432,7 @@ class EtcdGateway(Gateway):
         self._outbox.forget(token)
 
     def _on_writable(self, token: int) -> None:
-        if self._outbox.go_on(token):
+        if self._outbox.send_waiting(token):
             self._watch.writable(token)
             self._keep_alives.writable(token)
             self._recipes.writable(token)

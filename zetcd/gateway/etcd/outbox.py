@@ -42,7 +42,7 @@ class _Waiting:
         self.are_parts = are_parts
         #: It is one large response.
         self.is_answer = is_answer
-        #: How the call ends after them; None: it goes on.
+        #: How the call ends after them; None: it continues.
         self.status: Status | None = None
         #: When something last left, or a job last had a step.
         self.moved_at = now
@@ -126,7 +126,7 @@ class Outbox:
         elif waiting.status is None:
             waiting.status = status
 
-    def go_on(self, token: int) -> bool:
+    def send_waiting(self, token: int) -> bool:
         """Send what waits, as far as there is room; returns whether nothing waits any more."""
         waiting = self._waiting.get(token)
         if waiting is None:
@@ -165,7 +165,7 @@ class Outbox:
             token = next(iter(self._due))
             try:
                 work += self._step(self._due.pop(token))
-                if self.go_on(token):
+                if self.send_waiting(token):
                     emptied.append(token)
             except Exception as error:
                 self.on_defect(token, error)

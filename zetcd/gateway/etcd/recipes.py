@@ -4,7 +4,7 @@ A recipe is a generator: it yields what it needs next and is sent what came of i
 
     yield PutRequest(…)          → the response; an error is raised where it was yielded
     yield Await(request)         → the events of the next response of such a watch
-    yield Emit(message)          → None; sends a message of a stream, goes on when there is room
+    yield Emit(message)          → None; sends a message of a stream, continues when there is room
     return message               ends the call with its only message; None: without one
 
 Invariants
@@ -233,7 +233,7 @@ class Recipes:
     # --- one step after the other -----------------------------------------------------------------
 
     def resume(self, run: _Run, outcome: Outcome, error: ZetcdError | None = None) -> None:
-        """Let the recipe go on until it has to wait."""
+        """Run the recipe until it has to wait."""
         run.request_id, run.awaits, run.is_emitting = 0, None, False
         if run.is_abandoned:
             if error is None:
@@ -300,7 +300,7 @@ class Recipes:
     # --- requests -----------------------------------------------------------------------------------
 
     def answered(self, pending: Pending, response: Message) -> None:
-        """Go on with the response."""
+        """Resume with the response."""
         run = self._by_request.pop(pending.request_id, None)
         if run is not None:
             if pending.caller is not None:
@@ -317,7 +317,7 @@ class Recipes:
         raise AssertionError("recipes read single keys")
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
-        """Go on with the error."""
+        """Resume with the error."""
         run = self._by_request.pop(pending.request_id, None)
         if run is not None:
             self.resume(run, None, error)

@@ -231,7 +231,7 @@ class NativeReplies:
         self.frames.append((session.routing_id, frame))
 
     def take(self) -> list[tuple[bytes, bytes]]:
-        """Return the frames since the last call; go on with a large one first."""
+        """Return the frames since the last call; continue with a large one first."""
         built = self._large.step() if self._large.left_bytes else None
         if built is not None:
             self.send(built[0], built[1])

@@ -19,7 +19,7 @@ from zetcd.gateway.transport.grpc import Event, Output, Transport, connection_of
 from zetcd.gateway.transport.stream_requests import RequestStreams
 from zetcd.name_lookup import shown_address
 
-#: Bytes in a socket's buffer beyond which no more DATA is made, and below which it goes on.
+#: Bytes in a socket's buffer beyond which no more DATA is made, and below which sending resumes.
 WRITE_BUFFER_BYTES_HIGH: Final = 256 * 1024
 WRITE_BUFFER_BYTES_LOW: Final = 64 * 1024
 #: In the smallest calls of gRPC, this is about 2,000 of them.

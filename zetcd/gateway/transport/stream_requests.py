@@ -90,7 +90,7 @@ class RequestStreams:
         elif type(event) is HalfClosed:
             stream.receive_end()
         elif type(event) is Writable:
-            stream.go_on()
+            stream.send_waiting()
         elif type(event) is Closed:
             stream.lose()
 
@@ -180,9 +180,9 @@ class StreamSocket(asyncio.Transport):
                 self._has_ended = True
             elif type(event) is not h11.InformationalResponse:
                 break
-        self.go_on()
+        self.send_waiting()
 
-    def go_on(self) -> None:
+    def send_waiting(self) -> None:
         """Send what waits, as far as there is room."""
         while self._pending:
             if self._streams.transport.send_bytes(self._token, self._pending[0]) is Sent.FULL:

@@ -14,7 +14,7 @@ How it works
     Where the comparison happens follows from how far the store is (`plan`):
 
         store at        log           compared
-        index 90        commit 100    everything at 90; then the replay goes on to 100
+        index 90        commit 100    everything at 90; then the replay continues to 100
         index 105       last 105      everything at 105: what is applied is committed
         index 120       last 105      history up to the log's last revision: apply was ahead
 

@@ -85,7 +85,7 @@ def plan_replay(
 
 
 def _leads_up_to(base: Base, index: LogIndex) -> bool:
-    """Return whether the log goes on where ``base`` ends."""
+    """Return whether the log continues where ``base`` ends."""
     if base.index < index.first_index - 1:
         return False
     # Above the commit index the log may hold entries that never happened: the base counts.

@@ -107,5 +107,5 @@ class ArchiveHold:
         os.fdatasync(self._descriptor)
 
     def close(self) -> None:
-        """Let another process take the file, which stays: the log goes on waiting."""
+        """Let another process take the file, which stays: the log keeps waiting."""
         os.close(self._descriptor)

@@ -223,7 +223,7 @@ class CheckpointFiles:
     def prepare(self) -> None:
         """Make the directory, and remove what an interrupted process left half-written.
 
-        The part of a snapshot that a peer was sending is kept: the transfer goes on from there.
+        The part of a snapshot that a peer was sending is kept: the transfer continues from there.
         Only the process that makes checkpoints may call this.
         """
         self.filesystem.make_directory(self.directory)

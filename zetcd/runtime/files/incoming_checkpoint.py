@@ -1,6 +1,6 @@
 """The file of a checkpoint that a peer is sending: growing, kept for resumption, verified, named.
 
-Its name says which checkpoint and which content it is the beginning of, so that a later process goes on
+Its name says which checkpoint and which content it is the beginning of, so that a later process continues
 where this one stopped. What it holds after a crash of the operating system may be anything; the digest of
 the whole is compared before it becomes a checkpoint.
 """

@@ -115,7 +115,7 @@ class _Walk:
         self._base = 0
 
     def skip_to(self, location: Location) -> None:
-        """Go on at ``location`` if that is further on."""
+        """Continue at ``location`` if that is further on."""
         if location > self._location:
             self._move(location)
 

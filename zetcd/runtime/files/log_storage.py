@@ -91,7 +91,7 @@ class LogStorage:
         self._directory = directory
         self._options = options
         self._index = LogIndex()
-        #: A log keeps that of its first segment, so that version 0.1.0 can go on with what it began.
+        #: A log keeps that of its first segment, so that version 0.1.0 can continue with what it began.
         self._format_version = FORMAT_VERSION
         #: What new segments have as `SegmentHeader.is_upgraded`.
         self._is_upgraded = False

@@ -238,7 +238,7 @@ class DataDirectory:
         self._incarnation, self._reserved = last, reserved
 
     def _parse(self, content: bytes) -> int:
-        """Return the number in the counter's file; if it is of no use, that from which to go on."""
+        """Return the number in the counter's file; if it is of no use, that from which to continue."""
         is_number = len(content) == _INCARNATION_DIGITS and content.isdigit()
         if is_number and int(content) <= INCARNATION_MAX - INCARNATIONS_RESERVED:
             return int(content)

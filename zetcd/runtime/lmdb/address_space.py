@@ -52,7 +52,7 @@ def open_mapped(
         with suppress(OSError):
             path.mkdir(mode=0o700)
     file = path / "data.mdb" if options["subdir"] else path
-    # A file that is larger than planned needs room to go on.
+    # A file that is larger than planned needs room to grow.
     size = min(max(map_bytes, 2 * _size_of(file)), _address_space())
     while True:
         size = -(-size // _MIB) * _MIB or _MIB

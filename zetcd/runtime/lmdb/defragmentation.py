@@ -1,7 +1,7 @@
 """Gives an LMDB store's free pages back to the file system while it is written.
 
 The tables are copied into a new file, pair by pair and slice by slice, in key order. Between slices the
-writer goes on; whatever it changes in what is copied already is changed in the copy too:
+writer continues; whatever it changes in what is copied already is changed in the copy too:
 
     table REV     1 2 3 4 5 6 7 | 8 9 ...
                   copied: mirrored   not yet: will be copied as it is then
@@ -100,7 +100,7 @@ class Defragmentation:
             self._table, self._last = Table(self._table + 1), None
 
     def fail(self, error: Exception) -> None:
-        """Give the copy up; the store goes on."""
+        """Give the copy up; the store stays in use."""
         self.failure = self.failure or str(error)
 
     def covers(self, table: Table) -> bool:
@@ -320,7 +320,7 @@ class DefragmentableStore:
         """Copy a slice, of ``pairs_max`` pairs unless 0; after the last one, put the copy in the store's place.
 
         Returns:
-            None: it goes on. Empty: it is done, and every reader must open the store anew. Otherwise
+            None: it continues. Empty: it is done, and every reader must open the store anew. Otherwise
             why it was given up; the store is as it was.
         """
         running = self._defragmentation

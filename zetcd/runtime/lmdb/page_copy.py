@@ -26,7 +26,7 @@ class LmdbCopy:
     when a table of fixed-size duplicates has enough of them for one key.)
 
     Invariant: while the copy is open, pages that are freed are not re-used and the file grows. So it is given up when
-    room runs low: the store must go on.
+    room runs low: the store must keep working.
     """
 
     def __init__(self, environment: lmdb.Environment, descriptor: int, page_bytes: int) -> None:

@@ -112,7 +112,7 @@ class PipedEnd(asyncio.Protocol):
             self.transport.write(data)
 
     def eof_received(self) -> bool:
-        """End: neither TLS nor ZeroMQ goes on in one direction alone."""
+        """End: neither TLS nor ZeroMQ continues in one direction alone."""
         return False
 
     def pause_writing(self) -> None:
@@ -121,7 +121,7 @@ class PipedEnd(asyncio.Protocol):
             self.other.transport.pause_reading()
 
     def resume_writing(self) -> None:
-        """Let the other end go on."""
+        """Let the other end resume."""
         if self.other is not None and not self.other.transport.is_closing():
             self.other.transport.resume_reading()
 

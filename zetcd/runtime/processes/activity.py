@@ -1,6 +1,6 @@
 """Asks the kernel whether a process works, sleeps or is stopped.
 
-Only its main thread counts: ZeroMQ's threads go on receiving while an actor is stuck.
+Only its main thread counts: ZeroMQ's threads keep receiving while an actor is stuck.
 """
 
 from __future__ import annotations

@@ -77,7 +77,7 @@ def test_an_archive_survives_a_bad_network(server: S3Server, tmp_path: Path) -> 
     following = Archiver(history.paths, stored, Seen, seconds_max=0.0, segments_kept=2)
     with closing(following):
         for second in range(1, 13):
-            history.go_on(2)
+            history.add_entries(2)
             server.faults = [rng.choice([None, *FAULTS]) for _ in range(3)]
             following.step(second, second * 1000)
     server.faults = []
@@ -105,7 +105,7 @@ def test_wrong_credentials_are_told_in_the_words_of_the_store(
 ) -> None:
     config = config_from_table({"data-dir": str(tmp_path / "member")})
     history, store = History(tmp_path / "member"), cloud.CloudStore("s3://bucket")
-    history.go_on(3)
+    history.add_entries(3)
     server.faults = ["denied"]
     with closing(Following(lambda: opened_archiver(config, store, 0.0))) as following:
         with capture_logs() as logs:

@@ -32,7 +32,7 @@ def run(*arguments: str | Path) -> Result:
 def archive(tmp_path: Path) -> Path:
     """Make an archive with the history of a member that does not run."""
     history = History(tmp_path / "member")
-    history.go_on(10)
+    history.add_entries(10)
     history.close()
     config = tmp_path / "config.toml"
     config.write_text(f'data-dir = "{tmp_path / "member"}"\n')
@@ -160,7 +160,7 @@ def test_a_point_becomes_a_snapshot_file(archive: Path) -> None:
 def test_what_is_old_goes_when_somebody_says_yes(tmp_path: Path) -> None:
     history, stored = History(tmp_path / "member"), archive_of(tmp_path / "archive")
     for second in range(10, 60, 10):
-        history.go_on(3)
+        history.add_entries(3)
         base_archive(history, stored, second)
         history.checkpoint()
         stored.put_base(history.checkpoints, history.checkpoints.names()[-1])
@@ -193,7 +193,7 @@ def test_the_unit_archives(archive: Path) -> None:
 def test_an_archive_without_bases_gets_some_and_then_old_points_can_go(tmp_path: Path) -> None:
     history, stored = History(tmp_path / "member"), archive_of(tmp_path / "archive")
     for second in (10, 20, 30):
-        history.go_on(5)
+        history.add_entries(5)
         base_archive(history, stored, second)
     place = tmp_path / "archive"
     assert "zetcd backup now writes one" in run("prune", place, "--keep", "1h").output

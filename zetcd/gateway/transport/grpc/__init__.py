@@ -46,7 +46,7 @@ Worked example
 Who waits for whom
     Nobody for a client that does not read. What finds no window waits on its stream; streams that
     may send take turns of one frame (16 KiB), connections take turns of 128 KiB. A stream's queue is
-    bounded: beyond its limit `send` says FULL, and `Writable` says when to go on. Messages of any
+    bounded: beyond its limit `send` says FULL, and `Writable` says when to resume. Messages of any
     size can be sent in parts (`begin_message`, `send_part`), so that a list of 100 MB costs the
     gateway one queue, not 100 MB. An answer that is made whole must be kept until it has left: before
     it makes one that may be large, the application asks `takes_answer`. In the other direction `hold`

@@ -128,7 +128,7 @@ class Connection:
         #: Bytes of a frame whose end is missing.
         self.partial = b""
         self.routes = RouteReader(shared.head_reader, common_name)
-        #: Stream whose header block goes on in CONTINUATION; 0: none.
+        #: Stream whose header block continues in CONTINUATION; 0: none.
         self.continued_id = 0
         self.continued_flags = 0
         self.fragments: list[bytes] = []

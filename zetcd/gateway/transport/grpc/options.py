@@ -62,7 +62,7 @@ class TransportOptions:
     connection_queue_bytes_max: int = 16 * MIB
     #: Bytes that wait on all connections; beyond it, the one with the most of them is closed.
     process_queue_bytes_max: int = 256 * MIB
-    #: Bytes beside DATA (headers, answers to control frames) that may wait for a peer that goes on
+    #: Bytes beside DATA (headers, answers to control frames) that may wait for a peer that keeps
     #: asking and does not read.
     control_bytes_max: int = 4 * MIB
     #: Bytes written to one connection before the others have their turn.

@@ -303,7 +303,7 @@ def has_half_room(stream: Stream, connection: Connection) -> bool:
 
 
 def has_more(connection: Connection) -> bool:
-    """Whether `pump` could go on at once."""
+    """Whether `pump` could continue at once."""
     return bool(connection.ready) and connection.send_window > 0 and not connection.is_paused
 
 

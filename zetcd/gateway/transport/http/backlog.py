@@ -36,7 +36,7 @@ def add(connection: HttpConnection, job: Job, size: int) -> None:
 
 
 def wake(connection: HttpConnection) -> None:
-    """Let the jobs of a connection go on, if it has any."""
+    """Resume the jobs of a connection, if it has any."""
     if connection.backlog:
         connection.shared.busy[connection.number] = connection
 

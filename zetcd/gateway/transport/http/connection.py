@@ -41,7 +41,7 @@ class HttpShared:
         self.events: list[HttpEvent] = []
         #: Connections that may have something to write.
         self.dirty: dict[int, HttpConnection] = {}
-        #: Connections whose backlog can go on, and the work that this turn has done beside them.
+        #: Connections whose backlog can continue, and the work that this turn has done beside them.
         self.busy: dict[int, HttpConnection] = {}
         self.turn_work = 0
         #: Bytes of the messages whose JSON is being collected.

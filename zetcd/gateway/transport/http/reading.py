@@ -497,7 +497,7 @@ def _note_open(connection: HttpConnection, exchange: Exchange) -> float | None:
 
 
 def _switch(connection: HttpConnection, exchange: Exchange) -> None:
-    """Go on in frames: the client sends its messages in them, and is answered in them."""
+    """Continue in frames: the client sends its messages in them, and is answered in them."""
     machine = connection.machine
     connection.write(machine.send(switch(exchange.request)))
     connection.frames = FrameReader()
