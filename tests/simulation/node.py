@@ -447,7 +447,7 @@ class SimulatedNode:
             open_store=self._open_source,
             listener=self._listener,
             fetcher=fetcher,
-            pauses=CheckpointPauses(look=0.2, after_failure=1.0, mark_again=0.5),
+            pauses=CheckpointPauses(poll=0.2, after_failure=1.0, mark_again=0.5),
         )
         actor.turn = without_lmdb(actor.turn, client_snapshots, self._open_copy)
         return actor

@@ -120,8 +120,8 @@ _APPLIED_INTERVAL_SECONDS: Final = 0.02
 _DEFERRED_MAX: Final = 16_384
 #: Messages of raft that are handled in a pause: they do not touch the store.
 _TAKEN_IN_PAUSE: Final = (StorageApply, LivenessQuery, LeaderQuery, LeaderInfo)
-#: The size of the store is looked up again after this many times what the last look took: it walks the list of free
-#: pages, for some milliseconds if a long copy has held them, and a batch may wait.
+#: The size of the store is measured again after this many times the duration of the last measurement: that walks the
+#: list of free pages, for some milliseconds if a long copy has held them, and a batch may wait.
 _SIZE_PAUSE: Final = 500
 _OS_FILES: Final = OSFileSystem()
 

@@ -14,8 +14,8 @@ from zetcd.runtime.clock import Clock
 REST_MAX: Final = 39.0
 #: A thread that waits for this share of the time that it works gets the longest rest.
 _CROWDED_SHARE: Final = 0.4
-#: Seconds of work between two looks at the waits.
-_LOOK_SECONDS: Final = 0.01
+#: Seconds of work between two checks of the waits.
+_CHECK_SECONDS: Final = 0.01
 
 
 class Crowding:
@@ -31,7 +31,7 @@ class Crowding:
     def rest(self) -> float:
         """Return the seconds of rest for each second of work."""
         worked = self._clock.worked()
-        if worked >= self._worked + _LOOK_SECONDS:
+        if worked >= self._worked + _CHECK_SECONDS:
             waited = max(self._waited, self._clock.waited())
             share = (waited - self._waited) / (worked - self._worked)
             self._worked, self._waited = worked, waited

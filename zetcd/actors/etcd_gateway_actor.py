@@ -101,7 +101,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         loop.set_exception_handler(self._on_loop_failure)
         self._ended = loop.create_future()
         await self._listen(loop)
-        # ZeroMQ's descriptor tells of a change, not of a state: each turn looks until there is nothing left.
+        # ZeroMQ's descriptor tells of a change, not of a state: each turn reads until there is nothing left.
         loop.add_reader(descriptor, self.take_turn)
         try:
             self.take_turn()

@@ -121,7 +121,7 @@ class EtcdListening:
             await self._http.listen_on(listener.socket.dup(), surface, context)
 
     async def renew_forever(self) -> None:
-        """Look at the files from time to time, and open the listeners anew when they changed."""
+        """Check the files from time to time, and open the listeners anew when they changed."""
         if self._tls is None:
             return
         read = partial(_read_certificates, self._config)

@@ -108,7 +108,7 @@ class LogReleaser:
         summary = read_summary(Path(self._options.archive_path).parent)
         return summary is not None and summary.base_index >= index
 
-    def look_at_archive(self, now: float) -> None:
+    def poll_archive(self, now: float) -> None:
         """Read the word of an archive, which comes without a message."""
         if not self._options.archive_path:
             return

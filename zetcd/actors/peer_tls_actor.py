@@ -32,7 +32,7 @@ _Inbox = Hello | Shutdown | ActorGone
 #: Decodes what this actor may receive.
 INBOX: Final = UnionDecoder(_Inbox)
 
-#: The inbox is looked at so often, whatever ZeroMQ's descriptor says of it.
+#: The inbox is polled this often, whatever ZeroMQ's descriptor says of it.
 _TURN_SECONDS: Final = 0.25
 
 

@@ -209,7 +209,7 @@ class WalActor(Actor):
         self._tell_at = 0.0
         self._storage = storage
         self._releaser = LogReleaser(storage, release)
-        self._releaser.look_at_archive(clock.now())
+        self._releaser.poll_archive(clock.now())
         self._format = LogFormat(storage, self._releaser)
         #: A checkpoint to be marked as soon as the log has reached it.
         self._mark: SnapshotMetadata | None = None
@@ -377,7 +377,7 @@ class WalActor(Actor):
 
     def _tell_log_size(self, now: float) -> None:
         self._next_log_size = now + _LOG_SIZE_SECONDS
-        self._releaser.look_at_archive(now)
+        self._releaser.poll_archive(now)
         storage = self._storage
         if progress := self._format.step():
             self.mailbox.send(RAFT, progress)

@@ -80,7 +80,7 @@ class Alarms:
 
     def __init__(self, alarms: Iterable[AlarmMember] = ()) -> None:
         """Start with what the table holds."""
-        #: Empty almost always: the one look that every request costs.
+        #: Empty almost always: the one check that every request costs.
         self.active: dict[_Key, AlarmMember] = {
             _Key(each.alarm, each.member_id): each for each in alarms
         }

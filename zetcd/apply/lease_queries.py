@@ -17,7 +17,7 @@ and the gateway asks them again. Their leases are renewed all the same, so that 
 While authentication is on, each question is authorized with the keys that its lease has in the leader's store at that
 moment. A keep-alive costs the same however many they are.
 
-Time does not pass in here: everything is looked at again in each `ready`.
+Time does not pass in here: everything is checked again in each `ready`.
 """
 
 from __future__ import annotations
@@ -102,7 +102,7 @@ class LeaseQueries:
         self._applier = applier
         self._backend = backend
         self._waiting: list[LeaderQuery] = []
-        #: So many of them, the first ones, have been looked at.
+        #: How many of them, from the first, have been checked.
         self._seen = 0
         self._unsettled: list[_Unsettled] = []
         self._keys_bytes_max = keys_bytes_max

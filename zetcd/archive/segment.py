@@ -49,7 +49,7 @@ _LEVEL: Final = 1
 class Mark(Message, frozen=True):
     """How far the log was at some time."""
 
-    #: Last time at which the entries after the previous mark had not been seen yet; 0 = nobody had looked.
+    #: Last time at which the entries after the previous mark had not been seen yet; 0 = the log had not been read.
     since_ms: int
     #: Milliseconds since 1970 at which everything up to ``index`` had been committed.
     wall_ms: int

@@ -28,7 +28,7 @@ from zetcd.scalars import LeaseID
 
 #: Returns the keys that are attached to a lease; none for one that there is not.
 KeysOfLease: TypeAlias = Callable[[LeaseID], Iterable[bytes]]
-#: Looks at what a user may do and at what he asks for.
+#: Compares what a user may do with what the user asks for.
 Check: TypeAlias = Callable[[Grants, Message, KeysOfLease], None]
 
 
@@ -133,7 +133,7 @@ def watch(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
 
 
 def alarm(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Demand the role ``root``, if alarms are more than looked at."""
+    """Demand the role ``root``, unless alarms are only listed."""
     if cast(AlarmRequest, request).action != AlarmAction.GET:
         grants.demand_admin()
 

@@ -50,7 +50,7 @@ class Rights:
     __slots__ = ("_grants", "_records", "is_enabled", "revision")
 
     def __init__(self, records: Records) -> None:
-        """Look at ``records``, as `refresh` does."""
+        """Read ``records``, as `refresh` does."""
         self._grants: dict[str, Grants] = {}
         #: Nothing is checked while this is false: ask first, it costs one ``if``.
         self.is_enabled = False

@@ -1,7 +1,7 @@
 """Joins the small segments of an archive while it grows, a little at a time.
 
-What it does can stop anywhere: a joined segment is there as a whole or not at all, and the next look at the archive
-finds the parts that have not been removed. They go one look later, so a reader that has just listed them can read them.
+What it does can stop anywhere: a joined segment is there as a whole or not at all, and the next scan of the archive
+finds the parts that have not been removed. They go one scan later, so a reader that has just listed them can read them.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class Joiner:
     """Joins segments whenever there are enough new ones."""
 
     def __init__(self, archive: StoredArchive, kept: int = SEGMENTS_KEPT) -> None:
-        """Look at the archive for the first time at the first step.
+        """Scan the archive for the first time at the first step.
 
         Args:
             archive: of the cluster.
@@ -56,11 +56,11 @@ class Joiner:
     def step(self) -> bool:
         """Do a part of the work, if there is any; return whether more is left.
 
-        Failures are logged: nothing depends on it, and the next look sees what is left to do.
+        Failures are logged: nothing depends on it, and the next scan sees what is left to do.
         """
         try:
             if not self._jobs and self._new >= self._kept:
-                self._look()
+                self._scan()
             elif self._jobs:
                 job = self._jobs.popleft()
                 if isinstance(job, Covered):
@@ -75,7 +75,7 @@ class Joiner:
             self._log.warning("small segments are not joined now", error=str(error))
         return bool(self._jobs)
 
-    def _look(self) -> None:
+    def _scan(self) -> None:
         self._new = 0
         sizes = self._archive.sizes()
         segments = Contents.of(sizes).segments

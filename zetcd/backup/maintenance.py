@@ -45,7 +45,7 @@ _PRUNE: Final = "prune"
 
 
 class Maintenance:
-    """Looks after the archive of one `Archiver`."""
+    """Maintains the archive of one `Archiver`."""
 
     def __init__(
         self,

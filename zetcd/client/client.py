@@ -24,7 +24,7 @@ from zetcd.errors import ZetcdError
 class Client(Calls):
     """A synchronous client; use one per thread, best as a context manager."""
 
-    #: Looks at the sockets of the connection.
+    #: Polls the sockets of the connection.
     _poller: zmq.Poller
 
     def close(self) -> None:

@@ -43,7 +43,7 @@ class Keyring:
     """The keys of one client."""
 
     def __init__(self, options: CurveOptions) -> None:
-        """Look at the files.
+        """Read the files.
 
         Raises:
             InvalidArgument: one cannot be used, or is missing.
@@ -56,7 +56,7 @@ class Keyring:
         #: By endpoint: how many keys did not fit there, and failures since one did.
         self._positions: dict[str, int] = {}
         self._failures: dict[str, int] = {}
-        #: What a look at an endpoint has found.
+        #: What a probe of an endpoint has found.
         self._is_encrypted: dict[str, bool] = {}
         self._keys_count = 0
         #: The last one shown; ZeroMQ may come without encryption, so a client in clear makes none.
@@ -146,7 +146,7 @@ class Keyring:
         failures = self._failures[endpoint] = self._failures.get(endpoint, 0) + 1
         if failures == 1:
             # The next failures come later than its answer.
-            threading.Thread(target=self._look, args=(endpoint,), daemon=True).start()
+            threading.Thread(target=self._probe, args=(endpoint,), daemon=True).start()
         if failures < max(_FAILURES_MAX, 2 * self._keys_count):
             return ""
         is_encrypted = self._is_encrypted.pop(endpoint, self.is_needed)
@@ -158,7 +158,7 @@ class Keyring:
         file = self._options.server_keys_file
         return f"it has none of the keys in {file} (cacert): add its public key, the .pub file"
 
-    def _look(self, endpoint: str) -> None:
+    def _probe(self, endpoint: str) -> None:
         """Find out whether ``endpoint`` is encrypted."""
         with contextlib.suppress(OSError, ValueError):
             host, port = address_of(endpoint)

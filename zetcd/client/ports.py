@@ -19,8 +19,8 @@ CLEAR: Final = (
 
 #: How long a connection may take to be made.
 _PATIENCE_SECONDS: Final = 1.0
-#: How long all looks at an endpoint may take once it was reached; most take a fraction of it.
-_LOOK_SECONDS: Final = 3.0
+#: How long all probes of an endpoint may take once it was reached; most take a fraction of it.
+_PROBE_SECONDS: Final = 3.0
 #: How long a server may say nothing that has understood the question.
 _SILENCE_SECONDS: Final = 0.3
 _READ_BYTES: Final = 4096
@@ -137,7 +137,7 @@ def misdirected(endpoints: Sequence[str], *, has_keys: bool = False) -> str:
     found: list[str] = []
     is_reached = threading.Event()
 
-    def look() -> None:
+    def probe() -> None:
         for each in endpoints:
             told = ""
             with contextlib.suppress(OSError):
@@ -146,12 +146,12 @@ def misdirected(endpoints: Sequence[str], *, has_keys: bool = False) -> str:
                 return
             found.append(f"{each}: {told}")
 
-    looking = threading.Thread(target=look, daemon=True)
-    looking.start()
+    prober = threading.Thread(target=probe, daemon=True)
+    prober.start()
     # A name server or a machine may keep silent: then the client finds out by itself.
-    looking.join(_PATIENCE_SECONDS / 2)
+    prober.join(_PATIENCE_SECONDS / 2)
     if is_reached.is_set():
-        looking.join(_LOOK_SECONDS * len(endpoints))
+        prober.join(_PROBE_SECONDS * len(endpoints))
     return "; ".join(found) if len(found) == len(endpoints) else ""
 
 

@@ -75,7 +75,7 @@ def check_command(
 
 
 def exit_code_of_report(report: CheckReport) -> ExitCode:
-    """Return 0 only if everything was looked at and is well."""
+    """Return 0 only if everything was checked and is well."""
     from zetcd.offline.check.report import CheckResult  # noqa: PLC0415
 
     if report.verdict is CheckResult.CORRUPT:

@@ -9,7 +9,7 @@ How it works
 
     periodic    keep the history of a period. Samples every tenth of it, at most every six minutes apart;
                 the first compaction after one whole period, then one each period, at most an hour apart.
-    revision    keep a number of revisions; looked at every five minutes.
+    revision    keep a number of revisions; checked every five minutes.
 
 Files
     `compactor` is the common interface; `periodic` and `revision` are the two modes.

@@ -8,7 +8,7 @@ from zetcd.scalars import Revision
 
 
 class Standing(NamedTuple):
-    """Where the member stands when a compactor looks."""
+    """Where the member stands when a compactor is polled."""
 
     current_revision: Revision
     #: History before it is gone already; 0 = never compacted.
@@ -20,10 +20,10 @@ class Standing(NamedTuple):
 class Compactor(Protocol):
     """One mode of automatic compaction."""
 
-    #: When `look` is due; read-only for others.
+    #: When `poll` is due; read-only for others.
     next_at: float
 
-    def look(self, standing: Standing, now: float) -> Revision | None:
+    def poll(self, standing: Standing, now: float) -> Revision | None:
         """Take a sample; return the revision to compact at, or None.
 
         Called once ``next_at`` has come, also on members that do not lead.

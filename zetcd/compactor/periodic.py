@@ -33,8 +33,8 @@ class PeriodicCompactor:
         self._is_first = True
         self.next_at = now
 
-    def look(self, standing: Standing, now: float) -> Revision | None:
-        """See `Compactor.look`."""
+    def poll(self, standing: Standing, now: float) -> Revision | None:
+        """See `Compactor.poll`."""
         self.next_at = now + self._pause
         self._note_done(standing.compact_revision, now)
         self._samples.append(standing.current_revision)

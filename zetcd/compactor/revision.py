@@ -7,7 +7,7 @@ from typing import Final
 from zetcd.compactor.compactor import Standing
 from zetcd.scalars import Revision
 
-#: How often the revision is looked at (etcd).
+#: How often the revision is checked (etcd).
 INTERVAL_SECONDS: Final = 300.0
 
 
@@ -19,8 +19,8 @@ class RevisionCompactor:
         self._retention = retention
         self.next_at = now + INTERVAL_SECONDS
 
-    def look(self, standing: Standing, now: float) -> Revision | None:
-        """See `Compactor.look`."""
+    def poll(self, standing: Standing, now: float) -> Revision | None:
+        """See `Compactor.poll`."""
         self.next_at = now + INTERVAL_SECONDS
         revision = standing.current_revision - self._retention
         if not standing.is_leading or revision <= max(standing.compact_revision, 0):

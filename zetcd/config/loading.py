@@ -144,7 +144,7 @@ def holds_log(wal_dir: str) -> bool:
     """Say whether a member has begun its log there: then the log says who it is, and who the others are.
 
     Raises:
-        ConfigError: this user cannot look.
+        ConfigError: this user cannot access it.
     """
     try:
         return any(path.match(_SEGMENTS) for path in Path(wal_dir).iterdir())

@@ -16,7 +16,7 @@ from zetcd.ctl.printer import LeaderMoved, MemberAdded, MemberChange
 from zetcd.ctl.replace import replace_member
 from zetcd.errors import ZetcdError
 
-#: From this length on, a hexadecimal number is taken for an id without a look at the members.
+#: From this length on, a hexadecimal number is taken for an id without asking for the members.
 _ID_DIGITS_MIN: Final = 13
 
 

@@ -40,7 +40,7 @@ from zetcd.messages.request_text import printable
 _SETTLE_SECONDS: Final = 2.5
 #: How long a replacement that has begun bears with errors in a row, such as those of an election.
 _PATIENCE_SECONDS: Final = 30.0
-#: The cluster has moved on since the step was chosen: the next look shows where it stands.
+#: The cluster has moved on since the step was chosen: the next poll shows where it stands.
 _OVERTAKEN: Final = (
     UnknownOutcome,
     LearnerNotReady,
@@ -253,7 +253,7 @@ class _Replacement:
 
 
 def _may_pass(error: CtlError | ZetcdError) -> bool:
-    """Say whether a later look may find the cluster in another state."""
+    """Say whether a later poll may find the cluster in another state."""
     if isinstance(error, (CtlError, *_OVERTAKEN)):
         return True
     return error.code in (Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED, Code.RESOURCE_EXHAUSTED)

@@ -37,8 +37,8 @@ class Quota:
         self._size = BackendSize(0, 0)
         #: Free pages do not pass for used ones in it.
         self._is_exact = False
-        #: When `look` is due.
-        self.look_at = float("-inf")
+        #: When `measure` is due.
+        self.measure_at = float("-inf")
         #: When `due_alarm` has something to say; infinity = nothing was refused.
         self.alarm_at = float("inf")
         self._next_alarm_at = float("-inf")
@@ -55,8 +55,11 @@ class Quota:
             return
         # What was seen last may be long ago, and compaction may have made room since; or free pages were not counted.
         now = pending.started
-        if not self._is_exact or now >= self.look_at - SIZE_INTERVAL_SECONDS + SIZE_DOUBT_SECONDS:
-            self.look(now, exact_from=0)
+        if (
+            not self._is_exact
+            or now >= self.measure_at - SIZE_INTERVAL_SECONDS + SIZE_DOUBT_SECONDS
+        ):
+            self.measure(now, exact_from=0)
         refusal = self._size.refusal(cost_bytes, self._quota_bytes)
         if not refusal:
             return
@@ -69,17 +72,17 @@ class Quota:
         """Have the size looked up before the next refusal: apply has reached a confirmed index."""
         self._is_exact = False
 
-    def look(self, now: float, exact_from: int | None = None) -> None:
+    def measure(self, now: float, exact_from: int | None = None) -> None:
         """Look up the size of the store, if there is one; None: exact if it may be near the quota."""
         size = self._reads.store_size(self._near_bytes if exact_from is None else exact_from)
         self._is_exact = exact_from == 0
         if size is not None:
-            self.look_at = now + SIZE_INTERVAL_SECONDS
+            self.measure_at = now + SIZE_INTERVAL_SECONDS
             self._size = size
 
     def due_alarm(self, now: float) -> AlarmRequest | None:
         """Return this member's alarm; None if it is on already or there is room again."""
-        self.look(now, exact_from=0)
+        self.measure(now, exact_from=0)
         self.alarm_at = float("inf")
         if not self._size.refusal(self._refused_bytes, self._quota_bytes):
             return None

@@ -197,7 +197,7 @@ class ReadServer:
             turn = self._turn
             turn.term, turn.transaction = term, transaction
             turn.view = View(transaction, blocks=self._blocks)
-            self._is_guarded = self._guard.look(transaction)
+            self._is_guarded = self._guard.refresh(transaction)
             while self._probes:
                 self._start(self._probes.pop(), now)
             index = turn.view.state.consistent_index

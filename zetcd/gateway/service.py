@@ -245,8 +245,8 @@ class Service:
         elif type(message) is ApplyBusy:
             self.is_apply_busy = message.is_busy
         elif type(message) is AuthChanged:
-            self.guard.look_again()
-            self.limits.look_again()
+            self.guard.reload()
+            self.limits.reload()
             self._note_store()
         else:
             raise InvariantViolation(f"a gateway got {type(message).__name__}")
@@ -488,8 +488,8 @@ class Service:
         if now >= self.gate.due_at:
             self.gate.advance(now)
         self.limits.answer(now)
-        if now >= self._to.quota.look_at:
-            self._to.quota.look(now)
+        if now >= self._to.quota.measure_at:
+            self._to.quota.measure(now)
         if now >= self._to.quota.alarm_at:
             alarm = self._to.quota.due_alarm(now)
             if alarm is not None:

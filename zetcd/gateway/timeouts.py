@@ -24,7 +24,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.cluster import MemberAddRequest, MoveLeaderRequest
 from zetcd.messages.kv import CompactionRequest, TxnRequest
 
-#: Timeouts are looked for no more often than this: a scan costs a look at every waiting request.
+#: Timeouts are looked for no more often than this: a scan visits every waiting request.
 EXPIRY_GRAIN_SECONDS: Final = 0.02
 #: Further time for a physical compaction, each time that it is found at work.
 _COMPACTING_SECONDS: Final = 5.0

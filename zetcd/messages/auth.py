@@ -64,7 +64,7 @@ class Caller(Message, frozen=True):
 
     #: Empty = nobody has logged in.
     user: str = ""
-    #: Of the credentials: when the token was issued, or when a certificate was looked at.
+    #: Of the credentials: when the token was issued, or when a certificate was verified.
     auth_revision: int = 0
 
 

@@ -101,7 +101,7 @@ def compact_step(
         transaction: Where to remove.
         state: Of the store; changed in place.
         records_max: Records to look at, at most.
-        removed_max: Removals after which the step ends. A removal costs more than a look.
+        removed_max: Removals after which the step ends. A removal costs more than a read.
     """
     if not is_compacting(state):
         return CompactionStep(is_finished=True, removed=0)

@@ -1,6 +1,6 @@
 """Finds what is said of the prefixes of a key.
 
-The cost is one look for each different length of a prefix, however many prefixes there are.
+The cost is one lookup for each different length of a prefix, however many prefixes there are.
 """
 
 from __future__ import annotations

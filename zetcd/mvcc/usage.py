@@ -191,8 +191,8 @@ class Usage:
         for place, uses in self._scans():
             if keys_left > 0 and bytes_left > 0:
                 entries = _entries(view, uses[0], place, slicer or Slicer())
-                looked_at, size = _count(view, uses, entries, keys_left, bytes_left)
-                keys_left -= looked_at
+                scanned, size = _count(view, uses, entries, keys_left, bytes_left)
+                keys_left -= scanned
                 bytes_left -= size
                 self.changed_uses.update({use.holder: use for use in uses})
         self.is_counting = any(use.place is not None for use in self._uses.values())
@@ -215,22 +215,22 @@ def _grow(growth: dict[Holder, tuple[int, int]], uses: list[Use], keys: int, siz
 def _count(
     view: View, uses: list[Use], entries: Iterator[Found], keys_max: int, bytes_max: int
 ) -> tuple[int, int]:
-    """Count more ``entries``; return how many index keys were looked at, and the bytes of those that live."""
-    looked_at = keys = size = 0
+    """Count more ``entries``; return how many index keys were scanned, and the bytes of those that live."""
+    scanned = keys = size = 0
     following: bytes | None = None
     for place, entry in entries:
-        looked_at += 1
+        scanned += 1
         if not entry[ENTRY_FLAGS] & TOMBSTONE:
             keys += 1
             size += view.stored_bytes(entry)
-        if looked_at == keys_max or size >= bytes_max:
+        if scanned == keys_max or size >= bytes_max:
             following = place + b"\0"
             break
     for use in uses:
         use.keys += keys
         use.stored_bytes += size
         use.place = following
-    return looked_at, size
+    return scanned, size
 
 
 def _entries(view: View, use: Use, first: bytes, slicer: Slicer) -> Iterator[Found]:

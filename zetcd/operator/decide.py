@@ -69,7 +69,7 @@ class Decision(NamedTuple):
 
 
 def decide(world: World) -> Decision:
-    """Return what to do, what to report, and when to look at the cluster next."""
+    """Return what to do, what to report, and when to check the cluster next."""
     refusal, idle = record.refusal_of(world), world.waits.resync
     if world.is_deleted:
         return Decision((), bare_status(State.DELETING, "", None), idle)

@@ -131,7 +131,7 @@ class JwtTokens:
         self._method = options.sign_method
         self._wall_seconds = wall_seconds
         self._files = WatchedFiles(tuple(filter(None, (options.priv_key, options.pub_key))))
-        self._looked_at = 0
+        self._checked_at = 0
         self._withdrawals = 0
         self._keys = read_keys(options)
         if self._method in _HASHES:
@@ -155,9 +155,9 @@ class JwtTokens:
     def _follow_files(self) -> None:
         """Read the keys again if the files have changed, at most once a second."""
         now = self._wall_seconds()
-        if now == self._looked_at:
+        if now == self._checked_at:
             return
-        self._looked_at = now
+        self._checked_at = now
         if not self._files.have_changed():
             return
         before, log = self._keys, structlog.get_logger()

@@ -32,8 +32,8 @@ from zetcd.telemetry.rate_limited_log import Complaints
 _ENDPOINT: Final = "inproc://zeromq.zap.01"
 #: Clients let in, or not, before the gateway does something else.
 _ANSWERS_PER_TURN_MAX: Final = 64
-#: Files are looked at so often at most.
-_LOOK_SECONDS: Final = 1.0
+#: Files are checked at most this often.
+_CHECK_SECONDS: Final = 1.0
 _VERSION: Final = b"1.0"
 _REASONS: Final = {
     int(zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH): "it does not encrypt",
@@ -64,15 +64,15 @@ class NativeKeys:
         self._client_files = WatchedFiles((client_keys_file,) if client_keys_file else ())
         #: Keys that were taken out of the file, or given to another user, since the last `take_withdrawn`.
         self._withdrawn: set[bytes] = set()
-        self._look_at = 0.0
+        self._check_at = 0.0
         #: The file holds another key than `pair` now.
         self.is_outdated = False
 
     def follow_files(self, now: float) -> None:
-        """Look at the files, at most once a second."""
-        if now < self._look_at:
+        """Check the files, at most once a second."""
+        if now < self._check_at:
             return
-        self._look_at = now + _LOOK_SECONDS
+        self._check_at = now + _CHECK_SECONDS
         log = structlog.get_logger()
         try:
             if self._client_files.have_changed():

@@ -38,7 +38,7 @@ from zetcd.membership import Found, Joining, are_same_places, names_in
 from zetcd.membership.joining import is_own_cluster
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.name_lookup import NameLookups
-from zetcd.runtime.peers.member_query import ask_who_i_am, look_for_cluster
+from zetcd.runtime.peers.member_query import ask_who_i_am, find_cluster
 from zetcd.runtime.peers.routes import PeerRoutes
 from zetcd.runtime.peers.tunnel import carry_in_thread
 from zetcd.runtime.processes.process import die_with_parent
@@ -103,7 +103,7 @@ def _first_start(config: Config, stop: int) -> Config | None:
     """Return ``config`` of a founder without a log, which may have lost it; None = it is to stop."""
     if not config.raft.founding_wait:
         return config
-    found = _ask_in_child(lambda: _look(config) or Found(0, 0), stop)
+    found = _ask_in_child(lambda: _find_own_cluster(config) or Found(0, 0), stop)
     if found is None:
         return None
     return _joined(config, found) if found.member_id else config
@@ -200,10 +200,10 @@ def _ask(config: Config) -> Found:
     return ask_who_i_am(_joining(config), config.listen_peer_urls, routes=PeerRoutes.of(config))
 
 
-def _look(config: Config) -> Found | None:
+def _find_own_cluster(config: Config) -> Found | None:
     if config.peer_tunnel is not None:
         carry_in_thread(config)
-    return look_for_cluster(
+    return find_cluster(
         _joining(config),
         config.listen_peer_urls,
         lambda answer: is_own_cluster(answer, config.cluster_id(), config.initial_cluster_token),

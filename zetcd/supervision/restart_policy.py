@@ -92,7 +92,7 @@ FATAL_EXIT_CODES: Final = frozenset(
     }
 )
 
-#: A longer gap between two looks at the clock means that the supervisor itself did not run.
+#: A longer gap between two readings of the clock means that the supervisor itself did not run.
 OWN_PAUSE_SECONDS_MIN: Final = 1.5
 #: The pause before a restart has long reached its limit by then.
 _DOUBLINGS_MAX: Final = 32

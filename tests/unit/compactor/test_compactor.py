@@ -11,5 +11,5 @@ from zetcd.compactor import Compactor, PeriodicCompactor, RevisionCompactor, Sta
 def test_a_look_moves_the_next_one(compactor: Compactor) -> None:
     at = compactor.next_at
     assert at >= 5.0
-    assert compactor.look(Standing(1, 0, is_leading=True), at) is None
+    assert compactor.poll(Standing(1, 0, is_leading=True), at) is None
     assert compactor.next_at > at

@@ -28,7 +28,7 @@ class Run:
         while self.compactor.next_at - START <= seconds:
             now = self.compactor.next_at
             standing = Standing(1 + int(now - START), self.compact_revision, self.is_leading)
-            revision = self.compactor.look(standing, now)
+            revision = self.compactor.poll(standing, now)
             assert self.compactor.next_at > now
             if revision is not None:
                 self.proposed.append((now - START, revision))
@@ -78,7 +78,7 @@ def test_nothing_new_is_not_compacted_again() -> None:
     proposed, compact_revision = [], 0
     while now < START + 1000:
         now = compactor.next_at
-        revision = compactor.look(Standing(7, compact_revision, is_leading=True), now)
+        revision = compactor.poll(Standing(7, compact_revision, is_leading=True), now)
         if revision is not None:
             proposed.append(revision)
             compact_revision = revision

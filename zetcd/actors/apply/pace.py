@@ -11,8 +11,8 @@ from typing import Final
 
 #: What a slice should take. Each is a transaction, which alone costs a tenth of this.
 SLICE_SECONDS: Final = 0.001
-#: Slices that could not be done in time are made up for, one after the other with a look for batches in between. So
-#: many seconds are: then nobody waits for a task that a busy machine has held up.
+#: Slices that could not be done in time run back to back, with a check for batches in between.
+#: Make up for at most this many seconds of missed slices, so that nobody waits for a task that was held up.
 _MADE_UP_SECONDS: Final = 0.02
 #: Things by which a task may be behind the writers before they wait for it: some tens of milliseconds of work.
 OWED_MAX: Final = 4_096

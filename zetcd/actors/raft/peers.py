@@ -59,7 +59,7 @@ _FAREWELL_SECONDS: Final = 0.8
 _FAREWELL_INTERVAL_SECONDS: Final = 0.1
 #: Nodes that want to join are answered at most this often, all together.
 _ANSWER_INTERVAL_SECONDS: Final = 0.1
-#: Links are looked after this often.
+#: Links are maintained this often.
 _CARE_INTERVAL_SECONDS: Final = 1.0
 #: Senders remembered beside the members.
 _SENDERS_MAX: Final = 64
@@ -228,13 +228,13 @@ class Peers:
         return replace(offer, source_urls=self._addresses.numeric(urls))
 
     def advance(self, now: float) -> MemberTable | None:
-        """Say what is due, and look after the links; return whom to send to, None = as before."""
+        """Say what is due, and maintain the links; return whom to send to, None = as before."""
         self.complain(now)
         self.introduce(now)
         self.notify_removed(now)
-        return self._look_after_links(now)
+        return self._maintain_links(now)
 
-    def _look_after_links(self, now: float) -> MemberTable | None:
+    def _maintain_links(self, now: float) -> MemberTable | None:
         """Have names looked up, and other addresses tried."""
         if now < self._next_care:
             return None

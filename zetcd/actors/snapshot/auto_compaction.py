@@ -20,7 +20,7 @@ from zetcd.messages.node import ActorRole, LeaderInfo, Origin, ProposalBatch, Pr
 from zetcd.mvcc.backend import Backend
 from zetcd.mvcc.state import load_state
 
-#: The store is looked for again: apply has not made it yet, or is replacing it.
+#: Seconds until the next try to open the store: apply has not made it yet, or is replacing it.
 _STORE_RETRY_SECONDS: Final = 0.5
 
 
@@ -64,7 +64,7 @@ class AutoCompaction:
         with backend.read() as transaction:
             state = load_state(transaction)
         standing = Standing(state.current_revision, state.compact_revision, self._is_leading)
-        revision = self._compactor.look(standing, now)
+        revision = self._compactor.poll(standing, now)
         self._next_at = self._compactor.next_at
         if revision is None:
             return
@@ -73,7 +73,7 @@ class AutoCompaction:
         requests = (CompactionRequest(revision),)
         batch = ProposalBatch(self._origin, self._last_batch_id, requests, is_internal=True)
         structlog.get_logger().info("automatic compaction", revision=revision)
-        # One that is lost is proposed again at the next look.
+        # One that is lost is proposed again at the next poll.
         self._send(Propose(self._last_batch_id, encode(batch)))
 
     def wake_at(self) -> float:

@@ -40,8 +40,8 @@ from zetcd.snapshot.policy import LogGrowth, PolicyOptions, is_due
 class CheckpointPauses(NamedTuple):
     """Seconds between one try and the next."""
 
-    #: The store is looked at for its applied index at most this often.
-    look: float = 1.0
+    #: The store is polled for its applied index at most this often.
+    poll: float = 1.0
     #: After a checkpoint that could not be made, the next is not tried before this long.
     after_failure: float = 30.0
     #: A mark that is not confirmed is sent again after this long; the log may not have come so far.
@@ -110,7 +110,7 @@ class Checkpointer:
         #: Checkpoints that turned out to be damaged: they count as missing.
         self._damaged: list[CheckpointName] = []
         self._newest: CheckpointInfo | None = None
-        self._next_look = 0.0
+        self._next_poll = 0.0
         self._next_step = 0.0
         self._next_mark = 0.0
         self._made_count = 0
@@ -177,15 +177,15 @@ class Checkpointer:
             self._step_verification(self._verification, now)
         elif self._unmarked is not None:
             self._mark(self._unmarked, now)
-        if store is not None and self._is_idle() and now >= self._next_look:
-            self._look(store, now)
+        if store is not None and self._is_idle() and now >= self._next_poll:
+            self._poll(store, now)
 
     def _is_idle(self) -> bool:
         return self._draft is None and self._verification is None and self._unmarked is None
 
-    def _look(self, store: CheckpointStore, now: float) -> None:
+    def _poll(self, store: CheckpointStore, now: float) -> None:
         """Begin a checkpoint if one is due, or verify one that waits for its mark."""
-        self._next_look = now + self._pauses.look
+        self._next_poll = now + self._pauses.poll
         size = self._log_size
         if size is None:
             return
@@ -265,7 +265,7 @@ class Checkpointer:
             self._draft = None
         self._files.discard_draft()
         self.failed_count += 1
-        self._next_look = now + self._pauses.after_failure
+        self._next_poll = now + self._pauses.after_failure
         self._log.error("no checkpoint could be made", error=str(error), errno=error.errno)
 
     def _step_verification(self, verification: Verification, now: float) -> None:
@@ -299,7 +299,7 @@ class Checkpointer:
         """Return when `advance` has something to do."""
         if self._draft is not None or self._verification is not None:
             return self._next_step
-        return self._next_mark if self._unmarked is not None else self._next_look
+        return self._next_mark if self._unmarked is not None else self._next_poll
 
     def newest(self) -> SnapshotMetadata | None:
         """Return the point of the log that the newest readable checkpoint stands for."""

@@ -35,7 +35,7 @@ from zetcd.mvcc.state import load_state
 from zetcd.runtime.clock import Clock
 from zetcd.scalars import NodeID, Revision
 
-#: The store is looked for again: apply has not made it yet.
+#: Seconds until the next try to open the store: apply has not made it yet.
 _STORE_RETRY_SECONDS: Final = 0.5
 #: Fewer have nothing to compare.
 _MEMBERS_MIN: Final = 2

@@ -22,7 +22,7 @@ from zetcd.scalars import NodeID, Revision
 SLICE_RECORDS: Final = 1_000
 #: Rest after a slice, in lengths of that slice.
 REST_FACTOR: Final = 9
-#: A revision that is not there yet is looked for again after this long.
+#: A revision that is not there yet is polled for after this long.
 BEHIND_PAUSE_SECONDS: Final = 0.1
 #: Forget a job if its member has not asked again within this time.
 FORGET_SECONDS: Final = 20.0

@@ -76,7 +76,7 @@ class Carrier:
         self.is_hopeless = True
 
     def _explain(self, reason: str) -> None:
-        """Look what listens there instead."""
+        """Find out what listens there instead."""
         address = self._address
         told = advice(address.scheme, address.host, address.port)
         if told:

@@ -137,7 +137,7 @@ class Admission:
         self._gate.run(self._submit_again, pending)
 
     def _submit_again(self, pending: Pending) -> None:
-        self.guard.look_again()
+        self.guard.reload()
         # Of a new user only the hash is left: asked for again, it would be that of no password.
         request = pending.request
         is_hashed = type(request) is UserAddRequest and request.password_hash

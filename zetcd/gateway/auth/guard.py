@@ -59,10 +59,10 @@ class Guard:
         self._backend = backend
         self._rights = None
         self._identity.set_backend(backend)
-        self.look_again()
+        self.reload()
 
-    def look(self, transaction: ReadTransaction) -> bool:
-        """Take in what has changed. Until the next look, all callers are authorized in ``transaction``.
+    def refresh(self, transaction: ReadTransaction) -> bool:
+        """Reload permissions if they changed. Until the next call, all callers are authorized in ``transaction``.
 
         Returns:
             Whether authentication is on.
@@ -79,11 +79,11 @@ class Guard:
             self.has_changed = True
         return rights.is_enabled
 
-    def look_again(self) -> None:
-        """Take in what has changed, in a transaction of its own."""
+    def reload(self) -> None:
+        """Do `refresh` in a transaction of its own."""
         if self._backend is not None:
             with self._backend.read() as transaction:
-                self.look(transaction)
+                self.refresh(transaction)
 
     def follow_keys(self) -> None:
         """Have long-running calls authorized again if a key of tokens was withdrawn."""
@@ -125,7 +125,7 @@ class Guard:
         verdict: Caller | ZetcdError
         if is_confirmed:
             try:
-                self.look_again()
+                self.reload()
                 verdict = self._admit(credentials, request, now)
             except ZetcdError as error:
                 verdict = error
@@ -139,7 +139,7 @@ class Guard:
 
         Raises:
             InvalidAuthToken: the token is invalid, or rests upon what is not applied here.
-            Timeout: there is no store to look in.
+            Timeout: there is no store to read.
         """
         if self._backend is None:
             raise begun_nothing(Timeout("the store is not open"))
@@ -180,7 +180,7 @@ class Guard:
         if self._backend is None:
             raise begun_nothing(Timeout("the store is not open"))
         with self._backend.read() as transaction:
-            self.look(transaction)
+            self.refresh(transaction)
             assert self._rights is not None
             self._rights.authorize(caller, request, _no_keys)
 
@@ -206,7 +206,7 @@ class Guard:
     # --- reads --------------------------------------------------------------------------------------
 
     def readable(self, caller: Caller | None) -> list[tuple[bytes, bytes | None]]:
-        """Return the ranges that a caller may read by the last `look`, as `Grants.readable` does."""
+        """Return the ranges that a caller may read by the last `refresh`, as `Grants.readable` does."""
         rights = self._rights
         if caller is None or rights is None or not rights.is_enabled:
             return [(b"\0", None)]
@@ -220,7 +220,7 @@ class Guard:
         Args:
             caller: who reads.
             request: is answered from ``transaction``.
-            transaction: that of the last `look`.
+            transaction: that of the last `refresh`.
 
         Raises:
             ZetcdError: as `Rights.authorize`.

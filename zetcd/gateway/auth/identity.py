@@ -14,7 +14,7 @@ Worked example, in the protocol's gateway, for each request:
     if caller is None:       # this member has not applied what the token rests upon
         …                    # confirm a read index, wait until it is applied, ask again; None: InvalidAuthToken
 
-A token that is known costs a look into a dictionary. What was found is looked at anew when the auth
+A token that is known costs a dictionary lookup. What was found is verified again when the auth
 revision has changed.
 """
 
@@ -44,7 +44,7 @@ class _Known:
     def __init__(self, proof: Proof, revision: int, valid_until: float) -> None:
         self.caller = proof.caller
         self.renewal_seconds = proof.renewal_seconds
-        #: Auth revision at which it was looked at.
+        #: Auth revision at which it was verified.
         self.revision = revision
         #: Monotonic seconds.
         self.valid_until = valid_until
@@ -107,7 +107,7 @@ class Authenticator:
         if token:
             known = self._known.get(token)
             if known is None or known.revision != self._revision or known.valid_until <= now:
-                return self._look_at(token, now)
+                return self._verify(token, now)
             if known.renewal_seconds:
                 known.valid_until = now + known.renewal_seconds
             return known.caller
@@ -139,8 +139,8 @@ class Authenticator:
         known = self._known.get(token) or self._known_before.get(token)
         return "" if known is None else known.caller.user
 
-    def _look_at(self, token: str, now: float) -> Caller | None:
-        """Find the caller of a token that is new here, or was looked at before something changed."""
+    def _verify(self, token: str, now: float) -> Caller | None:
+        """Find the caller of a token that is new here, or was verified before something changed."""
         if self._backend is None:
             return None
         with self._backend.read() as transaction:

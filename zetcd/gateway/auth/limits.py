@@ -90,7 +90,7 @@ class Limits:
         self._guard = guard
         self._replies = replies
         self._backend: Backend | None = None
-        #: The one look that each request costs while there is no limit.
+        #: The one check that each request costs while there is no limit.
         self.is_active = False
         self.written = WrittenBytes()
         self.budgets = budgets
@@ -110,9 +110,9 @@ class Limits:
         """Read limits from this store from now on; None: those that are known hold on."""
         self._backend = backend
         self.written.backend = backend
-        self.look_again()
+        self.reload()
 
-    def look_again(self) -> None:
+    def reload(self) -> None:
         """Take in changed limits; accounts of unchanged ones stay as they are."""
         if self._backend is None:
             return

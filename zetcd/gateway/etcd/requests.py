@@ -55,7 +55,7 @@ from zetcd.messages.lease import (
 )
 from zetcd.messages.watch import WatchCreateRequest, WatchFilter
 
-# A look in a dictionary costs a fifth of calling the enum.
+# A dictionary lookup costs a fifth of calling the enum.
 _SORT_ORDERS: Final = {int(each): each for each in SortOrder}
 _SORT_TARGETS: Final = {int(each): each for each in SortTarget}
 _RESULTS: Final = {int(each): each for each in CompareResult}

@@ -196,7 +196,7 @@ def _resigning(request: v3election_pb2.ResignRequest) -> Message:
     return DeleteRangeRequest(request.leader.key)
 
 
-def _looking(request: v3election_pb2.LeaderRequest) -> Message:
+def _leader_request(request: v3election_pb2.LeaderRequest) -> Message:
     return RangeRequest(request.name + b"/")
 
 
@@ -211,8 +211,8 @@ COUNTED_AS: Final[Mapping[str, Callable[[bytes], Message]]] = {
     "/v3lockpb.Lock/Unlock": _reader(v3lock_pb2.UnlockRequest, _unlocking),
     "/v3electionpb.Election/Campaign": _reader(v3election_pb2.CampaignRequest, _campaigning),
     "/v3electionpb.Election/Proclaim": _reader(v3election_pb2.ProclaimRequest, _proclaiming),
-    "/v3electionpb.Election/Leader": _reader(v3election_pb2.LeaderRequest, _looking),
-    "/v3electionpb.Election/Observe": _reader(v3election_pb2.LeaderRequest, _looking),
+    "/v3electionpb.Election/Leader": _reader(v3election_pb2.LeaderRequest, _leader_request),
+    "/v3electionpb.Election/Observe": _reader(v3election_pb2.LeaderRequest, _leader_request),
     "/v3electionpb.Election/Resign": _reader(v3election_pb2.ResignRequest, _resigning),
 }
 

@@ -311,7 +311,7 @@ class Watches:
         self._now = now
         # The events may be newer than the permissions that were last read.
         if self._service.identity.is_enabled:
-            self._service.guard.look_again()
+            self._service.guard.reload()
         self._follow_permissions()
         try:
             self._deliver(session, delivery.bodies)

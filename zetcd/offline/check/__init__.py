@@ -42,7 +42,7 @@ Files
 Not implemented
     Repair: a damaged member is removed from the cluster and added again with an empty directory.
     A store that the next start would discard anyway (not closed, and the machine has been booted
-    since) is not looked at: skipped, which is not passed.
+    since) is not checked: skipped, which is not passed.
 """
 
 from zetcd.offline.check.check import CheckOptions, check_member

@@ -17,12 +17,12 @@ class CheckResult(Enum):
     OK = "ok"
     #: Something is damaged, missing or not what it must be.
     CORRUPT = "corrupt"
-    #: It could not be looked at; never counts as passed.
+    #: It could not be checked; never counts as passed.
     SKIPPED = "skipped"
 
 
 class Part(msgspec.Struct, frozen=True):
-    """One thing that was looked at, for example ``log`` or ``table rev``."""
+    """One thing that was checked, for example ``log`` or ``table rev``."""
 
     name: str
     verdict: CheckResult

@@ -79,7 +79,7 @@ def ask_who_i_am(
         return questions.ask(patience_seconds)
 
 
-def look_for_cluster(
+def find_cluster(
     joining: Joining,
     listen_urls: Sequence[str],
     is_own: Callable[[MembersAnswer], bool],
@@ -100,7 +100,7 @@ def look_for_cluster(
         PortInUse: another process listens there.
     """
     with _listening(joining, listen_urls, routes) as questions:
-        return questions.look(is_own, seconds)
+        return questions.poll(is_own, seconds)
 
 
 @contextmanager
@@ -183,7 +183,7 @@ class _Questions:
             )
         return "; ".join(parts)
 
-    def look(self, is_own: Callable[[MembersAnswer], bool], seconds: float) -> Found | None:
+    def poll(self, is_own: Callable[[MembersAnswer], bool], seconds: float) -> Found | None:
         """Listen for ``seconds``; longer while a member that is there has not answered."""
         until = time.monotonic() + seconds
         while True:

@@ -18,7 +18,7 @@ _TICKS_PER_SECOND: Final = os.sysconf("SC_CLK_TCK")
 
 
 class Activity(NamedTuple):
-    """One look at a thread."""
+    """One sample of a thread."""
 
     #: The kernel's letter, as ``ps`` shows it.
     state: bytes
@@ -42,7 +42,7 @@ class Activity(NamedTuple):
         return self.state in (b"T", b"Z", b"X")
 
     def has_worked_since(self, before: Activity) -> bool:
-        """Return whether it has computed or read pages since an earlier look."""
+        """Return whether it has computed or read pages since an earlier sample."""
         return self.cpu_seconds > before.cpu_seconds or self.page_faults > before.page_faults
 
 

@@ -14,7 +14,7 @@ Over a sequenced-packet socket pair: one message is one packet, in order, never 
 
 Invariants
     - An actor dies with the spawner and the spawner with the supervisor (PDEATHSIG; the parent is
-      looked at again afterwards, because it may have died before). SIGKILL leaves no orphan.
+      checked again afterwards, because it may have died before). SIGKILL leaves no orphan.
     - Only the spawner reaps, and only it signals its children: never a reused pid.
     - FORKED of a process comes before its EXITED.
 """

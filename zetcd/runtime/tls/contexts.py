@@ -255,17 +255,17 @@ class WatchedFiles:
 
     def __post_init__(self) -> None:
         """Note what they are now."""
-        self._stamps = self._look()
+        self._stamps = self._stat_files()
 
     def have_changed(self) -> bool:
         """Say whether any has changed since the last call."""
-        stamps = self._look()
+        stamps = self._stat_files()
         if stamps == self._stamps:
             return False
         self._stamps = stamps
         return True
 
-    def _look(self) -> tuple[_Stamp | None, ...]:
+    def _stat_files(self) -> tuple[_Stamp | None, ...]:
         return tuple(map(_stamp, self.paths))
 
 

@@ -12,7 +12,7 @@ from typing import Final
 from zetcd.gateway.transport.grpc.connection import Connection
 
 #: A stream that could send nothing for this time is left behind.
-_LOOK_SECONDS: Final = 1.0
+_CHECK_SECONDS: Final = 1.0
 #: The answer to a read of one key may overtake lists: this many times as much may wait before it.
 SMALL_ANSWER_FACTOR: Final = 4
 
@@ -26,14 +26,14 @@ def takes_answer(connection: Connection, now: float, *, is_small: bool) -> bool:
     reading = connection.reading
     if connection.queued_bytes - reading.stalled_bytes < bytes_max:
         return True
-    if now >= reading.looked_at + _LOOK_SECONDS:
-        reading.looked_at = now
-        _look(connection)
+    if now >= reading.checked_at + _CHECK_SECONDS:
+        reading.checked_at = now
+        _count_stalled(connection)
     return connection.queued_bytes - reading.stalled_bytes < bytes_max
 
 
-def _look(connection: Connection) -> None:
-    """Add up what waits on streams that have sent nothing since the last look, for want of a window."""
+def _count_stalled(connection: Connection) -> None:
+    """Add up what waits on streams that have sent nothing since the last check, for want of a window."""
     reading = connection.reading
     before, reading.sent_bytes = reading.sent_bytes, {}
     reading.stalled_bytes = 0

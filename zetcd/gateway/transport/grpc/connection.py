@@ -70,7 +70,7 @@ class Shared:
         self.holding: dict[int, Connection] = {}
         #: By connection, the fragments of a long header block whose end is missing; the oldest first.
         self.long_blocks: dict[int, list[bytes]] = {}
-        #: Plain requests are served, and so many have come since the last look.
+        #: Plain requests are served, and so many have come since the last check.
         self.serves_requests = False
         self.request_count = 0
         self.stream_count = 0
@@ -82,7 +82,7 @@ class Shared:
         self.granted: OrderedDict[int, Connection] = OrderedDict()
         self.intake_bytes = 0
         self.waiting_bytes = 0
-        #: Tokens by deadline, and numbers of connections by when they must be looked at.
+        #: Tokens by deadline, and numbers of connections by when they must be checked.
         self.deadlines: TimerWheel[int] = TimerWheel()
         self.connection_timers: TimerWheel[int] = TimerWheel()
 
@@ -90,15 +90,15 @@ class Shared:
 class Reading:
     """Whether the client reads what waits for it; see `backlog`."""
 
-    __slots__ = ("looked_at", "sent_bytes", "stalled_bytes", "taken_bytes")
+    __slots__ = ("checked_at", "sent_bytes", "stalled_bytes", "taken_bytes")
 
     def __init__(self) -> None:
-        """Start before the first look."""
+        """Start before the first check."""
         #: Bytes that waited and have left.
         self.taken_bytes = 0
-        #: What waits on streams that nobody reads, as of the last look; and when that was.
+        #: What waits on streams that nobody reads, as of the last check; and when that was.
         self.stalled_bytes = 0
-        self.looked_at = float("-inf")
+        self.checked_at = float("-inf")
         #: Bytes that each stream without a window had sent.
         self.sent_bytes: dict[int, int] = {}
 
@@ -172,7 +172,7 @@ class Connection:
         self.ping_strikes = 0
         #: An answer went out since the client's last PING, which forgives its strikes.
         self.has_answered = False
-        #: Point in time at which `liveness.check` looks again, and its slot.
+        #: Point in time at which `liveness.check` runs again, and its slot.
         self.timer_at = float("inf")
         self.timer_slot = 0
         self.is_draining = False

@@ -60,7 +60,7 @@ class HttpShared:
         self.refusals: Counter[str] = Counter()
         #: Authentication is on.
         self.is_guarded = False
-        #: Tokens by deadline, and numbers of connections by when they must be looked at.
+        #: Tokens by deadline, and numbers of connections by when they must be checked.
         self.deadlines: TimerWheel[int] = TimerWheel()
         self.timers: TimerWheel[int] = TimerWheel()
 
@@ -110,7 +110,7 @@ class HttpConnection:
         self.paused_at = 0.0
         self.is_lingering = False
         self.is_closed = False
-        #: When the next look at this connection is due.
+        #: When the next check of this connection is due.
         self.timer_at = float("inf")
 
     def due(self) -> float:
@@ -129,7 +129,7 @@ class HttpConnection:
         return self.since + options.body_timeout
 
     def set_timer(self) -> None:
-        """Have this connection looked at when its patience may end."""
+        """Have this connection checked when its patience may end."""
         due = self.due()
         if due < self.timer_at:
             self.timer_at = due
