@@ -355,7 +355,7 @@ class ApplyActor(Actor):
             self.is_running = False
 
     def _load(self, snapshot: SnapshotMetadata) -> None:
-        """Begin anew from the checkpoint at ``snapshot``, which has just been fetched.
+        """Restart from the checkpoint at ``snapshot``, which has just been fetched.
 
         By ending this process: its successor does the same as after the death of the operating
         system, and everybody takes it for what it is, another store.
@@ -368,16 +368,16 @@ class ApplyActor(Actor):
         )
         directory = Path(self._config.store_dir())
         lmdb_trust.demand_checkpoint(directory, snapshot.index, self._files)
-        self._begin_anew()
+        self._end_for_restart()
 
     def _note_dead_reader(self) -> None:
-        """Free the pages that it kept; begin anew if it died of what the store holds."""
+        """Free the pages that it kept; rebuild the store if it died of what the store holds."""
         if lmdb_trust.is_distrusted(Path(self._config.store_dir()), self._files):
-            self._begin_anew()
+            self._end_for_restart()
         else:
             self._backend.reader_check()
 
-    def _begin_anew(self) -> None:
+    def _end_for_restart(self) -> None:
         """End the process; its successor rebuilds the store."""
         self._entries.clear()
         self.exit_code = ExitCode.RESTORE
@@ -502,7 +502,7 @@ class ApplyActor(Actor):
             self._maintenance.begin_defragmentation()
 
     def _encrypt(self, encryption: StoreEncryption, now: float) -> None:
-        """Continue encrypting the store anew, if that is due."""
+        """Continue re-encrypting the store, if that is due."""
         if now >= encryption.wake_at():
             encryption.advance()
         if encryption.wants_new_file and not self._backend.is_defragmenting:
@@ -520,7 +520,7 @@ class ApplyActor(Actor):
         """Apply what has arrived and stop; the clean mark lets the next start believe the store."""
         self.is_draining = True
         if not self.is_running:
-            # It ends already, to begin anew from a checkpoint.
+            # It ends already, to restart from a checkpoint.
             return
         while self._entries:
             self._apply(now)

@@ -1,6 +1,6 @@
 """The listeners of an etcd gateway: which speak TLS, with which certificates, and whom.
 
-Certificates are read again when their files change. Each listener is then opened anew on the same
+Certificates are read again when their files change. Each listener is then reopened on the same
 bound socket, so no connection that waits is lost, and those that are open stay as they are.
 """
 
@@ -71,7 +71,7 @@ def bound_listeners(config: Config) -> Listeners:
 
 
 class EtcdListening:
-    """Opens the listeners, and opens them anew with new certificates."""
+    """Opens the listeners, and reopens them with new certificates."""
 
     def __init__(
         self, config: Config, listeners: Listeners, server: GrpcServer, http: HttpServer
@@ -121,7 +121,7 @@ class EtcdListening:
             await self._http.listen_on(listener.socket.dup(), surface, context)
 
     async def renew_forever(self) -> None:
-        """Check the files from time to time, and open the listeners anew when they changed."""
+        """Check the files from time to time, and reopen the listeners when they changed."""
         if self._tls is None:
             return
         read = partial(_read_certificates, self._config)

@@ -91,9 +91,9 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
         if withdrawn:
             self._core.withdraw_keys(withdrawn)
         if keys.is_outdated and not self.is_draining:
-            self._begin_anew(now)
+            self._end_for_restart(now)
 
-    def _begin_anew(self, now: float) -> None:
+    def _end_for_restart(self, now: float) -> None:
         """End like a member that stops, to be started again: ZeroMQ takes a new key for new sockets only."""
         telemetry.get_logger().info("the key of this member has changed: clients connect again")
         self.exit_code = ExitCode.RESTORE

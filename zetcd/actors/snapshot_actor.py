@@ -115,7 +115,7 @@ class SnapshotActor(Actor):
         pauses: CheckpointPauses = PAUSES,
         removals: GradualFileSystem | None = None,
     ) -> None:
-        """Start without a store: apply may be about to make it anew.
+        """Start without a store: apply may be about to rebuild it.
 
         Args:
             setting: Of this process.

@@ -96,7 +96,7 @@ def watch_options(config: Config) -> WatchOptions:
 class WatchActor(Actor):
     """The fan-out of one member.
 
-    Until the store is open (apply makes it, and may make it anew when it restarts) messages wait.
+    Until the store is open (apply makes it, and may rebuild it when it restarts) messages wait.
     """
 
     def __init__(

@@ -254,7 +254,7 @@ class ProposalQueue:
     def _propose(self, pendings: list[Pending], now: float, *, has_callers: bool) -> Propose:
         self._last_batch_id += 1
         batch_id = self._last_batch_id
-        # Encoded anew from the decoded requests rather than spliced from the clients' bytes: it
+        # Re-encoded from the decoded requests rather than spliced from the clients' bytes: it
         # costs the same (one encoder call for the batch), and what every member will decode is then
         # canonical: no unknown trailing fields, no nesting that this member could decode and
         # another one could not.

@@ -118,7 +118,7 @@ class AddressBook:
         host.position = addresses.index(before) if before in addresses else 0
         if host.address == before:
             return False
-        # It begins its time anew.
+        # Its time starts over.
         host.tried_since = None
         return True
 

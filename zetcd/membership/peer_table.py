@@ -65,7 +65,7 @@ class PeerTable:
         return self._table
 
     def update(self, table: MemberTable) -> None:
-        """Take a new member table; what it says anew of a member counts more than its introduction."""
+        """Take a new member table; what it newly says of a member counts more than its introduction."""
         before = {each.id: each.peer_urls for each in self._table.members}
         self._table, self._members = table, None
         for member in table.members:

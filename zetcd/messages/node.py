@@ -166,7 +166,7 @@ class SnapshotPart(Message, frozen=True, tag=234):
 
 
 class StoreReplaced(Message, frozen=True, tag=230):
-    """apply → whoever reads the store: it is in another file now, with the same content; open it anew."""
+    """apply → whoever reads the store: it is in another file now, with the same content; reopen it."""
 
 
 class ApplyReached(Message, frozen=True, tag=176):
@@ -210,7 +210,7 @@ class Origin(Message, frozen=True):
     role: ActorRole
     instance: int
     incarnation: int
-    #: `Config.start_id` of the node: incarnations may begin anew with the data directory, and the log
+    #: `Config.start_id` of the node: incarnations may start over with the data directory, and the log
     #: brings back the batches of the old ones. 0 = from a version that has none.
     start_id: int = 0
 
@@ -359,7 +359,7 @@ class RaftStatus(Message, frozen=True, tag=184):
 class HashQuery(Message, frozen=True, tag=211):
     """snapshot of the leader → raft → raft of ``to`` (peer link) → its snapshot: hash your history.
 
-    Repeated until it is answered; the same round asked for again starts nothing anew. Lost: repeated.
+    Repeated until it is answered; the same round asked for again starts nothing new. Lost: repeated.
     """
 
     sender: NodeID

@@ -12,7 +12,7 @@ Item = TypeVar("Item")
 
 
 class PrefixMap(Generic[Item]):
-    """Items by prefix; made anew when they change.
+    """Items by prefix; rebuilt when they change.
 
     >>> items = PrefixMap({b"/a/": 1, b"/a/b/": 2, b"/c/": 3})
     >>> items.over(b"/a/b/1")

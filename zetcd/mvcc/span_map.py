@@ -39,7 +39,7 @@ def spans_of(ranges: Iterable[tuple[bytes, bytes | None]]) -> list[Span]:
 
 
 class SpanMap(Generic[Item]):
-    """Items by span; made anew when they change.
+    """Items by span; rebuilt when they change.
 
     >>> items = SpanMap([((b"a", b"c"), 1), ((b"b", None), 2)])
     >>> items.over(b"b1")

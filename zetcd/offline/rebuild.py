@@ -144,12 +144,12 @@ def everything_of(
 
     Args:
         paths: of the member, which must not start meanwhile.
-        scratch: where a store may be made anew.
+        scratch: where a store may be rebuilt.
         say: told in a sentence what was not as after a clean stop.
 
     Raises:
         DataDirMismatch, WalCorruption, NothingToRestore: there is nothing to be believed; the text says why.
-        OSError: there is no room to make the store anew.
+        OSError: there is no room to rebuild the store.
     """
     doubt = why_doubtful(paths)
     try:

@@ -36,7 +36,7 @@ def export(paths: MemberPaths, path: Path, say: Callable[[str], None]) -> int:
     Raises:
         DataDirMismatch: it runs, or there is nothing of a member.
         WalCorruption, NothingToRestore: neither its store nor log and checkpoints are whole.
-        OSError: the file cannot be written, or there is no room to make the store anew beside it.
+        OSError: the file cannot be written, or there is no room to rebuild the store beside it.
     """
     with (
         held_still(paths),

@@ -53,7 +53,7 @@ def may_campaign(r: Raft) -> bool:
 def awaits_own_vote(r: Raft) -> bool:
     """Return whether this candidate's vote for itself is still on its way to the disk.
 
-    Nobody was asked yet. To begin anew would queue another write, for a term whose vote would be
+    Nobody was asked yet. To start over would queue another write, for a term whose vote would be
     void again by the time it is durable: a disk slower than the timeout would never elect anybody.
     """
     return r.role is Role.CANDIDATE and r.node_id not in r.votes

@@ -113,7 +113,7 @@ def _answer_mutely(r: Raft, m: Heartbeat) -> None:
 
 
 def handle_install_snapshot(r: Raft, m: InstallSnapshot) -> None:
-    """Begin the log anew with a snapshot, unless the log has it already (Raft §7).
+    """Restart the log with a snapshot, unless the log has it already (Raft §7).
 
     The bytes of the snapshot must be at hand, durably, when this is called.
     """

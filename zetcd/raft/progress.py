@@ -141,7 +141,7 @@ class Progress:
         self.inflights.reset()
 
     def become_probe(self) -> None:
-        """Find out anew where the logs agree, at first just above ``match_index``."""
+        """Find out again where the logs agree, at first just above ``match_index``."""
         # After a snapshot that the peer may have installed, the point to try is the one behind it.
         after_snapshot = self.pending_snapshot + 1
         self._enter(ProgressState.PROBE)

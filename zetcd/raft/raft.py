@@ -161,7 +161,7 @@ class Raft:
         #: Ticks since the leader was heard or a vote given; of a leader, since a quorum check or a transfer.
         self.election_elapsed: Ticks = options.initial_election_elapsed
         self.heartbeat_elapsed: Ticks = 0
-        #: Drawn anew at every change of role or term, so that split votes do not repeat (§5.2).
+        #: Drawn again at every change of role or term, so that split votes do not repeat (§5.2).
         self.election_timeout: Ticks = self._draw_election_timeout()
         #: Waited beyond ``election_timeout``, for a member that has the better log; see `election`.
         self.deference: Ticks = 0

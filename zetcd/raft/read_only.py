@@ -307,7 +307,7 @@ def tick(r: Raft) -> None:
 
 
 def refuse_all(r: Raft) -> None:
-    """Refuse every read, and begin anew: the leader, or the term, is about to change."""
+    """Refuse every read, and start over: the leader, or the term, is about to change."""
     reads = r.read_only
     for context in reads.to_forward:
         _refuse(r, context, Refusal.LEADER_CHANGED)

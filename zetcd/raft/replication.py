@@ -154,7 +154,7 @@ def offer_snapshots_again(r: Raft) -> None:
     """Offer a snapshot again to every peer that still waits for one and is there.
 
     It may have lost the offer, or the bytes, in a crash. The same one, as long as the log continues from
-    there: the peer may be about to have it, and would have to begin anew.
+    there: the peer may be about to have it, and would have to start over.
     """
     for peer, progress in r.progress.items():
         if progress.state is not ProgressState.SNAPSHOT or not progress.recent_active:

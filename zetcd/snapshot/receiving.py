@@ -8,7 +8,7 @@ One connection keeps order, so what arrives is either the next chunk or of no us
     arrives at      3 MiB: written, ask for one more       4 MiB: of no use, will come again
 
 What has been received is worth keeping only if the rest comes from the same file. Every chunk names the
-file by its digest; another digest means: begin anew. The same digest is compared with the content when all
+file by its digest; another digest means: start over. The same digest is compared with the content when all
 is there, so neither a damaged chunk nor a damaged rest of an earlier try can get through.
 
 Must never look into the bytes; what they are worth is decided by their digest alone.
@@ -34,7 +34,7 @@ class ReceivingOptions:
     chunk_bytes: int
     #: Requests under way at the same time.
     requests_inflight_max: int
-    #: Seconds without a useful chunk after which the connection is made anew.
+    #: Seconds without a useful chunk after which the connection is made again.
     retry_seconds: float
     #: Connections in a row that brought nothing after which the transfer has failed.
     retries_max: int
@@ -63,7 +63,7 @@ class Received(NamedTuple):
 class ReceiverReady(NamedTuple):
     """Everything to do since the last call, in this order."""
 
-    #: Connect anew, dropping the old connection.
+    #: Reconnect, dropping the old connection.
     is_connecting: bool = False
     #: What was held is of no use: empty the file.
     is_restarting: bool = False
@@ -145,7 +145,7 @@ class Receiver:
             self._complete = chunk.digest
 
     def content_is_wrong(self, now: float) -> None:
-        """Note that all was here and its digest is not what the sender says: begin anew, once.
+        """Note that all was here and its digest is not what the sender says: start over, once.
 
         It may have been damaged here. If it is wrong twice, the sender's file is: asking for that one
         again only delays the newer one that the leader may have by then.

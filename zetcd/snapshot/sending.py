@@ -10,7 +10,7 @@ per second, up to one second's worth, and a chunk takes its length out. Receiver
     0.25 s   room for one more
 
 A receiver that has asked for nothing for a while is forgotten, and so is the one before of the same member: a
-member that gets nothing connects anew, and what its dead connections hold would be missing for the living
+member that gets nothing reconnects, and what its dead connections hold would be missing for the living
 ones. Their files are closed.
 
 Must never keep more requests than the limits say: a receiver asks again for what gets no answer.
@@ -75,7 +75,7 @@ class Sender:
         self._options = options
         self._receivers: dict[bytes, _Waiting] = {}
         self._turns: deque[bytes] = deque()
-        #: Forgotten because their member has connected anew; not yet taken by `take_idle`.
+        #: Forgotten because their member has reconnected; not yet taken by `take_idle`.
         self._replaced: list[bytes] = []
         # At least one chunk fits, however low the rate.
         rate = options.bytes_per_second

@@ -181,7 +181,7 @@ class LineWriter:
             os.close(file)
 
     def follow(self) -> None:
-        """Open each log file anew that is not at its path any more."""
+        """Reopen each log file that is not at its path any more."""
         for file, path in self._paths.items():
             with contextlib.suppress(OSError):
                 if not _is_at(file, path):

@@ -77,7 +77,7 @@ class Session:
         return size
 
     def take(self) -> list[Delivery]:
-        """Return the deliveries of this turn and start anew."""
+        """Return the deliveries of this turn and start the next."""
         number, session_id = self.gateway.number, self.session_id
         outbox, self._outbox, self._open_bytes = self._outbox, [], 0
         return [Delivery(number, session_id, tuple(bodies)) for bodies in outbox]

@@ -49,7 +49,7 @@ def names(url: str) -> list[str]:
         return sorted(each.name for each in found.members)
 
 
-def start_anew(directory: Path, arguments: Sequence[str]) -> Member:
+def start_again(directory: Path, arguments: Sequence[str]) -> Member:
     """Start a member again, with a new log."""
     (directory / "log").unlink()
     return Member(directory, arguments)
@@ -76,7 +76,7 @@ def test_a_survivor_goes_on_alone_and_takes_in_new_members(tmp_path: Path) -> No
         for member in members:
             member.end(signal.SIGKILL)
 
-    with start_anew(directories[0], [*arguments[0], FLAG]) as survivor:
+    with start_again(directories[0], [*arguments[0], FLAG]) as survivor:
         survivor.wait_for(DONE)
         survivor.wait_for(READY)
         assert everything(urls[0]) == before
@@ -98,7 +98,7 @@ def test_a_survivor_goes_on_alone_and_takes_in_new_members(tmp_path: Path) -> No
             added.wait_for(READY)
             # The flag was forgotten in a unit file, and the machine starts again.
             survivor.end(signal.SIGTERM)
-            with start_anew(directories[0], [*arguments[0], FLAG]) as again:
+            with start_again(directories[0], [*arguments[0], FLAG]) as again:
                 again.wait_for(IGNORED)
                 again.wait_for(READY)
                 assert names(urls[0]) == ["infra0", "infra3"]

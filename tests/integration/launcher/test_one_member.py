@@ -12,7 +12,7 @@ import pytest
 
 from tests.integration.launcher.members import READY, Member, cluster_arguments
 from tests.integration.launcher.test_cluster import client_of
-from tests.integration.launcher.test_force_new_cluster import everything, names, put, start_anew
+from tests.integration.launcher.test_force_new_cluster import everything, names, put, start_again
 from zetcd.ctl.main import run as zetcdctl
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.utl.main import run as zetcdutl
@@ -101,7 +101,7 @@ def test_a_member_with_data_ignores_another_name_and_initial_cluster(tmp_path: P
         put(url, b"a")
         first.end(signal.SIGTERM)
     for changed in ("--name=other", "--initial-cluster=infra0=http://127.0.0.1:1"):
-        with start_anew(tmp_path, [*arguments, changed]) as again:
+        with start_again(tmp_path, [*arguments, changed]) as again:
             again.wait_for(READY)
             assert [each.key for each in everything(url)] == [b"a"]
             again.end(signal.SIGTERM)

@@ -44,10 +44,10 @@ _FRAME_OVERHEAD_BYTES: Final = 1024
 _REQUESTS_MAX: Final = 64
 #: Frames taken in one turn.
 _FRAMES_PER_TURN_MAX: Final = 64
-#: Seconds without a useful chunk after which a connection is made anew, and how often.
+#: Seconds without a useful chunk after which a connection is made again, and how often.
 _RETRY_SECONDS: Final = 2.0
 _RETRIES_MAX: Final = 5
-#: Seconds after which a receiver that asks for nothing is forgotten: by then it has connected anew.
+#: Seconds after which a receiver that asks for nothing is forgotten: by then it has reconnected.
 _IDLE_SECONDS: Final = 2.5 * _RETRY_SECONDS
 
 
@@ -194,7 +194,7 @@ class SnapshotTransfer:
         )
 
     def _examine(self, offer: InstallSnapshot, now: float) -> None:
-        """Begin to verify what is here: raft would begin its log anew on the strength of it."""
+        """Begin to verify what is here: raft would restart its log on the strength of it."""
         name = name_of(offer.snapshot)
         try:
             self._present = _Present(offer, self._files.verification(name))

@@ -2,7 +2,7 @@
 
 How it works
     The log is the truth, and LMDB a cache of it: whatever the store holds must follow from a
-    checkpoint and the committed log. So everything is read once and then computed anew:
+    checkpoint and the committed log. So everything is read once and then computed again:
 
         log          every segment, batch, record, checksum and link; indexes and terms ascend
         checkpoints  each file against its digest; the one that the log's mark names must be there

@@ -10,7 +10,7 @@ Invariants
     - The lock is inherited over fork on purpose. It is free only when the last process of the
       earlier supervisor is gone, so a new one can never meet an old actor on the same files.
     - An incarnation number is never given out twice for one data directory, even if the power fails,
-      unless its file is lost or damaged. Then numbers begin anew. Nothing that outlives the node rests
+      unless its file is lost or damaged. Then numbers start over. Nothing that outlives the node rests
       on them alone: the log, leases and other members also know `Config.start_id`.
 """
 

@@ -7,5 +7,5 @@ How it works
     `encrypted_table` reads the tables of an encrypted store.
 
 Not implemented
-    Waiting for the disk: the log is the truth, and the store is made anew from it.
+    Waiting for the disk: the log is the truth, and the store is rebuilt from it.
 """

@@ -9,7 +9,7 @@ writer continues; whatever it changes in what is copied already is changed in th
 So the copy needs no pinned transaction, no journal and no catching up: when the last pair is copied, both
 files hold the same. Then the directories change places:
 
-    db → db.replaced-<n>    db.defragmented-<n> → db    each reader opens the store anew
+    db → db.replaced-<n>    db.defragmented-<n> → db    each reader reopens the store
 
 A crash in between leaves no ``db``: the store is rebuilt from checkpoint and log, as after the death of the
 operating system. Nothing is synced, for the same reason as ever: the log is the truth.
@@ -320,7 +320,7 @@ class DefragmentableStore:
         """Copy a slice, of ``pairs_max`` pairs unless 0; after the last one, put the copy in the store's place.
 
         Returns:
-            None: it continues. Empty: it is done, and every reader must open the store anew. Otherwise
+            None: it continues. Empty: it is done, and every reader must reopen the store. Otherwise
             why it was given up; the store is as it was.
         """
         running = self._defragmentation
@@ -350,7 +350,7 @@ class DefragmentableStore:
             raise
         self._defragmentation = None
         self._backend.close()
-        # Opened anew, because two maps at once may have had less address space than one.
+        # Reopened, because two maps at once may have had less address space than one.
         done.copy.close()
         self._open()
         if self._removes_old:

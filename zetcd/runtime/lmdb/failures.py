@@ -2,7 +2,7 @@
 
     the disk refused a write    the member stops, and says which file and why
     the file is damaged         nobody may believe it any more; it is rebuilt from checkpoint and log
-    anything else               the file is whole: who opens it anew can continue
+    anything else               the file is whole: a process that reopens it can continue
 
 Must never end a process: who has the error decides.
 """

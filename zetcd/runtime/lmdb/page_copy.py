@@ -22,7 +22,7 @@ class LmdbCopy:
 
     LMDB never writes to a page that an open transaction can see. So the pages can be read from the file
     beside the writer, which does not notice; only the first two, which say where everything is, are
-    made anew. (LMDB's own ways to copy are one call of any length; the compacting one of 0.9.36 crashes
+    made again. (LMDB's own ways to copy are one call of any length; the compacting one of 0.9.36 crashes
     when a table of fixed-size duplicates has enough of them for one key.)
 
     Invariant: while the copy is open, pages that are freed are not re-used and the file grows. So it is given up when

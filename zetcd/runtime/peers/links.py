@@ -190,7 +190,7 @@ def peer_lane(
     socket.setsockopt(zmq.RECONNECT_IVL, 50)
     # Short: a member that comes back empty must be reached within `RaftConfig.founding_wait`.
     socket.setsockopt(zmq.RECONNECT_IVL_MAX, 150)
-    # A link that went dead without a word (pulled cable) is torn down and made anew.
+    # A link that went dead without a word (pulled cable) is torn down and made again.
     socket.setsockopt(zmq.HEARTBEAT_IVL, 1_000)
     socket.setsockopt(zmq.HEARTBEAT_TIMEOUT, 3_000)
     socket.setsockopt(zmq.CONNECT_TIMEOUT, 3_000)

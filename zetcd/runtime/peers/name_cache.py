@@ -15,7 +15,7 @@ _PATIENCE_SECONDS: Final = 0.5
 
 
 class NameCache:
-    """Asks anew each time, and falls back on what it knows; for one event loop."""
+    """Asks again each time, and falls back on what it knows; for one event loop."""
 
     def __init__(self, resolve: Resolve = look_up) -> None:
         """Know no name; begin to listen for answers with the first question."""

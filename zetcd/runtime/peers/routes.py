@@ -5,7 +5,7 @@
                 in:  a socket in the runtime directory, to which the tunnel brings what came with TLS
 
 ZeroMQ speaks SOCKS5 by itself, so every connection names its own destination, each has its own TLS, and
-making it anew stays ZeroMQ's matter. The name that it asks for is ``<key>.<channel>.<host>``: the
+making it again stays ZeroMQ's matter. The name that it asks for is ``<key>.<channel>.<host>``: the
 key keeps other users of the machine from talking to members under this member's certificate.
 
 Invariants

@@ -144,7 +144,7 @@ class ZmqSnapshotListener:
 
 
 class ZmqSnapshotFetcher:
-    """A DEALER socket whose connection is made anew for each try."""
+    """A DEALER socket whose connection is made again for each try."""
 
     def __init__(
         self,

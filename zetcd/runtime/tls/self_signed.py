@@ -20,7 +20,7 @@ _CLOCK_DIFFERENCE: Final = dt.timedelta(hours=1)
 
 
 def self_signed(directory: Path, hosts: Iterable[str], years: int) -> tuple[Path, Path]:
-    """Return certificate and key in ``directory``, made anew if there are none that are valid.
+    """Return certificate and key in ``directory``, newly made if there are none that are valid.
 
     Args:
         directory: as in etcd, ``<data-dir>/fixtures/client`` or ``…/peer``.

@@ -2,7 +2,7 @@
 
 Packages, services, messages, names and numbers are etcd's: its clients depend on all of them. The
 modules are made when zetcd is installed (`hatch_build.py` in the repository) and are not kept in
-version control; ``python hatch_build.py`` makes them anew after a change.
+version control; ``python hatch_build.py`` regenerates them after a change.
 
 Not implemented
     etcd's internal messages (its log, its peers), and server reflection, which etcd lacks too.

@@ -35,7 +35,7 @@ Route = tuple[Head | Refusal, float | None]
 
 _ROUTES_MAX: Final = 256
 _HEADS_MAX: Final = 2048
-#: Larger ones are served, and read anew each time.
+#: Larger ones are served, and read again each time.
 _KEPT_BYTES_MAX: Final = 1024
 #: Bytes of headers that one call keeps.
 _CALL_BYTES_MAX: Final = 16 * 1024
