@@ -105,15 +105,15 @@ class Claim(Generic[Mutex]):
 
     def _enqueue(self, value: bytes) -> Generator[Step, StepResult, tuple[Ownership, bool]]:
         before, self._revision, self._is_abandoned = self._revision, 0, True
-        earlier_doubt = self._unfenced_before
-        if earlier_doubt is None:
+        earlier_unfenced = self._unfenced_before
+        if earlier_unfenced is None:
             self._unfenced_before = self._fence.unfenced_count
         try:
             own, is_owner, found = yield from recipe.enqueue(self.contender, value)
         except ZetcdError as error:
             if not isinstance(error, UnknownOutcome):
                 self._revision, self._is_abandoned = before, False
-                self._unfenced_before = earlier_doubt
+                self._unfenced_before = earlier_unfenced
             raise
         self._revision, self._is_abandoned = own.fencing_token, False
         if self._is_fenced():

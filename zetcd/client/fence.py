@@ -31,7 +31,7 @@ class Fence:
         #: Calls that were not sent because of it.
         self.held: list[Call] = []
         #: Writes that wait to hear whether they happened; each has the error to fail with otherwise.
-        self.in_doubt: list[Call] = []
+        self.unresolved: list[Call] = []
         self._session_secret = b""
         self._secret = b""
         self._last_id = 0
@@ -59,9 +59,9 @@ class Fence:
 
     def body(self) -> bytes:
         """Return the request for everything that was noted up to now."""
-        self.in_doubt = [each for each in self.in_doubt if not each.is_done]
-        first_id = min((each.request_id for each in self.in_doubt), default=0)
-        revision = min((each.revision_before for each in self.in_doubt), default=0)
+        self.unresolved = [each for each in self.unresolved if not each.is_done]
+        first_id = min((each.request_id for each in self.unresolved), default=0)
+        revision = min((each.revision_before for each in self.unresolved), default=0)
         self._asked = FenceRequest(self._secret, self._last_id, first_id, revision)
         return encoded(self._asked)
 
@@ -84,7 +84,7 @@ class Fence:
             executed = frozenset(call.result.executed)
         to_send: list[Call] = []
         failed: list[tuple[Call, ZetcdError]] = []
-        for write in self.in_doubt:
+        for write in self.unresolved:
             assert write.last_error is not None
             if write.is_done:
                 continue
@@ -96,7 +96,7 @@ class Fence:
                 write.is_sent, write.last_error = False, None
                 to_send.append(write)
         to_send += self.held
-        self.call, self.held, self.in_doubt = None, [], []
+        self.call, self.held, self.unresolved = None, [], []
         return to_send, failed
 
 

@@ -254,11 +254,11 @@ class ClientSession:
             self._ask_fence(now)
         return True
 
-    def _doubt(self, write: Call, error: ZetcdError, now: float) -> None:
+    def _fail_or_await_fence(self, write: Call, error: ZetcdError, now: float) -> None:
         """Fail a write whose outcome is unknown, unless its fence may tell more in time."""
         if self._abandon(write, now) and write.is_traceable and self.fence.is_available:
             write.last_error = error
-            self.fence.in_doubt.append(write)
+            self.fence.unresolved.append(write)
         else:
             self._fail(write, error)
 
@@ -474,7 +474,7 @@ class ClientSession:
             else:
                 self._fail(call, error)
         elif error.retry is RetryClass.AMBIGUOUS and not call.is_repeatable:
-            self._doubt(call, unknown_outcome(error), now)
+            self._fail_or_await_fence(call, unknown_outcome(error), now)
         else:
             self._fail(call, error)
         if error.code is Code.UNAVAILABLE:
@@ -637,7 +637,7 @@ class ClientSession:
                 call.last_error = error
                 repeated.append(call)
             else:
-                self._doubt(call, lost_in_flight(str(error)), now)
+                self._fail_or_await_fence(call, lost_in_flight(str(error)), now)
         self._waiting.extendleft(reversed(repeated))
         if not (self._waiting or self._retries or self._watches):
             self.state = SessionState.IDLE
@@ -676,7 +676,7 @@ class ClientSession:
             self.outbox.append(pack_frame(_GOAWAY, 0))
         self.state = SessionState.CLOSED
         self._timer_at = self._deadline_at = _FAR
-        calls = [*self._inflight.values(), *self.fence.in_doubt, *self._unsent()]
+        calls = [*self._inflight.values(), *self.fence.unresolved, *self._unsent()]
         waiters = [call.waiter for call in calls if not call.is_done]
         return waiters + [stream.waiter for stream in self._watches]
 
@@ -746,7 +746,7 @@ class ClientSession:
         """End every call whose deadline has passed; rare, because most are answered long before."""
         self._deadline_at = _FAR
         needs_move: ZetcdError | None = None
-        for call in (*self._inflight.values(), *self.fence.in_doubt, *self._unsent()):
+        for call in (*self._inflight.values(), *self.fence.unresolved, *self._unsent()):
             if call.is_done:
                 continue
             if call.deadline > now:

@@ -19,7 +19,7 @@ from zetcd.mvcc.backend import BackendSize
 #: How often the size of the store is looked up.
 SIZE_INTERVAL_SECONDS: Final = 0.25
 #: A size older than this is looked up again before a request is refused because of it.
-SIZE_DOUBT_SECONDS: Final = 0.02
+SIZE_STALE_SECONDS: Final = 0.02
 #: The alarm of a full store is proposed at most this often; it may be lost, or on its way.
 ALARM_INTERVAL_SECONDS: Final = 0.5
 
@@ -57,7 +57,7 @@ class Quota:
         now = pending.started
         if (
             not self._is_exact
-            or now >= self.measure_at - SIZE_INTERVAL_SECONDS + SIZE_DOUBT_SECONDS
+            or now >= self.measure_at - SIZE_INTERVAL_SECONDS + SIZE_STALE_SECONDS
         ):
             self.measure(now, exact_from=0)
         refusal = self._size.refusal(cost_bytes, self._quota_bytes)

@@ -26,7 +26,7 @@ def listed(members: Iterable[MemberHealth]) -> str:
 
 
 def argument(member: MemberHealth, members: Sequence[MemberHealth]) -> str:
-    """Return what names a member on a command line: its name if that is beyond doubt, else its id."""
+    """Return what names a member on a command line: its name if that is unambiguous, else its id."""
     name = member.name
     is_unique = sum(name in (each.name, each.id) for each in members) == 1
     is_usable = name and name.isprintable() and not name.startswith("-")

@@ -37,7 +37,7 @@ from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.check.store import open_store
 from zetcd.offline.history import forced_history
 from zetcd.offline.owner import as_owner_of
-from zetcd.offline.rebuild import Place, base_of, no_log, place_of, whole_log, why_doubtful
+from zetcd.offline.rebuild import Place, base_of, no_log, place_of, whole_log, why_untrusted
 from zetcd.raft import quorum
 from zetcd.raft.lone_member import alone, conf_after, others
 from zetcd.runtime.files.checkpoints import CheckpointFiles
@@ -117,7 +117,7 @@ def make_lone(paths: MemberPaths, bump: int = BUMP_REVISION) -> LoneMember:
 
 def _end(paths: MemberPaths, log: LogContent) -> tuple[_End, Mapping[NodeID, Member]]:
     """Return where the history ends that log and store have together, and what the store knows of the members."""
-    if why_doubtful(paths):
+    if why_untrusted(paths):
         # Without a checkpoint to start from, the member would be alone and could not start.
         base_of(paths, log)
         return _end_of_log(log), {}

@@ -41,7 +41,7 @@ _OTHER_WAYS: Final = (
 )
 
 
-def why_doubtful(paths: MemberPaths) -> str:
+def why_untrusted(paths: MemberPaths) -> str:
     """Return why the store as it is may not be believed; empty = it may."""
     if not (paths.store_dir / "data.mdb").exists():
         return f"there is no store in {paths.store_dir}"
@@ -151,20 +151,20 @@ def everything_of(
         DataDirMismatch, WalCorruption, NothingToRestore: there is nothing to be believed; the text says why.
         OSError: there is no room to rebuild the store.
     """
-    doubt = why_doubtful(paths)
+    distrust = why_untrusted(paths)
     try:
         log = whole_log(paths)
     except (DataDirMismatch, WalCorruption) as error:
-        if doubt:
-            say(doubt)
+        if distrust:
+            say(distrust)
             raise
         say(f"the store is whole, and may lack the last writes, which only the log had: {error}")
         with closing(open_store(paths.store_dir)) as store:
             yield store
         return
-    if doubt:
-        say(f"{doubt}; it is rebuilt from checkpoint and log")
-    with closing(log), _opened(paths, log, scratch, is_believed=not doubt) as store:
+    if distrust:
+        say(f"{distrust}; it is rebuilt from checkpoint and log")
+    with closing(log), _opened(paths, log, scratch, is_believed=not distrust) as store:
         yield store
 
 

@@ -89,7 +89,7 @@ class Liveness:
         """Return why this member cannot do a leader's work; empty = it can.
 
         Args:
-            is_wal_stopped: says whether the process of wal is stopped or gone; called only in doubt.
+            is_wal_stopped: says whether the process of wal is stopped or gone; called only if wal is silent.
             is_apply_busy: says whether the process of apply works; the same.
         """
         if self.apply.ticks >= self._silence_ticks_max and (

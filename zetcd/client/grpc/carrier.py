@@ -60,8 +60,8 @@ class Carrier:
                 with self._connected() as server:
                     is_http2 = self._carry(server)
                 if not is_http2:
-                    doubt = "; it may want a certificate (--cert and --key)" if self._tls else ""
-                    self._explain(f"it closed the connection without an answer{doubt}")
+                    hint = "; it may want a certificate (--cert and --key)" if self._tls else ""
+                    self._explain(f"it closed the connection without an answer{hint}")
             except ssl.SSLCertVerificationError as error:
                 self._give_up(f"its certificate is refused: {error.verify_message}")
             except ssl.SSLError as error:
