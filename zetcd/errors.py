@@ -363,7 +363,7 @@ class Problem(NamedTuple):
     value: str
     #: The limit that it breaks, or why it is wrong.
     why: str
-    #: What to do.
+    #: How to fix it.
     mend: str
 
     def __str__(self) -> str:

@@ -16,7 +16,7 @@ from zetcd.errors import (
 from zetcd.messages.auth import AuthenticateRequest
 
 #: Nothing was done, and somebody who has just logged in would not have been refused so.
-_MENDED: Final = (InvalidAuthToken, AuthOldRevision, UserEmpty)
+_FIXED_BY_LOGIN: Final = (InvalidAuthToken, AuthOldRevision, UserEmpty)
 #: Nobody needs to log in here: authentication is off, or older than the member.
 _NEEDLESS: Final = (AuthNotEnabled, UnknownMessage, NotImplementedYet)
 #: Times that one request may cause a log-in.
@@ -40,9 +40,9 @@ class Login:
         """Return what is sent to log in."""
         return AuthenticateRequest(self.user, self.password)
 
-    def mends(self, error: ZetcdError, attempts: int) -> bool:
+    def should_retry(self, error: ZetcdError, attempts: int) -> bool:
         """Say whether it is worth the while to log in again after ``error``, and after so many attempts."""
-        if not self.user or not isinstance(error, _MENDED) or attempts >= _LOGINS_MAX:
+        if not self.user or not isinstance(error, _FIXED_BY_LOGIN) or attempts >= _LOGINS_MAX:
             return False
         # With a token, it is the name in the request that is empty.
         return not (isinstance(error, UserEmpty) and self.token)

@@ -447,7 +447,7 @@ class ClientSession:
 
     def _refused(self, call: Call, error: ZetcdError, now: float) -> None:
         """Try again what may be tried again while there is time; else the call has failed."""
-        if self._login.mends(error, call.attempts):
+        if self._login.should_retry(error, call.attempts):
             call.is_sent = False
             call.last_error = error
             call.attempts += 1
@@ -486,7 +486,7 @@ class ClientSession:
         stream_id = stream.stream_id
         del self._streams[stream_id]
         stream.suspend(error)
-        if self._login.mends(error, stream.refusals):
+        if self._login.should_retry(error, stream.refusals):
             stream.refusals += 1
             stream.error = None
             self._log_in_after(stream_id, now)
@@ -535,7 +535,7 @@ class ClientSession:
             reason = f"a watch response was lost before number {response.sequence}"
             self._end_connection(NotConnected(reason), now, moves=False)
             return
-        if stream.error is not None and self._login.mends(stream.error, stream.refusals):
+        if stream.error is not None and self._login.should_retry(stream.error, stream.refusals):
             self._stream_refused(stream, stream.error, now)
             return
         if stream.error is not None:

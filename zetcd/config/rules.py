@@ -150,9 +150,9 @@ def unknown_key(
     # A suggestion that differs in an underscore or in case alone must always be found.
     candidates = {each.lower(): each for each in known}
     close = difflib.get_close_matches(key.replace("_", "-").lower(), list(candidates), n=1)
-    mend = f'did you mean "{prefix}{candidates[close[0]]}"?' if close else "remove it"
+    advice = f'did you mean "{prefix}{candidates[close[0]]}"?' if close else "remove it"
     text = "" if isinstance(value, dict) else shown(value)
-    return Problem(prefix + key, text, "unknown key", place or mend)
+    return Problem(prefix + key, text, "unknown key", place or advice)
 
 
 def shown(value: object) -> str:

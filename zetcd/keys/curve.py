@@ -22,7 +22,7 @@ from typing import Final, NamedTuple
 import zmq
 from zmq.utils import z85
 
-from zetcd.keys.unreadable import mend_of
+from zetcd.keys.unreadable import advice_for
 
 _PUBLIC: Final = "curve-public"
 _SECRET: Final = "curve-secret"  # noqa: S105 - a word before keys
@@ -182,7 +182,7 @@ def _content(path: str) -> str:
     except (OSError, ValueError) as error:
         # A path with a null character is a ValueError.
         reason = error.strerror if isinstance(error, OSError) else error
-        raise UnusableKeys(path, f"cannot be read: {reason}", mend_of(error)) from None
+        raise UnusableKeys(path, f"cannot be read: {reason}", advice_for(error)) from None
     try:
         if len(data) <= _FILE_BYTES_MAX:
             return data.decode("utf-8")

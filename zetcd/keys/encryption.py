@@ -34,7 +34,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from zetcd.errors import ConfigError, DamagedCiphertext, MissingEncryptionKey, Problem
-from zetcd.keys.unreadable import mend_of
+from zetcd.keys.unreadable import advice_for
 
 if TYPE_CHECKING:
     # At run time, only members with keys load cryptography.
@@ -255,11 +255,11 @@ def _text(path: str) -> str:
         if len(data) <= _FILE_BYTES_MAX:
             return data.decode("ascii")
     except OSError as error:
-        raise _unusable(path, f"cannot be read: {error.strerror}", mend_of(error)) from None
+        raise _unusable(path, f"cannot be read: {error.strerror}", advice_for(error)) from None
     except ValueError:
         pass
     raise _unusable(path, "is no text with keys", _MAKE)
 
 
-def _unusable(path: str, why: str, mend: str) -> ConfigError:
-    return ConfigError(problems=[Problem(_SETTING, f'"{path}"', why, mend)])
+def _unusable(path: str, why: str, advice: str) -> ConfigError:
+    return ConfigError(problems=[Problem(_SETTING, f'"{path}"', why, advice)])

@@ -6,16 +6,16 @@ import errno
 import os
 from typing import Final
 
-_MENDS: Final = {
+_ADVICE: Final = {
     errno.ENOENT: "correct the path, or put the file there",
     errno.ENOTDIR: "correct the path",
     errno.EISDIR: "name a file in that directory",
 }
 
 
-def mend_of(error: OSError | ValueError, otherwise: str = "fix it, or name another file") -> str:
+def advice_for(error: OSError | ValueError, otherwise: str = "fix it, or name another file") -> str:
     """Return what to do, or ``otherwise`` if the error says nothing that helps."""
     number = error.errno if isinstance(error, OSError) else None
     if number == errno.EACCES:
         return f"let user {os.geteuid()} read it and enter its directories (chown, chmod)"
-    return _MENDS.get(number or 0, otherwise)
+    return _ADVICE.get(number or 0, otherwise)

@@ -112,11 +112,11 @@ def _try_directory(directory: Path) -> OSError | None:
 
 
 def _unusable(key: str, url: str, error: OSError) -> ConfigError:
-    why, mend = (
+    why, advice = (
         f"this machine cannot listen there: {error.strerror}",
         "use an address of this machine",
     )
     if names_file(url):
         why = f"no socket can be made in {error.filename}: {error.strerror}"
-        mend = f"make the directory, and let user {os.geteuid()} write there"
-    return ConfigError(problems=[Problem(key, f'"{url}"', why, mend)])
+        advice = f"make the directory, and let user {os.geteuid()} write there"
+    return ConfigError(problems=[Problem(key, f'"{url}"', why, advice)])

@@ -29,7 +29,7 @@ _TELLING_SECONDS: Final = 1.0
 _FOUNDERS_MISSING: Final = (
     "waits for founding members: the first election begins when each of them has been heard"
 )
-_FOUNDERS_MEND: Final = (
+_FOUNDERS_ADVICE: Final = (
     "start them, and check that their peer URLs resolve and can be reached. If the cluster has served before, "
     "keep every data directory: one of them may hold the only copy. Only if it has never served, and a member "
     "cannot be started: found it in new data directories, with an initial-cluster without that member"
@@ -47,7 +47,7 @@ _NO_LEADER: Final = (
     "this member has lost its data directory: its log is new, but the cluster knows an older one. "
     "It has no vote until a leader has sent it everything again, and there is no leader"
 )
-_NO_LEADER_MEND: Final = (
+_NO_LEADER_ADVICE: Final = (
     "start the missing members. If most members have lost their data directories: stop all members, and continue "
     "with one that has its data (zetcdutl force-new-cluster) or with a backup (zetcdutl snapshot restore)"
 )
@@ -59,7 +59,7 @@ _RESTORED_ALONE: Final = (
     "this member was restored from a backup, and other members have other data, with which they have served. "
     "This one takes no writes and no linearizable reads"
 )
-_RESTORED_ALONE_MEND: Final = (
+_RESTORED_ALONE_ADVICE: Final = (
     "to go back to the backup, stop the other members and restore the same file there, with the same options, "
     "into new data directories. Only if they have a leader (zetcdctl status) and you want their data: "
     "move this member's data directory aside and start it again"
@@ -68,7 +68,7 @@ _RESTORED_DIFFERENTLY: Final = (
     "the members were not all restored from the same backup: they found no cluster, and take no writes. "
     "A restored member does not fill an empty one"
 )
-_RESTORED_DIFFERENTLY_MEND: Final = (
+_RESTORED_DIFFERENTLY_ADVICE: Final = (
     "stop the members that are empty or have the wrong backup, and restore or import the same file there, "
     "with the same options, into new data directories. Do not start a restored member without its data: "
     "empty members would found an empty cluster"
@@ -76,7 +76,7 @@ _RESTORED_DIFFERENTLY_MEND: Final = (
 _NOT_ADMITTED: Final = (
     "this member's log is new, and the leader has not admitted it yet: it has no vote"
 )
-_NOT_ADMITTED_MEND: Final = (
+_NOT_ADMITTED_ADVICE: Final = (
     "wait while it is catching up. If that does not help, start the members that are down, and upgrade a "
     "leader of version 0.1.0"
 )
@@ -114,9 +114,11 @@ class NewLogNotice:
             return
         self._next_word = now + _INTERVAL_SECONDS
         if core.leader:
-            self._log.warning(_NOT_ADMITTED, leader=f"{core.leader:016x}", mend=_NOT_ADMITTED_MEND)
+            self._log.warning(
+                _NOT_ADMITTED, leader=f"{core.leader:016x}", mend=_NOT_ADMITTED_ADVICE
+            )
         elif core.history.is_outdated:
-            self._log.warning(_OUTDATED, missing=missing, mend=_NO_LEADER_MEND)
+            self._log.warning(_OUTDATED, missing=missing, mend=_NO_LEADER_ADVICE)
         elif (older := core.history.older) is not None:
             dismiss = dismiss_command(self._config, older.history)
             self._log.warning(
@@ -124,23 +126,23 @@ class NewLogNotice:
                 member=f"{older.sender:016x}",
                 its_history=describe(older.history),
                 its_commit_index=older.commit,
-                mend=f"{_NO_LEADER_MEND}. {_JOIN_INSTEAD}. To found an empty cluster all the same, "
+                mend=f"{_NO_LEADER_ADVICE}. {_JOIN_INSTEAD}. To found an empty cluster all the same, "
                 f"stop that member and this one, and run {dismiss}",
             )
         elif waiting.refusing and (waiting.restored_revision or _is_any_restored(core, waiting)):
             self._explain_restore(core, waiting)
         elif waiting.is_founding and not waiting.refusing:
-            advice = _FOUNDERS_MEND + ("" if waiting.restored_revision else f". {_JOIN_INSTEAD}")
+            advice = _FOUNDERS_ADVICE + ("" if waiting.restored_revision else f". {_JOIN_INSTEAD}")
             self._log.warning(_FOUNDERS_MISSING, missing=missing, mend=advice)
         else:
-            self._log.warning(_NO_LEADER, missing=missing, mend=_NO_LEADER_MEND)
+            self._log.warning(_NO_LEADER, missing=missing, mend=_NO_LEADER_ADVICE)
 
     def _explain_restore(self, core: RawNode, waiting: NewLog) -> None:
         """Log why restored founders and others refuse each other. Only a history that has served can be joined."""
         heard = [each for each in map(core.greeting_of, waiting.refusing) if each is not None]
         others = self._names(waiting.refusing)
         if waiting.restored_revision and any(each.has_begun for each in heard):
-            self._log.warning(_RESTORED_ALONE, others=others, mend=_RESTORED_ALONE_MEND)
+            self._log.warning(_RESTORED_ALONE, others=others, mend=_RESTORED_ALONE_ADVICE)
             return
         empty = [each.sender for each in heard if each.is_empty]
         if not waiting.restored_revision:
@@ -149,7 +151,7 @@ class NewLogNotice:
             _RESTORED_DIFFERENTLY,
             others=others,
             empty=self._names(tuple(empty)),
-            mend=_RESTORED_DIFFERENTLY_MEND,
+            mend=_RESTORED_DIFFERENTLY_ADVICE,
         )
 
     def _missing(self, core: RawNode, waiting: NewLog | None, now: float) -> tuple[str, ...]:

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from zetcd.config import TransportSecurity
 from zetcd.config.rules import key_of
-from zetcd.keys.unreadable import mend_of
+from zetcd.keys.unreadable import advice_for
 
 #: OpenSSL's reasons for a key that is not the certificate's.
 _MISMATCHES: Final = ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED")
@@ -95,7 +95,7 @@ def _fault(key: str, path: str) -> _Fault | None:
     try:
         content = Path(path).read_bytes()
     except OSError as error:
-        return _Fault(f"cannot be read: {error.strerror or error}", mend_of(error))
+        return _Fault(f"cannot be read: {error.strerror or error}", advice_for(error))
     what, read = _KINDS.get(key, _CERTIFICATES)
     try:
         read(content, path)
