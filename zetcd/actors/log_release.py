@@ -136,7 +136,7 @@ class LogReleaser:
         return self._held(index, released, self._options.unarchived_bytes_max)
 
     def _held(self, index: Index, held_from: Index, bytes_max: int) -> Index:
-        """Return ``index``, or less if somebody needs what is above ``held_from`` and that is not too much."""
+        """Return ``index``, or less if a reader needs what is above ``held_from`` and that is not too much."""
         if self._storage.bytes_between(held_from, index) > bytes_max:
             return index
         return min(index, held_from)

@@ -209,7 +209,7 @@ class BatchExecution:
         self.index: Index = 0
         self.term: Term = 0
         self.now = 0.0
-        #: Somebody waits for the answers.
+        #: A client waits for the answers.
         self.wants_responses = False
         #: Physical compaction that the answers wait for; 0 = none.
         self.compact_revision: Revision = 0

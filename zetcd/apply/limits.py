@@ -1,7 +1,7 @@
 """What the log may not exceed: keys and bytes of prefixes and users, and leases of users.
 
 How much there is comes from the log alone, so every member refuses the same requests. It is stored in the transaction
-that changes it. How many requests somebody makes, and how many watches he has, is the gateways' matter.
+that changes it. How many requests a user makes, and how many watches the user has, is the gateways' matter.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ class Limits:
         """Refuse another lease to a user who has ``used`` leases.
 
         Raises:
-            LimitReached: he may not have more.
+            LimitReached: the user may not have more.
         """
         allowed = self.leases.get(owner, 0)
         if 0 < allowed <= used:

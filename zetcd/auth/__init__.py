@@ -16,7 +16,7 @@ How it works
         get [/r/, /s) by al                 PermissionDenied: beyond the range
         txn with a put of /x in its else    PermissionDenied, whichever branch would be taken
         get /r/1 by nobody                  UserEmpty
-        get /r/1 by al, whose password was changed after he had logged in    AuthOldRevision
+        get /r/1 by al, whose password was changed after the last log-in    AuthOldRevision
 
 Files
     ranges   the union of ranges          checks  what each kind of request demands

@@ -36,7 +36,7 @@ def anybody(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> Non
     """Demand nothing, not even a login."""
 
 
-def somebody(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
+def any_user(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
     """Demand nothing but a user."""
 
 
@@ -139,7 +139,7 @@ def alarm(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
 
 
 def get_user(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Demand that a user asks for himself."""
+    """Demand that the request names the calling user."""
     if cast(UserGetRequest, request).name != grants.name:
         raise PermissionDenied
 

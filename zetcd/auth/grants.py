@@ -1,4 +1,4 @@
-"""What one user may do, all his roles together."""
+"""What one user may do, by all of the user's roles together."""
 
 from __future__ import annotations
 

@@ -42,7 +42,7 @@ class Records(Protocol):
 
 
 class Rights:
-    """What users may do, as of the last `refresh`; made for each user when he first asks for something.
+    """What users may do, as of the last `refresh`; made for each user at the user's first request.
 
     Invariant: ``_grants`` is what the records say at ``revision``.
     """
@@ -83,8 +83,8 @@ class Rights:
         Raises:
             UserEmpty: nobody has logged in.
             AuthOldRevision: the password was changed since then.
-            UserNotFound: neither is he an admin, nor is there such a user.
-            PermissionDenied: he may not.
+            UserNotFound: the caller is neither an admin nor a known user.
+            PermissionDenied: the caller lacks a permission.
         """
         if not self.is_enabled:
             return

@@ -14,7 +14,7 @@ from zetcd.messages.base import Message
 
 _BY_ROW: Final[dict[Permitted, checks.Check]] = {
     Permitted.ANYBODY: checks.anybody,
-    Permitted.USER: checks.somebody,
+    Permitted.USER: checks.any_user,
     Permitted.ADMIN: checks.admin,
 }
 

@@ -6,7 +6,7 @@ A token says what it proves, and nothing is stored of it:
     1 byte   8 bytes, Unix s  8 bytes        8 bytes  UTF-8  32 bytes
 
 in base64url without padding. The key is `AuthState.token_key`, which is made when authentication is
-turned on: nobody can make a token for himself, and turning it off ends them all.
+turned on: nobody can forge a token, and turning it off ends them all.
 
 Must never look at more of a token than its length before that is known to be small.
 """
@@ -46,7 +46,7 @@ class SimpleToken(NamedTuple):
 
 
 def make_token(key: bytes, user: str, *, issued_at: int, auth_revision: int, nonce: bytes) -> str:
-    """Return a token for a user who has proved his password."""
+    """Return a token for a user whose password was verified."""
     signed = _HEAD.pack(_VERSION, issued_at, auth_revision, nonce) + user.encode()
     packed = signed + hmac.digest(key, signed, "sha256")
     return urlsafe_b64encode(packed).rstrip(b"=").decode()

@@ -79,7 +79,7 @@ class WritableRecords(Records, Protocol):
 
 
 def change(records: WritableRecords, request: AuthChange) -> None:
-    """Do what ``request`` asks for; nobody is asked here whether he may.
+    """Do what ``request`` asks for; permissions are not checked here.
 
     Raises:
         ZetcdError: as etcd refuses it; nothing has changed.

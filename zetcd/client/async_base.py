@@ -50,7 +50,7 @@ class AsyncClientBase(ABC):
             options: everything else; the other arguments replace what it says.
             user: who logs in with ``password``, now and whenever the cluster forgets it.
             password: of ``user``.
-            token: of somebody who has logged in already; instead of ``user``.
+            token: of a user who has logged in already; instead of ``user``.
 
         Raises:
             InvalidArgument: an endpoint is invalid.

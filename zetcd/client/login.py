@@ -15,7 +15,7 @@ from zetcd.errors import (
 )
 from zetcd.messages.auth import AuthenticateRequest
 
-#: Nothing was done, and somebody who has just logged in would not have been refused so.
+#: Nothing was done, and a user who has just logged in would not have been refused so.
 _FIXED_BY_LOGIN: Final = (InvalidAuthToken, AuthOldRevision, UserEmpty)
 #: Nobody needs to log in here: authentication is off, or older than the member.
 _NEEDLESS: Final = (AuthNotEnabled, UnknownMessage, NotImplementedYet)

@@ -50,7 +50,7 @@ class ClientOptions:
     ping_interval: float = 2.0
     #: What the client calls itself in the server's log.
     client: str = "zetcd-python"
-    #: Of somebody who has logged in already; empty = none.
+    #: Of a user who has logged in already; empty = none.
     token: str = field(default="", repr=False)
     #: The user that logs in, now and whenever a token has ended; empty = nobody.
     user: str = ""

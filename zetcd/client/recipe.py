@@ -137,7 +137,7 @@ def find_own(contender: Contender) -> Generator[Step, StepResult, Revision]:
 
 
 def try_acquire(contender: Contender) -> Generator[Step, StepResult, Ownership | None]:
-    """Own the name if nobody else does; None, and no trace, if somebody does."""
+    """Own the name if it is free; otherwise return None and leave no trace."""
     try:
         own, is_owner, _ = yield from enqueue(contender, b"")
     except UnknownOutcome:

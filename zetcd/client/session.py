@@ -575,7 +575,7 @@ class ClientSession:
         self._timer_at = now + seconds
 
     def _log_in_after(self, request_id: int, now: float) -> None:
-        """Log in because this request was refused, unless somebody did since it was sent."""
+        """Log in because this request was refused, unless the session has logged in since it was sent."""
         if self.state is SessionState.READY and request_id > self._login.request_id:
             self._log_in(now)
 

@@ -165,7 +165,7 @@ def _check_ports(config: Config) -> Iterator[Problem]:
 
 
 def _check_clear_text(config: Config) -> Iterator[Problem]:
-    """The native protocol is encrypted off this machine, or somebody consents to clear text."""
+    """The native protocol is encrypted off this machine, or the settings allow it to be unencrypted."""
     attribute = "listen_native_client_urls"
     if config.native_client_keys_file and not config.native_key_file:
         yield Problem(

@@ -72,7 +72,7 @@ class CtlGroup(click.Group):
 
 
 def similar(typed: str, names: Iterable[str]) -> list[str]:
-    """Return the names that somebody may have meant: those that begin so, and those with few slips.
+    """Return the names that the user may have meant: those that begin so, and those with few slips.
 
     >>> similar("gte", ["get", "put", "member"]), similar("com", ["compaction", "completion"])
     (['get'], ['compaction', 'completion'])

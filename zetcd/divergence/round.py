@@ -131,7 +131,7 @@ class Round:
         return ""
 
     def result(self) -> RoundResult | None:
-        """Return what came of it, None while somebody is waited for."""
+        """Return what came of it, None while a member's answer is missing."""
         if not all(asked.is_over for asked in self._asked.values()):
             return None
         hashes = [each.answer for each in self._asked.values() if each.answer is not None]

@@ -27,7 +27,7 @@ class Tally:
     """Rounds of this process, for status."""
 
     passed: int = 0
-    #: Somebody's hash was missing or could not be compared.
+    #: A member's hash was missing or could not be compared.
     failed: int = 0
     different: int = 0
     #: What came of the last round, for people; empty = there was none.

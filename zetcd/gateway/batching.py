@@ -6,7 +6,7 @@ as those are there who usually follow the last answers (`BatchWait`); then it wa
 grow: the slower the cluster, the larger the batch.
 
 With nobody to lead, requests of the native protocol are refused: its clients ask another member. Those of etcd's
-do not repeat what writes, so it waits here, as in etcd, until somebody leads or its time is up.
+do not repeat what writes, so it waits here, as in etcd, until there is a leader or its time is up.
 The same holds while raft is at one of its limits.
 
 Invariants
@@ -131,7 +131,7 @@ class ProposalQueue:
             replies: take what became of each request.
             ask_again: takes a request that nobody was named for and that apply wanted a user for.
             wait: that of the rounds of reads.
-            awaits_leader: let requests wait until somebody leads, as etcd does, instead of refusing them.
+            awaits_leader: let requests wait until there is a leader, as etcd does, instead of refusing them.
         """
         self._replies = replies
         self._ask_again = ask_again
@@ -357,7 +357,7 @@ class ProposalQueue:
                 self._large_bytes += size
 
     def leader_known(self, *, is_known: bool) -> None:
-        """Note whether somebody leads."""
+        """Note whether there is a leader."""
         self._has_leader = is_known
         self._again_at = 0.0
 

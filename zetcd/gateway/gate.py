@@ -92,7 +92,7 @@ class Confirmation(Message, frozen=True):
 
 
 class _Held:
-    """Somebody who waits for an obstacle to go."""
+    """A caller that waits for an obstacle to go."""
 
     def __init__(self, need: Need, started: float, deadline: float, then: Admitted) -> None:
         self.need = need

@@ -1,4 +1,4 @@
-"""Leases: keys that live as long as somebody renews them. Pure; time is an argument.
+"""Leases: keys that live as long as a client renews them. Pure; time is an argument.
 
 How it works
     Every member knows every lease (granted TTL, checkpointed remaining TTL), because grant, revoke

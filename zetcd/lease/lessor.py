@@ -158,7 +158,7 @@ class Lessor:
             ttl: Seconds; raised to the minimum.
             now: Monotonic time.
             ends_with_keys: The lease ends when it loses its last key.
-            owner: The user that it is granted to, if he had to log in.
+            owner: The user that it is granted to, if authentication is on.
 
         Raises:
             LeaseTTLTooLarge: the TTL is above the maximum.

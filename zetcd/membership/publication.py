@@ -4,7 +4,7 @@ A member serves and says that it is ready once this is done: then it knows its p
 the way to the leader and back has worked.
 
 It also says what it can execute. Members of version 0.1.0 do not store that, and lack it once they are upgraded.
-So a member that lacks it of somebody asks with its own proposal, once after each start, and the others answer with
+So a member that lacks it of another one asks with its own proposal, once after each start, and the others answer with
 theirs. A member that was down, or got a snapshot, may not have heard the question. So a member that is not alone
 publishes itself once after each start, asked or not.
 
@@ -44,9 +44,9 @@ class Publication:
         self._is_announced = False
         self._has_leader = False
         self.is_done = False
-        #: Somebody lacks what this member can execute.
+        #: Another member lacks what this member can execute.
         self._is_missed = False
-        #: This member lacks it of somebody.
+        #: This member lacks it of another one.
         self._is_lacking = False
         self._has_asked = False
         self._retry_seconds = _RETRY_SECONDS_MIN

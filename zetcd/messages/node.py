@@ -236,7 +236,7 @@ class ProposalBatch(Message, frozen=True):
     callers: tuple[Caller, ...] = ()
     #: For each request the position of its caller, one byte each; empty = the first is the caller of all.
     caller_of: bytes = b""
-    #: Of the node itself, not of a client: nobody is asked whether he may.
+    #: Of the node itself, not of a client: permissions are not checked.
     is_internal: bool = False
     #: The budget of each request of the caller at the same position; a single one is that of all requests.
     #: Empty = no budget. Filled in only if all members have version 3 of the log: earlier ones ignore it.
@@ -710,7 +710,7 @@ class ActorReport(Message, frozen=True, tag=200):
 
 
 class FiguresRequest(Message, frozen=True, tag=240):
-    """etcd gateway → supervisor: somebody reads /metrics."""
+    """etcd gateway → supervisor: a client reads /metrics."""
 
     request_id: RequestID
 

@@ -80,7 +80,7 @@ class RaftOptions:
     apply_lag_entries_max: int = 5000
     #: ReadIndex requests, own and forwarded, that may wait for their answer.
     reads_waiting_max: int = 4096
-    #: News of a commit wait for the next entries, or the next tick, unless somebody at the peer waits
+    #: News of a commit wait for the next entries, or the next tick, unless a client at the peer waits
     #: for them: spares every idle follower a turn for each commit.
     defers_news: bool = False
     #: Random: the id that this core gives its history if it leads one that has none. 0 = it neither names

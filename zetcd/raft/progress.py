@@ -82,7 +82,7 @@ class Progress:
         self.state = ProgressState.PROBE
         #: Highest commit index told to the peer in this state; only spares messages.
         self.sent_commit: Index = 0
-        #: Somebody there waits for the commit of everything up to here (it was forwarded) ...
+        #: A client there waits for the commit of everything up to here (it was forwarded) ...
         self.awaited_index: Index = 0
         #: ... or for every commit (it is watched).
         self.is_awaited = False

@@ -115,7 +115,7 @@ def missing_founders(r: Raft) -> tuple[NodeID, ...]:
 
 
 def ask_founders(r: Raft) -> None:
-    """Ask every founder that has not accepted this log yet, unless somebody leads already."""
+    """Ask every founder that has not accepted this log yet, unless there is a leader already."""
     if not is_founding(r) or r.leader:
         return
     r.answers.has_asked = True

@@ -33,7 +33,7 @@ def bind_listeners(
         key: name of the setting that the URLs come from, for errors.
 
     Raises:
-        PortInUse: somebody else listens there.
+        PortInUse: another process listens there.
     """
     listeners: list[Listener] = []
     try:

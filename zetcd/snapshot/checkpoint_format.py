@@ -86,7 +86,7 @@ class Trailer(NamedTuple):
 
 
 class CheckpointInfo(NamedTuple):
-    """A checkpoint as its own description and trailer show it; verified only if somebody did."""
+    """A checkpoint as its own description and trailer show it; not necessarily verified."""
 
     name: CheckpointName
     description: Description

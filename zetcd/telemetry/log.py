@@ -121,7 +121,7 @@ def configure_process(
 
 
 def follow_files() -> None:
-    """Write to new log files if somebody has moved the old ones away, as logrotate does."""
+    """Write to new log files if the old ones were moved away, as logrotate does."""
     _writer.follow()
 
 

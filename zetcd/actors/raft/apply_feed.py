@@ -24,7 +24,7 @@ class ApplyFeed:
         """Start empty, with nobody waiting."""
         self._mailbox = mailbox
         self._awaited_ticks_max = int(_AWAITED_SECONDS / tick_seconds) + 1
-        #: Somebody watches here, ...
+        #: A client watches here, ...
         self.is_watched = False
         #: ... or has asked for something so recently that an answer may be waited for: ticks left.
         self._awaited_ticks = 0

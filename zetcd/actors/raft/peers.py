@@ -357,7 +357,7 @@ class Peers:
         self._links.send_once(urls, 0, encode(answer), kind=KIND_JOIN)
 
     def _addresses_of_stranger(self, urls: tuple[str, ...], now: float) -> tuple[str, ...]:
-        """Return where somebody is reached who is no member; what is not known yet will be when it asks again."""
+        """Return where to reach a node that is no member; what is not known yet will be when it asks again."""
         self._addresses.keep_stranger(urls, now)
         self._next_care = 0.0
         return self._addresses.numeric(urls)

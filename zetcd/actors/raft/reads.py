@@ -42,7 +42,7 @@ class _Waiting:
 
 
 class Reads:
-    """The read indexes that somebody waits for at one raft actor."""
+    """The read indexes that are awaited at one raft actor."""
 
     def __init__(
         self, setting: ActorSetting, links: PeerLinks, route: AnswerRoute, metrics: RaftMetrics

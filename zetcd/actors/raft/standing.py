@@ -23,7 +23,7 @@ def with_standing(info: LeaderInfo, core: RawNode) -> LeaderInfo:
     """Return ``info`` with what ``core`` knows of its own log.
 
     A log serves from what it knew to be committed at its start. A new log serves from what it knows
-    when it first counts, unless it began with a backup: that is data which somebody has chosen.
+    when it first counts, unless it began with a backup: that is data which an administrator has chosen.
     """
     new_log, serves_from = core.new_log(), info.serves_from
     if serves_from is None and (new_log is None or new_log.restored_revision):

@@ -18,7 +18,7 @@ class UsageError(Exception):
 
 
 class HelpWanted(Exception):
-    """Somebody asked for help."""
+    """The user asked for help."""
 
 
 def read_command_line(arguments: Sequence[str]) -> tuple[Settings, tuple[str, ...]]:

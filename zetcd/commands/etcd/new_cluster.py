@@ -1,4 +1,4 @@
-"""``--force-new-cluster``: it acts once each time that somebody has put it there.
+"""``--force-new-cluster``: it acts once each time that it is added to the command line.
 
 etcd acts on it at each start. People forget it in a unit file, and then a restart would remove the members that
 were added since, with everything that only they have. So a file remembers that the flag has done its work, until

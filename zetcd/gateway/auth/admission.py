@@ -78,7 +78,7 @@ class Admission:
         call: int = 0,
         connection: int = 0,
     ) -> None:
-        """Tell ``then`` who wants to watch, or why he may not, and the audit log too."""
+        """Tell ``then`` and the audit log the caller that wants to watch, or the refusal."""
         audit = self._options.audit
         if audit is not None:
             then = partial(audit.note_verdict, (call, credentials, request), then)

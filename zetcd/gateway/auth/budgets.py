@@ -19,7 +19,7 @@ class Budgets:
         """Start without limits of users."""
         self._read = Budget(config.request_keys_max, config.response_bytes_max)
         self._write = Budget(config.request_keys_max, config.write_response_bytes_max)
-        # A range leaves in parts and holds nobody up, so it has no limit until somebody chooses one.
+        # A range leaves in parts and holds nobody up, so it has no limit until an administrator sets one.
         self._range = Budget(
             0 if self._read.keys == _DEFAULTS.request_keys_max else self._read.keys,
             0

@@ -28,7 +28,7 @@ from zetcd.messages.base import Message
 from zetcd.mvcc.backend import Backend, ReadTransaction
 from zetcd.scalars import LeaseID
 
-#: Takes who makes a request, or why he may not.
+#: Takes the caller of a request, or the refusal.
 Verdict = Callable[[Caller | ZetcdError], None]
 
 _AUTHORIZED_WHEN_READ: Final = kinds_with(Authorized.WHEN_READ)
@@ -101,7 +101,7 @@ class Guard:
         return self._backend is not None or kind not in _AUTHORIZED_LATER
 
     def ask(self, credentials: Credentials, request: Message, now: float, then: Verdict) -> None:
-        """Tell ``then`` who makes a request, or why he may not: at once, or when a refusal is certain."""
+        """Tell ``then`` the caller of a request, or the refusal: at once, or when a refusal is certain."""
         if not self._identity.is_enabled:
             then(ANONYMOUS)
             return
@@ -149,7 +149,7 @@ class Guard:
         return caller
 
     def _admit(self, credentials: Credentials, request: Message, now: float) -> Caller:
-        """Return who makes a request that is not read here; raises why he may not, as far as this member knows."""
+        """Return the caller. Raises if this member's auth state, which may be stale, forbids the request."""
         caller = self.caller_of(credentials, now)
         if type(request) not in _AUTHORIZED_LATER:
             self._authorize(caller, request)

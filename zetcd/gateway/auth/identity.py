@@ -1,6 +1,6 @@
 """Finds out on whose behalf a request is made.
 
-The answer is a `Caller`. What he may do is no matter of this module: `zetcd.auth.Rights` authorizes it by
+The answer is a `Caller`. What the caller may do is no matter of this module: `zetcd.auth.Rights` authorizes it by
 the records that are read with the keys, so a caller who was found a moment too early does no harm.
 
     authentication off    → `ANONYMOUS`; tokens are not even looked at, as clients keep sending old ones
@@ -178,7 +178,7 @@ class Authenticator:
             return self.refresh(records), records.user(name)
 
     def issue(self, user: str, state: AuthState) -> str:
-        """Return a token for a user who has proved his password while ``state`` was the newest.
+        """Return a token for a user whose password was verified while ``state`` was the newest.
 
         Raises:
             ZetcdError: this member makes none.

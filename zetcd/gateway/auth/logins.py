@@ -116,7 +116,7 @@ class Logins:
         """Put a hash in the place of the password of a `UserAddRequest` or `UserChangePasswordRequest`.
 
         Args:
-            pending: of somebody who may do that: to hash is expensive.
+            pending: of an authorized caller: to hash is expensive.
             proceed: takes the request afterwards; what it raises is the answer.
 
         Raises:

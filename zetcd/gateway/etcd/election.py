@@ -93,7 +93,7 @@ def observe(request: pb.LeaderRequest, responses: Responses, _context: RecipeCon
 
 
 def _first_put(prefix: bytes, revision: int) -> Generator[Step, Outcome, tuple[KeyValue, int]]:
-    """Wait for somebody to campaign."""
+    """Wait for a candidate to campaign."""
     watch = WatchCreateRequest(
         STREAM,
         prefix,

@@ -71,7 +71,7 @@ class SocketTransport(Protocol[E]):
         ...
 
     def receive(self, number: int, raw: bytes, now: float) -> bytes | None:
-        """Take in bytes; returns all of a connection that is somebody else's."""
+        """Take in bytes; returns all of a connection that speaks another protocol."""
         ...
 
     def lost(self, number: int) -> None:

@@ -22,7 +22,7 @@ How it works
     cannot start meanwhile.
 
 Worked example
-    Somebody changed one value of key "a" in the store:
+    One value of key "a" was changed in the store:
 
         log             ok       entries 1 to 12, each checksum and link verified
         store           ok       at index 12, revision 9

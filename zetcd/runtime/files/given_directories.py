@@ -1,7 +1,7 @@
 """Directories that people name for data: whatever can be used is used.
 
 A missing directory is made for this user alone. One that is there may be a link, a volume with a group, or
-belong to somebody else: as long as this user can write to it, the member runs. Others who may enter it lose
+belong to another user: as long as this user can write to it, the member runs. Others who may enter it lose
 that right where nobody but a member needs the directory; otherwise a warning says what to type.
 """
 
@@ -19,7 +19,7 @@ from zetcd.errors import DataDirMismatch
 from zetcd.runtime.files.durable import OSFileSystem
 
 _OTHERS: Final = 0o077
-#: What a member makes in its directories; the rest is somebody else's.
+#: What a member makes in its directories; the rest is not its own.
 _OWN_NAMES: Final = ("incarnation", "lock", "wal", "db", "member")
 #: What may lie beside it without a meaning to anybody.
 _HARMLESS_NAMES: Final = ("history", "run", "fixtures", "lost+found")

@@ -4,7 +4,7 @@ A file system frees all blocks of a file when its last user closes it. The log's
 64 MiB on ext4 with ``discard``. So the name goes at once, but the file stays open and shrinks in steps.
 If the process ends, the kernel frees the rest.
 
-Must never shrink a file that somebody can still read: by another name, an open descriptor, or after a loss of power.
+Must never shrink a file that can still be read: by another name, an open descriptor, or after a loss of power.
 """
 
 from __future__ import annotations

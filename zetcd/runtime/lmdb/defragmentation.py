@@ -230,7 +230,7 @@ class DefragmentableStore:
             directory: Where it is.
             map_bytes: Most that its file may hold.
             slice_pairs_max: Pairs that `defragment_step` copies, unless it is told otherwise.
-            removes_old: Remove a file that was replaced. False: somebody else does (`replaced_stores`), because
+            removes_old: Remove a file that was replaced. False: another process does (`replaced_stores`), because
                 the disk takes long to give up a large file.
         """
         self._backend = backend

@@ -129,7 +129,7 @@ def is_trusted(directory: Path, here: str, files: FileSystem = _OS_FILES) -> boo
 
 
 def mark_clean(directory: Path, files: FileSystem = _OS_FILES) -> None:
-    """Vouch for the file, unless somebody distrusts it; only after it has been synced and with no writer left."""
+    """Vouch for the file, unless it is marked as distrusted; only after it has been synced and with no writer left."""
     if not is_distrusted(directory, files):
         _write(directory, _CLEAN, files)
 

@@ -49,7 +49,7 @@ KIND_OTHER_CLUSTER: Final = 256
 _URGENT_FRAMES_MAX: Final = 4_096
 #: Frames that wait in an entries lane; raft's inflight window bounds their bytes.
 _ENTRIES_FRAMES_MAX: Final = 1_024
-#: How long a frame for somebody who is no peer may be on its way.
+#: How long a frame for a node that is no peer may be on its way.
 _ONCE_LINGER_MS: Final = 1_000
 _POLLOUT: Final = int(zmq.POLLOUT)
 #: Different reasons kept until they are asked for.
@@ -105,7 +105,7 @@ class PeerSender(Protocol):
         ...
 
     def send_once(self, urls: tuple[str, ...], to: NodeID, body: bytes, *, kind: int) -> None:
-        """Send one frame to somebody who is no peer, without waiting; it may be lost."""
+        """Send one frame to a node that is no peer, without waiting; it may be lost."""
         ...
 
     def close(self) -> None:
@@ -276,7 +276,7 @@ class ZmqPeerSender:
         return send(peer.urgent if is_urgent else peer.entries, header, body)
 
     def send_once(self, urls: tuple[str, ...], to: NodeID, body: bytes, *, kind: int) -> None:
-        """Send one frame to somebody who is no peer, without waiting; it may be lost."""
+        """Send one frame to a node that is no peer, without waiting; it may be lost."""
         try:
             parse_url(urls[0] if urls else "", PEER_SCHEMES)
             socket = peer_lane(self._context, urls, 1, is_immediate=False, routes=self._routes)

@@ -124,7 +124,7 @@ class SnapshotLanes:
 class LaneListener:
     """The sender's end: takes requests at the peer port, and at a port of its own.
 
-    That one is for members of earlier versions, which look at the first URL only; and it is used by all if somebody has
+    That one is for members of earlier versions, which look at the first URL only; and it is used by all if a user has
     chosen it.
     """
 

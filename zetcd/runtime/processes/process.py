@@ -66,7 +66,7 @@ def raise_priority(nice: int) -> None:
 def let_others_go_first() -> None:
     """Have the kernel wake this process up without interrupting the running one (SCHED_BATCH, sched(7)).
 
-    Threads started afterwards inherit it. A policy that somebody has chosen for this process is left alone.
+    Threads started afterwards inherit it. A policy that an administrator has chosen for this process is left alone.
     """
     with contextlib.suppress(OSError):
         if os.sched_getscheduler(0) == os.SCHED_OTHER:

@@ -124,7 +124,7 @@ class Transport:
 
         Returns:
             None, or, when the connection does not speak HTTP/2, all its bytes so far: it is
-            forgotten here and somebody else's.
+            forgotten here and handed to another protocol.
         """
         connection = self._connections.get(number)
         if connection is None or connection.is_closed:
