@@ -175,7 +175,7 @@ class NameLookups:
         self.known[answer.name] = answer.addresses
 
     def close(self) -> None:
-        """Close the descriptor; lookups that hang end by themselves, unheard."""
+        """Close the descriptor; lookups that hang finish later, and their results are dropped."""
         with self._lock:
             self._is_closed = True
             os.close(self._descriptor)

@@ -23,7 +23,7 @@ class TokenBucket:
         self.tokens = min(filled, self._burst)
 
     def spend(self, count: float, now: float) -> bool:
-        """Take ``count`` tokens; False: there are not so many."""
+        """Take ``count`` tokens; False: there are too few."""
         self.fill(now)
         if self.tokens < count:
             return False

@@ -67,7 +67,7 @@ class Actor:
         self.is_draining = False
         self.is_ready = False
         self._next_report = 0.0
-        #: A report that says nothing new is left out for so many seconds after the last one.
+        #: A report that says nothing new is left out for this many seconds after the last one.
         self.quiet_seconds = 0.0
         self._reported: ActorReport | None = None
         self._quiet_until = 0.0

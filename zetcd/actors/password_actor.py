@@ -41,7 +41,7 @@ _Inbox = Hello | Shutdown | ActorGone | PasswordCheck | PasswordHash
 #: Decodes what this actor may receive.
 INBOX: Final = UnionDecoder(_Inbox)
 
-#: bcrypt looks at so much of a password, Go's too; this library refuses more.
+#: bcrypt reads this much of a password, Go's too; this library refuses more.
 _PASSWORD_BYTES_MAX: Final = 72
 _BCRYPT_HASH: Final = re.compile(rb"\$2[aby]\$(0[4-9]|[12]\d|3[01])\$[./A-Za-z0-9]{53}")
 _SECONDS: Final = "zetcd_auth_bcrypt_seconds"

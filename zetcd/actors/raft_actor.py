@@ -255,7 +255,7 @@ class RaftActor(Actor):
             self.stop()
 
     def _has_handed_over(self, now: float) -> bool:
-        """Whether another member has led for so long that no follower sends proposals here any more."""
+        """Whether another member has led long enough that no follower sends proposals here any more."""
         if self._info.role is Role.LEADER or not self._info.leader:
             self._no_successor_at = now
         return now >= self._no_successor_at + 2 * self._config.heartbeat_interval / 1000

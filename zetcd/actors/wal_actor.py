@@ -81,7 +81,7 @@ INBOX: Final = UnionDecoder(_Inbox)
 
 #: Bytes that an entry needs beside its data, at most.
 _ENTRY_OVERHEAD_BYTES: Final = 32
-#: A follower's raft does not wait for its own disk: it hears of so many batches, or so much time, at
+#: A follower's raft does not wait for its own disk: it hears of this many batches, or this much time, at
 #: once.
 _HELD_BATCHES_MAX: Final = 64
 _HELD_SECONDS: Final = 0.04
@@ -202,7 +202,7 @@ class WalActor(Actor):
         self._answered: set[NodeID] = set()
         self._removals = removals or GradualFileSystem()
         self._next_removal = self._removals.wake_at()
-        #: Responses for raft of so many batches that it has not been told of, and when it is.
+        #: Responses held back from raft, the number of their batches, and when they are due.
         self._held: list[PeerMessage] = []
         self._held_batches = 0
         self._held_entries = 0

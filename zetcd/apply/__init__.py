@@ -36,7 +36,7 @@ Files
     batch_execution  requests, one by one               membership       what a conf change does
     lease_queries    keep-alive and time-to-live        lease_proposals  expiry and checkpoints
     output           what an actor gets back            alarms          what an alarm forbids
-    auth_tables      users, roles and limits            encrypted_entries  entries in clear
+    auth_tables      users, roles and limits            encrypted_entries  decrypts entries
     fences           writes that must do nothing        recent_writes    which writes were executed
     later_entries    entries that need a later version  cluster_version  whose formats are written
     limits           keys and leases that may be there  backlog          leases that wait for an entry

@@ -215,7 +215,7 @@ class BatchExecution:
         self.compact_revision: Revision = 0
 
     def begin_batch(self, requests: int, room_bytes: int) -> None:
-        """Prepare for a batch of so many requests, whose responses may have so many bytes of keys and values."""
+        """Prepare for a batch, given its number of requests and the bytes of keys and values its responses may have."""
         self._response_bytes = 0
         # Members that build no responses keep no keys for them.
         self._writer.room.left = room_bytes if self.wants_responses else 0

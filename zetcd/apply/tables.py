@@ -266,14 +266,14 @@ def save_cluster_version(
 
 
 def load_encryption_keys(transaction: ReadTransaction | WriteTransaction) -> tuple[int, ...]:
-    """Return the ids of the keys that records of the store may need; 0 = some may be in clear, none = all are."""
+    """Return the ids of the keys that records of the store may need; 0 = some may be unencrypted, none = all are."""
     packed = transaction.table(Table.META).get(ENCRYPTION_KEY)
     return () if packed is None else tuple([int(each, 16) for each in packed.split()])
 
 
 def note_encryption_key(transaction: WriteTransaction, key_id: int) -> tuple[int, ...]:
     """Note that records may need a key from now on; returns all that they may need, 0 = none."""
-    # A store that notes no key is in clear.
+    # A store that notes no key is unencrypted.
     noted = load_encryption_keys(transaction) or (0,)
     if key_id not in noted:
         noted = (*noted, key_id)

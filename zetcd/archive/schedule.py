@@ -8,7 +8,7 @@ from zetcd.scalars import Index
 
 #: Bytes of log after which a segment is due at once; also the bytes of entries in one segment, but for a larger entry.
 SEGMENT_BYTES: Final = 4 * 1024 * 1024
-#: A restore executes at most about so many entries: a minute's work.
+#: A restore executes at most about this many entries: a minute's work.
 _ENTRIES_MAX: Final = 1_000_000
 #: Share of the base backup that its segments may have, deflated: reading them takes as long as reading the base backup.
 _SEGMENTS_SHARE: Final = 4

@@ -46,7 +46,7 @@ def admin(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
 
 
 def read_range(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Demand the right to read the range."""
+    """Demand permission to read the range."""
     wanted = cast(RangeRequest, request)
     grants.demand_read(wanted.key, wanted.range_end)
 
@@ -66,7 +66,7 @@ def read_history(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -
 
 
 def put(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Demand the right to write the key, and those that end with it; to read what is returned."""
+    """Demand permission to write the key, and those that end with it; to read what is returned."""
     wanted = cast(PutRequest, request)
     grants.demand_write(wanted.key)
     if wanted.prev_kv:
@@ -84,7 +84,7 @@ def put_ttl(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> Non
 
 
 def delete_range(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Demand the right to write the range; to read what is returned."""
+    """Demand permission to write the range; to read what is returned."""
     wanted = cast(DeleteRangeRequest, request)
     grants.demand_write(wanted.key, wanted.range_end)
     if wanted.prev_kv:
@@ -110,13 +110,13 @@ def txn(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
 
 
 def end_or_renew_lease(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Demand the right to write every key of the lease: who ends it deletes them, who renews it keeps them."""
+    """Demand permission to write every key of the lease: who ends it deletes them, who renews it keeps them."""
     wanted = cast(LeaseRevokeRequest | LeaseKeepAliveRequest, request)
     _write_keys(grants, wanted.id, keys_of_lease)
 
 
 def time_to_live(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Demand the right to read every key of the lease, if they are asked for."""
+    """Demand permission to read every key of the lease, if they are asked for."""
     wanted = cast(LeaseTimeToLiveRequest, request)
     if wanted.keys:
         for key in keys_of_lease(wanted.id):
@@ -124,7 +124,7 @@ def time_to_live(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -
 
 
 def watch(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Demand the right to read what is really watched: an empty key is the first one, and alone stands for all."""
+    """Demand permission to read what is really watched: an empty key is the first one, and alone stands for all."""
     wanted = cast(WatchCreateRequest, request)
     if wanted.key:
         grants.demand_read(wanted.key, wanted.range_end)

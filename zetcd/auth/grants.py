@@ -51,7 +51,7 @@ class Grants:
             raise PermissionDenied
 
     def demand_read(self, key: bytes, range_end: bytes = b"") -> None:
-        """Demand the right to read a range.
+        """Demand permission to read a range.
 
         Raises:
             PermissionDenied: the user has it not.
@@ -60,7 +60,7 @@ class Grants:
             raise PermissionDenied
 
     def demand_write(self, key: bytes, range_end: bytes = b"") -> None:
-        """Demand the right to write a range.
+        """Demand permission to write a range.
 
         Raises:
             PermissionDenied: the user has it not.

@@ -171,7 +171,7 @@ def _delete_user(records: WritableRecords, request: Message) -> None:
 def _change_password(records: WritableRecords, request: Message) -> None:
     wanted = cast(UserChangePasswordRequest, request)
     user = _user(records, wanted.name)
-    # A certificate-only user still has no password afterwards, but the user's tokens end.
+    # A certificate-only user still has no password afterwards, but the user's tokens become invalid.
     password_hash = b"" if user.no_password else wanted.password_hash
     records.save_user(replace(user, password_hash=password_hash, since=step(records)))
 

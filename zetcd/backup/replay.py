@@ -1,6 +1,6 @@
 """Makes a store as it was at some point: the tables of a base backup, and entries executed on them.
 
-Uses the state machine that apply uses, so leases end and history is compacted where the log says so.
+Uses the state machine that apply uses, so leases expire and history is compacted where the log says so.
 """
 
 from __future__ import annotations

@@ -61,7 +61,7 @@ class AsyncLeaseSession:
     ) -> AsyncLeaseSession:
         """Grant a lease of ``ttl`` seconds (or take over ``lease_id``) and keep it alive.
 
-        ``on_lost`` is called once if the lease ends without `close`.
+        ``on_lost`` is called once if the lease is lost without `close`.
         """
         begun = time.monotonic()
         if lease_id:

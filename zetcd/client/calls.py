@@ -118,7 +118,7 @@ class Calls(WatchCalls, UserCalls):
         timeout: float | None = None,
         **options: Unpack[PutOptions],
     ) -> PutResponse | PutTTLResponse:
-        """Write one key; with ``ttl`` it ends after so many seconds, unless it is written again.
+        """Write one key; with ``ttl`` it expires after that many seconds, unless it is written again.
 
         Raises:
             NotCapable: some member is too old for a ``ttl``, or the endpoint has the etcd API.

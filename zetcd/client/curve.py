@@ -31,7 +31,7 @@ _FAILURES_MAX: Final = 3
 class CurveOptions:
     """Keys for ``tcp://`` endpoints, in files that ``zetcd keys`` made; both are paths."""
 
-    #: Public keys of the members; "" = clear text.
+    #: Public keys of the members; "" = unencrypted.
     server_keys_file: str = ""
     #: The client's own secret key; "" = the client is encrypted, and nobody knows whose it is.
     key_file: str = ""
@@ -59,7 +59,7 @@ class Keyring:
         #: What a probe of an endpoint has found.
         self._is_encrypted: dict[str, bool] = {}
         self._keys_count = 0
-        #: The last one shown; ZeroMQ may come without encryption, so a client in clear makes none.
+        #: The last one shown; ZeroMQ may come without encryption, so an unencrypted client makes none.
         self._own = self._read_own() if self.is_needed else None
         self._read_servers()
 

@@ -39,7 +39,7 @@ class LeaseSession:
     ) -> None:
         """Grant a lease of ``ttl`` seconds (or take over ``lease_id``) and keep it alive.
 
-        ``on_lost`` is called from the renewing thread, once, if the lease ends without `close`.
+        ``on_lost`` is called from the renewing thread, once, if the lease is lost without `close`.
         """
         self._client = client
         begun = time.monotonic()

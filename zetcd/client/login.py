@@ -41,7 +41,7 @@ class Login:
         return AuthenticateRequest(self.user, self.password)
 
     def should_retry(self, error: ZetcdError, attempts: int) -> bool:
-        """Say whether it is worth the while to log in again after ``error``, and after so many attempts."""
+        """Say whether it is worthwhile to log in again after ``error`` and this many ``attempts``."""
         if not self.user or not isinstance(error, _FIXED_BY_LOGIN) or attempts >= _LOGINS_MAX:
             return False
         # With a token, it is the name in the request that is empty.

@@ -52,12 +52,12 @@ class ClientOptions:
     client: str = "zetcd-python"
     #: Of a user who has logged in already; empty = none.
     token: str = field(default="", repr=False)
-    #: The user that logs in, now and whenever a token has ended; empty = nobody.
+    #: The user that logs in, now and whenever a token has expired; empty = nobody.
     user: str = ""
     password: str = field(default="", repr=False)
     #: How ``https://`` endpoints are checked.
     tls: TlsOptions = field(default_factory=TlsOptions)
-    #: Keys for ``tcp://`` endpoints; without them they speak clear text.
+    #: Keys for ``tcp://`` endpoints; without them they are unencrypted.
     curve: CurveOptions = field(default_factory=CurveOptions)
     #: A longer frame from a ``tcp://`` endpoint ends the connection. A range comes in many frames.
     frame_bytes_max: int = 1 << 30

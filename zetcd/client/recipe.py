@@ -189,7 +189,7 @@ def find_leader(name: bytes) -> Generator[Step, StepResult, KeyValue]:
 
 
 def observe(name: bytes) -> Generator[Step, StepResult, None]:
-    """Emit the leader's key, and again whenever it or what it says changes; never ends by itself."""
+    """Emit the leader's key, and again whenever it or what it says changes, until cancelled."""
     prefix = name + b"/"
     shown: Revision = 0
     while True:

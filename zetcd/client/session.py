@@ -20,7 +20,7 @@ Invariants
     - Requests are sent only after WELCOME: a connection that never came up has carried nothing.
     - A request that is not repeatable is sent once, unless the server said that nothing was done.
     - If it gets no certain answer, a fence is pending before its caller hears of that (`zetcd.client.fence`).
-    - A session with a password logs in again when its token has ended.
+    - A session with a password logs in again when its token has expired.
       It then resends the requests that were refused because of that token.
     - ``wake_at`` is never later than the first moment at which `handle_timer` has something to do.
 """

@@ -164,7 +164,7 @@ def _check_ports(config: Config) -> Iterator[Problem]:
             )
 
 
-def _check_clear_text(config: Config) -> Iterator[Problem]:
+def _check_unencrypted(config: Config) -> Iterator[Problem]:
     """The native protocol is encrypted off this machine, or the settings allow it to be unencrypted."""
     attribute = "listen_native_client_urls"
     if config.native_client_keys_file and not config.native_key_file:
@@ -385,7 +385,7 @@ _CHECKS: Final[tuple[Callable[[Config], Iterable[Problem]], ...]] = (
     _check_names,
     _check_timings,
     _check_founding_until,
-    _check_clear_text,
+    _check_unencrypted,
     _check_urls,
     _check_ports,
     _check_limits,

@@ -104,7 +104,7 @@ class Mirror:
 def batches(
     changes: Iterable[Change], count_max: int, bytes_max: float = float("inf")
 ) -> Iterator[list[Change]]:
-    """Yield the changes in transactions that have at most so many operations and bytes."""
+    """Yield the changes in transactions that stay within the limits on operations and bytes."""
     batch: list[Change] = []
     size = 0
     for change in changes:

@@ -10,7 +10,7 @@ from zetcd.divergence.round import RoundResult
 
 #: Rounds spread over this share of the interval, so that clusters on one disk do not hash together.
 JITTER_SHARE: Final = 0.25
-#: A round that a compaction has spoilt is repeated after this long, and so often.
+#: A round that a compaction has spoilt is repeated after this long, and this many times.
 REPEAT_PAUSE_SECONDS: Final = 1.0
 REPETITIONS_MAX: Final = 3
 

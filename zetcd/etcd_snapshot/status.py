@@ -15,7 +15,7 @@ from zetcd.etcd_snapshot.buckets import decode_revision
 from zetcd.etcd_snapshot.protobuf import decode_key_value
 from zetcd.scalars import Revision
 
-#: Pairs are hashed together up to so many bytes: a call of the hash costs more than a small pair.
+#: Pairs are hashed together up to this many bytes: a call of the hash costs more than a small pair.
 _CHUNK_BYTES: Final = 64 * 1024
 
 

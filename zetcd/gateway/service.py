@@ -422,7 +422,7 @@ class Service:
 
     @property
     def is_backed_up(self) -> bool:
-        """Whether so many bytes wait to be proposed that large requests should wait outside.
+        """Whether enough bytes wait to be proposed that large requests should wait outside.
 
         Not after a long time without a leader: each would wait for the time-outs of all before it.
         """

@@ -243,7 +243,7 @@ def _not_counting(member: MemberHealth, report: MemberReport | None) -> Finding:
 
 
 def is_leader_busy(roster: Roster) -> bool:
-    """Return whether the leader has been executing one entry for so long that writes time out."""
+    """Return whether the leader has been executing one entry long enough that writes time out."""
     lead = roster.leader_report
     return lead is not None and lead.condition.long_entry_seconds >= STALLED_SECONDS
 

@@ -175,5 +175,5 @@ def from_json(text: str) -> Verdict:
 
 
 def quorum_of(voters: int) -> int:
-    """Return how many of so many voting members a write needs."""
+    """Return how many of this many voting members a write needs."""
     return voters // 2 + 1

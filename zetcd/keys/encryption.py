@@ -62,7 +62,7 @@ _SALT_BYTES: Final = 16
 _NONCE_BYTES: Final = 12
 _NONCE_END: Final = _HEAD.size + _NONCE_BYTES
 _KEY_BYTES: Final = 32
-#: With so many random nonces, two are equal with a probability of 2^-33 (NIST SP 800-38D).
+#: With this many random nonces, two are equal with a probability of 2^-33 (NIST SP 800-38D).
 _MESSAGES_PER_SALT: Final = 2**32
 #: Keys of processes that are kept ready: a process has one, and each start of a member some.
 _CIPHERS_MAX: Final = 1024

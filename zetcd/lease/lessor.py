@@ -157,7 +157,7 @@ class Lessor:
             lease_id: Chosen by the client, or by the gateway on its behalf.
             ttl: Seconds; raised to the minimum.
             now: Monotonic time.
-            ends_with_keys: The lease ends when it loses its last key.
+            ends_with_keys: The lease is revoked when it loses its last key.
             owner: The user that it is granted to, if authentication is on.
 
         Raises:

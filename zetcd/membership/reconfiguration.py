@@ -30,7 +30,7 @@ from zetcd.messages.raft import ConfChange, ConfChangeType
 from zetcd.scalars import Index, NodeID
 
 _MEMBER_DECODER: Final = decoder_of(Member)
-#: A learner whose log is so much of the leader's, in percent, is in sync with it (etcd).
+#: A learner whose log is this much of the leader's, in percent, is in sync with it (etcd).
 _IN_SYNC_PERCENT: Final = 90
 
 

@@ -129,7 +129,7 @@ class Defragment(Message, frozen=True, tag=231):
     """gateway → apply: replace the store's file by one without free pages."""
 
     request_id: int
-    #: For so long the work may rest between its slices.
+    #: How long the work may rest between its slices.
     rest_seconds: float = 0.0
 
 
@@ -147,7 +147,7 @@ class SnapshotRead(Message, frozen=True, tag=233):
     request_id: int
     snapshot_id: int
     offset: int
-    #: For so long the work may rest between its slices.
+    #: How long the work may rest between its slices.
     rest_seconds: float = 0.0
     #: A new snapshot is made only of a store that has this index.
     needed_index: Index = 0

@@ -34,7 +34,7 @@ _COUNTED_KEYS_PER_WORK: Final = 16
 _ADDED_KEYS_PER_WORK: Final = 16 * BLOCK_KEYS
 #: Keys that one step visits to count them at an earlier revision.
 _PAST_KEYS_MAX: Final = 4 * BLOCK_KEYS
-#: After so many dead keys in one batch it pays to ask the counts.
+#: After this many dead keys in one batch it pays to ask the counts.
 _DEAD_KEYS_MIN: Final = LONG_KEYS_MAX // 2
 
 

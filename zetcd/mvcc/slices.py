@@ -20,7 +20,7 @@ from zetcd.scalars import Revision
 
 #: Work between two pauses, in keys: some tens of milliseconds.
 SLICE_KEYS: Final = 8_192
-#: Reading so many bytes is as much work as one key.
+#: Reading this many bytes is as much work as one key.
 BYTES_PER_KEY: Final = 16 * 1024
 #: Index keys that are read at once: few at first, because most ranges are short.
 _FIRST_KEYS: Final = 16
@@ -45,7 +45,7 @@ class Slicer:
         self.pauses = 0
 
     def worked(self, keys: int) -> None:
-        """Count work on so many keys."""
+        """Count work on this many keys."""
         self._left -= keys
         if self._left <= 0:
             self._left = self._slice_keys

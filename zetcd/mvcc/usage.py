@@ -82,7 +82,7 @@ class Use:
         self.skips_compacted = skips_compacted or bool(holder[0])
 
     def check(self, keys: int, size: int) -> None:
-        """Refuse that so many keys and bytes are added; to have fewer is always allowed.
+        """Refuse to add keys and bytes beyond a limit; to have fewer is always allowed.
 
         Raises:
             LimitReached: they would be too many.
@@ -186,7 +186,7 @@ class Usage:
         bytes_max: int = SLICE_BYTES,
         slicer: Slicer | None = None,
     ) -> None:
-        """Count some of what was there before its limit: so much on every member, or they would differ."""
+        """Count some of what was there before its limit: equally much on every member, or they would differ."""
         keys_left, bytes_left = keys_max, bytes_max
         for place, uses in self._scans():
             if keys_left > 0 and bytes_left > 0:

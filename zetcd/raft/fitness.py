@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from zetcd.raft.raft import Raft
     from zetcd.scalars import Ticks
 
-#: A disk that stalled counts as fit again after so many times `unstable_ticks_max` without that: one
+#: A disk that stalled counts as fit again after this many times `unstable_ticks_max` without that: one
 #: that stalls now and then would hand leadership to and fro.
 _RECOVERY_FACTOR: Final = 3
 #: Election timeouts without a leader that an unfit member leaves to the others.

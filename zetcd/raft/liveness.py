@@ -71,7 +71,7 @@ class Liveness:
 
         Args:
             silence_ticks_max: an election timeout.
-            unstable_ticks_max: for so long a write may wait for the disk.
+            unstable_ticks_max: how long a write may wait for the disk.
         """
         ask_ticks = max(1, silence_ticks_max // 4)
         self._silence_ticks_max = silence_ticks_max

@@ -38,7 +38,7 @@ class RaftOptions:
     node_id: NodeID
     #: A follower that hears no leader for ``[election_ticks, 2 * election_ticks)`` ticks campaigns.
     election_ticks: Ticks = 10
-    #: The leader sends heartbeats every so many ticks.
+    #: The leader sends heartbeats at this interval.
     heartbeat_ticks: Ticks = 1
     #: Ask whether an election could be won before raising the term (thesis §9.6).
     pre_vote: bool = True

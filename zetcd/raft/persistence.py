@@ -124,7 +124,7 @@ def send_accepted(r: Raft, answer: AppendResp) -> None:
 
 
 def _is_paced(r: Raft) -> bool:
-    """Whether entries wait for the next tick, because so many writes are under way already.
+    """Whether entries wait for the next tick, because too many writes are under way already.
 
     Only a leader's: nothing waits for its own disk that does not wait for a quorum of others as well.
     """

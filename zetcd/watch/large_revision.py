@@ -22,7 +22,7 @@ from zetcd.watch.watcher import FROM_KEY, KeyRange, Variant, Watcher
 if TYPE_CHECKING:
     from zetcd.watch.hub import Hub
 
-#: Events that one turn reads or encodes; so many bytes count as one more.
+#: Events that one turn reads or encodes; this many bytes count as one more.
 _TURN_EVENTS: Final = 8_192
 _BYTES_PER_EVENT: Final = 1_024
 #: Transfers that collect at the same time.

@@ -17,7 +17,7 @@ from zetcd.scalars import Index
 
 #: Pauses after which an entry counts as long. An ordinary batch has one at most.
 _LONG_PAUSES: Final = 4
-#: Pauses after which LMDB may hold so many pages that they are worth giving back.
+#: Pauses after which LMDB may hold enough pages to be worth giving back.
 _LARGE_PAUSES: Final = 32
 _LOG_SECONDS: Final = 5.0
 

@@ -14,7 +14,7 @@ SLICE_SECONDS: Final = 0.001
 #: Slices that could not be done in time run back to back, with a check for batches in between.
 #: Make up for at most this many seconds of missed slices, so that nobody waits for a task that was held up.
 _MADE_UP_SECONDS: Final = 0.02
-#: Things by which a task may be behind the writers before they wait for it: some tens of milliseconds of work.
+#: Records by which a task may be behind the writers before they wait for it: some tens of milliseconds of work.
 OWED_MAX: Final = 4_096
 #: Fewer, if they are so large that writers would be ahead by more than this.
 _OWED_BYTES_MAX: Final = 4 * 1024 * 1024
@@ -35,19 +35,19 @@ class Pace:
         self.size = max(1, size_max // 16)
         #: When the next slice is due.
         self.due = 0.0
-        #: Things that the task must handle to get ahead of the writers.
+        #: Records that the task must handle to get ahead of the writers.
         self._owed = 0
         self._owed_max = OWED_MAX
         self._rest_until = float("inf")
 
-    def did_batch(self, things: int, size: int = 0) -> None:
-        """Note that writers have added so many things while the task runs. It handles twice as many, and so ends.
+    def did_batch(self, records: int, size: int = 0) -> None:
+        """Note that writers have added ``records`` while the task runs. It handles twice as many, and so ends.
 
         They have ``size`` bytes together.
         """
-        self._owed += 2 * things
-        if things:
-            self._owed_max = min(OWED_MAX, 2 * things * _OWED_BYTES_MAX // max(size, 1))
+        self._owed += 2 * records
+        if records:
+            self._owed_max = min(OWED_MAX, 2 * records * _OWED_BYTES_MAX // max(size, 1))
 
     @property
     def is_behind(self) -> bool:

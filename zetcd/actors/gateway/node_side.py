@@ -107,7 +107,7 @@ INBOX: Final = UnionDecoder(_Inbox)
 
 #: The store is opened once apply has made it; asked for this often until then.
 _STORE_RETRY_SECONDS: Final = 0.05
-#: While watch is held back, or its pipe is full, this is checked again so often.
+#: While watch is held back, or its pipe is full, this is checked again this often.
 _WATCH_RETRY_SECONDS: Final = 0.005
 #: Between two samples of the revision, which give the changes of keys their times.
 _REVISION_SECONDS: Final = 2.0

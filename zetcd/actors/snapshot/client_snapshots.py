@@ -91,7 +91,7 @@ class Backups:
             first_id: Above every id that an earlier process has given out.
             map_bytes: What a copy of the store may hold.
             write_bytes_per_second: How fast each file is handed to the disk.
-            encryption_keys: Decrypt it: clients get clear text.
+            encryption_keys: Decrypt it: clients get it unencrypted.
             send: Sends to a gateway.
         """
         self._files = files
@@ -207,7 +207,7 @@ class Backups:
         with contextlib.closing(self._open(backup, pages_path)) as pages:
             yield from self._copy_pages(pages, source)
             plain = self._open(backup, self._path(backup, "snapshot"))
-            # Clients get clear text; the disk of a member with keys gets none.
+            # Clients get it unencrypted; the disk of a member with keys never does.
             file = backup.file = plain if self._encryption_keys is None else SecretFile(plain)
             size = yield from self._export(pages_path, file)
             del backup.writes[0]

@@ -36,7 +36,7 @@ from zetcd.snapshot.checkpoint_format import CheckpointInfo, CheckpointName, nam
 from zetcd.snapshot.receiving import Receiver, ReceivingOptions
 from zetcd.snapshot.sending import Due, Sender, SendingOptions
 
-#: However low the rate, so many chunks leave in a second: a receiver takes silence for a dead connection.
+#: However low the rate, this many chunks leave in a second: a receiver takes silence for a dead connection.
 _CHUNKS_PER_SECOND_MIN: Final = 4
 #: What a frame has beside the bytes of a chunk.
 _FRAME_OVERHEAD_BYTES: Final = 1024

@@ -19,7 +19,7 @@ from zetcd.backup.stores.object_store import StoredObject
 from zetcd.runtime.files.durable import FILE_MODE, OSFileSystem
 
 _PARTIAL_SUFFIX: Final = ".partial"
-#: So much is sent to the disk at once. A member's log may be on the same one, and has to wait for it.
+#: This much is sent to the disk at once. A member's log may be on the same one, and has to wait for it.
 _SYNC_BYTES: Final = 4 * 1024 * 1024
 #: A partial file that nobody has written to for this time is abandoned.
 _LEFT_SECONDS: Final = 86_400.0

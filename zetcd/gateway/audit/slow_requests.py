@@ -1,7 +1,7 @@
 """Notices requests that took long; the actor logs them, in etcd's words.
 
 Each answer costs one subtraction and one comparison. What is slow is kept until the actor takes it; in an
-overload everything is slow, so only so many are kept in a second, and the others are counted.
+overload everything is slow, so only a limited number is kept in a second, and the others are counted.
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ from zetcd.token_bucket import TokenBucket
 #: The shortest and the longest delay of a refusal.
 REFUSAL_SECONDS: Final = 0.1
 REFUSAL_SECONDS_MAX: Final = 1.0
-#: Requests that may come at once, if the limit allows so many a second; of higher limits, a tenth of a second's.
+#: Requests that may come at once, if the limit allows this many a second; of higher limits, a tenth of a second's.
 BURST_REQUESTS: Final = 100
 #: Watches that may resume at once: all of a session, whose member has stopped.
 BURST_RESUMED_WATCHES: Final = 10_000

@@ -106,7 +106,7 @@ def acquire(
     """Wait until the key of ``lease`` is the first below ``name``; ``value`` None: any value will do.
 
     Raises:
-        MutexSessionExpired: the lease ended while the call waited, or the key was unlocked.
+        MutexSessionExpired: the lease expired or was revoked while the call waited, or the key was unlocked.
     """
     prefix = name + b"/"
     if not lease:

@@ -153,7 +153,7 @@ class NativeGateway(Gateway):
             routing_id: of the connection.
             frame: None = the message did not consist of exactly one frame.
             now: monotonic seconds.
-            owner: whose key encrypts the connection, if this frame begins a session; None = it is in clear.
+            owner: whose key encrypts the connection, if this frame begins a session; None = it is unencrypted.
         """
         self.frames_count += 1
         try:

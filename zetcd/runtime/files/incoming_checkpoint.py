@@ -22,7 +22,7 @@ _NAME: Final = re.compile(
     + re.escape(PARTIAL_SUFFIX),
     re.ASCII,
 )
-#: Sent to the disk after so many bytes, so that the disk never owes it all at once to the log beside it.
+#: Sent to the disk after this many bytes, so that the disk never owes it all at once to the log beside it.
 _FLUSH_BYTES: Final = 4 * 1024 * 1024
 
 

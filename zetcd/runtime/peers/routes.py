@@ -1,6 +1,6 @@
 """Where sockets of members bind and connect: directly, or by way of the peer-tls actor.
 
-    http, tcp   the address of the URL itself, in clear
+    http, tcp   the address of the URL itself, unencrypted
     https       out: SOCKS5 at the tunnel of the node (`PeerTunnel`), which opens TLS to the address
                 in:  a socket in the runtime directory, to which the tunnel brings what came with TLS
 
@@ -9,7 +9,7 @@ making it again stays ZeroMQ's matter. The name that it asks for is ``<key>.<cha
 key keeps other users of the machine from talking to members under this member's certificate.
 
 Invariants
-    - What an https URL leads to is never spoken to in clear.
+    - What an https URL leads to is never spoken to unencrypted.
     - ZeroMQ is given addresses, never names: it would look them up in the thread of every connection.
 """
 
