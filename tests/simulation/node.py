@@ -357,8 +357,8 @@ class SimulatedNode:
         except NothingToRestore as reason:
             self.give_up(reason)
             return
-        # Nobody reads the reports, and making them takes long.
-        actor.facts = actor.metrics = tuple
+        # Nobody reads the reports, and making them takes long. Released actors call `metrics` `figures`.
+        actor.facts = actor.metrics = actor.figures = tuple
         actor.quiet_seconds = float("inf")
         process = Process(self, mailbox, actor.turn)
         process.actor = actor
