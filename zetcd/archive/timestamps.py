@@ -32,7 +32,7 @@ class Applied:
     term: Term = 0
 
 
-class Sightings:
+class PendingTimestamps:
     """Marks that are not in a segment yet."""
 
     def __init__(self, last: Mark | None = None) -> None:

@@ -24,7 +24,7 @@ from zetcd.archive.joining import SEGMENTS_KEPT
 from zetcd.archive.object_names import SegmentName, short
 from zetcd.archive.schedule import SEGMENT_BYTES, Waiting, is_segment_due
 from zetcd.archive.segment import DIGEST_AT_START, Description, Mark
-from zetcd.archive.timestamps import Sightings
+from zetcd.archive.timestamps import PendingTimestamps
 from zetcd.backup.base_schedule import BaseSchedule
 from zetcd.backup.continuity import (
     LogFacts,
@@ -115,7 +115,7 @@ class Archiver:
         #: How often this archiver has found that nothing of what was archived before can be restored.
         self.losses = 0
         self._digest = DIGEST_AT_START
-        self._sightings = Sightings()
+        self._timestamps = PendingTimestamps()
         #: Before the next segment, check for another member that has begun its own running digest.
         self._checks_for_others = False
         #: When the first entry that waits was seen; None = none waits.
@@ -247,7 +247,7 @@ class Archiver:
         self, index: Index, digest: bytes, last: Mark | None, *, held_from: Index
     ) -> None:
         self.index, self._digest = index, digest
-        self._sightings = Sightings(None if last is None else replace(last, index=index))
+        self._timestamps = PendingTimestamps(None if last is None else replace(last, index=index))
         self.revision = 0 if last is None else last.revision
         self._release(Hold(held_from, index))
         self._log.info("archiving", folder=self.archive.name, from_entry=index + 1)
@@ -278,7 +278,7 @@ class Archiver:
             # After the poll, which may be slow: a timestamp must not be older than its entries.
             wall_ms = time.time_ns() // 1_000_000
         is_in_term = seen.said is None or self._tail.index.last_term >= seen.said.term
-        self._sightings.note(
+        self._timestamps.note(
             wall_ms, self.committed, seen.applied, has_leader=seen.has_leader and is_in_term
         )
         self._write_due(now, is_last=is_last)
@@ -393,7 +393,7 @@ class Archiver:
                         self._advance(segment, found.after, self.archive.size(segment))
 
     def _write(self, entries: tuple[LogEntry, ...]) -> None:
-        marks = self._sightings.up_to(entries[-1].index)
+        marks = self._timestamps.up_to(entries[-1].index)
         self.bases.record_keys(entries, self.revision)
         description, size = self.archive.put_segment(entries, self._digest, marks)
         self._advance(description.name, description.after, size)
@@ -419,8 +419,8 @@ class Archiver:
         """Note that a segment is in the archive."""
         self._joiner.grown()
         self.bases.grown(segment, size)
-        marks = self._sightings.up_to(segment.last)
-        self._sightings.forget(segment.last)
+        marks = self._timestamps.up_to(segment.last)
+        self._timestamps.forget(segment.last)
         self.index, self._digest = segment.last, digest
         self.revision = max(self.revision, *(each.revision for each in marks))
         # The newest segment stays in the log, too: it shows later that both have the same history.
