@@ -9,7 +9,7 @@ import timeit
 
 from tests.doubles.backend import MemoryBackend
 from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
-from zetcd.auth import Rights
+from zetcd.auth import Permissions
 from zetcd.gateway.auth.identity import Authenticator
 from zetcd.gateway.auth.simple_tokens import SimpleTokens
 from zetcd.messages.auth import AuthState, Permission, PermissionType, Role, User
@@ -20,7 +20,7 @@ _CALLS = 500
 _STEPS = {
     "whether authentication is on": "identity.is_enabled",
     "whose token it is": "identity.caller(token, '', 0.0)",
-    "whether he may read a key": "rights.authorize(caller, request, None)",
+    "whether he may read a key": "permissions.authorize(caller, request, None)",
 }
 
 
@@ -51,7 +51,7 @@ def main() -> None:
         "request": RangeRequest(b"/42/key"),
     }
     with backend.read() as transaction:
-        names["rights"] = Rights(AuthTables(transaction))
+        names["permissions"] = Permissions(AuthTables(transaction))
         for name, step in _STEPS.items():
             seconds = min(timeit.repeat(step, number=_CALLS, repeat=500, globals=names))
             print(f"{name}: {seconds / _CALLS * 1e6:.2f} us")

@@ -12,7 +12,7 @@ from collections.abc import Callable
 
 from tests.doubles.backend import MemoryBackend
 from zetcd.apply.auth_tables import WritableAuthTables
-from zetcd.auth import Rights
+from zetcd.auth import Permissions
 from zetcd.messages.auth import AuthState, Caller, Permission, PermissionType, Role, User
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.kv import PutRequest, RangeRequest
@@ -126,11 +126,11 @@ def authorizing() -> dict[str, float]:
     tables.save_state(AuthState(is_enabled=True, revision=9))
     tables.save_role(Role("r", tuple(ranges)))
     tables.save_user(User("al", roles=("r",)))
-    rights, caller, request = Rights(tables), Caller("al", 9), RangeRequest(b"/077/name")
-    authorize = rights.authorize
+    permissions, caller, request = Permissions(tables), Caller("al", 9), RangeRequest(b"/077/name")
+    authorize = permissions.authorize
     nothing = cpu_us(lambda: None)
     return {
-        "authentication is off": cpu_us(lambda: rights.is_enabled) - nothing,
+        "authentication is off": cpu_us(lambda: permissions.is_enabled) - nothing,
         "authentication is on": cpu_us(lambda: authorize(caller, request, no_keys)) - nothing,
     }
 

@@ -248,7 +248,7 @@ class ApplyActor(Actor):
             self._backend.reader_check()
         elif neighbour.role in GATEWAY_ROLES:
             self._answers.gateway_started(neighbour)
-            self.mailbox.send(neighbour, AuthChanged(self._applier.rights.revision))
+            self.mailbox.send(neighbour, AuthChanged(self._applier.permissions.revision))
         if neighbour not in (SUPERVISOR, WATCH):
             self.mailbox.send(neighbour, self._members.table())
 
@@ -481,7 +481,7 @@ class ApplyActor(Actor):
             self._told_index = applied
 
     def _note(self, output: ApplyOutput) -> None:
-        """Log changes of alarms and users, and spread new members and rights."""
+        """Log changes of alarms and users, and spread new members and permissions."""
         self._alarm_log.note(self._applier.alarms.listed())
         if output.has_new_members:
             self._members.changed(is_caught_up=self.is_ready)
@@ -490,7 +490,7 @@ class ApplyActor(Actor):
             self._members.send_table()
         if output.auth_changes:
             say_auth_changes(output.auth_changes)
-            self._answers.tell_gateways(AuthChanged(self._applier.rights.revision))
+            self._answers.tell_gateways(AuthChanged(self._applier.permissions.revision))
 
     # --- the file -----------------------------------------------------------------------------------
 

@@ -22,7 +22,7 @@ How it works
     physically.
 
 Users
-    While authentication is on, each request is authorized just before it runs, by the rights that the entries before it
+    While authentication is on, each request is authorized just before it runs, by the permissions that earlier entries
     have led to (`zetcd.auth`). `ProposalBatch` says on whose behalf it is made. What the node itself proposes is
     marked there as internal and not checked. A request that is refused changes nothing, but its entry counts as
     applied.

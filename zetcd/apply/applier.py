@@ -30,7 +30,7 @@ from zetcd.apply.limits import Limits
 from zetcd.apply.membership import changed_member
 from zetcd.apply.output import ApplyOutput, ChangeDue, ResultsDue
 from zetcd.apply.recent_writes import RecentWrites, without
-from zetcd.auth import Rights
+from zetcd.auth import Permissions
 from zetcd.errors import InvariantViolation
 from zetcd.lease import Lessor
 from zetcd.messages.cluster import Member
@@ -78,7 +78,7 @@ class Applier:
     """Executes the log on the tables of one member.
 
     Invariants:
-        - ``state``, ``conf_state``, ``members``, ``removed``, ``alarms``, ``rights``, the limits and the leases of
+        - ``state``, ``conf_state``, ``members``, ``removed``, ``alarms``, ``permissions``, the limits and the leases of
         ``lessor`` are what the tables hold.
         - Entries are executed in log order without gap, each once.
     """
@@ -110,7 +110,7 @@ class Applier:
             #: Alarms that are on; read-only for others.
             self.alarms = Alarms(load_alarms(transaction))
             #: What users may do; read-only for others, who refresh it in their own transaction.
-            self.rights = Rights(AuthTables(transaction))
+            self.permissions = Permissions(AuthTables(transaction))
             self._limits = Limits(AuthTables(transaction))
             #: Which writes must do nothing; read-only for others.
             self.fences = Fences(transaction, options.fenced_sessions_max)
@@ -173,7 +173,7 @@ class Applier:
     @property
     def lacks_token_key(self) -> bool:
         """Authentication is on, and there is no key to sign tokens with: so it is after an import."""
-        if not self.rights.is_enabled:
+        if not self.permissions.is_enabled:
             return False
         with self._backend.read() as transaction:
             return not AuthTables(transaction).state().token_key
@@ -208,11 +208,11 @@ class Applier:
             return output
         slicer = Slicer(self._between_slices, self._options.slice_keys)
         with self._backend.write() as transaction:
-            if self.rights.is_enabled:
-                self.rights.refresh(AuthTables(transaction))
+            if self.permissions.is_enabled:
+                self.permissions.refresh(AuthTables(transaction))
             writer = StoreWriter(transaction, self.state, self.key_counts, slicer)
             execution = BatchExecution(
-                transaction, writer, self.lessor, self.rights, output, limits=self._limits
+                transaction, writer, self.lessor, self.permissions, output, limits=self._limits
             )
             execution.now = now
             execution.alarms = self.alarms
@@ -291,8 +291,8 @@ class Applier:
             )
             auth = AuthTables(transaction).state()
             assert (auth.is_enabled, auth.revision) == (
-                self.rights.is_enabled,
-                self.rights.revision,
+                self.permissions.is_enabled,
+                self.permissions.revision,
             )
             assert AuthTables(transaction).uses() == self._limits.stored()
             stored = [

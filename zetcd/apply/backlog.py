@@ -35,7 +35,7 @@ class Backlog:
     __slots__ = (
         "_keys",
         "_ranges",
-        "changes_rights",
+        "changes_permissions",
         "checkpoints",
         "cleared",
         "ended",
@@ -55,7 +55,7 @@ class Backlog:
         #: Their last checkpoint is one of 0.
         self.cleared: set[LeaseID] = set()
         #: Users or roles change.
-        self.changes_rights = False
+        self.changes_permissions = False
         #: An entry cannot be read: no answer is certain.
         self.is_unreadable = False
         #: Single keys that are written or deleted, and ranges that are deleted.
@@ -95,7 +95,7 @@ class Backlog:
             for each in request.checkpoints:
                 self._add_checkpoint(each.id, each.remaining_ttl)
         elif type(request) in _AUTH_CHANGES:
-            self.changes_rights = True
+            self.changes_permissions = True
 
     def _add_checkpoint(self, lease_id: LeaseID, remaining_ttl: int) -> None:
         self.checkpoints[lease_id] = least_ttl(self.checkpoints.get(lease_id, 0), remaining_ttl)

@@ -19,7 +19,7 @@ from zetcd.apply.cluster_version import StoredVersion
 from zetcd.apply.fences import BELOW_FLOOR, FENCED, Fences
 from zetcd.apply.limits import Limits
 from zetcd.apply.output import ApplyOutput, AuthChanging
-from zetcd.auth import Rights, change, limit_of, set_limit
+from zetcd.auth import Permissions, change, limit_of, set_limit
 from zetcd.errors import (
     Fenced,
     InvariantViolation,
@@ -175,7 +175,7 @@ class BatchExecution:
         transaction: WriteTransaction,
         writer: StoreWriter,
         lessor: Lessor,
-        rights: Rights,
+        permissions: Permissions,
         output: ApplyOutput,
         *,
         limits: Limits,
@@ -184,7 +184,7 @@ class BatchExecution:
         self._transaction = transaction
         self._state = writer.state
         self._lessor = lessor
-        self._rights = rights
+        self._permissions = permissions
         self._limits = limits
         self._output = output
         self._writer = writer
@@ -236,9 +236,9 @@ class BatchExecution:
         try:
             if self.alarms.active:
                 self.alarms.check(request)
-            if self._rights.is_enabled and not self.is_internal:
+            if self._permissions.is_enabled and not self.is_internal:
                 self._caller = caller_at(self.callers, self.caller_of, position)
-                self._rights.authorize(self._caller, request, self._keys_of_lease)
+                self._permissions.authorize(self._caller, request, self._keys_of_lease)
             return _HANDLERS[type(request)](self, request), False
         except _ResponseGivenUp:
             self._writer.room.is_exceeded = False
@@ -256,7 +256,7 @@ class BatchExecution:
         """Return the keys of a lease that decide whether the caller may write all of them."""
         if lease_id not in self._lessor.leases:
             return []
-        ranges = self._rights.grants_of(self._caller).writable()
+        ranges = self._permissions.grants_of(self._caller).writable()
         self._writer.slicer.worked(len(ranges))
         return deciding_keys(self._writer.view, self._transaction, lease_id, ranges)
 
@@ -292,7 +292,7 @@ class BatchExecution:
 
     def _user(self) -> str:
         """Return the user who makes the current request; "" = nobody is known."""
-        return self._caller.user if self._rights.is_enabled and not self.is_internal else ""
+        return self._caller.user if self._permissions.is_enabled and not self.is_internal else ""
 
     def _header(self) -> ResponseHeader:
         """Return the header after a request."""
@@ -513,7 +513,7 @@ class BatchExecution:
     ) -> None:
         """Go by changed users, roles and limits from the next request on."""
         tables.mark_schema(self._transaction)
-        self._rights.refresh(stored)
+        self._permissions.refresh(stored)
         is_extended = type(request) in (ExtendedLimitSetRequest, BudgetLimitSetRequest)
         self._limits.changed(stored, is_extended=is_extended)
         self._writer.usage = self._limits.usage

@@ -223,12 +223,12 @@ class LeaseQueries:
             try:
                 self._authorize(transaction, caller, question)
             except ZetcdError as error:
-                is_final = not backlog.changes_rights and self._stays(question.id, backlog)
+                is_final = not backlog.changes_permissions and self._stays(question.id, backlog)
                 bodies.append(error_body(error) if is_final else NIL)
                 continue
             if isinstance(question, LeaseKeepAliveRequest):
                 bodies.append(self._renew_in_pause(question.id, header, now, checkpoints, backlog))
-            elif backlog.changes_rights or question.id in backlog.checkpoints:
+            elif backlog.changes_permissions or question.id in backlog.checkpoints:
                 bodies.append(NIL)
             else:
                 response = self._time_to_live(question.id, header, now, [])
@@ -300,11 +300,11 @@ class LeaseQueries:
         now: float,
     ) -> dict[int, bytes]:
         """Return the encoded answers that need the store, by position: refusals, and lists of keys."""
-        rights = self._applier.rights
-        if not rights.is_enabled and not any(_lists_keys(each) for each in questions):
+        permissions = self._applier.permissions
+        if not permissions.is_enabled and not any(_lists_keys(each) for each in questions):
             return {}
         with self._backend.read() as transaction:
-            rights.refresh(AuthTables(transaction))
+            permissions.refresh(AuthTables(transaction))
             return self._from_store(transaction, query, questions, header, now)
 
     def _from_store(
@@ -331,14 +331,16 @@ class LeaseQueries:
         self, transaction: ReadTransaction | WriteTransaction, caller: Caller, question: _Question
     ) -> list[bytes]:
         """Refuse what the caller may not ask; return the keys that the answer lists."""
-        rights = self._applier.rights
+        permissions = self._applier.permissions
         if not _lists_keys(question):
-            rights.authorize(caller, question, partial(self._deciding_keys, transaction, caller))
+            permissions.authorize(
+                caller, question, partial(self._deciding_keys, transaction, caller)
+            )
             return []
         # First without keys: a stranger must not cost their listing.
-        rights.authorize(caller, question, lambda _: ())
+        permissions.authorize(caller, question, lambda _: ())
         keys = self._attached_keys(transaction, question.id)
-        rights.authorize(caller, question, lambda _: keys)
+        permissions.authorize(caller, question, lambda _: keys)
         return keys
 
     def _answer_all(
@@ -376,7 +378,7 @@ class LeaseQueries:
         """Return the keys of a lease that decide whether the caller may write all of them."""
         if lease not in self._applier.lessor.leases:
             return []
-        ranges = self._applier.rights.grants_of(caller).writable()
+        ranges = self._applier.permissions.grants_of(caller).writable()
         return deciding_keys(View(transaction, self._applier.state), transaction, lease, ranges)
 
     def _attached_keys(

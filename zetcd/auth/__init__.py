@@ -6,7 +6,7 @@ How it works
     role ``root`` allows everything.
 
     `RULES` says for each type of request what it demands. A type that is missing there is refused to everybody, so
-    a new request cannot be forgotten. `Rights` authorizes a request against the records of one transaction.
+    a new request cannot be forgotten. `Permissions` authorizes a request against the records of one transaction.
     A read is authorized in the transaction that reads, and writes are authorized by apply, at their place in the log.
     So no decision is older than what it is about.
 
@@ -41,7 +41,7 @@ from zetcd.auth.limits import (
     set_limit,
     writable_ranges,
 )
-from zetcd.auth.permissions import Records, Rights
+from zetcd.auth.permissions import Permissions, Records
 from zetcd.auth.rules import RULES
 from zetcd.auth.users import WritableRecords, change, check_name
 
@@ -49,8 +49,8 @@ __all__ = [
     "ROOT",
     "RULES",
     "Grants",
+    "Permissions",
     "Records",
-    "Rights",
     "WritableRecords",
     "change",
     "check_limit",

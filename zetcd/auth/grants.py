@@ -14,7 +14,7 @@ ROOT: Final = "root"
 
 
 class Grants:
-    """The rights of one user."""
+    """The permissions of one user."""
 
     __slots__ = ("_reads", "_writes", "is_admin", "name", "roles", "since")
 

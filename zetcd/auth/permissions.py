@@ -41,7 +41,7 @@ class Records(Protocol):
         ...
 
 
-class Rights:
+class Permissions:
     """What users may do, as of the last `refresh`; made for each user at the user's first request.
 
     Invariant: ``_grants`` is what the records say at ``revision``.

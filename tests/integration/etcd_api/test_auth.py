@@ -104,7 +104,7 @@ def test_users_may_do_what_the_tables_say(scene: Scene, way: Way, number: int) -
 
 
 @case(8)
-def test_old_revisions_are_read_by_the_rights_of_today(scene: Scene, way: Way) -> None:
+def test_old_revisions_are_read_by_the_permissions_of_today(scene: Scene, way: Way) -> None:
     user = new_user(way, (READ, b"/old", b""))
     request = pb.RangeRequest(key=b"/old", revision=scene.write(b"/old"))
     scene.write(b"/old")

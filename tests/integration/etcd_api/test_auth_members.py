@@ -1,4 +1,4 @@
-"""Rights and tokens while members restart, join, lead, or come from etcd or an earlier version."""
+"""Permissions and tokens while members restart, join, lead, or come from etcd or an earlier version."""
 
 from __future__ import annotations
 
@@ -61,8 +61,8 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
 
 
 @contextmanager
-def rights_kept(scene: Scene, node: Node) -> Iterator[None]:
-    """Log in before the block. After it, demand the same rights and revision at ``node``, in every way."""
+def permissions_kept(scene: Scene, node: Node) -> Iterator[None]:
+    """Log in before the block. After it, demand the same permissions and revision at ``node``, in every way."""
     revision = auth_revision(scene.admin)
     callers = [caller(way, "al") for way in scene.ways()]
     yield
@@ -88,8 +88,8 @@ def write_until(scene: Scene, condition: Callable[[], bool], what: str) -> None:
 
 @case(75)
 @pytest.mark.parametrize("actor", ["apply-0", "etcd-gateway-0", "gateway-0", "password-0"])
-def test_rights_and_tokens_outlive_a_process(scene: Scene, actor: str) -> None:
-    with rights_kept(scene, scene.node):
+def test_permissions_and_tokens_outlive_a_process(scene: Scene, actor: str) -> None:
+    with permissions_kept(scene, scene.node):
         scene.node.wait_actor_back(actor, scene.node.kill_actor(actor))
 
 
@@ -112,7 +112,7 @@ def test_refused_entries_then_a_checkpoint_and_a_restart(scene: Scene) -> None:
     write_until(
         scene, lambda: newest_checkpoint(node) > after.raftAppliedIndex, "a checkpoint is made"
     )
-    with rights_kept(scene, node):
+    with permissions_kept(scene, node):
         assert node.stop() == 0
         discard_store(node)
         node.start()
@@ -147,7 +147,7 @@ def test_a_member_joins_by_a_snapshot(scene: Scene, way: Way) -> None:
     root, urls = caller(way, ROOT), [node.peer_url]
     members = ",".join(f"{each.name}={each.peer_url}" for each in (*scene.cluster.nodes, node))
     node.write_config(members, 'initial-cluster-state = "existing"' + frequent())
-    with rights_kept(scene, node):
+    with permissions_kept(scene, node):
         added = way.call(
             root, "Cluster.MemberAdd", pb.MemberAddRequest(peerURLs=urls, isLearner=True)
         ).member.ID

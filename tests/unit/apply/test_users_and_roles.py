@@ -1,4 +1,4 @@
-"""Writes are authorized at their place in the log, and the same rights come out of a restart and of a replay."""
+"""Writes are authorized at their place in the log, and the same permissions come out of a restart and of a replay."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.unit.auth.cast import BOTH, ROLES, USERS, by
 from zetcd.apply import Applier, ApplierOptions, Identity, adopt
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.apply.lease_queries import LeaseQueries
-from zetcd.auth import Rights
+from zetcd.auth import Permissions
 from zetcd.errors import (
     AuthOldRevision,
     LeaseNotFound,
@@ -232,7 +232,7 @@ def test_what_changes_nothing_is_not_told(machine: Machine) -> None:
 
 
 def test_writes_under_way_end_with_the_password(machine: Machine) -> None:
-    revision = machine.applier.rights.revision
+    revision = machine.applier.permissions.revision
     early = Caller("al", revision)
     assert not isinstance(machine.ask(PutRequest(b"foo"), callers=(early,))[0], ErrorBody)
     assert outcome(machine, "root", UserChangePasswordRequest("al", password_hash=b"new")) == 0
@@ -240,7 +240,7 @@ def test_writes_under_way_end_with_the_password(machine: Machine) -> None:
     assert isinstance(answer, ErrorBody)
     assert answer.number == AuthOldRevision.number
     # Changes of others do not matter.
-    later = Caller("al", machine.applier.rights.revision)
+    later = Caller("al", machine.applier.permissions.revision)
     assert outcome(machine, "root", UserDeleteRequest("bo")) == 0
     assert not isinstance(machine.ask(PutRequest(b"foo"), callers=(later,))[0], ErrorBody)
 
@@ -263,7 +263,7 @@ def everything(machine: Machine) -> tuple[object, ...]:
         return tables.state(), tuple(tables.users()), tuple(tables.roles())
 
 
-def test_a_restart_and_a_replay_lead_to_the_same_rights() -> None:
+def test_a_restart_and_a_replay_lead_to_the_same_permissions() -> None:
     machine = Machine()
     log = [
         machine.entry(*set_up()),
@@ -316,10 +316,10 @@ def test_a_member_that_joins_by_snapshot_knows_users_tokens_and_limits(tmp_path:
         tables = AuthTables(transaction)
         proof = tokens.read(token, tables)
         assert proof is not None
-        rights = Rights(tables)
-        rights.authorize(proof.caller, PutRequest(b"foo"), lambda _: ())
+        permissions = Permissions(tables)
+        permissions.authorize(proof.caller, PutRequest(b"foo"), lambda _: ())
         with pytest.raises(PermissionDenied):
-            rights.authorize(proof.caller, PutRequest(b"bar"), lambda _: ())
+            permissions.authorize(proof.caller, PutRequest(b"bar"), lambda _: ())
         assert list(tables.limits()) == [LIMIT]
         assert tables.uses() == {("", b"/w/"): StoredUse(1, 4)}
     second.close()

@@ -1,10 +1,10 @@
-"""The users, roles and keys that the tests of rights share."""
+"""The users, roles and keys that the tests of permissions share."""
 
 from __future__ import annotations
 
 from tests.doubles.backend import MemoryBackend
 from zetcd.apply.auth_tables import WritableAuthTables
-from zetcd.auth import Rights
+from zetcd.auth import Permissions
 from zetcd.messages.auth import AuthState, Caller, Permission, PermissionType, Role, User
 from zetcd.scalars import LeaseID
 
@@ -51,5 +51,5 @@ def records(*, is_enabled: bool = True) -> WritableAuthTables:
     return tables
 
 
-def rights() -> Rights:
-    return Rights(records())
+def permissions() -> Permissions:
+    return Permissions(records())

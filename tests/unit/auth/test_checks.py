@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.auth.cast import by, keys_of_lease, rights
+from tests.unit.auth.cast import by, keys_of_lease, permissions
 from zetcd.errors import PermissionDenied
 from zetcd.messages.auth import RoleGetRequest, UserGetRequest
 from zetcd.messages.base import Message
@@ -83,13 +83,13 @@ REFUSED = [
 
 @pytest.mark.parametrize(("user", "request_"), ALLOWED)
 def test_allowed(user: str, request_: Message) -> None:
-    rights().authorize(by(user), request_, keys_of_lease)
+    permissions().authorize(by(user), request_, keys_of_lease)
 
 
 @pytest.mark.parametrize(("user", "request_"), REFUSED)
 def test_refused(user: str, request_: Message) -> None:
     with pytest.raises(PermissionDenied):
-        rights().authorize(by(user), request_, keys_of_lease)
+        permissions().authorize(by(user), request_, keys_of_lease)
 
 
 @pytest.mark.parametrize(
@@ -104,7 +104,7 @@ def test_a_watch_is_judged_by_what_it_sees(key: bytes, range_end: bytes) -> None
             WatchCreateRequest(1, seen.key, seen.end),
         ):
             try:
-                rights().authorize(by(user), create, keys_of_lease)
+                permissions().authorize(by(user), create, keys_of_lease)
                 outcomes.append(True)
             except PermissionDenied:
                 outcomes.append(False)

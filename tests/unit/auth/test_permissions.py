@@ -1,12 +1,12 @@
-"""Who asks: nobody, somebody unknown, somebody whose password was changed; and when rights are looked at anew."""
+"""Who asks: nobody, somebody unknown, somebody whose password was changed; and when permissions are looked at anew."""
 
 from __future__ import annotations
 
 import pytest
 from msgspec.structs import replace
 
-from tests.unit.auth.cast import by, keys_of_lease, records, rights
-from zetcd.auth import Rights
+from tests.unit.auth.cast import by, keys_of_lease, permissions, records
+from zetcd.auth import Permissions
 from zetcd.errors import AuthOldRevision, PermissionDenied, UserEmpty, UserNotFound
 from zetcd.messages.auth import AuthenticateRequest, UserListRequest
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest
@@ -14,20 +14,20 @@ from zetcd.messages.lease import LeaseExpireRequest
 
 
 def test_nothing_is_judged_while_authentication_is_off() -> None:
-    off = Rights(records(is_enabled=False))
+    off = Permissions(records(is_enabled=False))
     assert not off.is_enabled
     off.authorize(by(""), PutRequest(b"bar"), keys_of_lease)
 
 
 def test_who_has_not_logged_in_may_only_log_in() -> None:
-    authorize = rights().authorize
+    authorize = permissions().authorize
     authorize(by(""), AuthenticateRequest("al"), keys_of_lease)
     with pytest.raises(UserEmpty):
         authorize(by(""), RangeRequest(b"foo"), keys_of_lease)
 
 
 def test_a_user_who_is_gone_is_refused() -> None:
-    authorize = rights().authorize
+    authorize = permissions().authorize
     with pytest.raises(PermissionDenied):
         authorize(by("gone"), RangeRequest(b"foo"), keys_of_lease)
     with pytest.raises(UserNotFound):
@@ -35,7 +35,7 @@ def test_a_user_who_is_gone_is_refused() -> None:
 
 
 def test_credentials_from_before_the_last_change_are_void() -> None:
-    authorize = rights().authorize
+    authorize = permissions().authorize
     authorize(by("al", 7), RangeRequest(b"foo"), keys_of_lease)
     with pytest.raises(AuthOldRevision):
         authorize(by("al", 6), RangeRequest(b"foo"), keys_of_lease)
@@ -43,11 +43,11 @@ def test_credentials_from_before_the_last_change_are_void() -> None:
 
 def test_what_no_client_may_ask_for_is_refused_to_admins_too() -> None:
     with pytest.raises(PermissionDenied):
-        rights().authorize(by("root"), LeaseExpireRequest((1,), 1), keys_of_lease)
+        permissions().authorize(by("root"), LeaseExpireRequest((1,), 1), keys_of_lease)
 
 
 def test_reading_and_writing_are_judged_apart() -> None:
-    authorize = rights().authorize
+    authorize = permissions().authorize
     authorize(by("bo"), RangeRequest(b"/r/", b"/r0"), keys_of_lease)
     authorize(by("bo"), PutRequest(b"/w/1"), keys_of_lease)
     authorize(by("adm"), DeleteRangeRequest(b"\0", b"\0", prev_kv=True), keys_of_lease)
@@ -59,7 +59,7 @@ def test_reading_and_writing_are_judged_apart() -> None:
 
 def test_a_change_counts_from_the_next_refresh_on() -> None:
     tables = records()
-    current = Rights(tables)
+    current = Permissions(tables)
     request = RangeRequest(b"foo")
     current.authorize(by("al"), request, keys_of_lease)
     user = tables.user("al")

@@ -12,7 +12,7 @@ import pytest
 
 from tests.doubles.backend import MemoryBackend
 from zetcd.apply.auth_tables import WritableAuthTables
-from zetcd.auth import RULES, Rights
+from zetcd.auth import RULES, Permissions
 from zetcd.errors import AuthOldRevision, PermissionDenied, UserEmpty, UserNotFound, ZetcdError
 from zetcd.messages import auth, browse, cluster, fence, kv, lease, limits, watch
 from zetcd.messages.auth import AuthState, Caller, Permission, PermissionType, Role, User
@@ -130,7 +130,7 @@ SHAPES: Final[list[tuple[_Make, str]]] = [
 
 
 @pytest.fixture(scope="module")
-def rights() -> Rights:
+def permissions() -> Permissions:
     tables = WritableAuthTables(MemoryBackend().write())
     tables.save_state(AuthState(is_enabled=True, revision=9))
     tables.save_user(User("admin", roles=("root",)))
@@ -140,10 +140,10 @@ def rights() -> Rights:
         ("writer", PermissionType.WRITE),
         ("both", PermissionType.READWRITE),
     ):
-        permissions = Permission(kind, b"b", b"d"), Permission(kind, b"d", b"f")
-        tables.save_role(Role(name, permissions))
+        both = Permission(kind, b"b", b"d"), Permission(kind, b"d", b"f")
+        tables.save_role(Role(name, both))
         tables.save_user(User(name, roles=(name,), since=4))
-    return Rights(tables)
+    return Permissions(tables)
 
 
 def letters(key: str, range_end: str) -> set[str]:
@@ -175,14 +175,14 @@ def expected(caller: str, key: str, range_end: str, demands: str) -> type[ZetcdE
 
 
 @pytest.mark.parametrize("number", range(len(SHAPES)))
-def test_who_may_do_what(rights: Rights, number: int) -> None:
+def test_who_may_do_what(permissions: Permissions, number: int) -> None:
     make, demands = SHAPES[number]
     for key, range_end in RANGES:
         request = make(key.encode(), range_end.encode())
         for name, caller in CALLERS.items():
             error: type[ZetcdError] | None = None
             try:
-                rights.authorize(caller, request, lambda lease_id: (bytes([lease_id]),))
+                permissions.authorize(caller, request, lambda lease_id: (bytes([lease_id]),))
             except ZetcdError as raised:
                 error = type(raised)
             wanted = expected(name, key, range_end, demands)

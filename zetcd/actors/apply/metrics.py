@@ -109,7 +109,7 @@ class ApplyMetrics:
             sample("etcd_debugging_mvcc_current_revision", state.current_revision),
             sample("etcd_debugging_mvcc_compact_revision", max(0, state.compact_revision)),
             sample("etcd_debugging_mvcc_db_compaction_keys_total", self.removed_records),
-            sample("etcd_debugging_auth_revision", applier.rights.revision),
+            sample("etcd_debugging_auth_revision", applier.permissions.revision),
             sample("etcd_debugging_lease_granted_total", self._granted),
             sample("etcd_debugging_lease_revoked_total", self._revoked),
             sample("etcd_debugging_lease_renewed_total", applier.lessor.renewed_count),

@@ -18,7 +18,7 @@ from typing import Final
 
 from zetcd.api.calls import Authorized, is_status, kinds_with
 from zetcd.apply.auth_tables import AuthTables
-from zetcd.auth import Rights
+from zetcd.auth import Permissions
 from zetcd.errors import InvalidAuthToken, Timeout, UserEmpty, ZetcdError
 from zetcd.gateway.auth.identity import ANONYMOUS, Authenticator
 from zetcd.gateway.gate import Gate, unconfirmed
@@ -47,7 +47,7 @@ class Guard:
         self._identity = identity
         self._gate = gate
         self._backend: Backend | None = None
-        self._rights: Rights | None = None
+        self._permissions: Permissions | None = None
         #: Auth revision that was seen last, and whether authentication was on.
         self.revision = 0
         self._is_enabled = True
@@ -57,7 +57,7 @@ class Guard:
     def set_backend(self, backend: Backend | None) -> None:
         """Read users and roles from this store from now on."""
         self._backend = backend
-        self._rights = None
+        self._permissions = None
         self._identity.set_backend(backend)
         self.reload()
 
@@ -68,16 +68,16 @@ class Guard:
             Whether authentication is on.
         """
         records = AuthTables(transaction)
-        rights = self._rights
-        if rights is None:
-            rights = self._rights = Rights(records)
+        permissions = self._permissions
+        if permissions is None:
+            permissions = self._permissions = Permissions(records)
         else:
-            rights.refresh(records)
-        if rights.revision != self.revision or rights.is_enabled != self._is_enabled:
-            self.revision, self._is_enabled = rights.revision, rights.is_enabled
+            permissions.refresh(records)
+        if permissions.revision != self.revision or permissions.is_enabled != self._is_enabled:
+            self.revision, self._is_enabled = permissions.revision, permissions.is_enabled
             self._identity.refresh(records)
             self.has_changed = True
-        return rights.is_enabled
+        return permissions.is_enabled
 
     def reload(self) -> None:
         """Do `refresh` in a transaction of its own."""
@@ -169,20 +169,20 @@ class Guard:
 
     def _authorize_from_cache(self, caller: Caller, request: Message) -> None:
         """Authorize as `_authorize` does, but spare the transaction for a user who is known."""
-        rights = self._rights
-        if rights is not None and rights.knows(caller.user):
-            rights.authorize(caller, request, _no_keys)
+        permissions = self._permissions
+        if permissions is not None and permissions.knows(caller.user):
+            permissions.authorize(caller, request, _no_keys)
         else:
             self._authorize(caller, request)
 
     def _authorize(self, caller: Caller, request: Message) -> None:
-        """Refuse what the caller may not do by what is applied here now; raises as `Rights.authorize`."""
+        """Refuse what the caller may not do by what is applied here now; raises as `Permissions.authorize`."""
         if self._backend is None:
             raise begun_nothing(Timeout("the store is not open"))
         with self._backend.read() as transaction:
             self.refresh(transaction)
-            assert self._rights is not None
-            self._rights.authorize(caller, request, _no_keys)
+            assert self._permissions is not None
+            self._permissions.authorize(caller, request, _no_keys)
 
     def refusal_of(
         self, caller: Caller, credentials: Credentials, request: Message, now: float
@@ -207,10 +207,10 @@ class Guard:
 
     def readable(self, caller: Caller | None) -> list[tuple[bytes, bytes | None]]:
         """Return the ranges that a caller may read by the last `refresh`, as `Grants.readable` does."""
-        rights = self._rights
-        if caller is None or rights is None or not rights.is_enabled:
+        permissions = self._permissions
+        if caller is None or permissions is None or not permissions.is_enabled:
             return [(b"\0", None)]
-        return rights.grants_of(caller).readable()
+        return permissions.grants_of(caller).readable()
 
     def authorize_read(
         self, caller: Caller, request: Message, transaction: ReadTransaction
@@ -223,7 +223,7 @@ class Guard:
             transaction: that of the last `refresh`.
 
         Raises:
-            ZetcdError: as `Rights.authorize`.
+            ZetcdError: as `Permissions.authorize`.
         """
-        assert self._rights is not None
-        self._rights.authorize(caller, request, _no_keys)
+        assert self._permissions is not None
+        self._permissions.authorize(caller, request, _no_keys)

@@ -13,7 +13,7 @@ import sys
 from pathlib import Path
 from typing import Final, Protocol
 
-#: Access rights of data directories and files: the owner's only.
+#: Modes of data directories and files: the owner's only.
 DIRECTORY_MODE: Final = 0o700
 FILE_MODE: Final = 0o600
 #: What copies must leave free for log and store: a share of the disk, and at most these bytes.

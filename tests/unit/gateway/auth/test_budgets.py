@@ -155,7 +155,7 @@ def test_calls_streams_and_json_share_the_connections_of_a_user():
     )
     stage.store([*SCENE, GRANT, ENABLE, BudgetLimitSetRequest(Limit("al", connections=1))])
     stage.step_node(AuthChanged(1))
-    revision = stage.applier.rights.revision
+    revision = stage.applier.permissions.revision
     token = make_token(KEY, "al", issued_at=WALL, auth_revision=revision, nonce=bytes(8))
     get = request_of("POST", "/v3/kv/range", '{"key":"YQ=="}', {"Authorization": token})
     first = stage.connect(get.encode())

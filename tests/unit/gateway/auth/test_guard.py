@@ -98,7 +98,7 @@ class GuardedStage(Stage):
         self.change(*changes)
         if hears:
             self.step_node(AuthChanged(1))
-        revision = self.applier.rights.revision
+        revision = self.applier.permissions.revision
         self.token = make_token(KEY, "al", issued_at=WALL, auth_revision=revision, nonce=bytes(8))
         self.hello(ALICE, ClientHello(token=self.token))
         self.hello(BOB)
@@ -325,7 +325,7 @@ def test_nobody_waits_for_the_log_ins_of_others() -> None:
     assert not any(stage.has_answer(each, BOB) for each in log_ins)
 
 
-def test_events_wait_for_the_rights_that_are_older_than_they() -> None:
+def test_events_wait_for_the_permissions_that_are_older_than_they() -> None:
     stage = GuardedStage(*SCENE, GRANT, ENABLE)
     stage.frame(ALICE, pack_frame(FrameType.WATCH, 9, encode(WatchCreateRequest(9, b"a"))))
     stage.settle()
@@ -335,7 +335,7 @@ def test_events_wait_for_the_rights_that_are_older_than_they() -> None:
     stage.turn()
     stage.received()
     stage.change(RoleRevokePermissionRequest("ra", b"a", b"b"))
-    # Watch was quicker than the news that rights have changed.
+    # Watch was quicker than the news that permissions have changed.
     event = encode(WatchResponse(ResponseHeader(9, TERM), 1, 1))
     stage.step_node(WatchDelivery(created.session_id, ((9, event),)))
     stage.turn()

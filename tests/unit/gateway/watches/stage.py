@@ -97,7 +97,7 @@ class WithHub:
         self.step_node(AuthChanged(1))
 
     def token_of(self, user):
-        revision = self.applier.rights.revision
+        revision = self.applier.permissions.revision
         return make_token(KEY, user, issued_at=WALL, auth_revision=revision, nonce=bytes(8))
 
     @property

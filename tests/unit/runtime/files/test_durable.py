@@ -80,7 +80,7 @@ def test_directories_and_files_are_the_owners_alone(tmp_path: Path) -> None:
     assert stat.S_IMODE((path / "f").stat().st_mode) == 0o600
 
 
-def test_a_directory_that_is_there_keeps_its_rights(tmp_path: Path) -> None:
+def test_a_directory_that_is_there_keeps_its_mode(tmp_path: Path) -> None:
     path = tmp_path / "open"
     path.mkdir()
     path.chmod(0o2775)
