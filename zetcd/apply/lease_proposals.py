@@ -11,7 +11,7 @@ from zetcd.scalars import Term
 
 @dataclass(frozen=True, slots=True)
 class LeaseProposalLimits:
-    """Bounds that keep leases from crowding out writes."""
+    """Bounds that keep leases from starving writes."""
 
     #: Leases revoked by one call at most; with two calls a second, etcd's 1000 leases per second.
     expire_max: int = 500

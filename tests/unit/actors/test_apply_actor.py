@@ -12,8 +12,8 @@ import pytest
 
 from tests.doubles.clock import ManualClock
 from tests.doubles.mailbox import MemoryMailbox, MemoryPost
-from tests.unit.actors.crowded_clock import CrowdedClock
 from tests.unit.actors.memory_cluster import GATEWAY, MemoryCluster, MemoryNode
+from tests.unit.actors.pressured_clock import PressuredClock
 from zetcd.actors import apply_actor
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL
 from zetcd.actors.apply.members import own_member
@@ -296,11 +296,11 @@ def test_a_physical_compaction_is_answered_when_history_is_gone(node: MemoryNode
 
 @pytest.mark.interpreted
 @pytest.mark.parametrize(("is_full", "pause"), [(False, 0.4), (True, 0.01)])
-def test_on_a_crowded_machine_a_compaction_rests_unless_the_store_is_full(
+def test_under_cpu_pressure_a_compaction_is_throttled_unless_the_store_is_full(
     tmp_path: Path, is_full: bool, pause: float
 ) -> None:
     with closing(MemoryCluster(tmp_path, "a", "compaction-batch-limit = 3\n")) as cluster:
-        cluster.clock = CrowdedClock(cluster.clock.now())
+        cluster.clock = PressuredClock(cluster.clock.now())
         node = cluster.start()
         for _ in range(30):
             node.put(b"a")

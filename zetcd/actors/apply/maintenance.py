@@ -13,7 +13,7 @@ import structlog
 
 from zetcd.actors.apply.metrics import ApplyMetrics
 from zetcd.actors.apply.pace import Pace
-from zetcd.actors.cpu_pressure import Crowding
+from zetcd.actors.cpu_pressure import CpuPressure
 from zetcd.apply import Applier, ApplyCounts
 from zetcd.config import Config
 from zetcd.config.rules import duration_text
@@ -92,7 +92,7 @@ class Maintenance:
         self._records_max = config.compaction_batch_limit
         self.compaction_pace = Pace(config.compaction_batch_limit, config.compaction_sleep_interval)
         self.copy_pace = Pace(SLICE_PAIRS_MAX)
-        self._crowding = Crowding(clock)
+        self._cpu_pressure = CpuPressure(clock)
         #: Changes that the last slice of a compaction has removed.
         self._removed_last = 0
         #: When the removal of history that is under way began.
@@ -185,7 +185,7 @@ class Maintenance:
     def _did_slice(self, task: str, pace: Pace, began: float) -> None:
         """Plan the next slice after one that began when this thread had worked for ``began`` seconds."""
         seconds = self._clock.worked() - began
-        pace.did_slice(self._clock.now(), seconds, self._crowding.rest())
+        pace.did_slice(self._clock.now(), seconds, self._cpu_pressure.pause_ratio())
         self._metrics.did_slice(task, seconds)
 
     def _count_keys(self, now: float) -> None:

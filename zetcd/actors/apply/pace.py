@@ -1,4 +1,4 @@
-"""Decides how much of a long task apply does at a time, and when.
+"""Paces and throttles apply's background work: how much of a task is done at a time, and when.
 
 A put that arrives during a slice waits for its end. What a slice costs depends on the data: of a compaction, a
 thousand changes of neighbouring keys take 3 ms, and of keys far apart 20 ms. So its size follows the processor time of

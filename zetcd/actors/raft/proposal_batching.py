@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from zetcd.actors.cpu_pressure import REST_MAX, Crowding
+from zetcd.actors.cpu_pressure import PAUSE_MAX, CpuPressure
 from zetcd.runtime.clock import Clock
 from zetcd.scalars import Index
 
@@ -30,7 +30,7 @@ class Gathering:
 
     def __init__(self, clock: Clock) -> None:
         """Start without CPU pressure."""
-        self._crowding = Crowding(clock)
+        self._cpu_pressure = CpuPressure(clock)
         #: How long a proposal may wait; 0 = none does.
         self.wait_seconds = 0.0
         #: When the waiting proposals leave at the latest.
@@ -46,7 +46,7 @@ class Gathering:
 
     def tick(self) -> None:
         """Check the CPU pressure. The lower half of its scale does not count: waking an idle core takes time too."""
-        pressure = max(0.0, 2 * self._crowding.rest() / REST_MAX - 1)
+        pressure = max(0.0, 2 * self._cpu_pressure.pause_ratio() / PAUSE_MAX - 1)
         self.wait_seconds = pressure * min(WAIT_SECONDS_MAX, _WAIT_ROUNDS_MAX * self._round_seconds)
 
     def reset(self) -> None:

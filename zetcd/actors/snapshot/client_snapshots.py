@@ -18,7 +18,7 @@ from typing import Final
 
 import structlog
 
-from zetcd.actors.cpu_pressure import Crowding
+from zetcd.actors.cpu_pressure import CpuPressure
 from zetcd.actors.snapshot.checkpointer import CheckpointStore
 from zetcd.etcd_snapshot import Export
 from zetcd.keys.encryption import EncryptionKeys
@@ -87,7 +87,7 @@ class Backups:
 
         Args:
             files: The checkpoints; snapshots are made beside them.
-            clock: Says how long a slice took, and how crowded the machine is.
+            clock: Says how long a slice took, and measures CPU pressure.
             first_id: Above every id that an earlier process has given out.
             map_bytes: What a copy of the store may hold.
             write_bytes_per_second: How fast each file is handed to the disk.
@@ -98,7 +98,7 @@ class Backups:
         self._filesystem = files.filesystem
         self._directory = files.directory
         self._clock = clock
-        self._crowding = Crowding(clock)
+        self._cpu_pressure = CpuPressure(clock)
         self._next_slice = 0.0
         self._last_id = first_id
         self._map_bytes = map_bytes
@@ -185,11 +185,15 @@ class Backups:
             self._next_slice = max(self._next_slice, now - _LATE_SECONDS) + seconds * (1 + rest)
 
     def _rest(self, now: float, *, holds_store: bool) -> float:
-        """Return the seconds of rest for each second of work."""
+        """Return the seconds to pause for each second of work."""
         if any(now >= each.rest_until for each in self._backups.values() if not each.total_bytes):
             return 0.0
         # The store grows while its pages are held, so that part gets half of a core at least.
-        return min(1.0, self._crowding.rest()) if holds_store else self._crowding.rest()
+        return (
+            min(1.0, self._cpu_pressure.pause_ratio())
+            if holds_store
+            else self._cpu_pressure.pause_ratio()
+        )
 
     def wake_at(self) -> float:
         """Return when `advance` has something to do, infinity = never without input."""

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.doubles.clock import ManualClock
-from tests.unit.actors.crowded_clock import CrowdedClock
+from tests.unit.actors.pressured_clock import PressuredClock
 from tests.unit.bolt.files import reader_of
 from tests.unit.mvcc.small_store import SmallStore
 from zetcd.actors.snapshot import client_snapshots as backups
@@ -81,8 +81,8 @@ def stage(tmp_path: Path) -> Iterator[Stage]:
 
 
 @pytest.mark.interpreted
-def test_on_a_crowded_machine_it_rests_until_any_client_is_in_a_hurry(tmp_path: Path) -> None:
-    stage = Stage(tmp_path, clock=CrowdedClock())
+def test_under_cpu_pressure_it_is_throttled_until_any_client_is_in_a_hurry(tmp_path: Path) -> None:
+    stage = Stage(tmp_path, clock=PressuredClock())
 
     def next_pause() -> float:
         stage.backups.advance(stage.now)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.doubles.clock import ManualClock
 
 
-class CrowdedClock(ManualClock):
+class PressuredClock(ManualClock):
     """Between two looks, the thread works for 10 ms and waits as long."""
 
     def worked(self) -> float:
