@@ -28,7 +28,7 @@ Other programs
     without a cluster.
 
 Files
-    scenarios, sweep     what `__main__` runs beside sessions: long workloads, and disks of every speed
+    scenarios, sweep     what `__main__` runs beside sessions: background workloads, and disks of every speed
     summary, histogram   medians of rounds, and percentiles
     floor                what sockets and disk alone cost one caller
     guard, machine       one benchmark at a time, and what it ran on

@@ -1,8 +1,8 @@
-"""`python -m bench tails`: what the slowest puts wait for while a member does long work.
+"""`python -m bench tails`: what the slowest puts wait for while a member does background work.
 
 Three nodes and the client on this machine. 500 puts a second come at fixed times, and latency counts from the time when
-a put was due. Each long work is measured beside a quiet time just before it, round after round. Below each line stands
-what members say of their own waits in both times: fdatasync, batches, slices of long work, ticks of raft's clock.
+a put was due. Each task is measured beside a quiet time just before it, round after round. Below each line stands
+what members say of their own waits in both times: fdatasync, batches, slices of background work, ticks of raft's clock.
 The work "nothing" shows how much two quiet times differ on this machine.
 """
 

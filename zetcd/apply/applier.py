@@ -196,7 +196,7 @@ class Applier:
         Args:
             entries: Consecutive; those that the tables already hold are skipped.
             now: Monotonic time in seconds, for leases that start to run.
-            pause: Called between slices of long work; returns the time. With it, the transaction ends after the
+            pause: Called between the slices of a long entry; returns the time. With it, the transaction ends after the
                 first entry that had a pause, and the caller hands in the rest again.
 
         Raises:

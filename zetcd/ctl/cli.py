@@ -180,7 +180,7 @@ class Cli:
         """Whether the endpoints are those of the etcd API."""
         return is_web(self.endpoints[0])
 
-    def timeout_of_long_work(self) -> float:
+    def timeout_of_long_call(self) -> float:
         """Return the seconds for a call whose work grows with the store.
 
         Raises:

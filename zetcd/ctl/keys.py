@@ -272,7 +272,7 @@ def compaction(cli: Cli, arguments: tuple[str, ...], *, physical: bool) -> None:
         revision = cli.client.call(
             RangeRequest(b"\0", count_only=True), RangeResponse
         ).header.revision
-    timeout = cli.timeout_of_long_work() if physical else None
+    timeout = cli.timeout_of_long_call() if physical else None
     response: CompactionResponse = cli.client.compact(revision, physical=physical, timeout=timeout)
     if cli.is_simple:
         emit(b"compacted revision %d\n" % revision)

@@ -39,7 +39,7 @@ def save(cli: Cli, arguments: tuple[str, ...]) -> None:
     try:
         with os.fdopen(descriptor, "wb") as file:
             # The member makes the whole file before it sends a byte.
-            version = cli.client.save_snapshot(file.write, timeout=cli.timeout_of_long_work())
+            version = cli.client.save_snapshot(file.write, timeout=cli.timeout_of_long_call())
             file.flush()
             os.fsync(file.fileno())
         partial.rename(path)

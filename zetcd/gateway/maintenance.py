@@ -52,7 +52,7 @@ from zetcd.version import STORAGE_VERSION
 
 #: A question to raft without an answer is asked again.
 STATUS_RESEND_SECONDS: Final = 0.5
-#: Long work may rest during this share of the time that its client waits, and for this many seconds at most.
+#: Background work may be throttled for this share of the time that its client waits, and at most these seconds.
 _REST_SHARE: Final = 0.1
 _REST_SECONDS_MAX: Final = 60.0
 #: A client that sends no deadline may still have one.

@@ -14,7 +14,7 @@ How it works
 Busy is not dead
     An actor that does not report is not stuck for that alone. The supervisor asks the kernel what its thread does
     (`Activity`). One that computes, or waits for a core, makes progress. One that sleeps or is stopped does not, and is
-    replaced. So is one that computes for minutes without a report. Long work runs in slices, so that is a defect.
+    replaced. So is one that computes for minutes without a report. Long tasks run in slices, so that is a defect.
 
 Which deaths stop the member
     Only those that no client can cause at will. An actor that handles what clients or strangers send (`EXPOSED`) is

@@ -117,7 +117,9 @@ def test_a_move_that_takes_too_long_has_a_text_of_its_own(stage: Stage) -> None:
     assert stage.error(request_id).text == TimeoutLeaderTransfer.text
 
 
-def test_long_work_may_rest_for_a_tenth_of_the_time_that_its_client_waits(stage: Stage) -> None:
+def test_background_work_may_be_throttled_for_a_tenth_of_the_time_that_its_client_waits(
+    stage: Stage,
+) -> None:
     for deadline_ms in (0, 2_000, 120_000, 3_600_000):
         stage.request(DefragmentRequest(), deadline_ms=deadline_ms)
     stage.turn()

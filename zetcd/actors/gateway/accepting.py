@@ -1,4 +1,4 @@
-"""Lets a busy gateway accept the connections that wait before it continues with long work.
+"""Lets a busy gateway accept the connections that wait before it continues with background work.
 
 The event loop accepts one connection in each of its rounds. If every round also had a full turn, the hundredth
 connection of a burst would wait for a hundred turns.

@@ -4,7 +4,7 @@ A checkpoint has its name only when all of it is durable: it is written under a 
 ``.partial``, synced, renamed, and then the directory is synced. So whatever has a checkpoint's name is
 whole, unless the disk damaged it later; the digest tells.
 
-Long work goes in slices, so that the caller stays responsive: `CheckpointDraft`, `Verification`.
+Long tasks run in slices, so that the caller stays responsive: `CheckpointDraft`, `Verification`.
 Must never change a file that has its name.
 """
 

@@ -48,7 +48,7 @@ Files
     reading       bytes → requests, calls          errors         status → HTTP
     writing       answers                           access         hosts, origins
     web_socket    who may switch to WebSocket       frames         what is said then
-    backlog       long work, in turns               json_writer    protobuf → JSON in steps
+    backlog       background work, in turns         json_writer    protobuf → JSON in steps
 
 Not implemented
     HTTP/2, from which `zetcd.gateway.transport.stream_requests` translates. Extensions and subprotocols of

@@ -56,7 +56,7 @@ class HttpTransport:
         self._shared.defects = defects or Defects()
         self._connections: dict[int, HttpConnection] = {}
         self._last_number = 0
-        #: While this is set, long work waits.
+        #: While this is set, background work waits.
         self.is_suspended = False
         #: Counters for status and metrics.
         self.received_bytes = 0
