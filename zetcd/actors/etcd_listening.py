@@ -30,7 +30,7 @@ from zetcd.runtime.tls.contexts import (
     server_side,
 )
 from zetcd.runtime.tls.renewal import renewals
-from zetcd.telemetry.rate_limited_log import Complaints
+from zetcd.telemetry.rate_limited_log import RateLimitedLog
 
 _REJECTED: Final = "rejected connection on client endpoint"
 
@@ -87,7 +87,7 @@ class EtcdListening:
         self._serves_clients = False
         self._server = server
         self._http = http
-        self._complaints = Complaints()
+        self._warnings = RateLimitedLog()
         self._tls: ServerSide | None = None
         #: For listeners that speak no gRPC.
         self._http_tls: ServerSide | None = None
@@ -152,7 +152,7 @@ class EtcdListening:
         if reason:
             peer = connection.get_extra_info("peername") or ("unix socket", 0)
             now = asyncio.get_running_loop().time()
-            self._complaints.tell(_REJECTED, reason, now, peer[0], remote_addr=shown_address(peer))
+            self._warnings.warn(_REJECTED, reason, now, peer[0], remote_addr=shown_address(peer))
         return not reason
 
 

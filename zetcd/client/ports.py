@@ -141,7 +141,7 @@ def misdirected(endpoints: Sequence[str], *, has_keys: bool = False) -> str:
         for each in endpoints:
             told = ""
             with contextlib.suppress(OSError):
-                told = _complaint(*address_of(each), has_keys, is_reached.set)
+                told = _diagnosis(*address_of(each), has_keys, is_reached.set)
             if not told:
                 return
             found.append(f"{each}: {told}")
@@ -155,7 +155,7 @@ def misdirected(endpoints: Sequence[str], *, has_keys: bool = False) -> str:
     return "; ".join(found) if len(found) == len(endpoints) else ""
 
 
-def _complaint(host: str, port: int, has_keys: bool, on_reached: Callable[[], object]) -> str:
+def _diagnosis(host: str, port: int, has_keys: bool, on_reached: Callable[[], object]) -> str:
     """Return what is wrong with a native endpoint; "": nothing that is known.
 
     Raises:

@@ -106,7 +106,7 @@ def _member_id(cli: Cli, arguments: tuple[str, ...]) -> int:
     return _id_of(cli, arguments[0], "bad member ID arg")
 
 
-def _id_of(cli: Cli, text: str, complaint: str) -> int:
+def _id_of(cli: Cli, text: str, error_text: str) -> int:
     """Return the id of the member with this id or, if there is none, this name.
 
     A name such as ``db1`` is a hexadecimal number, too. An id that no member has is left for the cluster to refuse.
@@ -125,7 +125,7 @@ def _id_of(cli: Cli, text: str, complaint: str) -> int:
             raise
         # The exit code is the one that this argument had before names were taken.
         raise bad_arguments(
-            f"cannot look up the name {quote(text)}: {error}; if it is no name: {complaint}"
+            f"cannot look up the name {quote(text)}: {error}; if it is no name: {error_text}"
         ) from error
     named = [each.id for each in members if text and each.name == text]
     if number is not None and (not named or any(each.id == number for each in members)):
@@ -136,7 +136,7 @@ def _id_of(cli: Cli, text: str, complaint: str) -> int:
         ids = ", ".join(f"{each:x}" for each in named)
         raise bad_arguments(f"several members are named {quote(text)}: give one of the IDs {ids}")
     known = ", ".join(quote(each.name) if each.name else f"{each.id:x}" for each in members)
-    raise bad_arguments(f"{complaint} ({reason}), expecting ID in Hex or a name: {known}")
+    raise bad_arguments(f"{error_text} ({reason}), expecting ID in Hex or a name: {known}")
 
 
 for each_command in (

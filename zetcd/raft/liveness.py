@@ -83,7 +83,7 @@ class Liveness:
         """Let one tick pass."""
         return Questions(self.wal.tick(), self.apply.tick())
 
-    def complaint(
+    def unfit_reason(
         self, is_wal_stopped: Callable[[], bool], is_apply_busy: Callable[[], bool] = bool
     ) -> str:
         """Return why this member cannot do a leader's work; empty = it can.

@@ -26,7 +26,7 @@ from zetcd.keys.curve import KeyOwner, UnusableKeys, read_pair, read_public
 from zetcd.name_lookup import plain_address
 from zetcd.runtime.sockets.pyzmq_calls import has_input
 from zetcd.runtime.tls.contexts import WatchedFiles
-from zetcd.telemetry.rate_limited_log import Complaints
+from zetcd.telemetry.rate_limited_log import RateLimitedLog
 
 #: Where ZeroMQ asks; the same for all sockets of a context.
 _ENDPOINT: Final = "inproc://zeromq.zap.01"
@@ -129,7 +129,7 @@ class Doorkeeper:
     ) -> None:
         """Let the addresses that ``socket`` binds from now on be reached only with a key that is welcome."""
         self._keys = keys
-        self._complaints = Complaints()
+        self._warnings = RateLimitedLog()
         #: The socket to poll for questions.
         self.inbox = context.socket(zmq.REP)
         self.inbox.setsockopt(zmq.LINGER, 0)
@@ -153,14 +153,14 @@ class Doorkeeper:
     def handshake_failed(self, reason: int) -> None:
         """Log a client that failed before ZeroMQ could ask about it."""
         why = _REASONS.get(reason, "it breaks the handshake")
-        self._complaints.tell(_REFUSED, why, time.monotonic())
+        self._warnings.warn(_REFUSED, why, time.monotonic())
 
     def _answer(self, question: list[bytes], now: float) -> None:
         _, request_id, _, address, _, _, key = question
         public = z85.encode(key)
         is_welcome = self._keys.user_of(public) is not None
         if not is_welcome:
-            self._complaints.tell(
+            self._warnings.warn(
                 _REFUSED,
                 "its key is not in native-client-keys-file",
                 now,

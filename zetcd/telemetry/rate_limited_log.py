@@ -12,7 +12,7 @@ _INTERVAL_SECONDS: Final = 5.0
 WARNINGS_MAX: Final = 64
 
 
-class Complaints:
+class RateLimitedLog:
     """Warnings in the log, by what is wrong and with whom."""
 
     def __init__(self) -> None:
@@ -22,7 +22,7 @@ class Complaints:
         self._next: dict[tuple[str, str, str], float] = {}
         self._omitted_count = 0
 
-    def tell(
+    def warn(
         self, event: str, error: BaseException | str, now: float, whose: str = "", **fields: str
     ) -> None:
         """Log a warning, unless it was just logged for the same party or too many others were."""

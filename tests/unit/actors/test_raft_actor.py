@@ -462,7 +462,7 @@ def test_a_new_lessor_answers_only_after_what_the_one_before_proposed(alone: Alo
     assert query.read_index == 2
 
 
-def test_complaints_about_peers_do_not_flood_the_log(alone: Alone) -> None:
+def test_warnings_about_peers_do_not_flood_the_log(alone: Alone) -> None:
     with structlog.testing.capture_logs() as logs:
         for _ in range(100):
             alone.links.arrived.append(PeerFrame(7, KIND_RAFT, memoryview(b"x")))

@@ -34,7 +34,7 @@ def test_who_speaks_is_not_asked() -> None:
         node.wal.heard()
         node.apply.heard()
         assert node.tick() == Questions(wal=False, apply=False)
-    assert node.complaint(never) == ""
+    assert node.unfit_reason(never) == ""
 
 
 def test_apply_may_not_be_silent_for_an_election_timeout() -> None:
@@ -43,12 +43,12 @@ def test_apply_may_not_be_silent_for_an_election_timeout() -> None:
     for _ in range(7):
         node.wal.heard()
         node.tick()
-    assert node.complaint(never) == ""
+    assert node.unfit_reason(never) == ""
     node.wal.heard()
     node.tick()
-    assert node.complaint(never) == "apply is silent"
+    assert node.unfit_reason(never) == "apply is silent"
     node.apply.heard()
-    assert node.complaint(never) == ""
+    assert node.unfit_reason(never) == ""
 
 
 def test_wal_may_be_silent_as_long_as_a_disk_is_slow() -> None:
@@ -57,11 +57,11 @@ def test_wal_may_be_silent_as_long_as_a_disk_is_slow() -> None:
     for tick in range(1, 20):
         node.apply.heard()
         node.tick()
-        assert node.complaint(yes) == ("wal is stopped" if tick >= 8 else "")
-        assert node.complaint(no if tick >= 8 else never) == ""
+        assert node.unfit_reason(yes) == ("wal is stopped" if tick >= 8 else "")
+        assert node.unfit_reason(no if tick >= 8 else never) == ""
     node.apply.heard()
     node.tick()
-    assert node.complaint(never) == "wal is silent"
+    assert node.unfit_reason(never) == "wal is silent"
 
 
 def test_a_new_process_is_asked_anew_and_has_yet_to_answer() -> None:
@@ -71,10 +71,10 @@ def test_a_new_process_is_asked_anew_and_has_yet_to_answer() -> None:
         node.wal.heard()
         node.tick()
     node.apply.restarted()
-    assert node.complaint(never) == "apply is silent"
+    assert node.unfit_reason(never) == "apply is silent"
     assert node.tick().apply
     node.apply.heard()
-    assert node.complaint(never) == ""
+    assert node.unfit_reason(never) == ""
 
 
 def test_a_silent_apply_that_works_has_as_long_as_wal() -> None:
@@ -82,7 +82,7 @@ def test_a_silent_apply_that_works_has_as_long_as_wal() -> None:
     for _ in range(99):
         liveness.tick()
         liveness.wal.heard()
-    assert liveness.complaint(lambda: False, lambda: True) == ""
-    assert liveness.complaint(lambda: False, lambda: False) == "apply is silent"
+    assert liveness.unfit_reason(lambda: False, lambda: True) == ""
+    assert liveness.unfit_reason(lambda: False, lambda: False) == "apply is silent"
     liveness.tick()
-    assert liveness.complaint(lambda: False, lambda: True) == "apply is silent"
+    assert liveness.unfit_reason(lambda: False, lambda: True) == "apply is silent"

@@ -54,15 +54,15 @@ class LivenessCheck:
             self._mailbox.send(WAL, LivenessQuery())
         if questions.apply:
             self._mailbox.send(APPLY, LivenessQuery())
-        complaint = self._liveness.complaint(self._is_wal_stopped, self._is_apply_busy)
-        core.set_fit(is_fit=not complaint)
+        reason = self._liveness.unfit_reason(self._is_wal_stopped, self._is_apply_busy)
+        core.set_fit(is_fit=not reason)
         if core.is_fit == self._was_fit:
             return
         self._was_fit = core.is_fit
         if self._was_fit:
             self._log.info("fit to lead again")
         else:
-            self._log.warning("not fit to lead", reason=complaint or core.unfit_reason())
+            self._log.warning("not fit to lead", reason=reason or core.unfit_reason())
 
     def _is_wal_stopped(self) -> bool:
         return self.wal_pid != 0 and is_stopped(self.wal_pid)

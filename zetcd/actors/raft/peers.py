@@ -47,7 +47,7 @@ _JOIN_DECODER: Final = UnionDecoder(PeerJoin)
 _CONTROL_DECODER: Final = UnionDecoder(PeerControl)
 
 #: What peers do wrong is logged at most this often: they repeat it with every heartbeat.
-_COMPLAINT_INTERVAL_SECONDS: Final = 5.0
+_WARNING_INTERVAL_SECONDS: Final = 5.0
 #: Send this member's address again and again to a member that has been silent for this time.
 _INTRODUCTION_INTERVAL_SECONDS: Final = 1.0
 #: A member that has just become reachable is sent it within this time.
@@ -117,10 +117,10 @@ class Peers:
         self._introduction = self._own_introduction()
         self._next_rejection = now
         self._next_answer = now
-        #: Frames that could not be decoded since they were last complained of, and the last one.
+        #: Frames that could not be decoded since they were last logged, and the last one.
         self._malformed_count = 0
         self._malformed_last = ""
-        self._next_complaint = 0.0
+        self._next_warning = 0.0
 
     def await_core(self) -> None:
         """Tell other members nothing until `core_started`: without a greeting they would assume an old version."""
@@ -229,7 +229,7 @@ class Peers:
 
     def advance(self, now: float) -> MemberTable | None:
         """Say what is due, and maintain the links; return whom to send to, None = as before."""
-        self.complain(now)
+        self.log_warnings(now)
         self.introduce(now)
         self.notify_removed(now)
         return self._maintain_links(now)
@@ -362,16 +362,16 @@ class Peers:
         self._next_care = 0.0
         return self._addresses.numeric(urls)
 
-    # --- complaints -------------------------------------------------------------------------------
+    # --- warnings -------------------------------------------------------------------------------
 
     def malformed(self, sender: NodeID, error: Exception) -> None:
         """Note a frame that could not be decoded."""
         self._malformed_count += 1
         self._malformed_last = f"member {sender:016x}: {error}"
 
-    def complain(self, now: float) -> None:
+    def log_warnings(self, now: float) -> None:
         """Log what was wrong with frames of peers, now and then."""
-        if now < self._next_complaint:
+        if now < self._next_warning:
             return
         reasons = self._links.rejections()
         for reason in reasons:
@@ -383,4 +383,4 @@ class Peers:
             self._malformed_count = 0
         elif not reasons:
             return
-        self._next_complaint = now + _COMPLAINT_INTERVAL_SECONDS
+        self._next_warning = now + _WARNING_INTERVAL_SECONDS

@@ -20,7 +20,7 @@ from zetcd.version import LOG_VERSION, first_release_with, is_release
 _SENDERS_MAX: Final = 64
 #: While a member runs 0.1.0, apply is reminded this often: its correction of the log may be lost.
 _REMINDER_SECONDS: Final = 1.0
-_COMPLAINT_SECONDS: Final = 10.0
+_WARNING_SECONDS: Final = 10.0
 
 
 class PeerVersions:
@@ -33,14 +33,14 @@ class PeerVersions:
         self._peers: dict[NodeID, MemberVersion] = {}
         self._next_reminder: dict[NodeID, float] = {}
         self.cluster = ClusterVersion()
-        self._next_complaint = 0.0
+        self._next_warning = 0.0
 
     def refuses_unnamed(self, sender: NodeID, now: float) -> bool:
         """Return whether to ignore a frame that names no version: 0.2.0 would execute fenced and refused writes."""
         if not self.cluster.log_version:
             return False
-        if now >= self._next_complaint:
-            self._next_complaint = now + _COMPLAINT_SECONDS
+        if now >= self._next_warning:
+            self._next_warning = now + _WARNING_SECONDS
             needed = first_release_with(self.cluster.log_version)
             reason = (
                 f"member {sender:016x} runs a version before 0.3.0, and the cluster needs {needed}"

@@ -45,16 +45,16 @@ def run_as_etcd(arguments: Sequence[str], environment: Mapping[str, str]) -> NoR
     """Do what etcd does with these arguments and variables; ends the process."""
     require_asserts()
     if arguments and arguments[0] in _SUBCOMMANDS:
-        _complain(f"zetcd etcd {arguments[0]} is not implemented; {_SUBCOMMANDS[arguments[0]]}")
+        _print_error(f"zetcd etcd {arguments[0]} is not implemented; {_SUBCOMMANDS[arguments[0]]}")
         sys.exit(_FAILED)
     try:
         settings, rest = read_command_line(arguments)
     except HelpWanted:
-        _complain(USAGE)
+        _print_error(USAGE)
         sys.stdout.write(help_text() + "\n")
         sys.exit(ExitCode.OK)
     except UsageError as error:
-        _complain(f"{error}\n{USAGE}")
+        _print_error(f"{error}\n{USAGE}")
         sys.exit(_USAGE)
     if not rest and settings.given.get("version"):
         _print_versions()
@@ -141,7 +141,7 @@ def _gather(settings: Settings, rest: Sequence[str], environment: Mapping[str, s
 
 
 def _run(config: Config, environment: Mapping[str, str], *, is_forced: bool) -> NoReturn:
-    # Help and complaints come at once.
+    # Help and errors come at once.
     from zetcd.commands.etcd.new_cluster import force_new_cluster, forget  # noqa: PLC0415
     from zetcd.commands.supervise import run_node  # noqa: PLC0415
 
@@ -174,5 +174,5 @@ def _print_versions() -> None:
     )
 
 
-def _complain(text: str) -> None:
+def _print_error(text: str) -> None:
     sys.stderr.write(text + "\n")

@@ -1,4 +1,4 @@
-"""The values of flags: Go's notation to Python's values, with Go's and etcd's complaints; pure."""
+"""The values of flags: Go's notation to Python's values, with Go's and etcd's error messages; pure."""
 
 from __future__ import annotations
 

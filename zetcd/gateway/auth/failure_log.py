@@ -8,7 +8,7 @@ from zetcd.errors import AuthFailed, InvalidAuthToken, RequestTooManyRequests, Z
 from zetcd.gateway.pending import Credentials, Pending
 from zetcd.messages.auth import AuthenticateRequest
 from zetcd.messages.request_text import escaped
-from zetcd.telemetry.rate_limited_log import Complaints
+from zetcd.telemetry.rate_limited_log import RateLimitedLog
 
 
 def no_origin(_request_id: int, _credentials: Credentials) -> tuple[str, str]:
@@ -31,8 +31,8 @@ class FailureLog:
         #: Returns whose token it was, if it was ever valid here.
         self.user_of: Callable[[str], str] = no_user
         # Separate, so that tokens that expire together do not hide wrong passwords.
-        self._passwords = Complaints()
-        self._tokens = Complaints()
+        self._passwords = RateLimitedLog()
+        self._tokens = RateLimitedLog()
         #: Requests that were refused because too many others waited.
         self.overload_count = 0
 
@@ -48,7 +48,7 @@ class FailureLog:
             protocol, address = self.origin_of(pending.request_id, pending.credentials)
             user = escaped(request.name.encode())
             whose = f"{user} {_host(protocol, address)}"
-            self._passwords.tell(
+            self._passwords.warn(
                 "failed to authenticate", error.text, now, whose, user=user, remote_addr=address
             )
         else:
@@ -61,7 +61,7 @@ class FailureLog:
             user = escaped(self.user_of(credentials.token).encode())
             whose = f"{user} {_host(protocol, address)}"
             reason = error.detail or error.text
-            self._tokens.tell(
+            self._tokens.warn(
                 "invalid auth token", reason, now, whose, user=user, remote_addr=address
             )
 

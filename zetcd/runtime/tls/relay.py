@@ -64,7 +64,7 @@ from zetcd.runtime.tls.peer_connector import (
 )
 from zetcd.runtime.tls.peer_hosts import PROTOCOL, PeerHosts, own_hosts
 from zetcd.runtime.tls.renewal import renewals
-from zetcd.telemetry.rate_limited_log import Complaints
+from zetcd.telemetry.rate_limited_log import RateLimitedLog
 
 #: Time for a TLS handshake on an incoming connection.
 HANDSHAKE_SECONDS: Final = 5.0
@@ -133,7 +133,7 @@ class PeerRelay:
         self._checks = PeerNames(self._names)
         self._hosts = PeerHosts(config)
         self._connector = PeerConnector(self._names, self._hosts)
-        self._complaints = Complaints()
+        self._warnings = RateLimitedLog()
         #: Every end that is open.
         self._ends: set[PipedEnd] = set()
         self._drained: asyncio.Future[None] | None = None
@@ -200,7 +200,7 @@ class PeerRelay:
                 accepted = await _accepted(listener)
             except OSError as error:
                 pending.release()
-                self._complain("cannot accept connections of peers", error)
+                self._warn("cannot accept connections of peers", error)
                 await asyncio.sleep(_ACCEPT_PAUSE_SECONDS)
                 continue
             carry = self._carry(accepted, is_inbound=is_inbound)
@@ -218,10 +218,10 @@ class PeerRelay:
             else:
                 accepted.close()
 
-    def _complain(self, event: str, error: BaseException | str, **fields: str) -> None:
+    def _warn(self, event: str, error: BaseException | str, **fields: str) -> None:
         """Log a trouble, unless the same has been said just now."""
         now = asyncio.get_running_loop().time()
-        self._complaints.tell(event, error, now, fields.get("peer", ""), **fields)
+        self._warnings.warn(event, error, now, fields.get("peer", ""), **fields)
 
     async def _renew_forever(self) -> None:
         async for credentials in renewals(self._files, lambda: _read_credentials(self._config)):
@@ -232,7 +232,7 @@ class PeerRelay:
     def _close_if_revoked(self, transport: asyncio.Transport) -> None:
         tls = transport.get_extra_info("ssl_object")
         if tls is not None and self._credentials.admission.is_revoked(tls):
-            self._complain("closed a peer connection", "its certificate is revoked")
+            self._warn("closed a peer connection", "its certificate is revoked")
             transport.abort()
 
     # --- from other members -----------------------------------------------------------------------
@@ -250,7 +250,7 @@ class PeerRelay:
         except (Refused, OSError, ValueError) as error:
             accepted.close()
             self._refused_count += 1
-            self._complain(
+            self._warn(
                 "rejected connection on peer endpoint", error, remote_addr=shown_address(peer)
             )
             return
@@ -325,12 +325,12 @@ class PeerRelay:
                 destination = await self._destination(near)
         except (ConnectionError, TimeoutError, ValueError) as error:
             near.transport.abort()
-            self._complain("rejected connection on peer tunnel", error)
+            self._warn("rejected connection on peer tunnel", error)
             return
         if destination is None:
             near.write(reply(NOT_ALLOWED))
             near.finish()
-            self._complain("rejected connection on peer tunnel", "it does not know the key")
+            self._warn("rejected connection on peer tunnel", "it does not know the key")
             return
         # At once, before it is true: libzmq 4.3.5 may abort a process whose request was refused. What fails
         # afterwards is the end of a connection, which it takes well.
@@ -356,7 +356,7 @@ class PeerRelay:
             self._failed_count += 1
             near.finish()
             self._pace.lost(destination, is_refusal=True)
-            self._complain_of(destination, error)
+            self._warn_of(destination, error)
             return
         self._opened(far)
         self._outbound[far] = destination
@@ -375,15 +375,15 @@ class PeerRelay:
             is_refusal = not end.bytes_in and not end.is_finishing
             self._pace.lost(destination, is_refusal=is_refusal)
             if is_refusal:
-                self._complain_of(destination, f"{UNWELCOME} ({error or 'without a word'})")
+                self._warn_of(destination, f"{UNWELCOME} ({error or 'without a word'})")
         if self._drained is not None and not self._ends and not self._drained.done():
             self._drained.set_result(None)
 
-    def _complain_of(self, destination: Destination, error: BaseException | str) -> None:
+    def _warn_of(self, destination: Destination, error: BaseException | str) -> None:
         where = f"{destination.host}:{destination.port}"
         if isinstance(error, ssl.SSLCertVerificationError):
             error = f"{error}{hint_of(error)}"
-        self._complain("cannot connect to a peer", error, peer=where)
+        self._warn("cannot connect to a peer", error, peer=where)
 
 
 async def _accepted(listener: socket.socket) -> socket.socket:
