@@ -13,7 +13,7 @@ from cryptography import x509
 from zetcd import __version__
 from zetcd.commands.backup.commands import backup_group
 from zetcd.config import parse_config
-from zetcd.config.warnings import remarks
+from zetcd.config.warnings import config_warnings
 from zetcd.operator.manifests import KEEP_ARCHIVING
 
 pytestmark = pytest.mark.charts
@@ -106,7 +106,7 @@ def test_it_passes_lint_and_zetcd_accepts_what_it_writes(values):
         f"main-{n}" for n in range(values.get("replicas", 3))
     ]
     assert len({each.cluster_id() for each in configs}) == 1
-    assert [list(remarks(each)) for each in configs] == [[]] * len(configs)
+    assert [list(config_warnings(each)) for each in configs] == [[]] * len(configs)
     mounted = {
         mount["name"] for each in containers_of(objects).values() for mount in each["volumeMounts"]
     }

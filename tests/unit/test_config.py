@@ -26,7 +26,7 @@ from zetcd.config.auto_compaction import parse_retention
 from zetcd.config.loading import SOCKET_PATH_BYTES_MAX
 from zetcd.config.sections import GIB, MIB
 from zetcd.config.urls import format_initial_cluster, parse_initial_cluster, parse_url
-from zetcd.config.warnings import remarks
+from zetcd.config.warnings import config_warnings
 
 EXAMPLES = sorted((Path(__file__).parents[2] / "examples").glob("*.toml"))
 THREE = "node0=tcp://127.0.0.1:2380,node1=tcp://127.0.0.1:2390,node2=tcp://127.0.0.1:2400"
@@ -316,16 +316,16 @@ def test_at_least_one_url_is_needed() -> None:
 
 def test_every_interface_can_be_listened_on_and_is_not_worth_advertising() -> None:
     config = parse_config('listen-peer-urls = "tcp://0.0.0.0:2380"')
-    (remark,) = remarks(config)
-    assert remark.key == "initial-advertise-peer-urls"
-    assert "every interface" in remark.why
+    (warning,) = config_warnings(config)
+    assert warning.key == "initial-advertise-peer-urls"
+    assert "every interface" in warning.why
     config = parse_config(
         """
         listen-peer-urls = "tcp://0.0.0.0:2380"
         initial-advertise-peer-urls = "tcp://10.0.0.1:2380"
         """
     )
-    assert list(remarks(config)) == []
+    assert list(config_warnings(config)) == []
 
 
 def test_port_0_is_a_free_port_wherever_the_member_names_it() -> None:
@@ -350,16 +350,16 @@ def test_port_0_is_a_free_port_wherever_the_member_names_it() -> None:
 
 
 @pytest.mark.parametrize("value", ["ms = 1000", 'file = "/tmp/delay"'])
-def test_a_log_that_is_slowed_down_for_a_test_is_remarked_on(value: str) -> None:
-    (remark,) = remarks(parse_config(f"[wal]\ntest-fdatasync-delay-{value}"))
-    assert f"{remark.key} = {remark.value}" == f"wal.test-fdatasync-delay-{value}"
-    assert "delays every write" in remark.why
+def test_a_log_that_is_slowed_down_for_a_test_is_warned_of(value: str) -> None:
+    (warning,) = config_warnings(parse_config(f"[wal]\ntest-fdatasync-delay-{value}"))
+    assert f"{warning.key} = {warning.value}" == f"wal.test-fdatasync-delay-{value}"
+    assert "delays every write" in warning.why
 
 
-def test_large_requests_are_remarked_on() -> None:
-    assert list(remarks(parse_config("max-request-bytes = 10485760"))) == []
-    (remark,) = remarks(parse_config("max-request-bytes = 10485761"))
-    assert "at most 10485760 is recommended" in remark.mend
+def test_large_requests_are_warned_of() -> None:
+    assert list(config_warnings(parse_config("max-request-bytes = 10485760"))) == []
+    (warning,) = config_warnings(parse_config("max-request-bytes = 10485761"))
+    assert "at most 10485760 is recommended" in warning.mend
 
 
 @pytest.mark.parametrize(

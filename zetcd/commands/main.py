@@ -155,10 +155,10 @@ def config() -> None:
 @click.option("--show", is_flag=True, help="Print every setting, defaults included.")
 def check(config_file: Path, *, show: bool) -> None:
     """Check CONFIG_FILE and print every problem at once."""
-    from zetcd.config.warnings import remarks  # noqa: PLC0415
+    from zetcd.config.warnings import config_warnings  # noqa: PLC0415
 
     found = _load(config_file, {})
-    for each in (*remarks(found), *_ignored_variables(found)):
+    for each in (*config_warnings(found), *_ignored_variables(found)):
         click.echo(f"warning: {each}", err=True)
     click.echo(found.to_toml(is_whole=True) if show else f"{config_file}: no problems")
 

@@ -31,7 +31,7 @@ from zetcd.commands.lean_start import preload_cryptography
 from zetcd.config import Config
 from zetcd.config.loading import holds_log, spare_runtime_dir
 from zetcd.config.native_urls import all_urls
-from zetcd.config.warnings import remarks
+from zetcd.config.warnings import config_warnings
 from zetcd.errors import ExitCode, Problem, ZetcdError, exit_code_of, require_asserts
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.overwritten import return_to_copy
@@ -198,7 +198,7 @@ def _log_start(config: Config, warnings: Sequence[Problem]) -> None:
             "checksums are computed in Python, a thousand times slower: large writes will time out",
             mend="use a system with glibc, or build google-crc32c with the C library crc32c",
         )
-    for each in (*remarks(config), *warnings):
+    for each in (*config_warnings(config), *warnings):
         log.warning(
             "a setting may be a mistake",
             setting=each.key,

@@ -23,7 +23,7 @@ _ADVERTISED: Final = (
 )
 
 
-def remarks(config: Config) -> Iterator[Problem]:
+def config_warnings(config: Config) -> Iterator[Problem]:
     """Yield what a person should know about a configuration that is valid."""
     for attribute, schemes, who in _ADVERTISED:
         for url in getattr(config, attribute):

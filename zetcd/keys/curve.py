@@ -1,6 +1,6 @@
 """The files with keys of the native protocol's encryption: making them, reading them.
 
-A key is a line of text, and whose it is stands behind it; a line that begins with ``#`` is a remark.
+A key is a line of text, and whose it is stands behind it; a line that begins with ``#`` is a comment.
 
     curve-public Yne@$w-vo<fVvi]a<NY6T1ed:M$fCG*[IaLV{hID alice
     curve-secret D:)Q[IlAW!ahhC2ac:9*A}h:p?([4%wOTJ%JR%cs alice

@@ -1,6 +1,6 @@
 """Encrypts what goes to disk: the key file, and the format of encrypted data.
 
-A key is a line of text, 32 random bytes in base64; a line that begins with ``#`` is a remark. The first key encrypts,
+A key is a line of text, 32 random bytes in base64; a line that begins with ``#`` is a comment. The first key encrypts,
 all decrypt. The line ``clear`` in the first place stops encrypting::
 
     # openssl rand -base64 32

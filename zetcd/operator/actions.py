@@ -194,7 +194,7 @@ class Step(Struct, frozen=True):
     text: str
     actions: tuple[Action, ...] = ()
     #: Without actions: later rules may act meanwhile.
-    is_remark: bool = False
+    is_notice: bool = False
     #: The name of the rule; `decide` fills it in.
     rule: str = ""
 
@@ -204,6 +204,6 @@ def step(state: State, text: str, *actions: Action) -> Step:
     return Step(state, text, actions)
 
 
-def remark(state: State, text: str) -> Step:
+def notice(state: State, text: str) -> Step:
     """Return a step that only reports."""
-    return Step(state, text, is_remark=True)
+    return Step(state, text, is_notice=True)

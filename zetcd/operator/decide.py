@@ -105,7 +105,7 @@ def _first(cluster: Cluster) -> Step:
         said.append(replace(found, rule=rule.__name__))
         if found.actions:
             return said[-1]
-        if not found.is_remark:
+        if not found.is_notice:
             break
     return said[0] if said else Step(State.READY, "")
 

@@ -6,7 +6,7 @@ import pytest
 
 from zetcd.config import parse_config
 from zetcd.config.auth_token import JwtOptions, parse_auth_token
-from zetcd.config.warnings import remarks
+from zetcd.config.warnings import config_warnings
 from zetcd.errors import ConfigError
 
 KEYS = "priv-key=/a,pub-key=/b"
@@ -43,6 +43,6 @@ def test_what_is_wrong_is_named(text: str, reason: str) -> None:
         parse_config(f'auth-token = "{text}"')
 
 
-def test_an_option_that_nobody_knows_is_remarked_upon() -> None:
+def test_an_option_that_nobody_knows_is_warned_of() -> None:
     config = parse_config(f'auth-token = "jwt,sign-method=RS256,{KEYS},colour=red"')
-    assert [each.value for each in remarks(config)] == ["colour"]
+    assert [each.value for each in config_warnings(config)] == ["colour"]

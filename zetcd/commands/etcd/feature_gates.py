@@ -67,7 +67,7 @@ def _check_conflicts(gates: Mapping[str, bool], flags: Mapping[str, bool]) -> No
             )
 
 
-def remarks(gates: Mapping[str, bool]) -> tuple[str, ...]:
+def gate_warnings(gates: Mapping[str, bool]) -> tuple[str, ...]:
     """Return a warning for each gate that is on and changes nothing here."""
     return tuple(
         f"feature gate {name} is ignored: {GATES[name]}"

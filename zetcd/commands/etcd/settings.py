@@ -30,7 +30,7 @@ class Settings:
     given: dict[str, Value] = field(default_factory=dict)
     #: The YAML file they come from; empty = command line and environment.
     file: str = ""
-    #: Remarks about how they were set, for the log.
+    #: Warnings about how they were set, for the log.
     warnings: list[str] = field(default_factory=list)
 
     def values(self) -> dict[str, Value]:

@@ -8,7 +8,7 @@ from typing import Final
 
 from zetcd.commands.etcd.checks import LOG_LEVELS, initial_cluster_of, urls_of
 from zetcd.commands.etcd.config_file import ALLOWED_CN
-from zetcd.commands.etcd.feature_gates import read_gates, remarks
+from zetcd.commands.etcd.feature_gates import gate_warnings, read_gates
 from zetcd.commands.etcd.flags import (
     DEPRECATED,
     EXPERIMENTAL_GATES,
@@ -102,7 +102,7 @@ def translate(settings: Settings, *, has_data: bool = False) -> Translation:
     for assignment in own if isinstance(own, tuple) else ():
         _assign(table, assignment)
     gates = read_gates(str(settings.value("feature-gates")), settings.gate_flags())
-    warnings = (*settings.warnings, *_ignored(settings, values), *changed, *remarks(gates))
+    warnings = (*settings.warnings, *_ignored(settings, values), *changed, *gate_warnings(gates))
     return Translation(table, warnings)
 
 

@@ -25,7 +25,7 @@ from zetcd.operator.actions import (
     RemoveMember,
     State,
     Step,
-    remark,
+    notice,
     step,
 )
 from zetcd.operator.cluster import Cluster, Replica
@@ -71,11 +71,11 @@ def _give_up_volume(cluster: Cluster, replica: Replica, damage: str) -> Step:
     if not cluster.can_stop(replica):
         if _is_corrupt_one_of_two(cluster, replica):
             return _remove(cluster, replica, State.REPLACING, damage)
-        return remark(State.DEGRADED, f"refill {name} when the others can spare it: {damage}")
+        return notice(State.DEGRADED, f"refill {name} when the others can spare it: {damage}")
     if claim is not None and (pod is None or not pod.is_running):
         return step(State.REPLACING, f"retire {claim.name}: {damage}", cluster.retire(claim))
     if pod is None or pod.is_terminating:
-        return remark(State.REPLACING, f"refill {name} when its old pod has ended")
+        return notice(State.REPLACING, f"refill {name} when its old pod has ended")
     return step(State.REPLACING, f"stop {name} to refill it: {damage}", EvictPod(pod))
 
 
@@ -131,7 +131,7 @@ def finish_joining(cluster: Cluster) -> Step | None:
             if why:
                 return step(state, f"give up {each.name}: {why}", cluster.retire(each.claim))
             if not cluster.can_add:
-                return remark(state, f"add {each.name} when all members are ready and vote")
+                return notice(state, f"add {each.name} when all members are ready and vote")
             return step(
                 state, f"add {each.name} as a learner", AddLearner(cluster.via(), each.name)
             )
@@ -153,7 +153,7 @@ def grow(cluster: Cluster) -> Step | None:
         return None
     state = cluster.activity or State.SCALING
     if not cluster.can_add:
-        return remark(state, "add a member when all others are ready and vote")
+        return notice(state, "add a member when all others are ready and vote")
     create = cluster.new_claim()
     return step(state, f"create the volume of {create.claim.member}", create)
 
@@ -227,8 +227,8 @@ def update(cluster: Cluster) -> Step | None:
         is_next = each is chosen and each.pod is not None and not each.pod.is_terminating
         if not is_next and not cluster.is_steady(each):
             if not each.counts and cluster.has_lasted(each.pod, cluster.waits.patience):
-                return remark(State.STUCK, f"the update has stopped: {each.name} is not ready")
-            return remark(State.UPDATING, f"continue the update when {each.name} has settled")
+                return notice(State.STUCK, f"the update has stopped: {each.name} is not ready")
+            return notice(State.UPDATING, f"continue the update when {each.name} has settled")
     if chosen is None:
         return step(
             State.UPDATING, "the update is complete", cluster.save(applied=cluster.template)
@@ -237,7 +237,7 @@ def update(cluster: Cluster) -> Step | None:
     is_alone = cluster.voter_count == 1
     is_corrupt = any(each.alarm is AlarmType.CORRUPT for each in cluster.world.alarms)
     if is_corrupt or chosen.claim is None or not (is_alone or cluster.can_stop(chosen)):
-        return remark(State.UPDATING, f"restart {chosen.name} when the others can spare it")
+        return notice(State.UPDATING, f"restart {chosen.name} when the others can spare it")
     begins = cluster.template.version != record.applied.version and outdated == cluster.replicas
     revision = max(each.answer.revision for each in cluster.replicas)
     note = [cluster.save(upgrade_revision=revision)] if begins else []

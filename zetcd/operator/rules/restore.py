@@ -19,7 +19,7 @@ from zetcd.operator.actions import (
     Save,
     State,
     Step,
-    remark,
+    notice,
     step,
 )
 from zetcd.operator.cluster import Cluster, leader_of
@@ -88,7 +88,7 @@ def _take_volumes(cluster: Cluster, order: Restore) -> Step:
         text = (
             f"there are no volumes {order.source.volumes}; there are: {', '.join(kept) or 'none'}"
         )
-        return remark(State.STUCK, f"restore {order.id}: {text}")
+        return notice(State.STUCK, f"restore {order.id}: {text}")
     return _switch(cluster, order, f"continue with the volumes {order.source.volumes}")
 
 
@@ -142,16 +142,16 @@ def _of_job(cluster: Cluster, job: Pod) -> Step:
     if job.is_finished and not job.is_terminating:
         again = cluster.names.kubectl(f"delete pod {job.name}")
         text = f"Write another spec.restore with a new id, remove it, or try again: {again}"
-        return remark(
+        return notice(
             State.STUCK, f"restore {job.restore} has failed: {_in_fields(job.error)}. {text}"
         )
     if advice := if_unreachable(cluster, [job]):
-        return remark(State.STUCK, advice)
+        return notice(State.STUCK, advice)
     if job.obstacle and cluster.has_lasted(job, cluster.waits.settle):
         text = "To try with a new volume, write spec.restore with a new id"
-        return remark(State.STUCK, f"restore {job.restore} cannot start: {job.obstacle}. {text}")
+        return notice(State.STUCK, f"restore {job.restore} cannot start: {job.obstacle}. {text}")
     logs = cluster.names.kubectl(f"logs {job.name}")
-    return remark(State.RESTORING, f"restore {job.restore} runs: {logs}")
+    return notice(State.RESTORING, f"restore {job.restore} runs: {logs}")
 
 
 def _in_fields(error: str) -> str:
@@ -170,7 +170,7 @@ def _choose_survivor(cluster: Cluster, order: Restore) -> Step:
     names = [each.name for each in usable_survivors(cluster)]
     if name not in names:
         text = f"{name} has no usable data; the survivors are: {', '.join(names) or 'none'}"
-        return remark(State.STUCK, f"restore {order.id}: {text}")
+        return notice(State.STUCK, f"restore {order.id}: {text}")
     return step(
         State.RESTORING,
         f"continue from {name} alone",
@@ -198,11 +198,11 @@ def force_survivor(cluster: Cluster) -> Step | None:
         start = CreateJob(claim, cluster.template_for(claim), order)
         return step(State.RESTORING, f"make {record.survivor} the only member", start)
     if job.is_terminating or not job.is_finished:
-        return replace(_of_job(cluster, job), is_remark=False)
+        return replace(_of_job(cluster, job), is_notice=False)
     if job.exit_code != 0:
         if cluster.spec.restore is None:
             return step(State.RESTORING, "the restore is taken back", cluster.save(survivor=""))
-        return replace(_of_job(cluster, job), is_remark=False)
+        return replace(_of_job(cluster, job), is_notice=False)
     others = [cluster.retire(e.claim) for e in cluster.replicas if e.claim and e.claim != claim]
     text = f"{record.survivor} is the only member"
     return step(State.RESTORING, text, *others, cluster.save(survivor=""))

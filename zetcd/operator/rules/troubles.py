@@ -8,7 +8,7 @@ from typing import Final
 from zetcd.errors import ExitCode
 from zetcd.health.verdict import MemberState, quorum_of
 from zetcd.messages.request_text import printable
-from zetcd.operator.actions import State, Step, remark, step
+from zetcd.operator.actions import State, Step, notice, step
 from zetcd.operator.cluster import Cluster, Replica, leader_of
 from zetcd.operator.names import place_in_pod
 from zetcd.operator.rules.advice import restore_command, trouble_of
@@ -125,7 +125,7 @@ def member_down(cluster: Cluster) -> Step | None:
         text = f"the update has stopped; correct the spec or take it back. {text}"
     elif pod.exit_code == ExitCode.DATA_DIR and record.upgrade_revision and cluster.spec.backup:
         text += f" Before the last change of version, the revision was {record.upgrade_revision}."
-    return remark(trouble.state, text)
+    return notice(trouble.state, text)
 
 
 def no_leader(cluster: Cluster) -> Step | None:
@@ -152,11 +152,11 @@ def unknown_members(cluster: Cluster) -> Step | None:
     for each in cluster.unknown:
         urls = printable(",".join(each.peer_urls))
         text = f"the member at {urls} is not the operator's. To remove it: zetcdctl member remove {each.id:x}"
-        return remark(State.DEGRADED, text)
+        return notice(State.DEGRADED, text)
     for replica in cluster.voters:
         if not replica.counts:
             is_filled = replica.health and replica.health.state is MemberState.RECOVERING
             why = ": the leader copies the store to it" if is_filled else ""
             text = f"wait for {replica.name} to be ready{why}"
-            return remark(cluster.activity or State.DEGRADED, text)
+            return notice(cluster.activity or State.DEGRADED, text)
     return None

@@ -22,7 +22,7 @@ from zetcd.operator.actions import (
     State,
     Step,
     WriteObject,
-    remark,
+    notice,
     step,
 )
 from zetcd.operator.cluster import Cluster, Replica
@@ -142,7 +142,7 @@ def disarm(cluster: Cluster) -> Step | None:
     for alarm in cluster.world.alarms:
         if alarm.alarm is AlarmType.CORRUPT and not alarm.member_id:
             text = 'the members differ, and no majority agrees: see "Damaged data" in docs/troubleshooting.md'
-            return remark(State.STUCK, text)
+            return notice(State.STUCK, text)
         if has_room if alarm.alarm is AlarmType.NOSPACE else alarm.member_id not in ids:
             text = f"disarm the alarm {alarm.alarm.name}"
             return step(State.DEGRADED, text, Disarm(cluster.via(), alarm))
@@ -151,8 +151,8 @@ def disarm(cluster: Cluster) -> Step | None:
             text = (
                 "the store is full and refuses writes: raise spec.quota, or delete keys and compact"
             )
-            return remark(State.STUCK, text)
-        return remark(State.STUCK, "the alarm CORRUPT is back for a member that was just refilled")
+            return notice(State.STUCK, text)
+        return notice(State.STUCK, "the alarm CORRUPT is back for a member that was just refilled")
     return None
 
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.commands.etcd.feature_gates import read_gates, remarks
+from zetcd.commands.etcd.feature_gates import gate_warnings, read_gates
 from zetcd.commands.etcd.settings import LauncherError
 
 
 def test_gates_of_both_kinds() -> None:
     gates = read_gates("InitialCorruptCheck=true, AllBeta=false", {"CompactHashCheck": True})
     assert gates == {"InitialCorruptCheck": True, "AllBeta": False, "CompactHashCheck": True}
-    assert remarks(gates) == (
+    assert gate_warnings(gates) == (
         (
             "feature gate InitialCorruptCheck is ignored: "
             "members compare their histories while they serve, not before"

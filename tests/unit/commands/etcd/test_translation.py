@@ -11,7 +11,7 @@ from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.translation import translate
 from zetcd.commands.etcd.values import default_of
 from zetcd.config import Config, TransportSecurity, config_from_table
-from zetcd.config.warnings import remarks
+from zetcd.config.warnings import config_warnings
 from zetcd.errors import ConfigError
 
 
@@ -243,7 +243,7 @@ def test_an_obsolete_cipher_suite_is_ignored_with_a_warning() -> None:
     old, usable = "TLS_RSA_WITH_3DES_EDE_CBC_SHA", "TLS_RSA_WITH_AES_128_GCM_SHA256"
 
     def said(names: str) -> list[str]:
-        found = remarks(config_of(f"--cipher-suites={names}"))
+        found = config_warnings(config_of(f"--cipher-suites={names}"))
         return [str(each) for each in found if each.key == "cipher-suites"]
 
     (warning,) = said(f"{old},{usable}")
