@@ -22,7 +22,7 @@ from zetcd.scalars import NodeID
 _DECODER: Final = UnionDecoder(PeerJoin)
 _ASK_INTERVAL_SECONDS: Final = 0.3
 #: The others have so long to answer, too: one of them may know better.
-_GATHERING_SECONDS: Final = 1.0
+_MORE_ANSWERS_SECONDS: Final = 1.0
 
 
 class Questions:
@@ -65,7 +65,7 @@ class Questions:
 
     def _decide(self) -> None:
         is_complete = len(self._answers) >= len(self._joining.asked_urls)
-        is_late = self._world.now >= self._since + _GATHERING_SECONDS
+        is_late = self._world.now >= self._since + _MORE_ANSWERS_SECONDS
         if self._is_over or not self._answers or not (is_complete or is_late):
             return
         try:

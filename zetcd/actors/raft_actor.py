@@ -282,7 +282,7 @@ class RaftActor(Actor):
         self._next_tick = max(self._next_tick + self._tick_seconds, now)
         self._feed.tick()
         if core.is_leader:
-            self._proposals.gathering.tick()
+            self._proposals.batching.tick()
         self._liveness.tick(core)
         core.tick()
         self._release.tell(core)
@@ -586,7 +586,7 @@ class RaftActor(Actor):
         self._reads.leader_changed(self._info)
         self._metrics.led(before, self._info)
         self._feed.hand_over()
-        self._proposals.gathering.reset()
+        self._proposals.batching.reset()
         self._log.info(
             "leadership changed",
             term=state.term,

@@ -20,8 +20,8 @@ from typing import Final
 
 #: A window lasts as long as its first answers took, within these limits. A client needs a fraction of a
 #: millisecond to send its next request, but on a machine whose cores all are busy clients are as slow as the rest.
-GATHER_SECONDS: Final = 0.004
-GATHER_SECONDS_MAX: Final = 0.016
+WINDOW_SECONDS: Final = 0.004
+WINDOW_SECONDS_MAX: Final = 0.016
 #: Weight of what followed the newest answers in the share that is expected to.
 _NEWEST_WEIGHT: Final = 0.25
 #: Below this share it is not worth waiting: a batch would hardly grow.
@@ -39,14 +39,14 @@ class BatchWait:
         self._arrivals = 0
         #: Monotonic seconds at which it closes, 0 = at most a window's length after the next question.
         self._until = 0.0
-        self._window_seconds = GATHER_SECONDS
+        self._window_seconds = WINDOW_SECONDS
 
     def answered(self, count: int, seconds: float = 0.0) -> None:
         """Note ``count`` answers, the newest request ``seconds`` old: opens a window, or adds to the open one."""
         if not self._answers:
             self._arrivals = 0
             self._until = 0.0
-            self._window_seconds = min(max(seconds, GATHER_SECONDS), GATHER_SECONDS_MAX)
+            self._window_seconds = min(max(seconds, WINDOW_SECONDS), WINDOW_SECONDS_MAX)
         self._answers += count
 
     def arrived(self) -> None:

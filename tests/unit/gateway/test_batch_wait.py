@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from zetcd.gateway.batch_wait import GATHER_SECONDS, GATHER_SECONDS_MAX, BatchWait
+from zetcd.gateway.batch_wait import WINDOW_SECONDS, WINDOW_SECONDS_MAX, BatchWait
 
 NOW = 100.0
 
@@ -17,7 +17,7 @@ def follow(wait: BatchWait, answers: int, arrivals: int, now: float) -> None:
     for _ in range(arrivals):
         wait.arrived()
         wait.is_expected(arrivals, now)
-    wait.is_expected(arrivals, now + GATHER_SECONDS)
+    wait.is_expected(arrivals, now + WINDOW_SECONDS)
 
 
 def test_without_answers_nobody_is_expected() -> None:
@@ -52,7 +52,7 @@ def test_it_says_when_they_leave_without_being_asked_to() -> None:
     wait.arrived()
     assert wait.leave_at(1) == 0  # nobody has said yet when the window began
     assert wait.is_expected(1, NOW)
-    assert wait.leave_at(1) == NOW + GATHER_SECONDS
+    assert wait.leave_at(1) == NOW + WINDOW_SECONDS
     wait.arrived()
     wait.arrived()
     assert wait.leave_at(3) == 0
@@ -63,15 +63,15 @@ def test_it_waits_no_longer_than_the_window() -> None:
     wait.answered(3)
     wait.arrived()
     assert wait.is_expected(1, NOW)
-    assert wait.leave_at(1) == NOW + GATHER_SECONDS
+    assert wait.leave_at(1) == NOW + WINDOW_SECONDS
     wait.answered(5)
-    assert wait.is_expected(1, NOW + GATHER_SECONDS / 2)
-    assert wait.leave_at(1) == NOW + GATHER_SECONDS
+    assert wait.is_expected(1, NOW + WINDOW_SECONDS / 2)
+    assert wait.leave_at(1) == NOW + WINDOW_SECONDS
     assert not wait.is_expected(1, wait.leave_at(1))
 
 
 @pytest.mark.parametrize(
-    ("took", "window"), [(0.001, GATHER_SECONDS), (0.01, 0.01), (3.0, GATHER_SECONDS_MAX)]
+    ("took", "window"), [(0.001, WINDOW_SECONDS), (0.01, 0.01), (3.0, WINDOW_SECONDS_MAX)]
 )
 def test_the_window_lasts_as_long_as_its_first_answers_took(took: float, window: float) -> None:
     wait = BatchWait()
@@ -110,7 +110,7 @@ def test_nobody_is_held_longer_than_a_window_after_answers(
             wait.arrived()
         if wait.is_expected(arrivals, now):
             asked_to_wait_since = min(asked_to_wait_since, now)
-            assert now - asked_to_wait_since < GATHER_SECONDS
-            assert now < wait.leave_at(arrivals) <= now + GATHER_SECONDS
+            assert now - asked_to_wait_since < WINDOW_SECONDS
+            assert now < wait.leave_at(arrivals) <= now + WINDOW_SECONDS
         else:
             asked_to_wait_since = float("inf")

@@ -31,7 +31,7 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.gateway import batching
-from zetcd.gateway.batch_wait import GATHER_SECONDS
+from zetcd.gateway.batch_wait import WINDOW_SECONDS
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.cluster import (
@@ -442,7 +442,7 @@ def test_reads_of_a_turn_share_a_round_and_later_ones_wait_for_the_next(stage: S
     assert not stage.has_answer(late)
     # Another one usually follows such answers: it waits for that one, but not for long.
     assert not stage.taken(ReadIndex)
-    stage.turn(GATHER_SECONDS)
+    stage.turn(WINDOW_SECONDS)
     assert stage.confirm_reads() == 1
     stage.turn()
     assert isinstance(stage.answer(late), RangeResponse)

@@ -1,6 +1,6 @@
 """When apply gets what is committed: at once if anybody may wait for it, else in larger batches.
 
-Each message costs apply a turn. So entries that nobody at this node waits for are gathered until the next tick.
+Each message costs apply a turn. So entries that nobody at this node waits for are batched until the next tick.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from zetcd.runtime.mailbox import Mailbox
 #: For this time after a request of this node's clients, committed entries go to apply at once.
 _AWAITED_SECONDS: Final = 1.0
 #: Otherwise they go at the next tick, or when this many entries wait.
-_GATHERED_ENTRIES_MAX: Final = 64
+_BATCHED_ENTRIES_MAX: Final = 64
 
 
 class ApplyFeed:
@@ -29,45 +29,45 @@ class ApplyFeed:
         #: ... or has asked for something so recently that an answer may be waited for: ticks left.
         self._awaited_ticks = 0
         #: Committed, and not yet handed to apply because nobody waits for it.
-        self.gathered: list[StorageApply] = []
-        self._gathered_count = 0
+        self.batched: list[StorageApply] = []
+        self._batched_count = 0
         #: Incarnation of apply that it is meant for.
-        self._gathered_for = 0
+        self._batched_for = 0
 
     def add(self, committed: StorageApply, *, is_urgent: bool) -> None:
         """Take what is committed; ``is_urgent``: others than this node's clients may wait for it."""
-        self.gathered.append(committed)
-        self._gathered_for = self._mailbox.incarnation_of(APPLY)
-        self._gathered_count += len(committed.entries)
+        self.batched.append(committed)
+        self._batched_for = self._mailbox.incarnation_of(APPLY)
+        self._batched_count += len(committed.entries)
         if (
             is_urgent
             or self.is_watched
             or self._awaited_ticks > 0
-            or self._gathered_count >= _GATHERED_ENTRIES_MAX
+            or self._batched_count >= _BATCHED_ENTRIES_MAX
         ):
             self.hand_over()
 
     def hand_over(self) -> None:
-        """Give apply everything gathered for it.
+        """Give apply everything batched for it.
 
         Not while it leaves its pipe full: then it gets it all at once when there is room again.
         """
-        if not self.gathered or self._mailbox.backlog(APPLY):
+        if not self.batched or self._mailbox.backlog(APPLY):
             return
-        if self._mailbox.incarnation_of(APPLY) != self._gathered_for:
+        if self._mailbox.incarnation_of(APPLY) != self._batched_for:
             # A new one has said `Hello`, which comes later in this turn: it says first where it stands.
             return
-        if len(self.gathered) == 1:
-            self._mailbox.send(APPLY, self.gathered[0])
+        if len(self.batched) == 1:
+            self._mailbox.send(APPLY, self.batched[0])
         else:
-            entries = tuple(entry for each in self.gathered for entry in each.entries)
-            self._mailbox.send(APPLY, StorageApply(entries, self.gathered[-1].committed))
+            entries = tuple(entry for each in self.batched for entry in each.entries)
+            self._mailbox.send(APPLY, StorageApply(entries, self.batched[-1].committed))
         self.forget()
 
     def forget(self) -> None:
-        """Drop what is gathered: apply gets it in another way."""
-        self.gathered.clear()
-        self._gathered_count = 0
+        """Drop what is batched: apply gets it in another way."""
+        self.batched.clear()
+        self._batched_count = 0
 
     def await_answer(self) -> None:
         """Note that a client of this node waits for something."""
@@ -80,7 +80,7 @@ class ApplyFeed:
         self.hand_over()
 
     def tick(self) -> None:
-        """Hand over what was gathered since the last tick."""
+        """Hand over what was batched since the last tick."""
         if self._awaited_ticks:
             self._awaited_ticks -= 1
         self.hand_over()

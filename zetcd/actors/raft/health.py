@@ -1,4 +1,4 @@
-"""Exchanges health reports with the other members, and gathers what a verdict rests on (`zetcd.health`).
+"""Exchanges health reports with the other members, and collects what a verdict rests on (`zetcd.health`).
 
 A report travels in a `PeerIntroduction` without URLs, which versions before 0.3.0 ignore silently.
 Nothing here influences raft: a report that is lost or wrong only changes what people are shown.

@@ -25,7 +25,7 @@ _NEWEST_WEIGHT: Final = 0.25
 _NEVER: Final = float("inf")
 
 
-class Gathering:
+class ProposalBatching:
     """The rounds of one leader."""
 
     def __init__(self, clock: Clock) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from zetcd.actors.raft.deferred import Deferred
-from zetcd.actors.raft.proposal_batching import Gathering
+from zetcd.actors.raft.proposal_batching import ProposalBatching
 from zetcd.actors.raft.setting import error_number
 from zetcd.config import Config
 from zetcd.messages.node import Propose, ProposeRefused
@@ -16,7 +16,7 @@ from zetcd.runtime.mailbox import Address, Mailbox
 
 
 class Proposals:
-    """What was proposed since the last round. It waits until the end of the turn, or as `Gathering` says."""
+    """What was proposed since the last round. It waits until the end of the turn, or as `ProposalBatching` says."""
 
     def __init__(self, mailbox: Mailbox, clock: Clock, config: Config) -> None:
         """Start empty."""
@@ -24,7 +24,7 @@ class Proposals:
         #: About what one call of the core may hold.
         self._group_bytes_max = config.raft.append_bytes_max
         self.deferred = Deferred(config.request_timeout_seconds())
-        self.gathering = Gathering(clock)
+        self.batching = ProposalBatching(clock)
         #: Those of this node with their senders, and those of followers; each in order.
         self._own: list[tuple[Address, Propose]] = []
         self._forwarded: list[ForwardProposal] = []
@@ -47,7 +47,7 @@ class Proposals:
 
     def advance(self, core: RawNode, now: float) -> None:
         """Begin a round if it is due; one that fills a message to a peer is."""
-        gathering, count = self.gathering, len(self._own) + len(self._forwarded)
+        batching, count = self.batching, len(self._own) + len(self._forwarded)
         if self.deferred.messages:
             self.deferred.advance(core, now)
         if not core.is_leader:
@@ -55,14 +55,14 @@ class Proposals:
                 self.hand_over(core, now)
             return
         self.deferred.led_at = now
-        gathering.committed(core.committed, count, now)
-        if count and (gathering.is_due(count, now) or self._bytes >= self._group_bytes_max):
+        batching.committed(core.committed, count, now)
+        if count and (batching.is_due(count, now) or self._bytes >= self._group_bytes_max):
             self.hand_over(core, now)
-            gathering.began(count, core.last_index, now)
+            batching.began(count, core.last_index, now)
 
     def wake_at(self) -> float:
         """Return when `advance` has something to do, infinity = never without input."""
-        return self.gathering.leave_at if self._own or self._forwarded else float("inf")
+        return self.batching.leave_at if self._own or self._forwarded else float("inf")
 
     def hand_over(self, core: RawNode, now: float) -> None:
         """Hand everything to the core, in as few calls as possible.

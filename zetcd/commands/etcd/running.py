@@ -73,7 +73,7 @@ def _configure(
     """
     log = telemetry.get_logger()
     try:
-        settings = _gather(settings, rest, environment)
+        settings = _with_all_sources(settings, rest, environment)
         check(settings)
         name = str(settings.value("name"))
         data_dir = str(settings.value("data-dir") or f"{name}.etcd")
@@ -112,7 +112,9 @@ def _default_data_dir(name: str) -> str:
     return own if holds_log(f"{own}/wal") and not Path(f"{name}.etcd").exists() else f"{name}.etcd"
 
 
-def _gather(settings: Settings, rest: Sequence[str], environment: Mapping[str, str]) -> Settings:
+def _with_all_sources(
+    settings: Settings, rest: Sequence[str], environment: Mapping[str, str]
+) -> Settings:
     """Return everything that was set, from the one place or the two that count."""
     log = telemetry.get_logger()
     if rest:

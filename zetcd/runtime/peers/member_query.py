@@ -46,7 +46,7 @@ _DISAGREEMENT_SECONDS: Final = 3.0
 #: The time limit for looking up names that are compared with addresses, as in etcd.
 _LOOKUP_SECONDS: Final = 30.0
 #: The others have so long to answer, too: one of them may know better.
-_GATHERING_SECONDS: Final = 1.0
+_MORE_ANSWERS_SECONDS: Final = 1.0
 _ASK_INTERVAL_SECONDS: Final = 0.3
 _FRAME_BYTES_MAX: Final = 1 << 20
 #: etcd's words.
@@ -268,7 +268,7 @@ class _Questions:
             len(self._asked) if cluster is None else max(len(cluster) - 1, len(self._introduced))
         )
         is_complete = len(self._answers) >= others_count
-        if not self._answers or not (is_complete or elapsed >= _GATHERING_SECONDS):
+        if not self._answers or not (is_complete or elapsed >= _MORE_ANSWERS_SECONDS):
             return None
         try:
             return identify(tuple(self._answers.values()), self._joining, self._names.known)

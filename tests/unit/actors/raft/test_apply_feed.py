@@ -15,7 +15,7 @@ def applied(node: MemoryNode) -> int:
     return int(dict(node.actors[APPLY].facts())["applied"])
 
 
-def test_what_was_gathered_for_a_gone_apply_is_not_handed_to_the_next(
+def test_what_was_batched_for_a_gone_apply_is_not_handed_to_the_next(
     cluster: MemoryCluster,
 ) -> None:
     """Even if a request that would hurry it on comes right before the new one's greeting."""
@@ -24,7 +24,7 @@ def test_what_was_gathered_for_a_gone_apply_is_not_handed_to_the_next(
     cluster.advance(2.0)
     for key in (b"a", b"b"):
         leader.put(key)
-    assert follower.raft._feed.gathered
+    assert follower.raft._feed.batched
     follower.kill(APPLY)
     assert follower.tell(RAFT, ReadIndex(1))
     follower.start(APPLY)

@@ -10,62 +10,62 @@ import pytest
 from tests.doubles.clock import ManualClock
 from tests.unit.actors.memory_cluster import TICK_SECONDS, MemoryCluster, MemoryNode
 from zetcd.actors.actor import RAFT
-from zetcd.actors.raft.proposal_batching import WAIT_SECONDS_MAX, Gathering
+from zetcd.actors.raft.proposal_batching import WAIT_SECONDS_MAX, ProposalBatching
 from zetcd.messages.kv import PutRequest
 from zetcd.messages.node import TransferLeader
 
 NOW = 100.0
 
 
-def after_rounds(round_seconds: float, waited_seconds: float = 1.0) -> Gathering:
-    """Return the gathering of a leader whose only client has made 50 rounds in a second of work."""
+def after_rounds(round_seconds: float, waited_seconds: float = 1.0) -> ProposalBatching:
+    """Return the batching of a leader whose only client has made 50 rounds in a second of work."""
     clock = ManualClock()
-    gathering = Gathering(clock)
+    batching = ProposalBatching(clock)
     clock.worked_seconds, clock.waited_seconds = 1.0, waited_seconds
     for index in range(1, 51):
-        gathering.began(1, index, NOW - 1)
-        gathering.committed(index, 0, NOW - 1 + round_seconds)
-    gathering.tick()
-    return gathering
+        batching.began(1, index, NOW - 1)
+        batching.committed(index, 0, NOW - 1 + round_seconds)
+    batching.tick()
+    return batching
 
 
 def test_with_free_cores_rounds_overlap() -> None:
-    gathering = after_rounds(0.002, waited_seconds=0.15)
-    gathering.began(5, 60, NOW)
-    assert gathering.is_due(1, NOW)
+    batching = after_rounds(0.002, waited_seconds=0.15)
+    batching.began(5, 60, NOW)
+    assert batching.is_due(1, NOW)
 
 
 def test_the_only_client_never_waits() -> None:
-    gathering = after_rounds(0.002)
-    assert gathering.wait_seconds > 0
-    assert gathering.is_due(1, NOW)
+    batching = after_rounds(0.002)
+    assert batching.wait_seconds > 0
+    assert batching.is_due(1, NOW)
 
 
 def test_the_next_round_waits_for_the_commit_and_for_those_that_it_answers() -> None:
-    gathering = after_rounds(0.002)
-    gathering.began(1, 51, NOW)
-    assert not gathering.is_due(2, NOW)
-    gathering.committed(51, 2, NOW + 0.002)
-    assert not gathering.is_due(2, NOW + 0.002)
-    assert gathering.is_due(3, NOW + 0.003)
+    batching = after_rounds(0.002)
+    batching.began(1, 51, NOW)
+    assert not batching.is_due(2, NOW)
+    batching.committed(51, 2, NOW + 0.002)
+    assert not batching.is_due(2, NOW + 0.002)
+    assert batching.is_due(3, NOW + 0.003)
 
 
 @pytest.mark.parametrize(("round_seconds", "longest"), [(0.002, 0.004), (3.0, WAIT_SECONDS_MAX)])
 def test_a_proposal_waits_two_rounds_at_most(round_seconds: float, longest: float) -> None:
-    gathering = after_rounds(round_seconds)
-    gathering.began(1, 51, NOW)
-    assert not gathering.is_due(1, NOW)
-    assert not gathering.is_due(2, NOW + longest / 2)
-    assert gathering.leave_at - NOW == pytest.approx(longest, rel=0.01)
-    assert gathering.is_due(2, gathering.leave_at)
+    batching = after_rounds(round_seconds)
+    batching.began(1, 51, NOW)
+    assert not batching.is_due(1, NOW)
+    assert not batching.is_due(2, NOW + longest / 2)
+    assert batching.leave_at - NOW == pytest.approx(longest, rel=0.01)
+    assert batching.is_due(2, batching.leave_at)
 
 
 def test_a_new_leader_waits_for_no_round_of_an_earlier_term() -> None:
-    gathering = after_rounds(0.002)
-    gathering.began(9, 1_000, NOW)
-    gathering.reset()
-    gathering.tick()
-    assert gathering.is_due(1, NOW)
+    batching = after_rounds(0.002)
+    batching.began(9, 1_000, NOW)
+    batching.reset()
+    batching.tick()
+    assert batching.is_due(1, NOW)
 
 
 @pytest.fixture
