@@ -62,7 +62,7 @@ class GroupMachine(RuleBasedStateMachine):
     @rule(key=st.one_of(KEYS, LONG_PREFIX))
     def match(self, key: bytes) -> None:
         spans = self.group.matching(key)
-        assert len({span.key_range for span in spans}) == len(spans)
+        assert len({next(iter(span.watchers)).key_range for span in spans}) == len(spans)
         found = [each for span in spans for each in span.watchers]
         expected = [each for each in self.model if each.key_range.contains(key)]
         assert sorted(map(id, found)) == sorted(map(id, expected))
@@ -71,7 +71,7 @@ class GroupMachine(RuleBasedStateMachine):
     def agrees(self) -> None:
         self.group.check()
         assert len(self.group) == len(self.model)
-        assert list(self.group) == self.model
+        assert sorted(map(id, self.group)) == sorted(map(id, self.model))
         assert all(each in self.group for each in self.model)
 
 

@@ -14,7 +14,8 @@ Ranges that do not match cost nothing, but for a comparison per 128 ranges in th
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
+from itertools import chain
 from typing import Final
 
 from zetcd.watch.interval import IntervalList, prefix_end
@@ -25,35 +26,56 @@ PREFIX_BYTES_MAX: Final = 128
 
 
 class Span:
-    """The watchers of one range, in order of arrival; never empty while it is in a group."""
+    """The watchers of one range; never empty while it is in a group."""
 
-    __slots__ = ("key_range", "watchers")
+    __slots__ = ("_watchers",)
 
     def __init__(self, first: Watcher) -> None:
         """Start with one watcher."""
-        self.key_range = first.key_range
-        #: Most ranges never have a second one, and a dictionary would be a fifth of their memory.
-        self.watchers: tuple[Watcher, ...] | dict[Watcher, None] = (first,)
+        #: Most ranges never have a second one, and a dictionary would be a third of their memory.
+        self._watchers: Watcher | dict[Watcher, None] = first
+
+    @property
+    def watchers(self) -> Collection[Watcher]:
+        """In order of arrival."""
+        watchers = self._watchers
+        return watchers if isinstance(watchers, dict) else (watchers,)
+
+    def add(self, watcher: Watcher) -> None:
+        """Add a watcher that is not in the span."""
+        assert watcher not in self.watchers
+        if not isinstance(self._watchers, dict):
+            self._watchers = {self._watchers: None}
+        self._watchers[watcher] = None
+
+    def remove(self, watcher: Watcher) -> bool:
+        """Remove a watcher that is in the span; return whether another is left."""
+        assert watcher in self.watchers
+        if not isinstance(self._watchers, dict):
+            return False
+        del self._watchers[watcher]
+        return bool(self._watchers)
 
 
 class WatcherGroup:
     """A set of watchers, indexed by what they watch, which never changes while they are in."""
 
     __slots__ = (
+        "_count",
         "_from_keys",
         "_intervals",
         "_keys",
         "_prefix_lengths",
         "_prefixes",
-        "_spans",
-        "_watchers",
+        "_ranges",
     )
 
     def __init__(self) -> None:
         """Start empty."""
-        self._watchers: dict[Watcher, None] = {}
-        self._spans: dict[KeyRange, Span] = {}
+        self._count = 0
+        #: Each span is in one of these two. Those of ranges are also in one of the indexes below.
         self._keys: dict[bytes, Span] = {}
+        self._ranges: dict[KeyRange, Span] = {}
         #: By length of prefix, then prefix; no inner dictionary is empty.
         self._prefixes: dict[int, dict[bytes, Span]] = {}
         #: Keys of ``_prefixes``, ascending.
@@ -63,36 +85,35 @@ class WatcherGroup:
         self._intervals: IntervalList[Span] = IntervalList()
 
     def __len__(self) -> int:
-        return len(self._watchers)
+        return self._count
 
     def __iter__(self) -> Iterator[Watcher]:
-        return iter(self._watchers)
+        for span in chain(self._keys.values(), self._ranges.values()):
+            yield from span.watchers
 
     def __contains__(self, watcher: Watcher) -> bool:
-        return watcher in self._watchers
+        span = self._span_of(watcher.key_range)
+        return span is not None and watcher in span.watchers
 
     def add(self, watcher: Watcher) -> None:
         """Add a watcher that is not in the group."""
-        assert watcher not in self._watchers
-        self._watchers[watcher] = None
-        span = self._spans.get(watcher.key_range)
+        span = self._span_of(watcher.key_range)
         if span is None:
-            span = self._spans[watcher.key_range] = Span(watcher)
-            self._index(span)
-        elif isinstance(span.watchers, dict):
-            span.watchers[watcher] = None
+            self._index(watcher.key_range, Span(watcher))
         else:
-            span.watchers = dict.fromkeys((*span.watchers, watcher))
+            span.add(watcher)
+        self._count += 1
 
     def remove(self, watcher: Watcher) -> None:
         """Remove a watcher that is in the group."""
-        del self._watchers[watcher]
-        span = self._spans[watcher.key_range]
-        if isinstance(span.watchers, dict) and len(span.watchers) > 1:
-            del span.watchers[watcher]
-        else:
-            del self._spans[watcher.key_range]
-            self._unindex(span.key_range)
+        key_range = watcher.key_range
+        span = self._ranges[key_range] if key_range.end else self._keys[key_range.key]
+        if not span.remove(watcher):
+            self._unindex(key_range)
+        self._count -= 1
+
+    def _span_of(self, key_range: KeyRange) -> Span | None:
+        return self._ranges.get(key_range) if key_range.end else self._keys.get(key_range.key)
 
     def matching(self, key: bytes) -> list[Span]:
         """Return the spans that contain ``key``, each once, in an order given by the ranges."""
@@ -119,19 +140,18 @@ class WatcherGroup:
         assert self._prefix_lengths == sorted(self._prefixes)
         assert all(self._prefixes.values())
         assert self._from_keys[0] == sorted(self._from_keys[0])
-        spans_indexed = len(self._keys) + len(self._from_keys[0]) + len(self._intervals)
-        spans_indexed += sum(len(spans) for spans in self._prefixes.values())
-        assert spans_indexed == len(self._spans)
-        in_spans = [watcher for span in self._spans.values() for watcher in span.watchers]
-        assert len(in_spans) == len(self._watchers)
-        assert all(watcher in self._watchers for watcher in in_spans)
-        assert all(span.watchers for span in self._spans.values())
+        indexed_count = len(self._from_keys[0]) + len(self._intervals)
+        assert indexed_count + sum(map(len, self._prefixes.values())) == len(self._ranges)
+        assert all(span.watchers for span in chain(self._keys.values(), self._ranges.values()))
+        assert sum(watcher in self for watcher in self) == self._count
 
-    def _index(self, span: Span) -> None:
-        key, end = span.key_range
+    def _index(self, key_range: KeyRange, span: Span) -> None:
+        key, end = key_range
         if end == b"":
             self._keys[key] = span
-        elif end == FROM_KEY:
+            return
+        self._ranges[key_range] = span
+        if end == FROM_KEY:
             starts, spans = self._from_keys
             at = bisect_left(starts, key)
             starts.insert(at, key)
@@ -148,7 +168,9 @@ class WatcherGroup:
         key, end = key_range
         if end == b"":
             del self._keys[key]
-        elif end == FROM_KEY:
+            return
+        del self._ranges[key_range]
+        if end == FROM_KEY:
             starts, spans = self._from_keys
             at = bisect_left(starts, key)
             del starts[at]
