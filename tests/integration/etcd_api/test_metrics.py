@@ -48,6 +48,7 @@ OF_TROUBLE = {
     "zetcd_copies_given_up_total",
     "zetcd_fenced_writes_total",
     "zetcd_fences_total",
+    "zetcd_gateway_refusals_total",
     # `tests/unit/gateway/auth/test_limits.py` looks at it.
     "zetcd_limits_refused_total",
     # `test_readiness.py` promotes a learner.

@@ -178,7 +178,7 @@ def test_a_watch_ends_when_the_key_of_its_token_is_withdrawn(tmp_path: Path, key
             assert watching[kind, "issuer"].next() == b"foo"
 
 
-def test_a_waiter_whose_token_has_expired_leaves_the_queue_of_a_lock(
+def test_a_waiter_whose_token_has_expired_gets_the_lock_when_it_calls_again(
     scenes: dict[str, Scene], keys: Path
 ) -> None:
     scene = scenes["jwt"]
@@ -201,7 +201,9 @@ def test_a_waiter_whose_token_has_expired_leaves_the_queue_of_a_lock(
         wait_until(lambda: way.get(who, b"foo") == BAD_TOKEN, "its token expires")
         scene.admin("KV.DeleteRange", pb.DeleteRangeRequest(key=b"expired/holder"))
         assert answer.result() == BAD_TOKEN
-    wait_until(lambda: scene.admin("KV.Range", queue).count == 0, "its key is removed")
+    (waiting,) = scene.admin("KV.Range", queue).kvs
+    scene.admin("Lock.Lock", v3lock_pb2.LockRequest(name=b"expired", lease=lease))
+    assert list(scene.admin("KV.Range", queue).kvs) == [waiting], "it has kept its place"
 
 
 @case(54, 55, 56)
