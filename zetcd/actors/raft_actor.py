@@ -169,7 +169,7 @@ class RaftActor(Actor):
         """Start without a core, at ``started_ms`` since 1970; `WalState` and `ApplyState` build it."""
         super().__init__(setting.mailbox, setting.clock)
         self._config = config = setting.config
-        #: Of the inbox, and as many frames of peers: bounds the time between two ticks.
+        #: Messages from the inbox, and as many frames of peers: bounds the time between two ticks.
         self.messages_per_turn_max = config.raft.messages_per_turn_max
         self._rng = rng
         self._log = structlog.get_logger()
@@ -203,7 +203,7 @@ class RaftActor(Actor):
         self._release = RaftLogRelease(lambda release: self.mailbox.send(WAL, release))
         #: Where peers fetch this member's checkpoints; empty = its snapshot actor is not there.
         self._snapshot_urls: tuple[str, ...] = ()
-        #: Of messages whose sender matters, and of all others.
+        #: Handlers of messages whose sender matters, and of all others.
         self._sender_handlers: dict[type[Message], Callable[[Address, Any], None]] = {
             Propose: self._on_propose,
             ReadIndex: self._on_read_index,

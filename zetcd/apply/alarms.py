@@ -1,4 +1,4 @@
-"""alarms: which are on, and which requests they forbid. Replicated like everything here.
+"""Tracks which alarms are on, and which requests they forbid. Replicated like everything here.
 
 As in etcd, an alarm of one member concerns the whole cluster: what it forbids is refused on every
 member, so that all keep executing the same requests with the same results.

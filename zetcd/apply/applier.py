@@ -52,7 +52,7 @@ from zetcd.version import LOG_VERSION
 _BATCH_DECODER: Final = decoder_of(ProposalBatch)
 _CONF_CHANGE_DECODER: Final = decoder_of(ConfChange)
 _ORIGIN_DECODER: Final = decoder_of(Origin)
-#: Of a member that has said nothing.
+#: Abilities of a member that has published none.
 _NO_ABILITIES: Final = tables.Abilities()
 #: Room for the responses to an entry that nobody waits for, or whose responses may have ended an earlier process.
 _SPARE_RESPONSE_BYTES: Final = 16 * 1024 * 1024
@@ -62,7 +62,7 @@ _SPARE_RESPONSE_BYTES: Final = 16 * 1024 * 1024
 class ApplierOptions:
     """What an applier is told at its start."""
 
-    #: Of this member: answers are built for batches that came from it.
+    #: Id of this member: answers are built for batches that came from it.
     node_id: NodeID
     #: `Config.start_id`: nobody waits for a batch of another start. None = not known.
     start_id: int | None = None

@@ -23,7 +23,7 @@ from zetcd.scalars import Index, LeaseID, NodeID
 
 #: Newest version of the tables; a store with a later one is refused.
 SCHEMA_VERSION: Final = 6
-#: Of a store that every program may open.
+#: Schema version of a store that every program may open.
 _OPEN_SCHEMA_VERSION: Final = 1
 #: Authentication is on, or there are limits: version 0.1.0 refuses the store, as everybody could do everything there.
 _GUARDED_SCHEMA_VERSION: Final = 2

@@ -23,7 +23,7 @@ from zetcd.scalars import Revision
 #: Changes whenever bytes get a new meaning; other versions are refused.
 FORMAT_VERSION: Final = 1
 MAGIC: Final = b"zetcdSEC"
-#: Of the checkpoint in each slice; the last has fewer.
+#: Bytes of the checkpoint in each slice; the last has fewer.
 SLICE_BYTES: Final = 4 * 1024 * 1024
 
 #: Magic, version, bytes of the index, its checksum.

@@ -26,7 +26,7 @@ from zetcd.scalars import Index, Revision
 
 #: Changes whenever bytes get a new meaning; later versions are refused.
 FORMAT_VERSION: Final = 1
-#: Of a segment with encrypted entries.
+#: Format version of a segment with encrypted entries.
 SEALED_VERSION: Final = 2
 MAGIC: Final = b"zetcdARC"
 #: Running digest where a line of segments begins.

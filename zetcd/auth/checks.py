@@ -110,7 +110,7 @@ def txn(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
 
 
 def end_or_renew_lease(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Demand permission to write every key of the lease: who ends it deletes them, who renews it keeps them."""
+    """Demand permission to write every key of the lease: revoking deletes them, renewing keeps them."""
     wanted = cast(LeaseRevokeRequest | LeaseKeepAliveRequest, request)
     _write_keys(grants, wanted.id, keys_of_lease)
 

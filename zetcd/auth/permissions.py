@@ -1,4 +1,4 @@
-"""Authorizes requests: who is the caller, and is the request permitted?"""
+"""Authorizes a request: finds the caller's permissions, and checks the request against them."""
 
 from __future__ import annotations
 

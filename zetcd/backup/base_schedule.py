@@ -61,7 +61,7 @@ class BaseSchedule:
         self._seconds = staggered(seconds)
         self._upload = BaseUpload(archive, checkpoints)
         self._since = SinceBase(0, 0, 0, 0, 0)
-        #: Of the newest base backup; None = unknown. An archive without one begins with an empty store.
+        #: Keys of the newest base backup; None = unknown. An archive without one begins with an empty store.
         self._base_keys: KeySet | None = KeySet()
         self._base_ms = 0
         self._periods: list[KeyPeriod] = []

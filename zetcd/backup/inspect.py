@@ -32,7 +32,7 @@ from zetcd.mvcc.revision import pack_key, unpack_key
 from zetcd.mvcc.view import View
 from zetcd.scalars import Revision
 
-#: Of temporary directories.
+#: Prefix of temporary directories.
 _PREFIX: Final = "zetcd-look-"
 #: Keys that are read at once.
 _PAGE_KEYS: Final = 100

@@ -45,7 +45,7 @@ class Joiner:
         self._kept = kept
         self._new = kept
         self._jobs: deque[Covered | tuple[SegmentName, ...]] = deque()
-        #: Of no use for joining.
+        #: Segments that cannot be joined.
         self._left_alone: set[SegmentName] = set()
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 

@@ -61,7 +61,7 @@ class AsyncClientBase(ABC):
         self._session = ClientSession(self._options, random.Random())  # noqa: S311 - jitter
         self._transport = transport_for(self._options, self._session.frames_owed)
         close_when_collected(self, self._transport, self._session)
-        #: Of the lease sessions that use this client.
+        #: Clocks of the lease sessions that use this client.
         self._lease_clocks: WeakValueDictionary[LeaseID, LeaseClock] = WeakValueDictionary()
 
     async def __aenter__(self) -> Self:

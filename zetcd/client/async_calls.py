@@ -209,7 +209,7 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
     async def keep_alive(self, lease_id: LeaseID) -> AsyncIterator[LeaseKeepAliveResponse]:
         """Renew a lease again and again, every third of its TTL; yields each renewal.
 
-        Time passes only within the iterator: who does other work between two steps must come back
+        Time passes only within the iterator: after other work between two steps, the caller must come back
         before the TTL is over. `AsyncLeaseSession` renews in the background instead.
 
         Raises:

@@ -88,7 +88,7 @@ class Call:
         self.body: bytes = encoded(request)
         self.deadline = deadline
         self.is_repeatable = is_repeatable(request)
-        #: Refusals are not waited out: who asked wants to hear that this member does not lead.
+        #: Refusals are not waited out: the caller wants to hear that this member does not lead.
         self.is_retried = type(request) is not MoveLeaderRequest
         #: A member without this feature would ignore a part of the request; "" = none is needed.
         self.feature = ""

@@ -28,7 +28,7 @@ _READ_BYTES: Final = 4096
 _ZMTP_SIGNATURE: Final = b"\xff" + bytes(8) + b"\x7f"
 _ZMTP_GREETING: Final = (_ZMTP_SIGNATURE + b"\x03\x00NULL").ljust(64, b"\0")
 _ZMTP_READY: Final = b"\x05READY"
-#: Of the greeting, this much must have come before the other side names its mechanism; and how its greeting ends.
+#: Bytes of the greeting that must have come before the other side names its mechanism; and how its greeting ends.
 _ZMTP_VERSION_BYTES: Final = 12
 _ZMTP_FILLER: Final = bytes(31)
 

@@ -1,4 +1,4 @@
-"""put, get, del and compaction, alone and as lines of a transaction."""
+"""Runs put, get, del and compaction, alone and as lines of a transaction."""
 
 from __future__ import annotations
 

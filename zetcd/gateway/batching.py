@@ -362,7 +362,7 @@ class ProposalQueue:
         self._again_at = 0.0
 
     def drain(self) -> None:
-        """Wait for no leader any more: who waits without one is told so."""
+        """Stop waiting for a leader: requests that wait for one are refused."""
         is_stuck = self._awaits_leader and not self._has_leader
         self._awaits_leader = False
         if is_stuck:

@@ -43,9 +43,9 @@ class ProvenUser:
         self.common_name = user
 
 
-#: Of a client that shows nothing.
+#: Credentials of a client that shows none.
 NOTHING: Final[Credentials] = _NoCredentials()
-#: Of the member itself, which may read everything.
+#: Credentials of the member itself, which may read everything.
 INSIDE: Final[Credentials] = _NoCredentials()
 
 
@@ -110,7 +110,7 @@ class Pending:
         self.credentials = NOTHING
         #: On whose behalf it is made; None: not found out, as while authentication is off.
         self.caller: Caller | None = None
-        #: Of its write id in the log (`zetcd.gateway.fencing`); empty = it cannot be fenced.
+        #: Beginning of its write id in the log (`zetcd.gateway.fencing`); empty = it cannot be fenced.
         self.write_id_start = b""
         self.is_open = True
         #: It is answered only from state that has everything that was committed when it came.

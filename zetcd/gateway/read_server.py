@@ -103,7 +103,7 @@ class ReadServer:
         self._budget_of = budget_of
         self._defects = options.defects
         self._encode_key = options.encode_key
-        #: Of the turn.
+        #: Authentication is on in this turn.
         self._is_guarded = False
         self._replies = replies
         self._stall_seconds = options.dead_after_seconds

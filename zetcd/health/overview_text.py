@@ -21,13 +21,13 @@ def overview_text(overview: Overview) -> str:
         list(_member_lines(names.get(each.id, each.id), each))
         for each in sorted(overview.details, key=lambda each: names.get(each.id, ""))
     ]
-    observer = names.get(overview.verdict.seen_by, "this member")
+    seen_by = names.get(overview.verdict.seen_by, "this member")
     if overview.points:
         since = timestamp(overview.points[0].time)
-        parts.append([f"At {observer}, since {since}:", *table(list(_charts(overview)))])
+        parts.append([f"At {seen_by}, since {since}:", *table(list(_charts(overview)))])
     if overview.events:
         lines = [f"{timestamp(each.time)}  {each.text}" for each in overview.events]
-        parts.append([f"Events, as {observer} saw them:", *lines])
+        parts.append([f"Events, as {seen_by} saw them:", *lines])
     if overview.needs_user:
         parts.append(["Give --user to see processes, charts and events."])
     rest = "".join("\n" + "\n".join(map(printable, lines)) + "\n" for lines in parts)

@@ -88,7 +88,7 @@ class MemberHealth(msgspec.Struct, frozen=True, kw_only=True):
     state: MemberState
     is_leader: bool = False
     is_learner: bool = False
-    #: Of zetcd; of a member that is missing, the last one known.
+    #: Version of zetcd; for a missing member, the last one known.
     version: str = ""
     #: Committed entries that it has not acknowledged to the leader.
     lag: int | None = None

@@ -1,7 +1,7 @@
 """Tracks where every other member is reached, and which members were removed.
 
 The member table, which apply makes of the log, is the rule. It is not enough for a member that is behind:
-who leads it may be a member that it has not heard of yet, or one that has moved. It could not answer,
+its leader may be a member that it has not heard of yet, or one that has moved. It could not answer,
 and so never catch up. Therefore a member that gets no answer introduces itself, and what it says of itself
 counts until the log says something newer. A member may be wrong about itself: its configuration or its log may be old.
 So while it is heard and cannot be reached, each of the URLs that are known of it is tried in turn.

@@ -1,4 +1,4 @@
-"""users, roles and permissions: etcd's Auth requests and responses, and what is stored of them.
+"""Defines etcd's Auth requests and responses, and the stored users, roles and permissions.
 
 Fields marked *secret* hold passwords, their hashes, tokens or keys: `zetcd.messages.base` hides them.
 """

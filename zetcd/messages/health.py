@@ -65,7 +65,7 @@ class MemberReport(Message, frozen=True):
 
     id: NodeID
     name: str
-    #: Of zetcd.
+    #: Version of zetcd.
     version: str
     term: Term = 0
     #: 0 = it knows none.
@@ -78,9 +78,9 @@ class MemberReport(Message, frozen=True):
     condition: NodeCondition = NodeCondition()
     #: Leaders that it has seen elected in the last 15 minutes.
     elections: int = 0
-    #: Of a leader: every other member.
+    #: For a leader: every other member.
     followers: tuple[Follower, ...] = ()
-    #: Of a leader: for this time entries have waited and none was committed.
+    #: For a leader: for this time entries have waited and none was committed.
     stalled_seconds: int = 0
     #: Id of its history; 0 = that has none yet.
     history: int = 0

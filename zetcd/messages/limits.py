@@ -21,7 +21,7 @@ class Limit(Message, frozen=True):
     requests: int = 0
     #: Open at the same time, at each gateway.
     watches: int = 0
-    #: Of a user: those that were granted to the user and still exist.
+    #: For a user: those that were granted to the user and still exist.
     leases: int = 0
     #: Below the prefix, or in the ranges that the roles of the user may write.
     keys: int = 0
@@ -29,10 +29,10 @@ class Limit(Message, frozen=True):
     stored_bytes: int = 0
     #: Bytes that puts may write a second, at each gateway.
     write_rate: int = 0
-    #: Of a user: the `Budget` of each request, if that is lower than the member's.
+    #: For a user: the `Budget` of each request, if that is lower than the member's.
     request_keys: int = 0
     response_bytes: int = 0
-    #: Of a user: open at the same time, at each gateway.
+    #: For a user: open at the same time, at each gateway.
     connections: int = 0
 
 

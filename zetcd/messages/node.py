@@ -236,7 +236,7 @@ class ProposalBatch(Message, frozen=True):
     callers: tuple[Caller, ...] = ()
     #: For each request the position of its caller, one byte each; empty = the first is the caller of all.
     caller_of: bytes = b""
-    #: Of the node itself, not of a client: permissions are not checked.
+    #: Proposed by the node itself, not by a client: permissions are not checked.
     is_internal: bool = False
     #: The budget of each request of the caller at the same position; a single one is that of all requests.
     #: Empty = no budget. Filled in only if all members have version 3 of the log: earlier ones ignore it.
@@ -689,7 +689,7 @@ class Figure(Message, frozen=True):
     """One sample of a metric; what it means is in `zetcd.metrics.definitions`."""
 
     name: str
-    #: Of a histogram: the sum of what was observed.
+    #: For a histogram: the sum of what was observed.
     value: float
     #: Values of the labels, in the order of the definition.
     labels: tuple[str, ...] = ()

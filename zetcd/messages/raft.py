@@ -88,9 +88,9 @@ class History(Message, frozen=True):
     began_ms: int = 0
     #: Id of the history that it was made from; 0 = none, or not known.
     parent: int = 0
-    #: Of a forced one: the last index that it shares with its parent.
+    #: For a forced history: the last index that it shares with its parent.
     fork_index: Index = 0
-    #: Of a restored or imported one: SHA-256 of the content with which it began.
+    #: For a restored or imported history: SHA-256 of the content with which it began.
     digest: bytes = b""
     #: In which the id was chosen.
     term: Term = 0
@@ -154,7 +154,7 @@ class HistoryState(Message, frozen=True):
     """What a member stores about histories, beside its log."""
 
     history: History = History()
-    #: Of an older history that lists this member. An empty log then founds none, and one that has founded stops.
+    #: Greeting of an older history that lists this member. An empty log then founds none; one that has stops.
     older: Greeting | None = None
     #: Ids of the histories that an operator has dismissed: they are never taken for ``older``.
     dismissed: tuple[int, ...] = ()
@@ -226,10 +226,10 @@ class PreVoteResp(Message, frozen=True, tag=132):
     to: NodeID
     term: Term
     rejected: bool = False
-    #: Of a refusal: what the sender knows to be committed, and the term of that entry.
+    #: In a refusal: what the sender knows to be committed, and the term of that entry.
     commit: Index = 0
     commit_term: Term = 0
-    #: Of a refusal: the sender is recovering, see `Life`.
+    #: In a refusal: the sender is recovering, see `Life`.
     is_mute: bool = False
     stamp: int = 0
     counts_since: Index = 0
@@ -257,10 +257,10 @@ class VoteResp(Message, frozen=True, tag=134):
     to: NodeID
     term: Term
     rejected: bool = False
-    #: Of a refusal: what the sender knows to be committed, and the term of that entry.
+    #: In a refusal: what the sender knows to be committed, and the term of that entry.
     commit: Index = 0
     commit_term: Term = 0
-    #: Of a refusal: the sender is recovering, see `Life`.
+    #: In a refusal: the sender is recovering, see `Life`.
     is_mute: bool = False
     stamp: int = 0
     counts_since: Index = 0

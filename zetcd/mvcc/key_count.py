@@ -19,7 +19,7 @@ from zetcd.mvcc.revision import decode_entry
 from zetcd.mvcc.state import StoreState
 from zetcd.scalars import Revision
 
-#: Index keys of a new block: who counts a range visits about as many at its edges.
+#: Index keys of a new block: counting a range visits about as many at its edges.
 BLOCK_KEYS: Final = 512
 #: Index keys of a block that is to be cut.
 _BLOCK_KEYS_MAX: Final = 2 * BLOCK_KEYS

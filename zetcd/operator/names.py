@@ -76,7 +76,7 @@ class Names(NamedTuple):
 
     @property
     def scheme(self) -> str:
-        """Of client and peer URLs."""
+        """The scheme of client and peer URLs."""
         return "https" if self.has_tls else "http"
 
     @property

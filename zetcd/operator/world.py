@@ -93,7 +93,7 @@ class Pod(Struct, frozen=True, kw_only=True):
     #: Digest of its template.
     template: str = ""
     version: str = ""
-    #: Of a job: the id of its restore.
+    #: For a job: the id of its restore.
     restore: str = ""
     #: Its configuration lets it found a cluster.
     founds: bool = False
@@ -193,7 +193,7 @@ class World(Struct, frozen=True, kw_only=True):
     #: What zetcd's configuration check or the apiserver has against a new spec.
     refusal: Refusal | None = None
     record: Record | None = None
-    #: Of the Secrets with disk keys that exist, by name.
+    #: Digests of the Secrets with disk keys that exist, by name.
     key_digests: dict[str, str] = field(default_factory=dict)
     pods: tuple[Pod, ...] = ()
     claims: tuple[Claim, ...] = ()

@@ -81,7 +81,7 @@ class Fitness:
 
 
 def tick(r: Raft) -> None:
-    """Advance by one tick, and decide again whether this member is fit."""
+    """Advance by one tick, and decide whether this member is fit."""
     fitness, disk = r.fitness, r.persistence
     fitness.now += 1
     disk.is_turn_due = True

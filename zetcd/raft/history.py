@@ -96,7 +96,7 @@ class Histories:
         #: As durable as the vote.
         self.state = state
         self.id = state.history.id
-        #: Of this member's messages.
+        #: Sent in this member's messages.
         self.stamp = (self.id or life.id or node_id) if options.history_id else 0
         #: Greetings of senders that are of this history, though their stamp does not show it.
         self.accepted: dict[NodeID, Greeting] = {}

@@ -57,7 +57,7 @@ class OldLogs:
         known = start.history.known
         self.admitted: dict[NodeID, Index] = dict(known.admitted)
         self.acknowledged: dict[NodeID, Index] = dict(known.acknowledged)
-        #: Of this member's messages; 0 while it is recovering.
+        #: Sent in this member's messages; 0 while it is recovering.
         self.counts_since: Index = 0
         #: Leader: a peer that has the entry at this index has ``admitted`` too.
         self.record_index: Index = 0

@@ -329,7 +329,7 @@ class Raft:
         assert (
             self.options.election_ticks <= self.election_timeout < 2 * self.options.election_ticks
         )
-        assert self.deference == 0 or self.leader == 0, "who has a leader leaves nothing to others"
+        assert self.deference == 0 or self.leader == 0, "a member with a leader does not defer"
         self.applying.check()
         assert not set(self.conf.voters) & set(self.conf.learners), "a learner is not a voter"
         if self.role is Role.LEADER:
@@ -372,7 +372,7 @@ def tick(r: Raft) -> None:
             election.hand_over_if_unfit(r)
     elif r.election_elapsed >= r.election_timeout + r.deference or r.is_alone:
         if election.awaits_own_vote(r):
-            # Counts on: as long again is what the other disks are given, see `election`.
+            # Keep counting: the voters' disks get one more timeout, see `election`.
             return
         # Reset even if not allowed to campaign, so that the next try is a whole timeout away.
         r.election_elapsed = 0
@@ -481,7 +481,8 @@ def _admit_older_term(r: Raft, message: PeerMessage) -> bool:
         # win, and would ask forever).
         persistence.send_answer(r, election.refuse_pre_vote(r, message))
     elif isinstance(message, Vote):
-        # So that its next term is not behind again (Raft §5.1, RequestVote 1): who has the longer log
-        # could otherwise run after the terms of one that cannot win, and does not ask it, for ever.
+        # Tell the candidate the newer term (Raft §5.1, RequestVote 1), or elections can livelock: member A has
+        # the longer log but an older term. Member B cannot win and does not ask A for its vote, yet keeps
+        # raising the term. Without this answer each campaign of A would be behind again.
         persistence.send_answer(r, election.refuse_vote(r, message))
     return False

@@ -94,7 +94,7 @@ class ReadOnly:
         self.deadline: Ticks = 0
         #: Voters that it has not asked.
         self.unasked: list[NodeID] = []
-        #: Who confirmed the last round since the last tick.
+        #: Members that confirmed the last round since the last tick.
         self.quickest: set[NodeID] = set()
         # --- follower ---
         #: Contexts for the next message to the leader.

@@ -177,7 +177,7 @@ def _found_if_accepted(r: Raft) -> None:
 
 
 def _take_turn(r: Raft) -> None:
-    """Let the founders campaign one after the other, soon: nobody can lead yet whom one had to wait for."""
+    """Let the founders campaign one after the other, soon. There is no earlier leader to wait for."""
     if r.options.initial_election_elapsed:
         turns = 1 + 2 * r.conf.voters.index(r.node_id)
         r.election_elapsed = r.election_timeout - turns * r.options.heartbeat_ticks

@@ -43,7 +43,7 @@ class ReceivingOptions:
 class Held(NamedTuple):
     """The beginning of a checkpoint that an earlier try has left behind."""
 
-    #: Of the file that it is the beginning of.
+    #: Digest of the whole file.
     digest: bytes
     length: int
 

@@ -14,7 +14,7 @@ from zetcd.supervision.node_status import CONTROL_NAME, ControlRequest, NodeStat
 
 #: A supervisor answers within a turn of its loop; a longer silence means that it is stuck.
 ANSWER_SECONDS_MAX: Final = 2.0
-#: Of /proc/net/unix.
+#: Column of the path in /proc/net/unix.
 _PATH_COLUMN: Final = 7
 _SUPERVISOR_SOCKET: Final = "supervisor-0"
 

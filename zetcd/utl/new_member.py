@@ -16,7 +16,7 @@ from zetcd.errors import DataDirMismatch, InvalidArgument
 
 _DIRECTORY: Final = click.Path(path_type=Path, file_okay=False)
 _DEFAULT_PEER_URL: Final = "http://localhost:2380"
-#: Of a cluster that does not name one (etcd).
+#: Token of a cluster that does not name one (etcd).
 DEFAULT_TOKEN: Final = "etcd-cluster"  # noqa: S105 - part of ids, and no secret
 _OPTIONS: Final = (
     click.option(

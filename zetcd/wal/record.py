@@ -1,4 +1,4 @@
-"""records: what a batch is made of. Must never know where in a file a record is.
+"""Encodes and decodes the records of a batch. Must never know where in a file a record is.
 
 A record is a head of 8 bytes (type, three zero bytes, body length), the body, and zero bytes up to
 a multiple of 8. Checksums belong to the batch, which is valid as a whole or not at all.

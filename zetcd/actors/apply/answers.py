@@ -22,7 +22,7 @@ from zetcd.scalars import Index
 
 
 class Answers:
-    """Who waits for what of apply."""
+    """Keeps track of the processes that wait for apply, and of what they wait for."""
 
     def __init__(self, config: Config, mailbox: Mailbox, applier: Applier) -> None:
         """Start with nobody waiting."""

@@ -196,7 +196,7 @@ class GatewayActor(Actor, Generic[G]):
         self._stop_at = float("inf")
         self._note_time_at = 0.0
         self.messages_per_turn_max = _MESSAGES_AT_ONCE
-        #: Of the turn.
+        #: Work delivered in this turn.
         self._delivered_work = 0
         #: Bytes of responses that watch has sent and was not told of, and how many it is told of at once.
         self._taken_bytes = 0

@@ -1,4 +1,4 @@
-"""raft's questions whether wal and apply live, and telling the core what follows.
+"""Asks whether wal and apply are alive, and tells the core what follows.
 
 The decision itself is in the pure modules `zetcd.raft.liveness` and `zetcd.raft.fitness`; here messages are
 sent and the kernel is asked. Must never wait: it runs with every tick, on the path of heartbeats.

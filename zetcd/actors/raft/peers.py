@@ -4,7 +4,7 @@
     they lead to addresses, which the supervisor looks up                `AddressBook`
     a member is told where this one is when it can be reached, and       `PeerIntroduction`
     again while it is not heard
-    who was removed is not listened to, and told so                      `PeerRejected`
+    a removed member is ignored, and is told so                          `PeerRejected`
     a node that is about to join asks who the members are                `MembersQuery`
 
 Must never wait, and never answer more often than its intervals say: anybody can send frames.

@@ -10,7 +10,7 @@ from zetcd.errors import LeaderChanged, NoLeader, RequestTooManyRequests, Timeou
 from zetcd.raft.options import RaftOptions
 from zetcd.raft.ready import Refusal
 
-#: Of the number at which the ids of read rounds begin; leaves room to count on within 64 bits.
+#: Width of the number at which the ids of read rounds begin; leaves room to count up within 64 bits.
 _ROUND_SEED_BITS: Final = 62
 
 

@@ -60,7 +60,7 @@ class _Backup:
     total_bytes: int = 0
     #: Requests that wait until it is.
     waiting: list[SnapshotRead] = field(default_factory=list)
-    #: Of its open files, oldest first.
+    #: Pending writes to its open files, oldest first.
     writes: list[WriteBehind] = field(default_factory=list)
 
 

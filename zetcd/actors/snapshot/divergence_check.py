@@ -69,7 +69,7 @@ class DivergenceCheck:
         #: Ids of rounds begin anywhere: a late answer to an earlier process must not fit.
         self._last_round_id = int(rng.random() * _ROUND_SEED_MAX)
         self._last_batch_id = 0
-        #: Of the store when the round began, and the last one that was said to be compared.
+        #: Compact revision of the store when the round began, and the last one that was said to be compared.
         self._compact_revision: Revision = 0
         self._compared_revision: Revision = 0
         self._is_leading = False

@@ -86,7 +86,7 @@ class HashJobs:
     def __init__(self, clock: Clock) -> None:
         """Start idle."""
         self._clock = clock
-        #: By who asked, the one to continue first.
+        #: Jobs by requester; the first one is continued first.
         self._jobs: dict[NodeID, _Job] = {}
         self._rest_until = 0.0
 

@@ -138,7 +138,7 @@ class Admission:
 
     def _submit_again(self, pending: Pending) -> None:
         self.guard.reload()
-        # Of a new user only the hash is left: asked for again, it would be that of no password.
+        # A new user's password is replaced by its hash. Hashing the request again would hash an empty password.
         request = pending.request
         is_hashed = type(request) is UserAddRequest and request.password_hash
         if is_hashed or not self.identity.is_enabled:

@@ -1,4 +1,4 @@
-"""Who may do what at a gateway. It is asked only while authentication is on.
+"""Authorizes requests at a gateway. It is asked only while authentication is on.
 
     reads                      authorized in the turn that reads them, by records as new as the keys
     writes                     authorized by apply, at their place in the log; one that this member would refuse

@@ -1,4 +1,4 @@
-"""users, roles and permissions as etcd's messages have them, both ways. Pure."""
+"""Translates users, roles and permissions to and from etcd's messages. Pure."""
 
 from __future__ import annotations
 

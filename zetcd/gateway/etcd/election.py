@@ -1,4 +1,4 @@
-"""v3election: campaigns queue as locks do, and the first key's value is proclaimed."""
+"""Serves v3election: campaigns queue as locks do, and the first key's value is proclaimed."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ def _first_put(prefix: bytes, revision: int) -> Generator[Step, Outcome, tuple[K
         filters=(WatchFilter.NODELETE,),
     )
     events = cast(tuple[Event, ...], (yield Await(watch)))
-    # Of several, the first; it may have gone again, as its next event will tell.
+    # Take the first of several; it may have gone again, as its next event will tell.
     return events[0].kv, events[0].kv.mod_revision
 
 

@@ -1,4 +1,4 @@
-"""v3lock and what elections share with it: queueing for a key by age, as etcd does.
+"""Serves v3lock, and has what elections share with it: queueing for a key by age, as etcd does.
 
 A client that wants the lock puts a key below the lock's name that ends in its lease; the oldest key, by
 create revision, owns the lock. Everybody else waits for the next older key to go, so that one end of

@@ -69,7 +69,7 @@ class EtcdReplies:
         self._slow = slow or SlowRequests()
         self._audit = audit
         self._failures = failures or FailureLog()
-        #: Of the turn; monotonic seconds.
+        #: Time of the current turn, in monotonic seconds.
         self.now = 0.0
         self._transport = transport
         self.outbox = Outbox(transport)

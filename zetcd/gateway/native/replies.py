@@ -69,7 +69,7 @@ class NativeReplies:
         self._slow = slow or SlowRequests()
         self._audit = audit
         self._failures = failures or FailureLog()
-        #: Of the turn; monotonic seconds.
+        #: Time of the current turn, in monotonic seconds.
         self.now = 0.0
         #: (routing id, frame), in the order in which they must leave.
         self.frames: list[tuple[bytes, bytes]] = []
@@ -101,7 +101,7 @@ class NativeReplies:
         return session.routing_id
 
     def answer(self, pending: Pending, response: Message) -> None:
-        """End the request with a response; who logs in with it is the session's user from now on."""
+        """End the request with a response; a successful log-in sets the session's user."""
         if type(response) is AuthenticateResponse:
             cast(Session, pending.owner).token = response.token
         if not pending.is_open:

@@ -65,7 +65,7 @@ class Session:
         #: Both are empty unless its writes can be fenced: see `zetcd.gateway.fencing`.
         self.fence_secret = b""
         self.write_id_start = b""
-        #: Of who has logged in; empty: nobody.
+        #: Token of the user that has logged in; empty: none.
         self.token = ""
         #: Monotonic seconds of the last frame received, and of the last PING without an answer.
         self.last_seen = now

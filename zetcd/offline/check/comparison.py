@@ -136,7 +136,7 @@ def _describe(table: Table, key: bytes, found: list[bytes], expected: list[bytes
         name = name_of(key)
     except _UNREADABLE:
         name = f"unreadable key {_shown(key)}"
-    # Of long lists only what is not in both.
+    # For long lists, show only what is not in both.
     has = _values_text(form_of, key, [each for each in found if each not in expected])
     says = _values_text(form_of, key, [each for each in expected if each not in found])
     return f"{name}: store has {has}, log says {says}"

@@ -200,8 +200,9 @@ def update_broken(cluster: Cluster) -> Step | None:
     """Give the new template to a member that does not work with its old one. This needs no quorum."""
     outdated = _outdated(cluster)
     updated = [each for each in cluster.replicas if each not in outdated and each.claim]
-    is_tried = cluster.template != cluster.record.applied
-    if is_tried and not all(
+    # The new template is still on trial: spread it only while the pods that have it run.
+    is_on_trial = cluster.template != cluster.record.applied
+    if is_on_trial and not all(
         each.pod and each.pod.is_running for each in updated if not each.is_node_down
     ):
         return None
@@ -238,9 +239,12 @@ def update(cluster: Cluster) -> Step | None:
     is_corrupt = any(each.alarm is AlarmType.CORRUPT for each in cluster.world.alarms)
     if is_corrupt or chosen.claim is None or not (is_alone or cluster.can_stop(chosen)):
         return notice(State.UPDATING, f"restart {chosen.name} when the others can spare it")
-    begins = cluster.template.version != record.applied.version and outdated == cluster.replicas
+    # The first restart with a new version: record the revision before the upgrade.
+    begins_upgrade = (
+        cluster.template.version != record.applied.version and outdated == cluster.replicas
+    )
     revision = max(each.answer.revision for each in cluster.replicas)
-    note = [cluster.save(upgrade_revision=revision)] if begins else []
+    note = [cluster.save(upgrade_revision=revision)] if begins_upgrade else []
     pause = "; clients must wait, because it is the only member" if is_alone else ""
     text = f"restart {chosen.name} with the new spec{pause}"
     return step(State.UPDATING, text, *note, *_its_turn(cluster, chosen), EvictPod(chosen.pod))

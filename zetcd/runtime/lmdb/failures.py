@@ -4,7 +4,7 @@
     the file is damaged         nobody may believe it any more; it is rebuilt from checkpoint and log
     anything else               the file is whole: a process that reopens it can continue
 
-Must never end a process: who has the error decides.
+Must never end a process: the caller that got the error decides.
 """
 
 from __future__ import annotations

@@ -6,8 +6,8 @@ nor on a copy of the disk, nor if the disk was unmounted before everything was w
 who may believe it:
 
     "clean"      the file was synced and closed; everybody may
-    a witness    a process had it open in this boot, directory and mount (`witness`); who finds the same may, if what
-                 is still to be written reaches the disk
+    a witness    a process had it open in this boot, directory and mount (`witness`); a process with the same may,
+                 if what is still to be written reaches the disk
     "restore <index>"   nobody may: it is damaged, or lacks what the log no longer holds. It must be
                  rebuilt from a checkpoint at that index or above
     missing      nobody vouches for it

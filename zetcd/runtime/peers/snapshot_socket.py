@@ -153,7 +153,7 @@ class ZmqSnapshotFetcher:
         routes: PeerRoutes = DIRECT,
     ) -> None:
         """Begin without a connection."""
-        #: Of the connection there is; empty = none.
+        #: Endpoint of the current connection; empty = none.
         self._endpoint = ""
         self._routes = routes
         self._socket = context.socket(zmq.DEALER)

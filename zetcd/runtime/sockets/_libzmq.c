@@ -1,4 +1,4 @@
-/* Responsible for the calls of a turn, made directly to libzmq. pyzmq_calls.py says what each function does.
+/* Makes the calls of a turn directly to libzmq. pyzmq_calls.py says what each function does.
  *
  * The functions of libzmq are looked up in the library that pyzmq has loaded. So both use the same sockets, and
  * the build needs no headers of ZeroMQ. The numbers below are part of the stable interface of libzmq 4.

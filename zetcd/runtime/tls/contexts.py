@@ -29,7 +29,7 @@ from zetcd.runtime.tls.unusable_files import UnusableFile, naming, revoked_seria
 _VERSIONS: Final = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.TLSv1_3}
 #: The first that the client knows too is taken: some clients of gRPC offer both. HTTP/2 serves plain requests as well.
 CLIENT_PROTOCOLS: Final = ("h2", "http/1.1")
-#: Of listeners that speak no gRPC.
+#: ALPN protocols of listeners that speak no gRPC.
 HTTP_PROTOCOLS: Final = ("http/1.1",)
 
 #: A certificate as `ssl` shows it.

@@ -8,7 +8,7 @@
              JSON gateway (CVE-2018-1098). etcd leaves that to the browser.
     Console  its files and zetcd's own calls are for this member's pages alone, whatever ``cors`` says.
 
-An identity never comes from a certificate here: who a call is made for is said by its token alone
+An identity never comes from a certificate here: only its token identifies the caller
 (CVE-2018-16886). Nothing of a connection but its headers reaches a call.
 """
 

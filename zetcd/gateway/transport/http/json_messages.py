@@ -170,7 +170,7 @@ class JsonReader(Generic[P]):
             raise _unfit(path, value, "a list")
         has_messages = field.type == FieldDescriptor.TYPE_MESSAGE
         if len(value) > self._items_max:
-            # Of all requests only a transaction has lists of messages.
+            # A transaction is the only request that has lists of messages.
             too_long = f"{path}: has {len(value)} items, at most {self._items_max} are allowed"
             raise BadJson(TooManyOps.text if has_messages else too_long)
         target = getattr(message, field.name)

@@ -1,4 +1,4 @@
-"""requests: bytes to exchanges, and exchanges to what the application hears of.
+"""Reads requests: parses bytes into exchanges, and turns those into events for the application.
 
 A request is screened when its head is there (host, origin, path, method), and served when its end is
 there; only streams of messages are served as they come.

@@ -1,4 +1,4 @@
-"""answers: whole ones, streams of lines, and lists that come in parts."""
+"""Writes answers: whole ones, streams of lines, and lists that come in parts."""
 
 from __future__ import annotations
 
