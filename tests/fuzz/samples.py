@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.unit.gateway.etcd.stage import EtcdStage
-from zetcd.gateway.etcd.own_calls import OWN_CALLS
+from zetcd.gateway.etcd.methods import bindings, etcd_methods
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.proto import v3election_pb2, v3lock_pb2
 from zetcd.messages.lease import LeaseGrantRequest
@@ -21,14 +21,15 @@ _WRITE = pb.TxnRequest(
 _CREATE = pb.WatchCreateRequest(key=b"k", range_end=b"l", start_revision=2, filters=[1], watch_id=3)
 _LEADER = v3election_pb2.LeaderKey(name=b"e", key=b"e/7", rev=2, lease=7)
 _PERMISSION = {"permType": 2, "key": b"a", "range_end": b"b"}
-_OWN = (
-    {"since": 9},
-    {"prefix": b"k", "separator": b"0", "beginning": b"0", "start": b"k0", "revision": 3},
-    {"key": b"k000001", "before": 9, "limit": 2},
-    {"start": 7, "limit": 2, "keys": 2},
-    {"limit": {"prefix": b"limited", "keys": 2, "write_rate": 1000}},
-    {},
-)
+_OWN = {
+    "/v3/zetcd/overview": {"since": 9},
+    "/v3/zetcd/children": {"prefix": b"k", "separator": b"0", "beginning": b"0", "start": b"k0", "revision": 3},
+    "/v3/zetcd/history": {"key": b"k000001", "before": 9, "limit": 2},
+    "/v3/zetcd/leasepage": {"start": 7, "limit": 2, "keys": 2},
+    "/v3/zetcd/limitset": {"limit": {"prefix": b"limited", "keys": 2, "write_rate": 1000}},
+    "/v3/zetcd/limitlist": {},
+}  # fmt: skip
+_BOUND = bindings(etcd_methods())
 
 #: The gRPC method, the path of the JSON gateway, and a request.
 CALLS = (
@@ -59,7 +60,7 @@ CALLS = (
     ("/v3electionpb.Election/Campaign", "/v3/election/campaign", v3election_pb2.CampaignRequest(name=b"e", value=b"v")),
     ("/v3electionpb.Election/Proclaim", "/v3/election/proclaim", v3election_pb2.ProclaimRequest(leader=_LEADER)),
     ("/v3electionpb.Election/Observe", "/v3/election/observe", v3election_pb2.LeaderRequest(name=b"e")),
-    *((each.path, each.json_path, each.request(**fields)) for each, fields in zip(OWN_CALLS, _OWN, strict=True)),
+    *((each.method.path, path, each.request(**_OWN[path])) for path, each in _BOUND.items() if "/zetcd/" in path),
 )  # fmt: skip
 
 

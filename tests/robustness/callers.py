@@ -12,11 +12,11 @@ from google.protobuf.message import Message as Proto
 
 from tests.robustness import calls
 from tests.robustness.history import PREFIX, Operation, Outcome, WatchHistory, WatchRecord
+from zetcd.api.protobuf import decode, encode
 from zetcd.bolt.reader import BoltReader
 from zetcd.client import AsyncClient, ClientOptions
 from zetcd.client.grpc.connection import Connection, Ended, Leaving, Received
 from zetcd.client.grpc.methods import METHODS, SNAPSHOT, WATCH, error_body
-from zetcd.client.grpc.protobuf import decode, encode
 from zetcd.client.watch_stream import WatchCompacted
 from zetcd.errors import (
     Canceled,

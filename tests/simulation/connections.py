@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from tests.simulation.node import SimulatedNode
 from tests.simulation.processes import ETCD_GATEWAY, GATEWAY
+from zetcd.api import protobuf
 from zetcd.client.grpc import connection as grpc
-from zetcd.client.grpc import protobuf
 from zetcd.client.grpc.methods import METHODS, WATCH, error_body
 from zetcd.errors import Code, NotConnected, UnknownOutcome, ZetcdError, from_wire
 from zetcd.messages.base import Message

@@ -2,6 +2,8 @@
 
 Files
     calls      one row for each call: its messages, its paths, and the rules that apply to it
+    fields     the number that each field of a struct has in protobuf
+    protobuf   writes and reads our structs by these numbers
 
 `zetcdctl` loads this package, so nothing here imports protobuf's library.
 """

@@ -289,6 +289,11 @@ COMPOSED: Final[Mapping[str, tuple[str, ...]]] = {
     "/v3electionpb.Election/Observe": ("/v3/election/observe",),
     "/v3electionpb.Election/Resign": ("/v3/election/resign",),
 }
+#: The JSON paths of each method of gRPC.
+JSON_PATHS: Final = {
+    **{row.grpc_path: row.json_paths for row in _ROWS if row.grpc_path},
+    **COMPOSED,
+}
 
 
 def kinds_with(*rules: Enum) -> frozenset[type[Message]]:

@@ -25,14 +25,13 @@ from tests.certificates import client_context
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
 from tests.integration.etcd_api.auth_cases import OK, Status
 from tests.integration.etcd_api.stubs import METHODS, EtcdClient, Metadata
+from zetcd.api.calls import JSON_PATHS
 from zetcd.client import Client, ClientOptions, recipe
 from zetcd.client.curve import CurveOptions
 from zetcd.client.watch import Watch
 from zetcd.errors import Code, ZetcdError
-from zetcd.gateway.etcd import requests
-from zetcd.gateway.etcd.auth_messages import AUTH_REQUESTS
-from zetcd.gateway.etcd.json_paths import PATHS
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.gateway.etcd.readers import READERS
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.messages.cluster import SnapshotReadRequest, SnapshotReadResponse
 
@@ -204,7 +203,7 @@ class Json(Way):
         )
 
     def call(self, who: Who, method: str, request: Any) -> Any:
-        path = PATHS[f"/{METHODS[method].containing_service.full_name}/{METHODS[method].name}"][0]
+        path = JSON_PATHS[_path(method)][0]
         with self.connect(who) as connection:
             connection.request("POST", path, MessageToJson(request), _headers(who))
             with closing(_json_answers(connection, method)) as answers:
@@ -268,7 +267,7 @@ class Native(Way):
                     return _run_recipe(client, name, request)
                 if name == "Snapshot":
                     return _read_snapshot(client)
-                answer = client.call_any(_native_request(name, request))
+                answer = client.call_any(READERS[_path(method)](request.SerializeToString()))
         except ZetcdError as error:
             raise Refused((error.code.name, error.text), str(error)) from None
         return empty_answer(method).FromString(Responses(0, 0).encode(answer))
@@ -308,11 +307,8 @@ class _NativeWatches:
         return bool(self._news)
 
 
-def _native_request(name: str, request: Message) -> Any:
-    if name in AUTH_REQUESTS:
-        return AUTH_REQUESTS[name](request.SerializeToString())
-    words = re.findall("KV|[A-Z][a-z]+", type(request).__name__)
-    return getattr(requests, "_".join(words).lower())(request)
+def _path(method: str) -> str:
+    return f"/{METHODS[method].containing_service.full_name}/{METHODS[method].name}"
 
 
 def _run_recipe(client: Client, name: str, request: Any) -> object:

@@ -13,8 +13,8 @@ from tests.simulation.invariants.linearizability import check_keys, is_serializa
 from tests.simulation.invariants.reference import Reference
 from tests.simulation.invariants.window import Window
 from zetcd import errors
+from zetcd.api import protobuf
 from zetcd.bolt import BoltReader
-from zetcd.client.grpc import protobuf
 from zetcd.client.grpc.methods import SNAPSHOT
 from zetcd.etcd_snapshot import status_of
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb

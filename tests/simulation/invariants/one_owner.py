@@ -10,7 +10,7 @@ from tests.simulation.history import Call, Outcome
 from tests.simulation.invariants.invariant import Invariant, Observed, require
 from tests.simulation.invariants.reference import Keys, Reference
 from tests.simulation.invariants.window import Window
-from zetcd.client.grpc import protobuf
+from zetcd.api import protobuf
 from zetcd.messages.kv import KeyValue
 from zetcd.messages.storage import StorageApply
 

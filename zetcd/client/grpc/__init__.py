@@ -14,7 +14,7 @@ How it works
         Carrier            name look-up, TCP and TLS, in a thread
 
 Files
-    transport      joins the others       protobuf    our messages ↔ etcd's
+    transport      joins the others
     translation    frames ↔ calls         methods     which request is which method; errors
     connection     calls ↔ bytes         tls         how certificates are checked
     carrier        bytes ↔ the server

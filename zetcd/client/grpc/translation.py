@@ -26,6 +26,7 @@ from typing import Final, cast
 
 import msgspec
 
+from zetcd.api.protobuf import decode, encode
 from zetcd.client.grpc.connection import Connection, Ended, Event, Leaving, Pong, Received
 from zetcd.client.grpc.methods import (
     AUTHENTICATE,
@@ -35,7 +36,6 @@ from zetcd.client.grpc.methods import (
     WATCH,
     error_body,
 )
-from zetcd.client.grpc.protobuf import decode, encode
 from zetcd.client.requests import Request
 from zetcd.errors import (
     AuthNotEnabled,

@@ -42,14 +42,13 @@ Files
     methods, unary  which method is what            statuses              errors → codes and texts
     replies         open requests                   lock, election        recipes
     outbox          messages not yet sent           watch_responses       events, translated once
-    json_paths      which path is which call        endpoints             version, health, readiness
+    readers         how each call is read           endpoints             version, health, readiness
     call_transport  gRPC and JSON, answered alike   snapshots             a saved file as a stream
     debug           what is below ``/debug``        metrics               what this gateway measures
-    auth_messages   translates messages about users and roles
     key_messages    writes keys, events and the operations of transactions
     large_responses translates long lists in slices
     waiting_calls   calls that wait until the gateway has room
-    own_calls       the calls that etcd lacks       console               its files
+    own_services    the calls that etcd lacks       console               its files
     proto           etcd's protobuf messages
 
 Not implemented

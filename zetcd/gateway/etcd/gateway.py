@@ -32,12 +32,11 @@ from zetcd.gateway.destinations import ToApply, ToRaft
 from zetcd.gateway.etcd.call_transport import SplitTransport
 from zetcd.gateway.etcd.debug import this_process, vars_answer
 from zetcd.gateway.etcd.endpoints import Endpoints, endpoints
-from zetcd.gateway.etcd.json_paths import bindings
 from zetcd.gateway.etcd.keep_alives import KeepAlives
 from zetcd.gateway.etcd.key_messages import encoded_kv
 from zetcd.gateway.etcd.large_responses import LargeResponses
 from zetcd.gateway.etcd.local_answers import LOCAL_ANSWERS, LocalCall
-from zetcd.gateway.etcd.methods import etcd_methods
+from zetcd.gateway.etcd.methods import bindings, etcd_methods
 from zetcd.gateway.etcd.metrics import (
     ClientVersions,
     call_metrics,

@@ -17,14 +17,13 @@ from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.replies import EtcdReplies
-from zetcd.gateway.etcd.requests import lease_keep_alive_request
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import malformed, status_of
 from zetcd.gateway.pending import Credentials, Pending
 from zetcd.gateway.transport.grpc import OK, Status
 from zetcd.messages.base import Message
 from zetcd.messages.kv import RangeResponse
-from zetcd.messages.lease import LeaseKeepAliveResponse
+from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseKeepAliveResponse
 
 #: Requests of one stream without an answer, beyond which it is not read from.
 _WAITING_MAX: Final = 4096
@@ -117,7 +116,7 @@ class KeepAlives:
 
     def _take(self, call: _KeepAliveCall, message: bytes) -> None:
         try:
-            request = lease_keep_alive_request(pb.LeaseKeepAliveRequest.FromString(message))
+            request = LeaseKeepAliveRequest(pb.LeaseKeepAliveRequest.FromString(message).ID)
         except DecodeError as error:
             self.end(call.token, malformed(error))
             return

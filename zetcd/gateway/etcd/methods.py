@@ -1,44 +1,45 @@
-"""The list of methods served, taken from the descriptors that protoc made."""
+"""The methods served over gRPC and as JSON, taken from the descriptors of their services."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Final
 
-from google.protobuf.descriptor import FileDescriptor
+from google.protobuf.descriptor import MethodDescriptor
+from google.protobuf.message_factory import GetMessageClass
 
-from zetcd.gateway.etcd.own_calls import OWN_CALLS
+from zetcd.api.calls import JSON_PATHS
+from zetcd.gateway.etcd import own_services
 from zetcd.gateway.etcd.proto import health_pb2, rpc_pb2, v3election_pb2, v3lock_pb2
 from zetcd.gateway.transport.grpc import HandlingTimes, Method, MethodMetrics
+from zetcd.gateway.transport.http import Binding
 
-#: zetcd's own method. Its messages are so small that they have no .proto: docs/monitoring.md has their fields.
-HEALTH_PATH: Final = "/zetcdpb.Health/Verdict"
-
-_FILES: Final[tuple[FileDescriptor, ...]] = (
-    rpc_pb2.DESCRIPTOR,
-    v3lock_pb2.DESCRIPTOR,
-    v3election_pb2.DESCRIPTOR,
-    health_pb2.DESCRIPTOR,
-)
+#: Every method of every service by its path, ``/package.Service/Method``.
+DESCRIPTORS: Final[Mapping[str, MethodDescriptor]] = {
+    f"/{service.full_name}/{method.name}": method
+    for module in (rpc_pb2, v3lock_pb2, v3election_pb2, health_pb2, own_services)
+    for service in module.DESCRIPTOR.services_by_name.values()
+    for method in service.methods
+}
 
 
 def etcd_methods(handling_clock: Callable[[], float] | None = None) -> dict[str, Method]:
-    """Return every method of every service by its path, ``/package.Service/Method``.
-
-    With a clock (monotonic seconds) it is measured how long calls take.
-    """
-    methods = [
-        Method(
-            f"/{service.full_name}/{method.name}",
+    """Return every method by its path. With a clock (monotonic seconds) it is measured how long calls take."""
+    return {
+        path: Method(
+            path,
             client_streams=method.client_streaming,
             server_streams=method.server_streaming,
             metrics=MethodMetrics(times=handling_clock and HandlingTimes(handling_clock)),
         )
-        for file in _FILES
-        for service in file.services_by_name.values()
-        for method in service.methods
-    ]
-    for path in (HEALTH_PATH, *(each.path for each in OWN_CALLS)):
-        times = handling_clock and HandlingTimes(handling_clock)
-        methods.append(Method(path, metrics=MethodMetrics(times=times)))
-    return {method.path: method for method in methods}
+        for path, method in DESCRIPTORS.items()
+    }
+
+
+def bindings(methods: Mapping[str, Method]) -> dict[str, Binding]:
+    """Return every call by each of its JSON paths; ``methods`` are those of gRPC, by path."""
+    found: dict[str, Binding] = {}
+    for path, json_paths in JSON_PATHS.items():
+        types = DESCRIPTORS[path].input_type, DESCRIPTORS[path].output_type
+        found |= dict.fromkeys(json_paths, Binding(methods[path], *map(GetMessageClass, types)))
+    return found

@@ -1,4 +1,4 @@
-"""Turns protobuf requests into ours. Pure; the checks come after.
+"""Reads the requests with keys from protobuf by hand, for speed; `readers` has the others. The checks come after.
 
 Only what our types cannot express is refused here: values of enums that etcd does not have, and
 operations without content.
@@ -14,27 +14,9 @@ from zetcd.errors import (
     InvalidSortOption,
     KeyNotFound,
     TooManyOps,
-    UnknownMethod,
 )
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.messages.cluster import (
-    AlarmAction,
-    AlarmRequest,
-    AlarmType,
-    DefragmentRequest,
-    DowngradeAction,
-    DowngradeRequest,
-    HashKVRequest,
-    MemberAddRequest,
-    MemberListRequest,
-    MemberPromoteRequest,
-    MemberRemoveRequest,
-    MemberUpdateRequest,
-    MoveLeaderRequest,
-    StatusRequest,
-)
 from zetcd.messages.kv import (
-    CompactionRequest,
     Compare,
     CompareResult,
     CompareTarget,
@@ -46,13 +28,6 @@ from zetcd.messages.kv import (
     SortTarget,
     TxnRequest,
 )
-from zetcd.messages.lease import (
-    LeaseGrantRequest,
-    LeaseKeepAliveRequest,
-    LeaseLeasesRequest,
-    LeaseRevokeRequest,
-    LeaseTimeToLiveRequest,
-)
 from zetcd.messages.watch import WatchCreateRequest, WatchFilter
 
 # A dictionary lookup costs a fifth of calling the enum.
@@ -60,8 +35,6 @@ _SORT_ORDERS: Final = {int(each): each for each in SortOrder}
 _SORT_TARGETS: Final = {int(each): each for each in SortTarget}
 _RESULTS: Final = {int(each): each for each in CompareResult}
 _TARGETS: Final = {int(each): each for each in CompareTarget}
-_ACTIONS: Final = {int(each): each for each in AlarmAction}
-_ALARMS: Final = {int(each): each for each in AlarmType}
 _FILTERS: Final = {int(each): each for each in WatchFilter}
 
 _FIRST_KEY: Final = b"\0"
@@ -77,7 +50,8 @@ _MORE: Final = 0x80
 E = TypeVar("E")
 
 
-def _member(members: dict[int, E], field: str, value: int) -> E:
+def enum_member(members: dict[int, E], field: str, value: int) -> E:
+    """Return the member of an enum, or raise `InvalidArgument` with the name of the field."""
     member = members.get(value)
     if member is None:
         raise InvalidArgument(field=field, value=value, limit=f"one of {sorted(members)}")
@@ -109,6 +83,16 @@ def read_put(data: bytes) -> PutRequest:
     return _plain_put(data) or put_request(pb.PutRequest.FromString(data))
 
 
+def read_delete_range(data: bytes) -> DeleteRangeRequest:
+    """Return the deletion of a call; raises `DecodeError` if it is not protobuf."""
+    return delete_range_request(pb.DeleteRangeRequest.FromString(data))
+
+
+def read_txn(data: bytes) -> TxnRequest:
+    """Return the transaction of a call; raises `DecodeError`, or what `txn_request` raises."""
+    return txn_request(pb.TxnRequest.FromString(data))
+
+
 def _plain_put(data: bytes) -> PutRequest | None:
     """Return a put of a short key and a value of less than 16 KiB, None if it is anything else."""
     size = len(data)
@@ -128,7 +112,7 @@ def _plain_put(data: bytes) -> PutRequest | None:
 
 
 def range_request(message: pb.RangeRequest) -> RangeRequest:
-    """Return ours.
+    """Return a range.
 
     Raises:
         InvalidSortOption: order or target are not etcd's.
@@ -156,7 +140,7 @@ def range_request(message: pb.RangeRequest) -> RangeRequest:
 
 
 def put_request(message: pb.PutRequest) -> PutRequest:
-    """Return ours."""
+    """Return a put."""
     return PutRequest(
         message.key,
         message.value,
@@ -168,12 +152,12 @@ def put_request(message: pb.PutRequest) -> PutRequest:
 
 
 def delete_range_request(message: pb.DeleteRangeRequest) -> DeleteRangeRequest:
-    """Return ours."""
+    """Return a deletion."""
     return DeleteRangeRequest(message.key, message.range_end, message.prev_kv)
 
 
 def txn_request(message: pb.TxnRequest) -> TxnRequest:
-    """Return ours, with everything nested in it.
+    """Return a transaction, with everything nested in it.
 
     Raises:
         KeyNotFound: an operation is empty (etcd's text for it).
@@ -218,8 +202,8 @@ def _checked_operation(message: pb.RequestOp, budget: int) -> RequestOp:
 
 
 def _compare(message: pb.Compare) -> Compare:
-    """Return ours; as in etcd the target decides which operand counts, the others are ignored."""
-    target = _member(_TARGETS, "target", message.target)
+    """Return a comparison; as in etcd the target decides which operand counts, the others are ignored."""
+    target = enum_member(_TARGETS, "target", message.target)
     operand: int | bytes
     if target is CompareTarget.VALUE:
         operand = message.value
@@ -231,7 +215,7 @@ def _compare(message: pb.Compare) -> Compare:
         operand = message.mod_revision
     else:
         operand = message.lease
-    result = _member(_RESULTS, "result", message.result)
+    result = enum_member(_RESULTS, "result", message.result)
     return Compare(result, target, message.key, operand, message.range_end)
 
 
@@ -248,111 +232,8 @@ def _operation(message: pb.RequestOp) -> RequestOp:
     raise KeyNotFound
 
 
-def compaction_request(message: pb.CompactionRequest) -> CompactionRequest:
-    """Return ours."""
-    return CompactionRequest(message.revision, message.physical)
-
-
-def lease_grant_request(message: pb.LeaseGrantRequest) -> LeaseGrantRequest:
-    """Return ours."""
-    return LeaseGrantRequest(message.TTL, message.ID)
-
-
-def lease_revoke_request(message: pb.LeaseRevokeRequest) -> LeaseRevokeRequest:
-    """Return ours."""
-    return LeaseRevokeRequest(message.ID)
-
-
-def lease_keep_alive_request(message: pb.LeaseKeepAliveRequest) -> LeaseKeepAliveRequest:
-    """Return ours."""
-    return LeaseKeepAliveRequest(message.ID)
-
-
-def lease_time_to_live_request(message: pb.LeaseTimeToLiveRequest) -> LeaseTimeToLiveRequest:
-    """Return ours."""
-    return LeaseTimeToLiveRequest(message.ID, message.keys)
-
-
-def lease_leases_request(_message: pb.LeaseLeasesRequest) -> LeaseLeasesRequest:
-    """Return ours."""
-    return LeaseLeasesRequest()
-
-
-def member_list_request(message: pb.MemberListRequest) -> MemberListRequest:
-    """Return ours."""
-    return MemberListRequest(message.linearizable)
-
-
-def member_add_request(message: pb.MemberAddRequest) -> MemberAddRequest:
-    """Return ours."""
-    return MemberAddRequest(tuple(message.peerURLs), message.isLearner)
-
-
-def member_remove_request(message: pb.MemberRemoveRequest) -> MemberRemoveRequest:
-    """Return ours."""
-    return MemberRemoveRequest(message.ID)
-
-
-def member_update_request(message: pb.MemberUpdateRequest) -> MemberUpdateRequest:
-    """Return ours."""
-    return MemberUpdateRequest(message.ID, tuple(message.peerURLs))
-
-
-def member_promote_request(message: pb.MemberPromoteRequest) -> MemberPromoteRequest:
-    """Return ours."""
-    return MemberPromoteRequest(message.ID)
-
-
-def status_request(_message: pb.StatusRequest) -> StatusRequest:
-    """Return ours."""
-    return StatusRequest()
-
-
-def hash_request(_message: pb.HashRequest) -> HashKVRequest:
-    """Return a request for the hash of the history, which stands for that of the whole store.
-
-    etcd hashes its file for tests that compare members; here the history says more.
-    """
-    return HashKVRequest()
-
-
-def hash_kv_request(message: pb.HashKVRequest) -> HashKVRequest:
-    """Return ours."""
-    return HashKVRequest(message.revision)
-
-
-def downgrade_request(message: pb.DowngradeRequest) -> DowngradeRequest:
-    """Return ours."""
-    if not 0 <= message.action < len(DowngradeAction):
-        raise UnknownMethod
-    return DowngradeRequest(DowngradeAction(message.action), message.version)
-
-
-def move_leader_request(message: pb.MoveLeaderRequest) -> MoveLeaderRequest:
-    """Return ours."""
-    return MoveLeaderRequest(message.targetID)
-
-
-def defragment_request(_message: pb.DefragmentRequest) -> DefragmentRequest:
-    """Return ours."""
-    return DefragmentRequest()
-
-
-def alarm_request(message: pb.AlarmRequest) -> AlarmRequest:
-    """Return ours.
-
-    Raises:
-        InvalidArgument: the action or the kind of alarm is not etcd's.
-    """
-    return AlarmRequest(
-        _member(_ACTIONS, "action", message.action),
-        message.memberID,
-        _member(_ALARMS, "alarm", message.alarm),
-    )
-
-
 def watch_create_request(message: pb.WatchCreateRequest, stream_id: int) -> WatchCreateRequest:
-    """Return ours; a filter that etcd does not have filters nothing, as there.
+    """Return a new watch; a filter that etcd does not have filters nothing, as there.
 
     No key is the first possible key, so that no key and no end are that one key and not everything.
     """

@@ -8,9 +8,11 @@ value *is* its header.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, cast, get_args
+from typing import Final
 
-from zetcd.gateway.etcd.auth_messages import without_header
+from msgspec.structs import replace
+
+from zetcd.api import protobuf
 from zetcd.gateway.etcd.key_messages import (
     delete_fields,
     kv_chunks,
@@ -18,29 +20,17 @@ from zetcd.gateway.etcd.key_messages import (
     range_end,
     txn_fields,
 )
-from zetcd.gateway.etcd.own_calls import RESPONSES, response_body
 from zetcd.gateway.etcd.proto import kv_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.messages.auth import AuthResponse
 from zetcd.messages.base import Message
-from zetcd.messages.browse import BrowseResponse
 from zetcd.messages.cluster import (
-    AlarmResponse,
     DefragmentResponse,
     DowngradeResponse,
     HashKVResponse,
-    HealthResponse,
-    Member,
-    MemberAddResponse,
-    MemberListResponse,
-    MemberPromoteResponse,
-    MemberRemoveResponse,
-    MemberUpdateResponse,
     MoveLeaderResponse,
     StatusResponse,
 )
 from zetcd.messages.kv import (
-    CompactionResponse,
     DeleteRangeResponse,
     KeyValue,
     PutResponse,
@@ -49,23 +39,19 @@ from zetcd.messages.kv import (
     TxnResponse,
 )
 from zetcd.messages.lease import (
-    LeaseGrantResponse,
     LeaseKeepAliveResponse,
-    LeaseLeasesResponse,
-    LeaseRevokeResponse,
-    LeaseTimeToLiveResponse,
 )
-from zetcd.messages.limits import LimitListResponse, LimitSetResponse
 from zetcd.scalars import NodeID, Revision, Term
-from zetcd.varint import bytes_field, number_field, varint
+from zetcd.varint import number_field, varint
 from zetcd.version import API_MINOR
 
 #: Tag of field 1, length-delimited: every response's header.
 _HEADER_TAG: Final = b"\x0a"
 #: What etcd has for the compacted revision of a store that was never compacted.
 _NEVER_COMPACTED: Final = -1
-#: Far from the numbers that etcd may give to further fields of a DowngradeResponse.
-_IS_ENABLED: Final = 100
+#: Fields that etcd has and our structs lack: an empty ``downgradeInfo``, and the version of the API, which stays.
+_DOWNGRADE_INFO: Final = pb.StatusResponse(downgradeInfo=pb.DowngradeInfo()).SerializeToString()
+_API_VERSION: Final = pb.DowngradeResponse(version=API_MINOR).SerializeToString()
 
 
 def key_value(kv: KeyValue) -> kv_pb2.KeyValue:
@@ -80,21 +66,11 @@ def key_value(kv: KeyValue) -> kv_pb2.KeyValue:
     )
 
 
-def member(message: Member) -> pb.Member:
-    """Return a member."""
-    return pb.Member(
-        ID=message.id,
-        name=message.name,
-        peerURLs=message.peer_urls,
-        clientURLs=message.client_urls,
-        isLearner=message.is_learner,
-    )
-
-
 class Responses:
     """Encodes responses of one member.
 
-    Every method returns the whole message; ``encode`` finds the right one.
+    The frequent responses, and those that differ from etcd's, have a method each.
+    `zetcd.api.protobuf` writes the others.
     """
 
     def __init__(self, cluster_id: int, member_id: NodeID) -> None:
@@ -113,31 +89,21 @@ class Responses:
             RangeResponse: self.range,
             DeleteRangeResponse: self.delete_range,
             TxnResponse: self.txn,
-            CompactionResponse: self._header_only,
-            LeaseGrantResponse: self.lease_grant,
-            LeaseRevokeResponse: self._header_only,
             LeaseKeepAliveResponse: self.lease_keep_alive,
-            LeaseTimeToLiveResponse: self.lease_time_to_live,
-            LeaseLeasesResponse: self.lease_leases,
-            MemberListResponse: self.member_list,
-            MemberAddResponse: self.member_add,
-            MemberRemoveResponse: self.member_list,
-            MemberUpdateResponse: self.member_list,
-            MemberPromoteResponse: self.member_list,
-            StatusResponse: self.status,
-            HealthResponse: self.health,
-            HashKVResponse: self.hash_kv,
-            DefragmentResponse: self.without_header,
-            MoveLeaderResponse: self.without_header,
-            DowngradeResponse: self.downgrade,
-            AlarmResponse: self.alarm,
-            **dict.fromkeys(get_args(AuthResponse), self.auth),
-            **dict.fromkeys(RESPONSES, self._own),
+            StatusResponse: self._status,
+            HashKVResponse: self._hash_kv,
+            DowngradeResponse: self._downgrade,
+            DefragmentResponse: self._without_header,
+            MoveLeaderResponse: self._without_header,
         }
 
     def encode(self, response: Message) -> bytes:
         """Return any response of our API as the bytes of etcd's counterpart."""
-        return self._encoders[type(response)](response)
+        encoder = self._encoders.get(type(response))
+        return self._by_numbers(response) if encoder is None else encoder(response)
+
+    def _by_numbers(self, response: Message) -> bytes:
+        return self.header(response.header) + protobuf.encode(response)  # type: ignore[attr-defined]
 
     def header_message(self, header: ResponseHeader) -> pb.ResponseHeader:
         """Return a header with the ids of this member."""
@@ -162,9 +128,6 @@ class Responses:
             self._last_header = _HEADER_TAG + varint(len(data)) + data
         return self._last_header
 
-    def _header_only(self, response: CompactionResponse | LeaseRevokeResponse) -> bytes:
-        return self.header(response.header)
-
     def put(self, response: PutResponse) -> bytes:
         """Return a PutResponse."""
         header = self.header(response.header)
@@ -182,106 +145,28 @@ class Responses:
         """Return a TxnResponse."""
         return self.header(response.header) + txn_fields(response)
 
-    def lease_grant(self, response: LeaseGrantResponse) -> bytes:
-        """Return a LeaseGrantResponse."""
-        rest = pb.LeaseGrantResponse(ID=response.id, TTL=response.ttl)
-        return self.header(response.header) + rest.SerializeToString()
-
     def lease_keep_alive(self, response: LeaseKeepAliveResponse) -> bytes:
         """Return a LeaseKeepAliveResponse."""
-        rest = pb.LeaseKeepAliveResponse(ID=response.id, TTL=response.ttl)
-        return self.header(response.header) + rest.SerializeToString()
-
-    def lease_time_to_live(self, response: LeaseTimeToLiveResponse) -> bytes:
-        """Return a LeaseTimeToLiveResponse."""
-        rest = pb.LeaseTimeToLiveResponse(
-            ID=response.id, TTL=response.ttl, grantedTTL=response.granted_ttl, keys=response.keys
+        return (
+            self.header(response.header)
+            + number_field(2, response.id)
+            + number_field(3, response.ttl)
         )
-        return self.header(response.header) + rest.SerializeToString()
-
-    def lease_leases(self, response: LeaseLeasesResponse) -> bytes:
-        """Return a LeaseLeasesResponse."""
-        rest = pb.LeaseLeasesResponse(leases=[pb.LeaseStatus(ID=each) for each in response.leases])
-        return self.header(response.header) + rest.SerializeToString()
-
-    def member_add(self, response: MemberAddResponse) -> bytes:
-        """Return a MemberAddResponse."""
-        rest = pb.MemberAddResponse(
-            member=member(response.member), members=[member(each) for each in response.members]
-        )
-        return self.header(response.header) + rest.SerializeToString()
-
-    def member_list(
-        self,
-        response: MemberListResponse
-        | MemberRemoveResponse
-        | MemberUpdateResponse
-        | MemberPromoteResponse,
-    ) -> bytes:
-        """Return a MemberListResponse; the other three have the same fields."""
-        rest = pb.MemberListResponse(members=[member(each) for each in response.members])
-        return self.header(response.header) + rest.SerializeToString()
-
-    def status(self, response: StatusResponse) -> bytes:
-        """Return a StatusResponse; the version is that of the API, which clients look at."""
-        rest = pb.StatusResponse(
-            version=response.version,
-            dbSize=response.db_size,
-            leader=response.leader,
-            raftIndex=response.raft_index,
-            raftTerm=response.raft_term,
-            raftAppliedIndex=response.raft_applied_index,
-            errors=response.errors,
-            dbSizeInUse=response.db_size_in_use,
-            isLearner=response.is_learner,
-            storageVersion=response.storage_version,
-            dbSizeQuota=response.db_size_quota,
-            downgradeInfo=pb.DowngradeInfo(),
-        )
-        return self.header(response.header) + rest.SerializeToString()
-
-    def health(self, response: HealthResponse) -> bytes:
-        """Return the answer of zetcd's own method: header, verdict and removed members."""
-        removed = [bytes_field(3, member(each).SerializeToString()) for each in response.removed]
-        verdict = bytes_field(2, response.verdict.encode())
-        return b"".join([self.header(response.header), verdict, *removed])
-
-    def downgrade(self, response: DowngradeResponse) -> bytes:
-        """Return a DowngradeResponse with the version of etcd's API, which stays, and one field of zetcd's own."""
-        rest = pb.DowngradeResponse(version=API_MINOR).SerializeToString()
-        return self.header(response.header) + rest + number_field(_IS_ENABLED, response.is_enabled)
-
-    def _own(self, response: BrowseResponse | LimitSetResponse | LimitListResponse) -> bytes:
-        return self.header(response.header) + response_body(response)
-
-    def hash_kv(self, response: HashKVResponse) -> bytes:
-        """Return a HashKVResponse."""
-        rest = pb.HashKVResponse(
-            hash=response.hash,
-            compact_revision=response.compact_revision or _NEVER_COMPACTED,
-            hash_revision=response.hash_revision,
-        )
-        return self.header(response.header) + rest.SerializeToString()
 
     def hash(self, response: HashKVResponse) -> bytes:
         """Return a HashResponse."""
-        rest = pb.HashResponse(hash=response.hash)
-        return self.header(response.header) + rest.SerializeToString()
+        return self.header(response.header) + number_field(2, response.hash)
 
-    def without_header(self, response: DefragmentResponse | MoveLeaderResponse) -> bytes:
+    def _status(self, response: StatusResponse) -> bytes:
+        return self._by_numbers(response) + _DOWNGRADE_INFO
+
+    def _hash_kv(self, response: HashKVResponse) -> bytes:
+        compacted = response.compact_revision or _NEVER_COMPACTED
+        return self._by_numbers(replace(response, compact_revision=compacted))
+
+    def _downgrade(self, response: DowngradeResponse) -> bytes:
+        return self.header(response.header) + _API_VERSION + protobuf.encode(response)
+
+    def _without_header(self, response: DefragmentResponse | MoveLeaderResponse) -> bytes:
         """Return a response whose only field, the header, etcd leaves out."""
         return b""
-
-    def alarm(self, response: AlarmResponse) -> bytes:
-        """Return an AlarmResponse."""
-        rest = pb.AlarmResponse(
-            alarms=[
-                pb.AlarmMember(memberID=each.member_id, alarm=cast(pb.AlarmType, each.alarm))
-                for each in response.alarms
-            ]
-        )
-        return self.header(response.header) + rest.SerializeToString()
-
-    def auth(self, response: AuthResponse) -> bytes:
-        """Return the response to a call of the service Auth."""
-        return self.header(response.header) + without_header(response)

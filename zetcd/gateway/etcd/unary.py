@@ -1,4 +1,4 @@
-"""The table of calls that are one request: how each is read and how it is answered.
+"""Joins each call that is one request with its reader, and with who answers it.
 
 Which methods take several steps (locks, elections) is here as well; those that need no request at
 all are in `local_answers`.
@@ -14,21 +14,19 @@ from google.protobuf.message import Message as ProtoMessage
 
 from zetcd.errors import NotImplementedYet, ZetcdError
 from zetcd.gateway.etcd import election, lock, requests, snapshots
-from zetcd.gateway.etcd.auth_messages import AUTH_REQUESTS
 from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.large_responses import LargeResponses
-from zetcd.gateway.etcd.methods import HEALTH_PATH
-from zetcd.gateway.etcd.own_calls import OWN_CALLS
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.proto import v3election_pb2, v3lock_pb2
-from zetcd.gateway.etcd.ranges import RangeAsker, RangeStreamAsker, can_stream
+from zetcd.gateway.etcd.ranges import can_stream
+from zetcd.gateway.etcd.readers import READERS, Read, reader
 from zetcd.gateway.etcd.recipes import RecipeContext, Steps
 from zetcd.gateway.etcd.replies import Recipient
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import status_of
 from zetcd.gateway.pending import Pending
 from zetcd.messages.base import Message
-from zetcd.messages.cluster import HealthRequest, StatusRequest
+from zetcd.messages.cluster import HashKVRequest, StatusRequest
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse
 
 P = TypeVar("P", bound=ProtoMessage)
@@ -38,8 +36,7 @@ P = TypeVar("P", bound=ProtoMessage)
 class Unary:
     """A method that is one request."""
 
-    #: Bytes of a call → request; raises `DecodeError` or `ZetcdError`.
-    read: Callable[[bytes], Message]
+    read: Read
     asker: Recipient
 
 
@@ -70,21 +67,19 @@ class UnaryAsker:
         self._transport.finish(pending.request_id, status_of(error))
 
 
-def _reader(kind: type[P], translate: Callable[[P], Message]) -> Callable[[bytes], Message]:
-    """Return a function from the bytes of a ``kind`` to our request."""
-    parse = kind.FromString
-
-    def read(data: bytes) -> Message:
-        return translate(parse(data))
-
-    return read
-
-
 def _streamable_range(message: pb.RangeRequest) -> RangeRequest:
     request = requests.range_request(message)
     if not can_stream(request):
         raise NotImplementedYet("RangeStream has no sort order and no revision filter; use Range")
     return request
+
+
+def _hash_of_history(_message: pb.HashRequest) -> HashKVRequest:
+    """Return a request for the hash of the history, which stands for that of the whole store.
+
+    etcd hashes its file for tests that compare members; here the history says more.
+    """
+    return HashKVRequest()
 
 
 def unary_methods(
@@ -98,55 +93,14 @@ def unary_methods(
     usual = UnaryAsker(transport, responses.encode, large)
     put = UnaryAsker(transport, responses.put, large)
     hashes = UnaryAsker(transport, responses.hash, large)
-    read = _reader
-    tables = {
-        "KV": {
-            "Range": Unary(requests.read_range, ranges),
-            "RangeStream": Unary(read(pb.RangeRequest, _streamable_range), range_streams),
-            "Put": Unary(requests.read_put, put),
-            "DeleteRange": Unary(read(pb.DeleteRangeRequest, requests.delete_range_request), usual),
-            "Txn": Unary(read(pb.TxnRequest, requests.txn_request), usual),
-            "Compact": Unary(read(pb.CompactionRequest, requests.compaction_request), usual),
-        },
-        "Lease": {
-            "LeaseGrant": Unary(read(pb.LeaseGrantRequest, requests.lease_grant_request), usual),
-            "LeaseRevoke": Unary(read(pb.LeaseRevokeRequest, requests.lease_revoke_request), usual),
-            "LeaseTimeToLive": Unary(
-                read(pb.LeaseTimeToLiveRequest, requests.lease_time_to_live_request), usual
-            ),
-            "LeaseLeases": Unary(read(pb.LeaseLeasesRequest, requests.lease_leases_request), usual),
-        },
-        "Cluster": {
-            "MemberList": Unary(read(pb.MemberListRequest, requests.member_list_request), usual),
-            "MemberAdd": Unary(read(pb.MemberAddRequest, requests.member_add_request), usual),
-            "MemberRemove": Unary(
-                read(pb.MemberRemoveRequest, requests.member_remove_request), usual
-            ),
-            "MemberUpdate": Unary(
-                read(pb.MemberUpdateRequest, requests.member_update_request), usual
-            ),
-            "MemberPromote": Unary(
-                read(pb.MemberPromoteRequest, requests.member_promote_request), usual
-            ),
-        },
-        "Maintenance": {
-            "Alarm": Unary(read(pb.AlarmRequest, requests.alarm_request), usual),
-            "Status": Unary(read(pb.StatusRequest, requests.status_request), usual),
-            "Defragment": Unary(read(pb.DefragmentRequest, requests.defragment_request), usual),
-            "Hash": Unary(read(pb.HashRequest, requests.hash_request), hashes),
-            "HashKV": Unary(read(pb.HashKVRequest, requests.hash_kv_request), usual),
-            "Downgrade": Unary(read(pb.DowngradeRequest, requests.downgrade_request), usual),
-            "MoveLeader": Unary(read(pb.MoveLeaderRequest, requests.move_leader_request), usual),
-        },
+    return {path: Unary(read, usual) for path, read in READERS.items()} | {
+        "/etcdserverpb.KV/Range": Unary(requests.read_range, ranges),
+        "/etcdserverpb.KV/RangeStream": Unary(
+            reader(pb.RangeRequest, _streamable_range), range_streams
+        ),
+        "/etcdserverpb.KV/Put": Unary(requests.read_put, put),
+        "/etcdserverpb.Maintenance/Hash": Unary(reader(pb.HashRequest, _hash_of_history), hashes),
     }
-    tables["Auth"] = {method: Unary(read, usual) for method, read in AUTH_REQUESTS.items()}
-    own = {each.path: Unary(each.read, usual) for each in OWN_CALLS}
-    own[HEALTH_PATH] = Unary(lambda _message: HealthRequest(), usual)
-    return {
-        f"/etcdserverpb.{service}/{method}": unary
-        for service, methods in tables.items()
-        for method, unary in methods.items()
-    } | own
 
 
 #: Bytes of a call → the recipe that serves it.
@@ -207,22 +161,11 @@ def _without_key(_data: bytes) -> Message:
 #: For each of `RECIPES`: bytes of a call → the request as which it counts towards limits.
 COUNTED_AS: Final[Mapping[str, Callable[[bytes], Message]]] = {
     "/etcdserverpb.Maintenance/Snapshot": _without_key,
-    "/v3lockpb.Lock/Lock": _reader(v3lock_pb2.LockRequest, _locking),
-    "/v3lockpb.Lock/Unlock": _reader(v3lock_pb2.UnlockRequest, _unlocking),
-    "/v3electionpb.Election/Campaign": _reader(v3election_pb2.CampaignRequest, _campaigning),
-    "/v3electionpb.Election/Proclaim": _reader(v3election_pb2.ProclaimRequest, _proclaiming),
-    "/v3electionpb.Election/Leader": _reader(v3election_pb2.LeaderRequest, _leader_request),
-    "/v3electionpb.Election/Observe": _reader(v3election_pb2.LeaderRequest, _leader_request),
-    "/v3electionpb.Election/Resign": _reader(v3election_pb2.ResignRequest, _resigning),
+    "/v3lockpb.Lock/Lock": reader(v3lock_pb2.LockRequest, _locking),
+    "/v3lockpb.Lock/Unlock": reader(v3lock_pb2.UnlockRequest, _unlocking),
+    "/v3electionpb.Election/Campaign": reader(v3election_pb2.CampaignRequest, _campaigning),
+    "/v3electionpb.Election/Proclaim": reader(v3election_pb2.ProclaimRequest, _proclaiming),
+    "/v3electionpb.Election/Leader": reader(v3election_pb2.LeaderRequest, _leader_request),
+    "/v3electionpb.Election/Observe": reader(v3election_pb2.LeaderRequest, _leader_request),
+    "/v3electionpb.Election/Resign": reader(v3election_pb2.ResignRequest, _resigning),
 }
-
-__all__ = [
-    "COUNTED_AS",
-    "RECIPES",
-    "RangeAsker",
-    "RangeStreamAsker",
-    "Starter",
-    "Unary",
-    "UnaryAsker",
-    "unary_methods",
-]

@@ -8,15 +8,18 @@ import pytest
 from google.protobuf.message import Message as ProtoMessage
 
 from zetcd.errors import InvalidArgument
-from zetcd.gateway.etcd.auth_messages import AUTH_REQUESTS
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.etcd.proto import auth_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.gateway.etcd.readers import READERS
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.messages import auth
 from zetcd.messages.base import Message
 from zetcd.messages.kv import ResponseHeader
 
+AUTH_REQUESTS = {
+    path.rpartition("/")[2]: read for path, read in READERS.items() if ".Auth/" in path
+}
 HEADER = ResponseHeader(7, 3)
 PERMISSION = auth_pb2.Permission(permType=auth_pb2.Permission.WRITE, key=b"a", range_end=b"c")
 

@@ -14,8 +14,7 @@ from google.protobuf import json_format
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 
-from zetcd.gateway.etcd.json_paths import bindings
-from zetcd.gateway.etcd.methods import etcd_methods
+from zetcd.gateway.etcd.methods import bindings, etcd_methods
 from zetcd.gateway.transport.http.json_messages import read_json, to_json
 
 GOLDEN = Path(__file__).parents[3] / "testdata" / "http" / "bodies.txt"

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from zetcd.gateway.etcd.json_paths import bindings
-from zetcd.gateway.etcd.methods import etcd_methods
+from zetcd.gateway.etcd.methods import bindings, etcd_methods
 from zetcd.gateway.transport.grpc import Call, Closed, Opened
 from zetcd.gateway.transport.http import HttpEvent, HttpOptions, HttpRequest, HttpTransport, Surface
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from zetcd.gateway.etcd.json_paths import PATHS, bindings
-from zetcd.gateway.etcd.methods import etcd_methods
+from zetcd.api.calls import JSON_PATHS
+from zetcd.gateway.etcd.methods import bindings, etcd_methods
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 
 
@@ -25,7 +25,7 @@ def test_some_have_two() -> None:
     for name in ("revoke", "timetolive", "leases"):
         assert found[f"/v3/lease/{name}"] is found[f"/v3/kv/lease/{name}"]
     own = [path for path in found if path.startswith("/v3/zetcd/")]
-    assert len(found) == sum(map(len, PATHS.values()))
+    assert len(found) == sum(map(len, JSON_PATHS.values()))
     assert len(found) - len(own) == 51
 
 

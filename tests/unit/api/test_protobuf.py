@@ -5,9 +5,11 @@ from __future__ import annotations
 import pytest
 from google.protobuf.unknown_fields import UnknownFieldSet
 
-from zetcd.client.grpc.protobuf import decode, encode
+from zetcd.api.calls import CALLS
+from zetcd.api.protobuf import decode, encode
 from zetcd.gateway.etcd import requests
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.gateway.etcd.readers import READERS
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import (
@@ -85,36 +87,36 @@ COMPARES = (
 
 
 @pytest.mark.parametrize(
-    ("name", "request_"),
+    "request_",
     [
-        ("range", RANGE),
-        ("range", RangeRequest(b"")),
-        ("put", PUT),
-        ("delete_range", DeleteRangeRequest(b"a", b"\0", prev_kv=True)),
-        ("txn", TxnRequest(COMPARES, (RANGE, PUT), (DeleteRangeRequest(b"a"), TxnRequest()))),
-        ("compaction", CompactionRequest(300, physical=True)),
-        ("lease_grant", LeaseGrantRequest(60, 0x7F)),
-        ("lease_revoke", LeaseRevokeRequest(NEGATIVE)),
-        ("lease_keep_alive", LeaseKeepAliveRequest(2**62)),
-        ("lease_time_to_live", LeaseTimeToLiveRequest(5, keys=True)),
-        ("lease_leases", LeaseLeasesRequest()),
-        ("member_list", MemberListRequest(linearizable=False)),
-        ("member_add", MemberAddRequest(("http://a:1", "http://b:1"), is_learner=True)),
-        ("member_remove", MemberRemoveRequest(LARGE)),
-        ("member_update", MemberUpdateRequest(LARGE, ("http://a:1",))),
-        ("member_promote", MemberPromoteRequest(LARGE)),
-        ("status", StatusRequest()),
-        ("hash_kv", HashKVRequest(12)),
-        ("move_leader", MoveLeaderRequest(LARGE)),
-        ("defragment", DefragmentRequest()),
-        ("alarm", AlarmRequest(AlarmAction.DEACTIVATE, LARGE, AlarmType.CORRUPT)),
+        RANGE,
+        RangeRequest(b""),
+        PUT,
+        DeleteRangeRequest(b"a", b"\0", prev_kv=True),
+        TxnRequest(COMPARES, (RANGE, PUT), (DeleteRangeRequest(b"a"), TxnRequest())),
+        CompactionRequest(300, physical=True),
+        LeaseGrantRequest(60, 0x7F),
+        LeaseRevokeRequest(NEGATIVE),
+        LeaseKeepAliveRequest(2**62),
+        LeaseTimeToLiveRequest(5, keys=True),
+        LeaseLeasesRequest(),
+        MemberListRequest(linearizable=False),
+        MemberAddRequest(("http://a:1", "http://b:1"), is_learner=True),
+        MemberRemoveRequest(LARGE),
+        MemberUpdateRequest(LARGE, ("http://a:1",)),
+        MemberPromoteRequest(LARGE),
+        StatusRequest(),
+        HashKVRequest(12),
+        MoveLeaderRequest(LARGE),
+        DefragmentRequest(),
+        AlarmRequest(AlarmAction.DEACTIVATE, LARGE, AlarmType.CORRUPT),
     ],
 )
-def test_the_gateway_reads_what_the_client_writes(name: str, request_: Message) -> None:
+def test_the_gateway_reads_what_the_client_writes(request_: Message) -> None:
     """All fields arrive, and nothing that etcd's message does not have."""
     kind = type(request_).__name__
     read = getattr(pb, kind).FromString(encode(request_))
-    assert getattr(requests, f"{name}_request")(read) == request_
+    assert READERS[CALLS[type(request_)].grpc_path](encode(request_)) == request_
     assert len(UnknownFieldSet(read)) == 0
 
 

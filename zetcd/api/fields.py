@@ -1,0 +1,100 @@
+"""The numbers that the fields of our structs have in protobuf, for client and server.
+
+Our structs have the fields of etcd's messages in etcd's order, so the number of a field is its position.
+The exceptions are in the table below.
+
+    >>> [(each.name, each.number) for each in fields_of(ResponseHeader)]
+    [('revision', 3), ('raft_term', 4)]
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from types import UnionType
+from typing import Final, TypeGuard, get_args, get_origin, get_type_hints
+
+from msgspec import Struct
+
+from zetcd.messages.auth import AuthEnableRequest, UserAddRequest, UserChangePasswordRequest
+from zetcd.messages.base import Message
+from zetcd.messages.cluster import DowngradeResponse, Member
+from zetcd.messages.kv import ResponseHeader
+from zetcd.messages.lease import LeaseLeasesResponse
+from zetcd.messages.watch import WatchCreateRequest, WatchResponse
+
+#: Fields whose numbers are not their positions; protobuf does not have a field that is missing in its row.
+_NUMBERS: Final[dict[type[Message], dict[str, int]]] = {
+    ResponseHeader: {"revision": 3, "raft_term": 4},
+    Member: {"id": 1, "name": 2, "peer_urls": 3, "client_urls": 4, "is_learner": 5},
+    # Its key comes from the gateway.
+    AuthEnableRequest: {},
+    # etcd takes a hash too, as text: only its own tools give one.
+    UserAddRequest: {"name": 1, "password": 2, "no_password": 3},
+    UserChangePasswordRequest: {"name": 1, "password": 2},
+    WatchCreateRequest: {
+        "key": 1,
+        "range_end": 2,
+        "start_revision": 3,
+        "progress_notify": 4,
+        "filters": 5,
+        "prev_kv": 6,
+        "watch_id": 7,
+        "fragment": 8,
+    },
+    # zetcd's own field, far from the numbers that etcd may give to further ones.
+    DowngradeResponse: {"header": 1, "is_enabled": 100},
+    WatchResponse: {
+        "header": 1,
+        "watch_id": 2,
+        "created": 3,
+        "canceled": 4,
+        "compact_revision": 5,
+        "cancel_reason": 6,
+        "fragment": 7,
+        "events": 11,
+    },
+}
+#: Numbers that etcd wraps in a message, as its only field: UserAddOptions and LeaseStatus.
+_WRAPPED: Final = frozenset({(UserAddRequest, "no_password"), (LeaseLeasesResponse, "leases")})
+
+
+class Field(Struct, frozen=True):
+    """One field of a struct, as protobuf has it."""
+
+    name: str
+    #: 0 = protobuf does not have it.
+    number: int
+    #: The type of its value, or of each of its values.
+    hint: object
+    is_repeated: bool
+    #: It is a message, or None.
+    is_optional: bool
+    is_unsigned: bool
+    is_wrapped: bool
+
+
+@cache
+def fields_of(kind: type[Message]) -> tuple[Field, ...]:
+    """Return all fields of a struct, in its order."""
+    numbers, hints = _NUMBERS.get(kind), get_type_hints(kind)
+    fields = []
+    for position, name in enumerate(kind.__struct_fields__, 1):
+        hint = hints[name]
+        is_repeated, is_optional = get_origin(hint) is tuple, isinstance(hint, UnionType)
+        field = Field(
+            name,
+            position if numbers is None else numbers.get(name, 0),
+            get_args(hint)[0] if is_repeated or is_optional else hint,
+            is_repeated,
+            is_optional,
+            # Ids of members are the one kind of number with 64 bits and no sign.
+            is_unsigned="NodeID" in str(kind.__annotations__[name]),
+            is_wrapped=(kind, name) in _WRAPPED,
+        )
+        fields.append(field)
+    return tuple(fields)
+
+
+def is_message(hint: object) -> TypeGuard[type[Message]]:
+    """Return whether the type of a field is one of our structs."""
+    return isinstance(hint, type) and issubclass(hint, Message)

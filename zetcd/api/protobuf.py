@@ -1,0 +1,235 @@
+"""Writes our structs as protobuf and reads them back, by the numbers of `zetcd.api.fields`.
+
+The client writes its requests and reads its responses here; a gateway writes all responses but those with keys.
+Without protobuf's library a command starts 40 ms sooner.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from enum import IntEnum
+from functools import cache
+from typing import Final, NamedTuple, TypeVar
+
+from zetcd.api.fields import Field, fields_of, is_message
+from zetcd.messages.base import Message
+from zetcd.messages.kv import (
+    Compare,
+    CompareTarget,
+    DeleteRangeRequest,
+    DeleteRangeResponse,
+    KeyValue,
+    PutRequest,
+    PutResponse,
+    RangeRequest,
+    RangeResponse,
+    ResponseHeader,
+    TxnRequest,
+    TxnResponse,
+)
+from zetcd.varint import bytes_field, number_field, read_fields, signed, varint
+
+M = TypeVar("M", bound=Message)
+
+#: Fields of RequestOp and ResponseOp.
+_OPERATIONS: Final[dict[type[Message], int]] = {
+    RangeRequest: 1,
+    PutRequest: 2,
+    DeleteRangeRequest: 3,
+    TxnRequest: 4,
+    RangeResponse: 1,
+    PutResponse: 2,
+    DeleteRangeResponse: 3,
+    TxnResponse: 4,
+}
+_RESPONSE_OPERATIONS: Final[dict[int, type[Message]]] = {
+    number: kind for kind, number in _OPERATIONS.items() if kind.__name__.endswith("Response")
+}
+#: Fields of Compare that hold what it compares with.
+_OPERANDS: Final = {
+    CompareTarget.VERSION: 4,
+    CompareTarget.CREATE: 5,
+    CompareTarget.MOD: 6,
+    CompareTarget.VALUE: 7,
+    CompareTarget.LEASE: 8,
+}
+_COMPARE_RANGE_END: Final = 64
+
+
+# --- writing --------------------------------------------------------------------------------------
+
+
+def encode(message: Message) -> bytes:
+    """Return the protobuf message of one of our structs; of a response, all that follows the header."""
+    if isinstance(message, Compare):
+        return _compare(message)
+    return b"".join([_written(each, getattr(message, each.name)) for each in _sent(type(message))])
+
+
+@cache
+def _sent(kind: type[Message]) -> tuple[Field, ...]:
+    """Return the fields that `encode` writes. A header has the ids of its member, which the struct lacks."""
+    return tuple(
+        [each for each in fields_of(kind) if each.number and each.hint is not ResponseHeader]
+    )
+
+
+def _written(field: Field, value: object) -> bytes:
+    number = field.number
+    if not value:
+        return b""
+    if isinstance(value, int):
+        return _wrapped(number, value) if field.is_wrapped else number_field(number, value)
+    if not (field.is_repeated and isinstance(value, Sequence)):
+        return bytes_field(number, _to_bytes(value))
+    if field.is_wrapped:
+        return b"".join([_wrapped(number, each) for each in value])
+    if isinstance(value[0], int):
+        return bytes_field(number, b"".join(map(varint, value)))
+    return b"".join([bytes_field(number, _to_bytes(each)) for each in value])
+
+
+def _wrapped(number: int, value: int) -> bytes:
+    return bytes_field(number, number_field(1, value))
+
+
+def _to_bytes(value: object) -> bytes:
+    if isinstance(value, bytes):
+        return value
+    if isinstance(value, str):
+        return value.encode()
+    assert isinstance(value, Message)
+    operation = _OPERATIONS.get(type(value))
+    return encode(value) if operation is None else bytes_field(operation, encode(value))
+
+
+def _compare(compare: Compare) -> bytes:
+    operand, number = compare.operand, _OPERANDS[CompareTarget(compare.target)]
+    return b"".join(
+        (
+            number_field(1, compare.result),
+            number_field(2, compare.target),
+            bytes_field(3, compare.key),
+            # One of several fields: it is written even if it is 0.
+            bytes_field(number, operand)
+            if isinstance(operand, bytes)
+            else number_field(number, operand) or bytes((number << 3, 0)),
+            bytes_field(_COMPARE_RANGE_END, compare.range_end) if compare.range_end else b"",
+        )
+    )
+
+
+# --- reading --------------------------------------------------------------------------------------
+
+
+def decode(kind: type[M], data: bytes) -> M:
+    """Return our response that a protobuf message stands for.
+
+    Raises:
+        ValueError: it is no such message.
+    """
+    plan = _plan(kind)
+    values = plan.missing.copy()
+    repeated: dict[int, list[object]] = {}
+    for number, raw in read_fields(data):
+        found = plan.places.get(number)
+        if found is None:
+            continue  # A later version of etcd may say more.
+        place, read, is_repeated = found
+        if is_repeated:
+            repeated.setdefault(place, []).append(read(raw))
+        else:
+            values[place] = read(raw)
+    for place, elements in repeated.items():
+        values[place] = tuple(elements)
+    return kind(*values)
+
+
+def _key_value(raw: int | bytes) -> KeyValue:
+    """Return what most responses consist of, in a third of the time that `decode` takes."""
+    found = dict(read_fields(_as_bytes(raw)))
+    get = found.get
+    return KeyValue(
+        _as_bytes(get(1, b"")),
+        _as_number(get(2, 0)),
+        _as_number(get(3, 0)),
+        _as_number(get(4, 0)),
+        _as_bytes(get(5, b"")),
+        signed(_as_number(get(6, 0))),
+    )
+
+
+class _Plan(NamedTuple):
+    """How messages of one kind are read."""
+
+    #: By number of the field: place in the struct, how it is read, whether there may be many.
+    places: dict[int, tuple[int, Callable[[int | bytes], object], bool]]
+    #: What the struct has where a message has nothing.
+    missing: list[object]
+
+
+@cache
+def _plan(kind: type[Message]) -> _Plan:
+    fields = fields_of(kind)
+    places = {
+        field.number: (place, _reader(field), field.is_repeated)
+        for place, field in enumerate(fields)
+        if field.number
+    }
+    return _Plan(places, [_missing(field) for field in fields])
+
+
+def _missing(field: Field) -> object:
+    """Return what a message without the field means."""
+    if field.is_repeated:
+        return ()
+    if field.is_optional:
+        return None
+    is_number = field.hint not in (bytes, str) and not is_message(field.hint)
+    return _reader(field)(0 if is_number else b"")
+
+
+def _reader(field: Field) -> Callable[[int | bytes], object]:
+    """Return the function that turns what stands in a message into one value of the field."""
+    hint = field.hint
+    if field.is_wrapped:
+        return _unwrapped
+    if not isinstance(hint, type):
+        return _operation  # The only union.
+    if hint is KeyValue:
+        return _key_value
+    if issubclass(hint, Message):
+        return lambda raw: decode(hint, _as_bytes(raw))
+    if hint is bytes:
+        return _as_bytes
+    if hint is str:
+        return lambda raw: _as_bytes(raw).decode()
+    if hint is bool or issubclass(hint, IntEnum):
+        return lambda raw: hint(_as_number(raw))
+    return _as_number if field.is_unsigned else lambda raw: signed(_as_number(raw))
+
+
+def _as_bytes(raw: int | bytes) -> bytes:
+    if isinstance(raw, int):
+        raise ValueError("a number where bytes are expected")  # noqa: TRY004 - of the message, not the caller
+    return raw
+
+
+def _as_number(raw: int | bytes) -> int:
+    if isinstance(raw, bytes):
+        raise ValueError("bytes where a number is expected")  # noqa: TRY004 - as above
+    return raw
+
+
+def _operation(raw: int | bytes) -> Message:
+    """Return the one response that a ResponseOp holds."""
+    for number, data in read_fields(_as_bytes(raw)):
+        if number in _RESPONSE_OPERATIONS:
+            return decode(_RESPONSE_OPERATIONS[number], _as_bytes(data))
+    raise ValueError("an operation without a response")
+
+
+def _unwrapped(raw: int | bytes) -> int:
+    """Return the number that is the only field of a message."""
+    fields = dict(read_fields(_as_bytes(raw)))
+    return signed(_as_number(fields.get(1, 0)))

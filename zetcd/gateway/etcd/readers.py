@@ -1,0 +1,125 @@
+"""Reads the request of each call: protobuf's library parses it, and its fields are copied by their numbers.
+
+So malformed input gets the library's answers. The calls with keys are read by hand in `requests`, for speed;
+the few that need more than a copy are below.
+"""
+
+from __future__ import annotations
+
+from base64 import b64decode
+from collections.abc import Callable, Iterable, Mapping
+from enum import IntEnum
+from functools import cache, partial
+from typing import Final, TypeVar, cast
+
+from google.protobuf.descriptor import Descriptor
+from google.protobuf.message import Message as ProtoMessage
+from google.protobuf.message_factory import GetMessageClass
+
+from zetcd.api.calls import CALLS, Row
+from zetcd.api.fields import Field, fields_of, is_message
+from zetcd.errors import InvalidArgument, UnknownMethod
+from zetcd.gateway.etcd import requests
+from zetcd.gateway.etcd.methods import DESCRIPTORS
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.messages.auth import UserAddRequest, UserChangePasswordRequest
+from zetcd.messages.base import Message
+from zetcd.messages.cluster import DowngradeAction, DowngradeRequest, HealthRequest
+from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest
+
+P = TypeVar("P", bound=ProtoMessage)
+#: Bytes of a call → request; raises `DecodeError` or `ZetcdError`.
+Read = Callable[[bytes], Message]
+
+
+def reader(kind: type[P], translate: Callable[[P], Message]) -> Read:
+    """Return a function from the bytes of a ``kind`` to our request."""
+    parse = kind.FromString
+    return lambda data: translate(parse(data))
+
+
+def _copied(kind: type[Message], message: ProtoMessage) -> Message:
+    """Return the struct with the fields of a message; those that protobuf lacks have their defaults."""
+    values = {
+        field.name: convert(getattr(message, name))
+        for field, name, convert in _conversions(kind, message.DESCRIPTOR)
+        if not field.is_optional or message.HasField(name)
+    }
+    return kind(**values)
+
+
+@cache
+def _conversions(
+    kind: type[Message], descriptor: Descriptor
+) -> list[tuple[Field, str, Callable[..., object]]]:
+    """Return each field that is copied, its name in protobuf, and what makes our value of protobuf's."""
+    conversions = []
+    for field in fields_of(kind):
+        if field.number:
+            name = descriptor.fields_by_number[field.number].name
+            convert = _conversion(field.hint, name)
+            conversions.append(
+                (field, name, partial(_each, convert) if field.is_repeated else convert)
+            )
+    return conversions
+
+
+def _conversion(hint: object, name: str) -> Callable[..., object]:
+    if is_message(hint):
+        return partial(_copied, hint)
+    if isinstance(hint, type) and issubclass(hint, IntEnum):
+        return partial(requests.enum_member, {int(each): each for each in hint}, name)
+    return cast(type, hint)
+
+
+def _each(convert: Callable[..., object], values: Iterable[object]) -> tuple[object, ...]:
+    return tuple(map(convert, values))
+
+
+def _user_add(message: pb.AuthUserAddRequest) -> UserAddRequest:
+    """Return the request; a hash that the client sends does not count, nor a password that nobody may use."""
+    if message.options.no_password:
+        return UserAddRequest(message.name, no_password=True)
+    return UserAddRequest(message.name, message.password)
+
+
+def _change_password(message: pb.AuthUserChangePasswordRequest) -> UserChangePasswordRequest:
+    """Return the request; without a password, the hash counts."""
+    if message.password:
+        return UserChangePasswordRequest(message.name, message.password)
+    try:
+        password_hash = b64decode(message.hashedPassword, validate=True)
+    except ValueError:
+        raise InvalidArgument("hashedPassword is not base64") from None
+    return UserChangePasswordRequest(message.name, password_hash=password_hash)
+
+
+def _downgrade(message: pb.DowngradeRequest) -> Message:
+    """Return the request; an unknown action gets etcd's error for it."""
+    if not 0 <= message.action < len(DowngradeAction):
+        raise UnknownMethod
+    return _copied(DowngradeRequest, message)
+
+
+_BY_HAND: Final[Mapping[type[Message], Read]] = {
+    RangeRequest: requests.read_range,
+    PutRequest: requests.read_put,
+    DeleteRangeRequest: requests.read_delete_range,
+    TxnRequest: requests.read_txn,
+    UserAddRequest: reader(pb.AuthUserAddRequest, _user_add),
+    UserChangePasswordRequest: reader(pb.AuthUserChangePasswordRequest, _change_password),
+    DowngradeRequest: reader(pb.DowngradeRequest, _downgrade),
+    # A probe may send anything.
+    HealthRequest: lambda _data: HealthRequest(),
+}
+
+
+def _reader_of(row: Row) -> Read:
+    parsed = GetMessageClass(DESCRIPTORS[row.grpc_path].input_type)
+    return _BY_HAND.get(row.request) or reader(parsed, partial(_copied, row.request))
+
+
+#: How the request of each call is read, by its path.
+READERS: Final[Mapping[str, Read]] = {
+    row.grpc_path: _reader_of(row) for row in CALLS.values() if row.grpc_path
+}
