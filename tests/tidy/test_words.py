@@ -1,15 +1,16 @@
-"""Pages and messages use the field's words. docs/glossary.md has the terms.
+"""Pages and code use the field's words. docs/glossary.md has the terms.
 
-Only words that are wrong wherever they stand are listed here. Identifiers, stored names and docstrings are not checked.
+Only words that are wrong wherever they stand are listed here. In zetcd/ everything is checked: file names,
+identifiers, strings, docstrings and comments. Public and stored names stay; they are listed in `KEPT`.
 ``python -m tests.tidy.test_words [PATH...]`` prints what is found.
 """
 
 from __future__ import annotations
 
-import ast
 import re
 import sys
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -34,10 +35,48 @@ REPLACED = {
     r"he|him|his|somebody": "the user, the caller",
     r"(?<!and )so many|for so long": "this many, for this time",
 }
-_PATTERNS = {
-    re.compile(rf"(?<![\w-])(?:{pattern})(?![\w-])", re.IGNORECASE): instead
-    for pattern, instead in REPLACED.items()
+#: Pages may use these as ordinary English. In the code they were terms.
+REPLACED_IN_CODE = REPLACED | {
+    r"figures?(?! \d)": "metric",
+    r"pieces?": "segment, chunk",
+    r"life": "log id",
+    r"judg(e[sd]?|ing|e?ments?)": "authorize, assess, decide",
+    r"(a|one|two|the|each|first|last|next|later|earlier) looks?": "check, poll",
+    r"doubt(s|ed|ful)?": "deferred check, unknown outcome",
+    r"complaints?": "warning, rate-limited log",
+    r"remarks?": "warning",
+    r"gathering": "batching",
 }
+REPLACED_IN_NAMES = REPLACED_IN_CODE | {r"look(s|ed|ing)?(?! up)": "check, poll, reload"}
+#: Public or stored, so they stay. In a sentence they are written as code.
+KEPT = {
+    # Structs of zetcd.messages and their fields; attributes that hold a `Life`.
+    *("Life", "life", "accepted_life", "admitted_life", "handed_life", "own_life", "is_mute"),
+    *("Figure", "FiguresRequest", "NodeFigures", "figures"),
+    # Keys in the output of `zetcd wal dump` and `zetcd backup list`.
+    *("mute", "pieces"),
+    # A log key, and a field of `zetcd.errors.Problem` and of `UnusableKeys`.
+    "mend",
+}
+
+
+class Words:
+    """Finds the patterns of a table, also across a line break."""
+
+    def __init__(self, replaced: dict[str, str]) -> None:
+        self._instead = list(replaced.values())
+        choices = "|".join(f"(?P<n{n}>{each})" for n, each in enumerate(replaced))
+        choices = choices.replace(" ", r"\s")
+        self._pattern = re.compile(rf"\b(?=\w)(?<!-)(?:{choices})(?![\w-])", re.IGNORECASE)
+
+    def found_in(self, text: str, first_line: int = 1) -> Iterator[str]:
+        for found in self._pattern.finditer(text):
+            line = first_line + text.count("\n", 0, found.start())
+            words = " ".join(found[0].split())
+            yield f'{line}: "{words}" -> {self._instead[int(found.lastgroup[1:])]}'
+
+
+_IN_PAGES, _IN_CODE, _IN_NAMES = map(Words, (REPLACED, REPLACED_IN_CODE, REPLACED_IN_NAMES))
 #: Code, and the targets of links.
 _NOT_PROSE = re.compile(r"^ *```.*?^ *```$|`[^`\n]*`|\]\([^)]*\)", re.MULTILINE | re.DOTALL)
 _PAGES = (
@@ -50,79 +89,95 @@ _PAGES = (
     "clients/*.md",
 )
 _OTHER_TEXTS = ("clients/*/README.md", "deploy/*", "charts/*/values.yaml", "examples/*", "Makefile")
+_SOURCES = ("zetcd/**/*.py", "zetcd/**/*.c")
+#: Comments in a row, and strings.
+_TEXT = re.compile(
+    r"""#.*(?:\n *#.*)*|/\*(?s:.*?)\*/|"{3}(?s:.*?)"{3}|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'"""
+)
+#: Within those: code, the fields of an f-string, a keyword, and a string that is one name.
+_CODE_IN_TEXT = re.compile(r"""`+[^`\n]+`+|\{[^{}\n]*\}|\b\w+=|\A["']\w+["']\Z""")
+_MARGIN = re.compile(r"\n *(?:#:? *)?")
+_WORD_OF_NAME = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
 
 
 def files() -> list[Path]:
-    patterns = (*_PAGES, *_OTHER_TEXTS, "zetcd/**/*.py")
+    patterns = (*_PAGES, *_OTHER_TEXTS, *_SOURCES)
     found = (path for pattern in patterns for path in ROOT.glob(pattern))
     return sorted(path for path in found if path.is_file() and not path.stem.endswith("_pb2"))
 
 
-def prose(text: str) -> Iterator[tuple[int, str]]:
-    """Yield the lines of a page without their code."""
-    without_code = _NOT_PROSE.sub(lambda found: "`" + "\n" * found[0].count("\n"), text)
-    return enumerate(without_code.splitlines(), 1)
+def in_page(page: str) -> list[str]:
+    without_code = _NOT_PROSE.sub(lambda found: "`" + "\n" * found[0].count("\n"), page)
+    return list(_IN_PAGES.found_in(without_code))
 
 
-def messages(source: str) -> Iterator[tuple[int, str]]:
-    """Yield the strings that people may get to see: literals of several words, and the help of commands."""
-    tree = ast.parse(source)
-    internal = {
-        node.body[0].value
-        for node in ast.walk(tree)
-        if isinstance(node, (ast.Module, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef))
-        and ast.get_docstring(node)
-        and not _is_command(node)
-    }
-    for node in ast.walk(tree):
-        is_string = isinstance(node, ast.Constant) and isinstance(node.value, str)
-        if is_string and " " in node.value and node not in internal:
-            yield node.lineno, " ".join(node.value.split())
+@cache
+def in_name(name: str) -> list[str]:
+    words = " ".join(_WORD_OF_NAME.findall(name))
+    return [each.removeprefix("1: ") for each in _IN_NAMES.found_in(words)]
 
 
-def _is_command(node: ast.AST) -> bool:
-    decorators = map(ast.unparse, getattr(node, "decorator_list", []))
-    return any(re.match(r"[\w.]*(command|group)\(", each) for each in decorators)
-
-
-def findings(texts: Iterator[tuple[int, str]]) -> list[str]:
-    return [
-        f'{line}: "{found[0]}" -> {instead}'
-        for line, text in sorted(texts)
-        for pattern, instead in _PATTERNS.items()
-        for found in pattern.finditer(text)
-    ]
+def in_source(source: str) -> list[str]:
+    found, code, line, end = [], [], 1, 0
+    for text in _TEXT.finditer(source):
+        code += [source[end : text.start()], *_CODE_IN_TEXT.findall(text[0])]
+        line += source.count("\n", end, text.start())
+        found += _IN_CODE.found_in(_MARGIN.sub("\n", _CODE_IN_TEXT.sub("`", text[0])), line)
+        line += text[0].count("\n")
+        end = text.end()
+    names = set(re.findall(r"\w+", " ".join([*code, source[end:]]))) - KEPT
+    return found + [f"{name}: {each}" for name in sorted(names) for each in in_name(name)]
 
 
 def findings_in(paths: list[Path]) -> list[str]:
-    return [
-        f"{path.relative_to(ROOT)}:{each}"
-        for path in paths
-        for each in findings((messages if path.suffix == ".py" else prose)(path.read_text()))
-    ]
+    found = []
+    for path in paths:
+        name = path.relative_to(ROOT)
+        is_source = name.parts[0] == "zetcd"
+        if is_source or name.is_relative_to("docs/decisions"):
+            found += [f"{name}: {each}" for each in in_name(str(name))]
+        check = in_source if is_source else in_page
+        found += [f"{name}:{each}" for each in check(path.read_text())]
+    return found
 
 
-def test_no_page_or_message_has_a_replaced_word() -> None:
+def test_no_page_or_source_has_a_replaced_word() -> None:
     found = findings_in(files())
     assert not found, "\n".join(found)
 
 
+def test_each_kept_name_is_in_use_and_would_be_refused() -> None:
+    source = "".join(path.read_text() for path in files() if path.is_relative_to(ROOT / "zetcd"))
+    assert [name for name in sorted(KEPT) if name not in source or not in_name(name)] == []
+
+
 @pytest.mark.parametrize(
-    ("source", "count"),
+    ("source", "expected"),
     [
-        ('raise Refused(f"mend {file}")', 1),
-        ('@group.command()\ndef run():\n    """Write it anew."""', 1),
-        ('def run():\n    """Write it anew."""', 0),
-        ('fields = {"mute": 1, "hint": "amend the file"}', 0),
+        ('raise Refused(f"mend {file}")', ['1: "mend"']),
+        ('def run():\n    """Write it\n    anew."""', ['3: "anew"']),
+        ("x = 1\n#: Waits for so\n#: many seconds.", ['2: "so many"']),
+        ("def _go_on(self): ...", ['_go_on: "go on"']),
+        ("class LifeRecord: ...", ['LifeRecord: "Life"']),
+        ("_LOOK_SECONDS = 1", ['_LOOK_SECONDS: "LOOK"']),
+        ("# See `judge_tail`.", ['judge_tail: "judge"']),
+        ("# The life of a log.", ['1: "life"']),
+        ("# See `Life.id`.\nlog.warning(event, mend=advice, a=r.life.is_mute)", []),
+        ('fields = {"mute": 1, "hint": "amend the file"}', []),
+        ("look_up(header, lookups)  # Looks at the head.", []),
     ],
 )
-def test_messages_are_checked_and_names_are_not(source: str, count: int) -> None:
-    assert len(findings(messages(source))) == count
+def test_names_and_text_of_a_source_are_checked(source: str, expected: list[str]) -> None:
+    assert [each.partition(" -> ")[0] for each in in_source(source)] == expected
+
+
+def test_words_of_a_file_name_are_checked() -> None:
+    assert in_name("docs/decisions/0093-a-new-log-is-mute.md") == ['"mute" -> recovering']
 
 
 def test_prose_is_checked_and_code_is_not() -> None:
     page = "```\nmute\n```\n`mute` and [a link](0093-mute.md)\nThe lease has ended.\n"
-    assert findings(prose(page)) == ['5: "lease has ended" -> expire']
+    assert in_page(page) == ['5: "lease has ended" -> expire']
 
 
 if __name__ == "__main__":

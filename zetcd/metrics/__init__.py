@@ -5,7 +5,7 @@ How it works
     its regular report, it sends them as `Figure`s to the supervisor, which keeps the
     newest of each. The gateway that serves /metrics asks the supervisor once for each scrape:
 
-        actor ─ ActorReport(…, figures) ─► supervisor ◄─ FiguresRequest ─ etcd gateway ◄─ GET /metrics
+        actor ─ ActorReport(figures=…) ──► supervisor ◄─ FiguresRequest ─ etcd gateway ◄─ GET /metrics
                  every 0.5 s                   └──────── NodeFigures ───────►┘
 
     So nothing is shared, no hot path waits or locks, and what is served is at most half a second old.

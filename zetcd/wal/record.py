@@ -30,7 +30,7 @@ _PADDING: Final = tuple(bytes(count) for count in range(RECORD_ALIGNMENT_BYTES))
 
 _decode_entries: Final = decoder_of(tuple[LogEntry, ...]).decode
 _decode_conf_state: Final = decoder_of(ConfState).decode
-_decode_life: Final = decoder_of(Life).decode
+_decode_log_id: Final = decoder_of(Life).decode
 
 
 class RecordType(IntEnum):
@@ -167,7 +167,7 @@ def _decode_record(kind: int, body: bytes) -> Record:
     if kind == RecordType.TRAILER:
         return TrailerRecord(*_TRAILER.unpack(body))
     if kind == RecordType.LOG_ID:
-        return LogIdRecord(_decode_life(body))
+        return LogIdRecord(_decode_log_id(body))
     raise WalCorruption(
         f"record type {kind} is unknown; a newer version of zetcd may have written it"
     )

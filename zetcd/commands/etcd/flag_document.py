@@ -43,8 +43,8 @@ def _flags() -> Iterator[str]:
     yield from _table("Why", _by_note(Treatment.IGNORED))
     acted_on = _by_note(Treatment.ACTED_ON)
     same = acted_on.pop("")
-    yield "\n## Acted on, with a remark\n"
-    yield from _table("Remark", acted_on)
+    yield "\n## Acted on, with a note\n"
+    yield from _table("Note", acted_on)
     yield "\n## As in etcd\n"
     for section, flags in groupby(same, lambda flag: flag.section):
         yield f"* {section}: {_names(flag.name for flag in flags)}"

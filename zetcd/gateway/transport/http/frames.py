@@ -150,7 +150,7 @@ def _read_header(data: bytes, start: int) -> _Header | None:
     if not second & _MASKED:
         raise WebSocketFault("a frame that is not masked")
     if opcode in _CONTROLS and (not is_final or length > _CONTROL_BYTES_MAX):
-        raise WebSocketFault("a control frame in pieces, or too large")
+        raise WebSocketFault("a control frame is fragmented, or too large")
     extended = {126: _SHORT, 127: _LONG}.get(length)
     at = start + 2
     end = at + (extended.size if extended else 0) + 4
