@@ -38,6 +38,7 @@ from zetcd.messages.client import (
 )
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import CompactionRequest, RangeRequest, TxnRequest
+from zetcd.version import LOG_VERSION
 
 pytestmark = pytest.mark.integration
 
@@ -284,7 +285,7 @@ def test_rubbish_on_the_peer_port_changes_nothing(node: Node, bystander: Client)
         connection.sendall(b"GET / HTTP/1.1\r\n\r\n" * 8)
     cluster_id = node.config.cluster_id()
     header = struct.Struct(">BBBBQQQ")
-    own = header.pack(0x70, 1, 1, 0, cluster_id, 1, node.config.member_id())
+    own = header.pack(0x70, 1, 1, LOG_VERSION, cluster_id, 1, node.config.member_id())
     foreign = header.pack(0x70, 1, 1, 0, cluster_id + 1, 1, node.config.member_id())
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
     with context, context.socket(zmq.PUSH) as stranger:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import queue
 import shutil
@@ -16,6 +17,7 @@ from pathlib import Path
 from typing import Final
 
 import grpc
+import grpc.aio
 import pytest
 
 from tests.integration.grpc_transport.echo import EchoThread
@@ -199,18 +201,22 @@ def test_a_lost_client_ends_its_calls(server: EchoThread) -> None:
     assert future.code() is grpc.StatusCode.CANCELLED
 
 
-def test_a_thousand_streams_at_once_are_all_served(channel: grpc.Channel) -> None:
-    feeds = [Requests() for _ in range(1000)]
-    streams = [bidi(channel)(iter(feed), timeout=PATIENCE) for feed in feeds]
-    for round_number in range(2):
-        for number, feed in enumerate(feeds):
-            feed.put(b"%d of %d" % (round_number, number))
-        for number, stream in enumerate(streams):
-            assert next(stream) == b"%d of %d" % (round_number, number)
-    for feed in feeds:
-        feed.put(None)
-    for stream in streams:
-        assert list(stream) == []
+def test_a_thousand_streams_at_once_are_all_served(server: EchoThread) -> None:
+    # The synchronous client has a thread for each stream, and a thousand of them starve the server's.
+    async def converse() -> None:
+        async with grpc.aio.insecure_channel(server.target) as channel:
+            begin = channel.stream_stream("/echo.Echo/Bidi")
+            streams = [begin(timeout=PATIENCE) for _ in range(1000)]
+            for round_number in range(2):
+                sent = [b"%d of %d" % (round_number, number) for number in range(len(streams))]
+                for stream, text in zip(streams, sent, strict=True):
+                    await stream.write(text)
+                assert [await stream.read() for stream in streams] == sent
+            for stream in streams:
+                await stream.done_writing()
+            assert {await stream.code() for stream in streams} == {grpc.StatusCode.OK}
+
+    asyncio.run(converse())
 
 
 def test_a_hundred_large_messages_at_once_are_all_served(channel: grpc.Channel) -> None:
