@@ -1,6 +1,6 @@
 """The requests of the console: an overview of the cluster, and pages of names, of changes and of leases.
 
-None is proposed. They are also calls of the etcd API, where the number of a field is its position.
+None is proposed. They are also calls of the etcd API: see `protocol/zetcdpb.proto`.
 """
 
 from __future__ import annotations
