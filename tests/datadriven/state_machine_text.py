@@ -48,7 +48,7 @@ from zetcd.messages.lease import (
     LeaseRevokeRequest,
 )
 from zetcd.messages.node import Proposal
-from zetcd.mvcc import HashKV, Table, View, execute_range, read_history
+from zetcd.mvcc import HashKV, Table, View, execute_range, read_changes
 from zetcd.mvcc.revision import unpack_key
 
 RELATIONS = {
@@ -210,7 +210,7 @@ class Scenario:
         with self.machine.backend.read() as transaction:
             view = View(transaction)
             try:
-                found = read_history(view, int(command.words[0]), events_max=99, bytes_max=9999)
+                found = read_changes(view, int(command.words[0]), events_max=99, bytes_max=9999)
             except ZetcdError as error:
                 return [f"error {error.text}"]
         return [

@@ -56,7 +56,7 @@ from zetcd.mvcc import (
     View,
     execute_range,
     load_state,
-    read_history,
+    read_changes,
 )
 from zetcd.mvcc.index_key import PLAIN_BYTES_MAX, index_key
 from zetcd.mvcc.revision import unpack_key
@@ -405,7 +405,7 @@ class StoreMachine(RuleBasedStateMachine):
         with self.backend.read() as transaction:
             view = View(transaction)
             try:
-                found = read_history(view, start, events_max=events_max, bytes_max=1000)
+                found = read_changes(view, start, events_max=events_max, bytes_max=1000)
             except ZetcdError:
                 assert start < self.model.compacted
                 return

@@ -42,7 +42,7 @@ from zetcd.messages.storage import StorageAppend
 from zetcd.mvcc.range import execute_range
 from zetcd.mvcc.state import load_state, save_state
 from zetcd.mvcc.view import View
-from zetcd.offline.history import content_digest, restored_history
+from zetcd.offline.new_history import content_digest, restored_history
 from zetcd.offline.restore import founders_of, restored_index
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.log_storage import open_log

@@ -26,7 +26,7 @@ Files
     `gateway` what both gateways have in common.
     `log_release` tells wal which segments may go. `cpu_pressure` throttles background work while cores are short.
     `downgrade` makes the log follow the cluster's version.
-    `store_history` reads the past for watch. `event_loop` runs the actors that use asyncio.
+    `stored_revisions` reads the past for watch. `event_loop` runs the actors that use asyncio.
     `etcd_listening` opens the listeners of the etcd API, and `slow_request_log` writes its lines about slow requests.
     `defect_log` logs the exceptions that end one connection or call instead of an actor.
 

@@ -17,7 +17,7 @@ from typing import Final
 
 from zetcd.actors.actor import APPLY, GATEWAY_ROLES, RAFT, SUPERVISOR, Actor, gateway_addresses
 from zetcd.actors.run import ActorSetting
-from zetcd.actors.store_history import StoreHistory
+from zetcd.actors.stored_revisions import StoredRevisions
 from zetcd.config import Config
 from zetcd.errors import NotCapable, RequestTooManyRequests
 from zetcd.keys.encryption import read_keys
@@ -111,7 +111,7 @@ class WatchActor(Actor):
     ) -> None:
         """Wire the hub; ``open_store`` returns None as long as there is no store."""
         super().__init__(mailbox, clock)
-        self._history = StoreHistory()
+        self._history = StoredRevisions()
         self._options = options
         self._hub = Hub(self._history, rng, options)
         self._open_store = open_store

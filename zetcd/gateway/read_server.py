@@ -31,7 +31,7 @@ from zetcd.gateway.gate import Gate
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import INSIDE, Pending, Replies, TakesEncodedRanges
 from zetcd.gateway.read_queue import Answer, ReadQueue
-from zetcd.gateway.reads import children, history, lease_page, ranges, records
+from zetcd.gateway.reads import children, key_history, lease_page, ranges, records
 from zetcd.gateway.reads.turn import Slices, Turn
 from zetcd.health.serving import Need
 from zetcd.messages.auth import Caller
@@ -403,7 +403,7 @@ class ReadServer:
             readable = self._guard.readable(pending.caller)
             return children.list_children(turn, request, meter, readable)
         if isinstance(request, HistoryRequest):
-            return history.list_changes(turn, request, meter)
+            return key_history.list_changes(turn, request, meter)
         if isinstance(request, LeasePageRequest):
             readable = self._guard.readable(pending.caller)
             return lease_page.list_lease_page(turn, request, meter, readable)

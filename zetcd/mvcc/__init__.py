@@ -24,7 +24,7 @@ Files
     index_key    keys longer than the index can hold     txn         transactions
     lease_key    lease ids as table keys                 compaction  dropping history
     state        how far the store is                    hash        HashKV
-    interval     sets of ranges                          history     changes by revision
+    interval     sets of ranges                          past_changes  changes by revision
     validation   what is wrong with a request            key_blocks  counting without visiting
     recent       what lists have just read               key_count   keeping those counts
     usage        keys and bytes that count for limits    prefix_map  what is said of a key's prefixes
@@ -49,7 +49,7 @@ from zetcd.mvcc.backend import (
 )
 from zetcd.mvcc.compaction import CompactionStep, compact_step, is_compacting, schedule_compaction
 from zetcd.mvcc.hash import HashKV, HashResult
-from zetcd.mvcc.history import HistorySlice, previous, read_history
+from zetcd.mvcc.past_changes import ChangesSlice, previous, read_changes
 from zetcd.mvcc.range import RangeChunk, RangeCursor, execute_range
 from zetcd.mvcc.state import StoreState, load_state, save_state
 from zetcd.mvcc.store import StoreWriter
@@ -66,10 +66,10 @@ from zetcd.mvcc.view import View
 __all__ = [
     "Backend",
     "BackendSize",
+    "ChangesSlice",
     "CompactionStep",
     "HashKV",
     "HashResult",
-    "HistorySlice",
     "RangeChunk",
     "RangeCursor",
     "ReadTransaction",
@@ -89,7 +89,7 @@ __all__ = [
     "is_serializable",
     "load_state",
     "previous",
-    "read_history",
+    "read_changes",
     "save_state",
     "schedule_compaction",
 ]

@@ -8,7 +8,7 @@ Files
     stopped      exports and defragments the store
     lone_member  makes the member the only one of its cluster (``--force-new-cluster``)
     overwritten  lets a member start after an earlier copy was copied over its directory
-    history      begins the history of a restored or forced member; dismisses a foreign history
+    new_history  begins the history of a restored or forced member; dismisses a foreign history
     owner        keeps files that root writes owned by the member's user
 
 Not implemented

@@ -35,7 +35,7 @@ from zetcd.mvcc.state import load_state
 from zetcd.offline.check.log_check import LogContent
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.check.store import open_store
-from zetcd.offline.history import forced_history
+from zetcd.offline.new_history import forced_history
 from zetcd.offline.owner import as_owner_of
 from zetcd.offline.rebuild import Place, base_of, no_log, place_of, whole_log, why_untrusted
 from zetcd.raft import quorum

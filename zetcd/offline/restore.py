@@ -30,7 +30,7 @@ from zetcd.messages.raft import (
 )
 from zetcd.messages.storage import StorageAppend
 from zetcd.mvcc.state import StoreState, load_state, save_state
-from zetcd.offline.history import content_digest, restored_history
+from zetcd.offline.new_history import content_digest, restored_history
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.given_directories import take_directory

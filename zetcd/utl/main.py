@@ -21,8 +21,8 @@ from zetcd.keys.encryption import EXPORT_NOTE, keys_of_environment
 from zetcd.messages.raft import HistoryOrigin
 from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.etcd_source import has_log, log_beside, missing_members, missing_writes
-from zetcd.offline.history import dismiss
 from zetcd.offline.lone_member import BUMP_REVISION, BUMP_REVISION_MAX, make_lone
+from zetcd.offline.new_history import dismiss
 from zetcd.offline.restore import restore
 from zetcd.offline.stopped import defragment, export
 from zetcd.utl.command_line import as_click_wants

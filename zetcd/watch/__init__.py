@@ -70,7 +70,7 @@ Worked example
 Files
     hub            messages in, responses out          catch_up   reads the past for unsynced watchers
     watcher_group  finds the watchers of a key         dispatch   gives batches to synced watchers
-    interval       finds the ranges that hold a key    history    what is asked of the store's past
+    interval       finds the ranges that hold a key    past_revisions  what is read from the store
     stream         order and credit of one client      progress   progress notifications
     watcher        one watcher                         request    what clients ask for
     response       encoded responses                   options    limits
@@ -88,18 +88,18 @@ Not implemented
     leader (all the gateway's).
 """
 
-from zetcd.watch.history import History
 from zetcd.watch.hub import Hub, HubMessage, RandomSource
 from zetcd.watch.options import WatchOptions
+from zetcd.watch.past_revisions import PastRevisions
 from zetcd.watch.stream import Delivery
 from zetcd.watch.watcher import KeyRange, watched_range
 
 __all__ = [
     "Delivery",
-    "History",
     "Hub",
     "HubMessage",
     "KeyRange",
+    "PastRevisions",
     "RandomSource",
     "WatchOptions",
     "watched_range",

@@ -23,9 +23,9 @@ from zetcd.messages.node import (
 )
 from zetcd.scalars import Revision, Term
 from zetcd.watch import catch_up, dispatch, progress, request
-from zetcd.watch.history import History
 from zetcd.watch.large_revision import LargeRevisions
 from zetcd.watch.options import WatchOptions
+from zetcd.watch.past_revisions import PastRevisions
 from zetcd.watch.response import Chunk
 from zetcd.watch.stream import Delivery, Gateway, Stream
 from zetcd.watch.watcher import Watcher, WatcherState
@@ -54,7 +54,7 @@ class Hub:
           and is woken by credit (`WatchCredit`) or by room (`Gateway.waiting`).
     """
 
-    def __init__(self, history: History, rng: RandomSource, options: WatchOptions) -> None:
+    def __init__(self, history: PastRevisions, rng: RandomSource, options: WatchOptions) -> None:
         """Start without watchers, before the first revision; `resynchronise` gives the position."""
         self.history = history
         self.rng = rng

@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from zetcd.scalars import Revision
-from zetcd.watch.history import History
+from zetcd.watch.past_revisions import PastRevisions
 from zetcd.watch.request import cancel_compacted
 from zetcd.watch.response import EVENT_OVERHEAD_BYTES, PreparedEvent, event_bytes, single_chunk
 from zetcd.watch.watcher import FROM_KEY, KeyRange, Variant, Watcher
@@ -166,7 +166,7 @@ class LargeRevisions:
         events = self._read(hub.history, outline, number)
         return len(events) + self._encode(hub, transfer, events) // _BYTES_PER_EVENT
 
-    def _read(self, history: History, outline: Outline, number: int) -> list[PreparedEvent]:
+    def _read(self, history: PastRevisions, outline: Outline, number: int) -> list[PreparedEvent]:
         """Return the events of a part; the first to read it adds it to the outline."""
         revision = outline.revision
         is_new = number == len(outline.parts)

@@ -19,7 +19,7 @@ from zetcd.messages.codec import encode
 from zetcd.messages.kv import Event, EventType, ResponseHeader
 from zetcd.messages.watch import WatchResponse
 from zetcd.scalars import Revision, Term
-from zetcd.watch.history import History
+from zetcd.watch.past_revisions import PastRevisions
 from zetcd.watch.watcher import Variant
 
 _FIELDS: Final = WatchResponse.__struct_fields__
@@ -82,7 +82,7 @@ class PreparedEvent:
             return variant.is_put_wanted
         return variant.is_delete_wanted
 
-    def encoded(self, variant: Variant, history: History) -> bytes:
+    def encoded(self, variant: Variant, history: PastRevisions) -> bytes:
         """Return the event as the variant wants it."""
         if variant.prev_kv:
             if self._with_prev is None:
@@ -93,7 +93,7 @@ class PreparedEvent:
             self._plain = encode(event if event.prev_kv is None else Event(event.type, event.kv))
         return self._plain
 
-    def _encode_with_prev(self, history: History) -> bytes:
+    def _encode_with_prev(self, history: PastRevisions) -> bytes:
         event = self.event
         if event.prev_kv is not None:
             return encode(event)
@@ -138,7 +138,7 @@ class Composer:
 
     def __init__(
         self,
-        history: History,
+        history: PastRevisions,
         *,
         raft_term: Term,
         complete_revision: Revision,

@@ -10,7 +10,7 @@ from tests.unit.gateway.auth.test_guard import KEY, WALL
 from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import Stage, client_id, options_of
 from tests.unit.gateway.transport.grpc.peer import data, message
-from zetcd.actors.store_history import StoreHistory
+from zetcd.actors.stored_revisions import StoredRevisions
 from zetcd.auth.tokens import make_token
 from zetcd.gateway.auth.simple_tokens import SimpleTokens
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
@@ -51,7 +51,7 @@ class WithHub:
         tokens = SimpleTokens(300, lambda: WALL, lambda: bytes(8))
         self.hub = None
         super().__init__(replace(options_of(**limits), tokens=tokens, wall_seconds=lambda: WALL))
-        self.history = StoreHistory()
+        self.history = StoredRevisions()
         self.history.backend = self.backend
         self.hub = Hub(self.history, Random(1), WatchOptions())
         self.hub.resynchronise()

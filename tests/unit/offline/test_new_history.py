@@ -15,8 +15,8 @@ from zetcd.lease import Lessor, LessorOptions
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 from zetcd.messages.lease import LeaseGrantRequest
 from zetcd.messages.raft import Greeting, History, HistoryOrigin, HistoryState
-from zetcd.offline.history import content_digest, dismiss
 from zetcd.offline.lone_member import make_lone
+from zetcd.offline.new_history import content_digest, dismiss
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history_state, write_history_state
 from zetcd.utl.main import run

@@ -8,7 +8,7 @@ from typing import Final
 from zetcd.messages.kv import Event, KeyValue
 from zetcd.messages.node import RevisionEvents
 from zetcd.mvcc.backend import Backend, ReadTransaction
-from zetcd.mvcc.history import read_history, read_part
+from zetcd.mvcc.past_changes import read_changes, read_part
 from zetcd.mvcc.view import View
 from zetcd.scalars import Revision
 
@@ -20,8 +20,8 @@ _LARGE_EVENTS: Final = 4_096
 _LARGE_BYTES: Final = 4 * 1024 * 1024
 
 
-class StoreHistory:
-    """`zetcd.watch.History` over the store's tables.
+class StoredRevisions:
+    """`zetcd.watch.PastRevisions` over the store's tables.
 
     Invariant: a snapshot is open only between the first read of a turn and `release`.
     """
@@ -46,7 +46,7 @@ class StoreHistory:
         """Yield the revisions of [from_revision, to_revision] that changed anything, ascending."""
         position, last = from_revision, min(to_revision, self.current_revision)
         while position <= last:
-            revisions, position = read_history(
+            revisions, position = read_changes(
                 self._view(),
                 position,
                 events_max=_SLICE_EVENTS_MAX,

@@ -1,17 +1,17 @@
-"""The store in memory of these tests and the one over the real tables are both a `History`."""
+"""The store in memory of these tests and the one over the real tables are both a `PastRevisions`."""
 
 from __future__ import annotations
 
 from tests.doubles.backend import MemoryBackend
 from tests.unit.watch.stage import MemoryStore
-from zetcd.actors.store_history import StoreHistory
+from zetcd.actors.stored_revisions import StoredRevisions
 from zetcd.messages.kv import PutRequest
 from zetcd.mvcc.state import load_state, save_state
 from zetcd.mvcc.store import StoreWriter
-from zetcd.watch.history import History
+from zetcd.watch.past_revisions import PastRevisions
 
 
-def both(count: int) -> list[History]:
+def both(count: int) -> list[PastRevisions]:
     """The same puts in both stores."""
     memory = MemoryStore()
     backend = MemoryBackend()
@@ -24,7 +24,7 @@ def both(count: int) -> list[History]:
             writer.execute_put(PutRequest(key, b"%d" % number))
             writer.end()
         save_state(transaction, state)
-    stored = StoreHistory()
+    stored = StoredRevisions()
     stored.backend = backend
     return [memory, stored]
 
@@ -41,7 +41,7 @@ def test_both_read_the_same() -> None:
 
 def test_a_snapshot_is_kept_until_it_is_released() -> None:
     _, stored = both(3)
-    assert isinstance(stored, StoreHistory)
+    assert isinstance(stored, StoredRevisions)
     assert stored.current_revision == 4
     stored.release()
     assert stored.backend is not None

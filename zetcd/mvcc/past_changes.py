@@ -14,7 +14,7 @@ from zetcd.mvcc.view import View
 from zetcd.scalars import Revision
 
 
-class HistorySlice(NamedTuple):
+class ChangesSlice(NamedTuple):
     """Changes of consecutive revisions."""
 
     revisions: tuple[RevisionEvents, ...]
@@ -22,7 +22,7 @@ class HistorySlice(NamedTuple):
     next_revision: Revision
 
 
-def read_history(
+def read_changes(
     view: View,
     start_revision: Revision,
     *,
@@ -30,7 +30,7 @@ def read_history(
     bytes_max: int,
     large_events: int = sys.maxsize,
     large_bytes: int = sys.maxsize,
-) -> HistorySlice:
+) -> ChangesSlice:
     """Return the changes from ``start_revision`` on, whole revisions only.
 
     A slice ends after the revision in which a bound is reached, so it has at least one revision if
@@ -64,15 +64,15 @@ def read_history(
                 revisions.append(RevisionEvents(open_revision, tuple(events)))
                 events = []
             if events_count >= events_max or total >= bytes_max:
-                return HistorySlice(tuple(revisions), main)
+                return ChangesSlice(tuple(revisions), main)
             open_revision, before = main, total
         if len(events) >= large_events or total - before >= large_bytes:
-            return HistorySlice((*revisions, RevisionEvents(main, ())), main + 1)
+            return ChangesSlice((*revisions, RevisionEvents(main, ())), main + 1)
         events.append(event_of(main, record))
         total += len(record)
     if events:
         revisions.append(RevisionEvents(open_revision, tuple(events)))
-    return HistorySlice(tuple(revisions), max(start_revision, state.current_revision + 1))
+    return ChangesSlice(tuple(revisions), max(start_revision, state.current_revision + 1))
 
 
 def read_part(

@@ -14,7 +14,7 @@ from zetcd.messages.node import RevisionEvents
 from zetcd.scalars import Revision
 
 
-class History(Protocol):
+class PastRevisions(Protocol):
     """The store's revisions, as far as compaction left them."""
 
     @property
