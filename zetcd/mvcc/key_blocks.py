@@ -30,10 +30,10 @@ FIRST: Final = b"\0"
 #: Live keys of a block that were not counted yet.
 UNCOUNTED: Final = -1
 
-#: Key in META of the index and the version that `STAMP` packs.
-STAMP_KEY: Final = b"key_counts"
+#: Key in META of the index and the version that `COUNTED_AT` packs.
+COUNTED_AT_KEY: Final = b"key_counts"
 #: Index of the last entry that the counts know; a number that grows with every change of a block.
-STAMP: Final = struct.Struct(">QQ")
+COUNTED_AT: Final = struct.Struct(">QQ")
 #: Live keys, index keys, revision.
 BLOCK: Final = struct.Struct(">qQQ")
 
@@ -69,9 +69,9 @@ class KeyBlocks:
 
     def refresh(self, transaction: ReadTransaction | WriteTransaction, state: StoreState) -> None:
         """See the counts that belong to ``state``, which is that of the transaction."""
-        stamp = transaction.table(Table.META).get(STAMP_KEY)
-        index, version = (0, 0) if stamp is None else STAMP.unpack(stamp)
-        if stamp is None or index != state.consistent_index:
+        counted_at = transaction.table(Table.META).get(COUNTED_AT_KEY)
+        index, version = (0, 0) if counted_at is None else COUNTED_AT.unpack(counted_at)
+        if counted_at is None or index != state.consistent_index:
             self._forget()
         elif version != self._version:
             self._load(transaction, version)

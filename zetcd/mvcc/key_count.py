@@ -14,7 +14,14 @@ from bisect import bisect_left, bisect_right
 from typing import Final
 
 from zetcd.mvcc.backend import ReadTransaction, Table, WriteTransaction
-from zetcd.mvcc.key_blocks import BLOCK, STAMP, STAMP_KEY, UNCOUNTED, KeyBlocks, live_count
+from zetcd.mvcc.key_blocks import (
+    BLOCK,
+    COUNTED_AT,
+    COUNTED_AT_KEY,
+    UNCOUNTED,
+    KeyBlocks,
+    live_count,
+)
 from zetcd.mvcc.revision import decode_entry
 from zetcd.mvcc.state import StoreState
 from zetcd.scalars import Revision
@@ -106,8 +113,8 @@ class KeyCounts(KeyBlocks):
                 table.put(self._starts[position], BLOCK.pack(*numbers))
             self._touched.clear()
             self._version += 1
-        stamp = STAMP.pack(state.consistent_index, self._version)
-        transaction.table(Table.META).put(STAMP_KEY, stamp)
+        counted_at = COUNTED_AT.pack(state.consistent_index, self._version)
+        transaction.table(Table.META).put(COUNTED_AT_KEY, counted_at)
 
     def step(self, transaction: WriteTransaction) -> None:
         """Count or cut a block, or a part of a large one; the caller saves it in the same transaction."""

@@ -11,7 +11,7 @@ from zetcd.apply import Applier
 from zetcd.apply.tables import LOG_VERSION_PREFIX
 from zetcd.mvcc.backend import Table
 from zetcd.mvcc.hash import HashKV
-from zetcd.mvcc.key_blocks import STAMP_KEY
+from zetcd.mvcc.key_blocks import COUNTED_AT_KEY
 from zetcd.offline.check.comparison import check_counts
 from zetcd.offline.check.report import CheckResult
 from zetcd.scalars import Index
@@ -44,7 +44,9 @@ def whole_store(store: MemoryBackend) -> str:
                 continue
             reader = transaction.table(table)
             for key, _ in reader.scan(b"", None):
-                if key not in (_IDENTITY, STAMP_KEY) and not key.startswith(LOG_VERSION_PREFIX):
+                if key not in (_IDENTITY, COUNTED_AT_KEY) and not key.startswith(
+                    LOG_VERSION_PREFIX
+                ):
                     digest.update(repr((table, key, reader.values(key))).encode())
     return digest.hexdigest()
 

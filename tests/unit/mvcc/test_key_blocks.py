@@ -6,7 +6,7 @@ import pytest
 
 from tests.doubles.backend import MemoryBackend
 from zetcd.mvcc.backend import Table
-from zetcd.mvcc.key_blocks import BLOCK, FIRST, STAMP, STAMP_KEY, UNCOUNTED, KeyBlocks
+from zetcd.mvcc.key_blocks import BLOCK, COUNTED_AT, COUNTED_AT_KEY, FIRST, UNCOUNTED, KeyBlocks
 from zetcd.mvcc.state import StoreState
 
 #: Start, live keys, revision of the last creation or deletion.
@@ -19,7 +19,7 @@ def blocks_of(index: int, stored: tuple[tuple[bytes, int, int], ...] = BLOCKS) -
     with backend.write() as transaction:
         for start, live, changed in stored:
             transaction.table(Table.COUNT).put(start, BLOCK.pack(live, 9, changed))
-        transaction.table(Table.META).put(STAMP_KEY, STAMP.pack(index, 1))
+        transaction.table(Table.META).put(COUNTED_AT_KEY, COUNTED_AT.pack(index, 1))
     with backend.read() as transaction:
         blocks.refresh(transaction, StoreState(consistent_index=5))
     return blocks

@@ -21,7 +21,7 @@ from zetcd.apply.tables import (
     is_same_store,
 )
 from zetcd.mvcc.backend import MULTI_VALUE_TABLES, ReadTable, ReadTransaction, Table
-from zetcd.mvcc.key_blocks import STAMP_KEY, KeyBlocks, live_count
+from zetcd.mvcc.key_blocks import COUNTED_AT_KEY, KeyBlocks, live_count
 from zetcd.mvcc.record import decode_record, unpack_header
 from zetcd.mvcc.revision import TOMBSTONE, decode_entry, unpack_key
 from zetcd.mvcc.state import STATE_KEY, load_state, unpack_state
@@ -97,7 +97,7 @@ def _meta_differs(key: bytes, found: list[bytes], expected: list[bytes]) -> bool
 
     That is how far the removal of history has come, how a store is encrypted, and what earlier versions did not store.
     """
-    if key in (ENCRYPTION_KEY, FORMER_KEYS_KEY, STAMP_KEY) or key.startswith(
+    if key in (ENCRYPTION_KEY, FORMER_KEYS_KEY, COUNTED_AT_KEY) or key.startswith(
         (LOG_VERSION_PREFIX, FENCE_PREFIX)
     ):
         return False

@@ -35,7 +35,7 @@ HTTP_PROTOCOLS: Final = ("http/1.1",)
 #: A certificate as `ssl` shows it.
 PeerCertificate = dict[str, object]
 #: A file's change time, which chmod and chown move too, its size and its inode.
-_Stamp = tuple[int, int, int]
+_FileVersion = tuple[int, int, int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -251,25 +251,25 @@ class WatchedFiles:
     """Notices that files were written again, or replaced, which is how certificates are renewed."""
 
     paths: tuple[str, ...]
-    _stamps: tuple[_Stamp | None, ...] = field(init=False)
+    _versions: tuple[_FileVersion | None, ...] = field(init=False)
 
     def __post_init__(self) -> None:
         """Note what they are now."""
-        self._stamps = self._stat_files()
+        self._versions = self._stat_files()
 
     def have_changed(self) -> bool:
         """Say whether any has changed since the last call."""
-        stamps = self._stat_files()
-        if stamps == self._stamps:
+        versions = self._stat_files()
+        if versions == self._versions:
             return False
-        self._stamps = stamps
+        self._versions = versions
         return True
 
-    def _stat_files(self) -> tuple[_Stamp | None, ...]:
-        return tuple(map(_stamp, self.paths))
+    def _stat_files(self) -> tuple[_FileVersion | None, ...]:
+        return tuple(map(_version_of, self.paths))
 
 
-def _stamp(path: str) -> _Stamp | None:
+def _version_of(path: str) -> _FileVersion | None:
     try:
         found = Path(path).stat()
     except OSError:
