@@ -12,7 +12,7 @@ How it works
     digest* covers all entries. Each segment names the digest before and after it, which proves that nothing is
     missing between two segments, wherever they were cut.
 
-    Entries have no time. The archiver polls the log once a second and records *timestamps* (`Mark`) of how far it had
+    Entries have no time. The archiver polls the log once a second and records *timestamps* of how far it had
     come. So a restore to a time has everything that was seen by then, and nothing that was written later.
 
 Worked example

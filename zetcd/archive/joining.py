@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from zetcd.archive.manifests import periods_among
 from zetcd.archive.object_names import SegmentName, short
-from zetcd.archive.segment import ArchiveSegment, Description, Mark, assembled, extended
+from zetcd.archive.segment import ArchiveSegment, Description, Timestamp, assembled, extended
 from zetcd.scalars import Index
 
 #: The newest segments, which stay as they are; also the most that are joined at once.
@@ -92,15 +92,17 @@ def _is_next(before: SegmentName, segment: SegmentName) -> bool:
     return segment.first <= before.last and not segment.is_sealed
 
 
-def joined_marks(descriptions: Iterable[Description]) -> tuple[Mark, ...]:
-    """Return the marks of consecutive segments as those of one. Clocks of members differ, and times still ascend."""
-    marks: list[Mark] = []
-    for mark in (each for description in descriptions for each in description.marks):
-        if not marks:
-            marks.append(mark)
-        elif mark.index > marks[-1].index:
-            marks.append(replace(mark, wall_ms=max(mark.wall_ms, marks[-1].wall_ms)))
-    return tuple(marks)
+def joined_timestamps(descriptions: Iterable[Description]) -> tuple[Timestamp, ...]:
+    """Return the timestamps of consecutive segments as those of one. They ascend, though members' clocks differ."""
+    timestamps: list[Timestamp] = []
+    for timestamp in (each for description in descriptions for each in description.marks):
+        if not timestamps:
+            timestamps.append(timestamp)
+        elif timestamp.index > timestamps[-1].index:
+            timestamps.append(
+                replace(timestamp, wall_ms=max(timestamp.wall_ms, timestamps[-1].wall_ms))
+            )
+    return tuple(timestamps)
 
 
 def joined_parts(segments: Sequence[tuple[Description, bytes]]) -> tuple[Description, bytes]:
@@ -111,7 +113,7 @@ def joined_parts(segments: Sequence[tuple[Description, bytes]]) -> tuple[Descrip
         first,
         last=last.last,
         after=last.after,
-        marks=joined_marks(described),
+        marks=joined_timestamps(described),
         content_bytes=sum(each.content_bytes for each in described),
         parts=tuple(part for each in described for part in each.parts),
     )

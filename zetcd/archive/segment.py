@@ -46,10 +46,10 @@ NEEDS_KEY: Final = "the archive is encrypted: name the file with its secret key,
 _LEVEL: Final = 1
 
 
-class Mark(Message, frozen=True):
+class Timestamp(Message, frozen=True):
     """How far the log was at some time."""
 
-    #: Last time at which the entries after the previous mark had not been seen yet; 0 = the log had not been read.
+    #: Last time at which the entries after the previous timestamp had not been seen yet; 0 = the log had not been read.
     since_ms: int
     #: Milliseconds since 1970 at which everything up to ``index`` had been committed.
     wall_ms: int
@@ -80,7 +80,8 @@ class Description(Message, frozen=True):
     before: bytes
     after: bytes
     #: Ascending; the last one is at the last entry.
-    marks: tuple[Mark, ...]
+    #: Its timestamps; not the named points that users call marks.
+    marks: tuple[Timestamp, ...]
     #: Bytes of the entries before they were deflated.
     content_bytes: int
     #: Encrypted entries, in their order; none = they are unencrypted.
@@ -120,7 +121,7 @@ def encode_segment(
     cluster_id: int,
     entries: Sequence[LogEntry],
     before: bytes,
-    marks: tuple[Mark, ...],
+    timestamps: tuple[Timestamp, ...],
     seal: Cipher | None = None,
 ) -> tuple[Description, bytes]:
     """Return a segment with consecutive ``entries``: what it says of itself, and all of its bytes.
@@ -129,7 +130,7 @@ def encode_segment(
         cluster_id: whose log it is.
         entries: one at least.
         before: running digest before the first of them.
-        marks: the last one is at the last entry.
+        timestamps: the last one is at the last entry.
         seal: encrypts the entries; None = they stay unencrypted.
     """
     content = encode(entries)
@@ -140,7 +141,7 @@ def encode_segment(
     if seal is not None:
         body = seal(body)
         parts = (Part(last, after, len(body), size),)
-    description = Description(cluster_id, first, last, before, after, marks, size, parts)
+    description = Description(cluster_id, first, last, before, after, timestamps, size, parts)
     return description, assembled(description, body)
 
 

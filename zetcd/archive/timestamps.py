@@ -1,6 +1,6 @@
-"""Timestamps (`Mark`): how far the log was each time that the archiver polled it.
+"""Timestamps: how far the log was each time that the archiver polled it.
 
-Times ascend, whatever the clock does: a mark is never earlier than the one before it.
+Times ascend, whatever the clock does: a timestamp is never earlier than the one before it.
 
 A member that is down, cut off or catching up has an old log. Polling that log shows nothing about the cluster, so the
 next timestamps say since when changes may have been missed.
@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from zetcd.archive.segment import Mark
+from zetcd.archive.segment import Timestamp
 from zetcd.scalars import Index, Revision, Term
 
 #: A member that has its leader back begins to get the missed entries within this time.
@@ -33,17 +33,17 @@ class Applied:
 
 
 class PendingTimestamps:
-    """Marks that are not in a segment yet."""
+    """Timestamps that are not in a segment yet."""
 
-    def __init__(self, last: Mark | None = None) -> None:
-        """Continue after ``last``, the newest mark of the archive."""
+    def __init__(self, last: Timestamp | None = None) -> None:
+        """Continue after ``last``, the newest timestamp of the archive."""
         self._index: Index = 0 if last is None else last.index
         self._wall_ms = 0 if last is None else last.wall_ms
         #: When the log was last known to be as new as the cluster's; 0 = not since the start.
         self._seen_ms = 0
         #: When the member was last seen without a leader; None = it has caught up since.
         self._away_ms: int | None = None
-        self._marks: list[Mark] = []
+        self._pending: list[Timestamp] = []
 
     def note(
         self,
@@ -60,9 +60,9 @@ class PendingTimestamps:
             self._add(applied.index, applied.revision)
         if committed > self._index:
             self._add(committed, 0)
-        if applied is not None and self._marks and self._marks[-1].index == applied.index:
+        if applied is not None and self._pending and self._pending[-1].index == applied.index:
             # The store comes a moment later than the log.
-            self._marks[-1] = replace(self._marks[-1], revision=applied.revision)
+            self._pending[-1] = replace(self._pending[-1], revision=applied.revision)
         if not has_leader:
             self._away_ms = self._wall_ms
             self._seen_ms = self._seen_ms or before_ms
@@ -76,17 +76,17 @@ class PendingTimestamps:
         return self._wall_ms - self._away_ms >= _CATCH_UP_MS_MIN + busy_ms
 
     def _add(self, index: Index, revision: Revision) -> None:
-        self._marks.append(Mark(self._seen_ms, self._wall_ms, index, revision))
+        self._pending.append(Timestamp(self._seen_ms, self._wall_ms, index, revision))
         self._index = index
 
-    def up_to(self, last: Index) -> tuple[Mark, ...]:
-        """Return the marks of a segment that ends with ``last``, which has been noted."""
-        marks = [each for each in self._marks if each.index <= last]
-        if not marks or marks[-1].index < last:
+    def up_to(self, last: Index) -> tuple[Timestamp, ...]:
+        """Return the timestamps of a segment that ends with ``last``, which has been noted."""
+        timestamps = [each for each in self._pending if each.index <= last]
+        if not timestamps or timestamps[-1].index < last:
             # What was seen further on was seen here, too.
-            marks.append(replace(self._marks[len(marks)], index=last, revision=0))
-        return tuple(marks)
+            timestamps.append(replace(self._pending[len(timestamps)], index=last, revision=0))
+        return tuple(timestamps)
 
     def forget(self, last: Index) -> None:
-        """Let go of the marks of a segment that has been written."""
-        self._marks = [each for each in self._marks if each.index > last]
+        """Let go of the timestamps of a segment that has been written."""
+        self._pending = [each for each in self._pending if each.index > last]

@@ -23,7 +23,7 @@ from zetcd.archive.hold import HOLD_NAME, Hold
 from zetcd.archive.joining import SEGMENTS_KEPT
 from zetcd.archive.object_names import SegmentName, short
 from zetcd.archive.schedule import SEGMENT_BYTES, Waiting, is_segment_due
-from zetcd.archive.segment import DIGEST_AT_START, Description, Mark
+from zetcd.archive.segment import DIGEST_AT_START, Description, Timestamp
 from zetcd.archive.timestamps import PendingTimestamps
 from zetcd.backup.base_schedule import BaseSchedule
 from zetcd.backup.continuity import (
@@ -229,9 +229,9 @@ class Archiver:
         first = self._tail.index.first_index
         if before is not None:
             self._log.error("the archive has a gap", first_entry=before.last + 1)
-        mark = None if before is None else before.marks[-1]
+        timestamp = None if before is None else before.marks[-1]
         if first == 1:
-            self._continue(0, DIGEST_AT_START, mark, held_from=0)
+            self._continue(0, DIGEST_AT_START, timestamp, held_from=0)
             return
         names = self.checkpoints.names()
         fitting = [each for each in names if first - 1 <= each.index <= self.committed]
@@ -241,10 +241,10 @@ class Archiver:
             )
         self.bases.note_written(fitting[0], self.archive.put_base(self.checkpoints, fitting[0]))
         index = fitting[0].index
-        self._continue(index, DIGEST_AT_START, mark, held_from=index)
+        self._continue(index, DIGEST_AT_START, timestamp, held_from=index)
 
     def _continue(
-        self, index: Index, digest: bytes, last: Mark | None, *, held_from: Index
+        self, index: Index, digest: bytes, last: Timestamp | None, *, held_from: Index
     ) -> None:
         self.index, self._digest = index, digest
         self._timestamps = PendingTimestamps(None if last is None else replace(last, index=index))
@@ -393,9 +393,9 @@ class Archiver:
                         self._advance(segment, found.after, self.archive.size(segment))
 
     def _write(self, entries: tuple[LogEntry, ...]) -> None:
-        marks = self._timestamps.up_to(entries[-1].index)
+        timestamps = self._timestamps.up_to(entries[-1].index)
         self.bases.record_keys(entries, self.revision)
-        description, size = self.archive.put_segment(entries, self._digest, marks)
+        description, size = self.archive.put_segment(entries, self._digest, timestamps)
         self._advance(description.name, description.after, size)
 
     def _adopt(self, segment: SegmentName) -> None:
@@ -419,10 +419,10 @@ class Archiver:
         """Note that a segment is in the archive."""
         self._joiner.grown()
         self.bases.grown(segment, size)
-        marks = self._timestamps.up_to(segment.last)
+        timestamps = self._timestamps.up_to(segment.last)
         self._timestamps.forget(segment.last)
         self.index, self._digest = segment.last, digest
-        self.revision = max(self.revision, *(each.revision for each in marks))
+        self.revision = max(self.revision, *(each.revision for each in timestamps))
         # The newest segment stays in the log, too: it shows later that both have the same history.
         self._release(Hold(segment.first - 1, segment.last))
         self._tail.forget(segment.first - 1)

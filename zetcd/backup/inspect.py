@@ -176,15 +176,15 @@ class _Times:
             NotArchived: the archive ends before the last revision.
         """
         for segment in archive.segments(self._start.route):
-            for mark in segment.description.marks:
-                last = min(mark.index, self._end.index)
+            for timestamp in segment.description.marks:
+                last = min(timestamp.index, self._end.index)
                 is_whole = self._replay.advance([segment.entries], last, progress)
                 revision = self._replay.state.current_revision
                 self._revisions.append(revision)
-                self._walls_ms.append(mark.wall_ms)
-                if self._start.revision is None and mark.index <= self._start.index:
+                self._walls_ms.append(timestamp.wall_ms)
+                if self._start.revision is None and timestamp.index <= self._start.index:
                     self.first_revision = revision + 1
-                if not is_whole or mark.index >= self._end.index:
+                if not is_whole or timestamp.index >= self._end.index:
                     return
         reached = self._replay.state.current_revision
         if self._end.revision is not None and reached < self._end.revision:

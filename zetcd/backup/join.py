@@ -16,7 +16,7 @@ from zetcd.archive.cover import Contents
 from zetcd.archive.joining import (
     SEGMENTS_KEPT,
     Covered,
-    joined_marks,
+    joined_timestamps,
     parts_of,
     plan,
     sealed_parts_of,
@@ -121,8 +121,8 @@ class Joiner:
                 break
             read.append(segment)
         if len(read) > 1:
-            marks = joined_marks(each.description for each in read)
-            self._archive.put_segment(_entries_of(read), read[0].description.before, marks)
+            timestamps = joined_timestamps(each.description for each in read)
+            self._archive.put_segment(_entries_of(read), read[0].description.before, timestamps)
 
     def _join_sealed(self, names: tuple[SegmentName, ...]) -> None:
         """Put the encrypted parts of segments together; the key is elsewhere."""

@@ -11,7 +11,7 @@ from zetcd.archive.cover import Contents, Span, is_broken, spans
 from zetcd.archive.manifests import KeyPeriod, KeySet, Manifest, needed_keys
 from zetcd.archive.named_points import NamedPoint
 from zetcd.archive.object_names import BaseName, SegmentName
-from zetcd.archive.segment import Mark
+from zetcd.archive.segment import Timestamp
 from zetcd.archive.summary import Summary, last_proof
 from zetcd.archive.times import parse_time, time_text
 from zetcd.backup.repository import StoredArchive
@@ -130,7 +130,7 @@ def _restorable(
 ) -> Restorable:
     """Return what is known of a span; add to ``damage`` what cannot be read."""
 
-    def marks_of(segments: Iterable[SegmentName]) -> Iterator[tuple[Mark, ...]]:
+    def timestamps_of(segments: Iterable[SegmentName]) -> Iterator[tuple[Timestamp, ...]]:
         for segment in segments:
             try:
                 yield archive.description(segment).marks
@@ -144,12 +144,17 @@ def _restorable(
     manifest = None if base is None else archive.records.manifest(base)
     begin = _first_revision(archive, base, manifest, damage)
     inside = [each for each in contents.segments if span.first <= each.last <= span.last]
-    times = (e.wall_ms for marks in marks_of(inside) for e in marks if e.index >= span.first)
+    times = (
+        e.wall_ms
+        for timestamps in timestamps_of(inside)
+        for e in timestamps
+        if e.index >= span.first
+    )
     first_ms = (manifest and manifest.time_ms) or next(times, manifest.state_ms if manifest else 0)
     last_ms, revision = 0, 0
-    for marks in marks_of(sorted(inside, key=lambda each: each.last, reverse=True)):
-        last_ms = last_ms or marks[-1].wall_ms
-        if revision := max(each.revision for each in marks):
+    for timestamps in timestamps_of(sorted(inside, key=lambda each: each.last, reverse=True)):
+        last_ms = last_ms or timestamps[-1].wall_ms
+        if revision := max(each.revision for each in timestamps):
             break
     newest = [each for each in contents.bases if each.index == span.last]
     revision = max([revision, *(e.revision for e in archive.records.manifests(newest).values())])

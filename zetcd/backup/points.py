@@ -9,7 +9,7 @@ from typing import Final
 
 from zetcd.archive.cover import Contents, Route, is_broken, route_to, routes, spans
 from zetcd.archive.object_names import SegmentName
-from zetcd.archive.segment import Mark
+from zetcd.archive.segment import Timestamp
 from zetcd.archive.times import time_text
 from zetcd.backup.repository import StoredArchive
 from zetcd.errors import CorruptArchive, NotArchived
@@ -96,19 +96,19 @@ def _at_revision(
 
 
 def _at_time(archive: StoredArchive, contents: Contents, wall_ms: int) -> Point:
-    later: Mark | None = None
+    later: Timestamp | None = None
     damage: CorruptArchive | None = None
-    for mark in _marks_backwards(archive, contents.segments, wall_ms):
-        if isinstance(mark, CorruptArchive):
-            damage = mark
-        elif mark.wall_ms > wall_ms:
-            later, damage = mark, None
-        elif (route := route_to(contents, mark.index)) is not None:
-            note = _note(route, mark, later, wall_ms)
+    for timestamp in _timestamps_backwards(archive, contents.segments, wall_ms):
+        if isinstance(timestamp, CorruptArchive):
+            damage = timestamp
+        elif timestamp.wall_ms > wall_ms:
+            later, damage = timestamp, None
+        elif (route := route_to(contents, timestamp.index)) is not None:
+            note = _note(route, timestamp, later, wall_ms)
             if damage is not None:
-                note = f"changes after {time_text(mark.wall_ms)} may be missing. {damage}"
-            return Point(route, mark.index, note=note)
-        elif any(each.first < each.last < mark.index for each in spans(contents)):
+                note = f"changes after {time_text(timestamp.wall_ms)} may be missing. {damage}"
+            return Point(route, timestamp.index, note=note)
+        elif any(each.first < each.last < timestamp.index for each in spans(contents)):
             raise NotArchived(f"the time {time_text(wall_ms)} is in a gap of the archive")
         else:
             break
@@ -117,9 +117,9 @@ def _at_time(archive: StoredArchive, contents: Contents, wall_ms: int) -> Point:
     return _at_base(archive, contents, wall_ms, later)
 
 
-def _marks_backwards(
+def _timestamps_backwards(
     archive: StoredArchive, segments: Sequence[SegmentName], wall_ms: int
-) -> Iterator[Mark | CorruptArchive]:
+) -> Iterator[Timestamp | CorruptArchive]:
     """Yield timestamps from a little after ``wall_ms`` back to the first one, and errors for damaged segments."""
 
     def begins_ms(segment: SegmentName) -> int:
@@ -137,7 +137,9 @@ def _marks_backwards(
             yield error
 
 
-def _at_base(archive: StoredArchive, contents: Contents, wall_ms: int, later: Mark | None) -> Point:
+def _at_base(
+    archive: StoredArchive, contents: Contents, wall_ms: int, later: Timestamp | None
+) -> Point:
     """Return the newest base backup from before a time whose segments have been pruned."""
     manifests = archive.records.manifests(contents.bases)
     older = [base for base, each in manifests.items() if each.state_ms <= wall_ms]
@@ -156,18 +158,18 @@ def _at_base(archive: StoredArchive, contents: Contents, wall_ms: int, later: Ma
         "without the changes after it"
     )
     if later is not None and route.segments and manifest.time_ms:
-        note = _note(route, Mark(0, manifest.time_ms, base.index), later, wall_ms)
+        note = _note(route, Timestamp(0, manifest.time_ms, base.index), later, wall_ms)
     return Point(route, base.index, note=note)
 
 
-def _note(route: Route, mark: Mark, later: Mark | None, wall_ms: int) -> str:
+def _note(route: Route, timestamp: Timestamp, later: Timestamp | None, wall_ms: int) -> str:
     """Return what is uncertain about the state at a time between two timestamps."""
-    seen = time_text(mark.wall_ms)
+    seen = time_text(timestamp.wall_ms)
     if later is None:
         return f"the last change in the archive is from {seen}"
     if later.index > route.last:
         return f"the archive has a gap after {seen}: this is the state before the gap"
-    exact_ms = later.since_ms or mark.wall_ms
+    exact_ms = later.since_ms or timestamp.wall_ms
     if wall_ms - exact_ms <= _UNSEEN_MS_MAX:
         return ""
     return (

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from zetcd.archive.cover import routes
-from zetcd.archive.segment import Mark
+from zetcd.archive.segment import Timestamp
 from zetcd.backup.listing import listed
 from zetcd.backup.member_files import opened_checkpoint
 from zetcd.backup.points import Point, Target, find
@@ -99,28 +99,28 @@ def _caught_up(
     pause: Callable[[float], None],
 ) -> tuple[Point, Revision, HashKVResponse]:
     """Return a point that is as new as the cluster was, its revision, and the cluster's hash there."""
-    reason, counted = "", Mark(0, 0, 0)
+    reason, counted = "", Timestamp(0, 0, 0)
     for left in reversed(range(int(live.patience / _PAUSE_SECONDS) + 1)):
         end = find(archive, Target())
-        mark = _newest_known(archive, end)
-        if mark.revision < live.revision and mark.index < end.index:
+        known = _newest_known(archive, end)
+        if known.revision < live.revision and known.index < end.index:
             # The member did not report the revision of the last entries, so only a restore tells it.
             if not counted.index or (not left and counted.index != end.index):
                 with _restored(archive, end, scratch, progress) as replay:
-                    counted = Mark(0, 0, end.index, replay.state.current_revision)
-            mark = max(mark, counted, key=lambda each: each.index)
+                    counted = Timestamp(0, 0, end.index, replay.state.current_revision)
+            known = max(known, counted, key=lambda each: each.index)
         reason = (
-            f"the archive ends at revision {mark.revision}, and the cluster is at {live.revision}"
+            f"the archive ends at revision {known.revision}, and the cluster is at {live.revision}"
         )
         reason += f" ({end.note})" if end.note else ""
         try:
-            if mark.revision >= live.revision:
-                return Point(end.route, mark.index), mark.revision, live.hash_at(mark.revision)
+            if known.revision >= live.revision:
+                return Point(end.route, known.index), known.revision, live.hash_at(known.revision)
         except Compacted:
-            reason = f"the cluster has compacted its history beyond revision {mark.revision}, where the archive ends"
+            reason = f"the cluster has compacted its history beyond revision {known.revision}, where the archive ends"
         except FutureRev:
             reason = (
-                f"the archive is at revision {mark.revision}, which the cluster has not reached"
+                f"the archive is at revision {known.revision}, which the cluster has not reached"
             )
         if left:
             pause(_PAUSE_SECONDS)
@@ -130,14 +130,16 @@ def _caught_up(
     )
 
 
-def _newest_known(archive: StoredArchive, end: Point) -> Mark:
+def _newest_known(archive: StoredArchive, end: Point) -> Timestamp:
     """Return the last entry on the route to ``end`` whose revision is known without a restore."""
     route = end.route
     for segment in reversed(route.segments):
-        for mark in reversed(archive.description(segment).marks):
-            if mark.revision and mark.index >= route.first:
-                return mark
-    return Mark(0, 0, route.first, 1 if route.base is None else archive.revision_of(route.base))
+        for known in reversed(archive.description(segment).marks):
+            if known.revision and known.index >= route.first:
+                return known
+    return Timestamp(
+        0, 0, route.first, 1 if route.base is None else archive.revision_of(route.base)
+    )
 
 
 def prove_with_checkpoint(

@@ -10,7 +10,7 @@ import structlog
 
 from zetcd.archive.cover import Contents, is_broken, routes
 from zetcd.archive.schedule import SEGMENT_BYTES
-from zetcd.archive.segment import DIGEST_AT_START, Mark, extended
+from zetcd.archive.segment import DIGEST_AT_START, Timestamp, extended
 from zetcd.backup.repository import StoredArchive
 from zetcd.errors import CorruptArchive
 from zetcd.messages.raft import LogEntry
@@ -51,8 +51,8 @@ def _fill(archive: StoredArchive, contents: Contents, wal_dir: Path) -> None:
             return
         for entries in _groups(tail, low, last):
             # Their own times are lost. They were committed before the next segment was.
-            mark = Mark(0, after.marks[0].wall_ms, entries[-1].index)
-            digest = archive.put_segment(entries, digest, (mark,))[0].after
+            timestamp = Timestamp(0, after.marks[0].wall_ms, entries[-1].index)
+            digest = archive.put_segment(entries, digest, (timestamp,))[0].after
     structlog.get_logger().warning(
         "missing entries were archived again", first_entry=low, last_entry=last
     )

@@ -39,7 +39,7 @@ from zetcd.archive.segment import (
     ArchiveSegment,
     Cipher,
     Description,
-    Mark,
+    Timestamp,
     decode_body,
     decode_description,
     decode_segment,
@@ -270,8 +270,8 @@ class StoredArchive:
         for segment in contents.segments:
             if segment.first <= index <= segment.last:
                 with suppress(CorruptArchive, FileNotFoundError):
-                    marks = self.description(segment).marks
-                    return next(each.wall_ms for each in marks if each.index >= index)
+                    timestamps = self.description(segment).marks
+                    return next(each.wall_ms for each in timestamps if each.index >= index)
         return 0
 
     def write_tables(
@@ -318,7 +318,7 @@ class StoredArchive:
     # --- writing -----------------------------------------------------------------------------------
 
     def put_segment(
-        self, entries: Sequence[LogEntry], before: bytes, marks: tuple[Mark, ...]
+        self, entries: Sequence[LogEntry], before: bytes, timestamps: tuple[Timestamp, ...]
     ) -> tuple[Description, int]:
         """Write a segment, unless another member has written the same one.
 
@@ -326,7 +326,7 @@ class StoredArchive:
             What it says of itself, and its bytes.
         """
         seal = self.keys.seal
-        description, content = encode_segment(self.cluster_id, entries, before, marks, seal)
+        description, content = encode_segment(self.cluster_id, entries, before, timestamps, seal)
         is_new = self._put_new(description.name, [content])
         return description, len(content) if is_new else self.size(description.name)
 

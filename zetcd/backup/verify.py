@@ -96,14 +96,14 @@ def _proved(
 def _execute(
     replay: ArchiveReplay, description: Description, entries: Sequence[LogEntry], progress: Progress
 ) -> int:
-    """Execute a segment; return how many of its marks have a revision, which must be the one that comes out.
+    """Execute a segment; return how many of its timestamps have a revision, which must be the one that comes out.
 
     Raises:
         CorruptArchive: the entries lead elsewhere.
     """
     compared = 0
-    for mark in description.marks:
-        last, revision = mark.index, mark.revision
+    for timestamp in description.marks:
+        last, revision = timestamp.index, timestamp.revision
         if last <= replay.state.consistent_index:
             continue
         try:

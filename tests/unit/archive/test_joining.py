@@ -8,8 +8,8 @@ import pytest
 
 from zetcd.archive.joining import (
     Covered,
-    joined_marks,
     joined_parts,
+    joined_timestamps,
     parts_of,
     plan,
     sealed_parts_of,
@@ -18,7 +18,7 @@ from zetcd.archive.object_names import SegmentName
 from zetcd.archive.segment import (
     DIGEST_AT_START,
     ArchiveSegment,
-    Mark,
+    Timestamp,
     decode_body,
     decode_segment,
     encode_segment,
@@ -33,9 +33,9 @@ def name(first: int, last: int) -> SegmentName:
     return SegmentName(first, last, f"{first - 1:016x}", f"{last:016x}")
 
 
-def segment(first: int, last: int, before: bytes, *marks: Mark) -> ArchiveSegment:
+def segment(first: int, last: int, before: bytes, *marks: Timestamp) -> ArchiveSegment:
     entries = [LogEntry(EntryType.NORMAL, 1, index, b"x") for index in range(first, last + 1)]
-    description, content = encode_segment(1, entries, before, marks or (Mark(0, 0, last),))
+    description, content = encode_segment(1, entries, before, marks or (Timestamp(0, 0, last),))
     return decode_segment(content, description.name, 1)
 
 
@@ -73,9 +73,11 @@ def test_only_the_same_entries_are_parts() -> None:
 
 
 def test_times_ascend_in_a_joined_segment() -> None:
-    first = segment(1, 4, DIGEST_AT_START, Mark(0, 10, 2), Mark(10, 50, 4, 7))
-    second = segment(3, 9, DIGEST_AT_START, Mark(0, 20, 4), Mark(20, 30, 6), Mark(30, 60, 9))
-    marks = joined_marks([first.description, second.description])
+    first = segment(1, 4, DIGEST_AT_START, Timestamp(0, 10, 2), Timestamp(10, 50, 4, 7))
+    second = segment(
+        3, 9, DIGEST_AT_START, Timestamp(0, 20, 4), Timestamp(20, 30, 6), Timestamp(30, 60, 9)
+    )
+    marks = joined_timestamps([first.description, second.description])
     assert [(each.wall_ms, each.index) for each in marks] == [(10, 2), (50, 4), (50, 6), (60, 9)]
     assert marks[1].revision == 7
 
@@ -87,7 +89,9 @@ def test_encrypted_segments_are_joined_without_the_key() -> None:
     segments, digest = [], DIGEST_AT_START
     for first in (1, 4, 7):
         entries = [LogEntry(EntryType.NORMAL, 1, each, b"x") for each in range(first, first + 3)]
-        description, content = encode_segment(1, entries, digest, (Mark(0, 0, first + 2),), seal)
+        description, content = encode_segment(
+            1, entries, digest, (Timestamp(0, 0, first + 2),), seal
+        )
         segments.append(decode_body(content, description.name, 1))
         digest = description.after
     joined, content = joined_parts(segments)

@@ -12,7 +12,7 @@ from zetcd.archive.object_names import SegmentName
 from zetcd.archive.segment import (
     DIGEST_AT_START,
     HEAD_BYTES,
-    Mark,
+    Timestamp,
     decode_description,
     decode_segment,
     description_end,
@@ -23,7 +23,7 @@ from zetcd.errors import ArchiveMismatch, CorruptArchive
 from zetcd.messages.raft import EntryType, LogEntry
 
 ENTRIES = tuple(LogEntry(EntryType.NORMAL, 2, index, b"data %d" % index) for index in range(5, 12))
-MARKS = (Mark(1000, 2000, 7, 3), Mark(2000, 3000, 11))
+MARKS = (Timestamp(1000, 2000, 7, 3), Timestamp(2000, 3000, 11))
 DESCRIPTION, CONTENT = encode_segment(0xC1, ENTRIES, DIGEST_AT_START, MARKS)
 NAME = DESCRIPTION.name
 
