@@ -31,10 +31,10 @@ from zetcd.actors.actor import (
 from zetcd.actors.apply.alarm_log import AlarmLog
 from zetcd.actors.apply.answers import Answers
 from zetcd.actors.apply.auth_log import say_auth_changes
+from zetcd.actors.apply.background_work import BackgroundWork, Store
 from zetcd.actors.apply.entry_mark import EntryMark
 from zetcd.actors.apply.leader_duties import LeaderDuties
 from zetcd.actors.apply.long_entry import Interrupted, LongEntry
-from zetcd.actors.apply.maintenance import Maintenance, Store
 from zetcd.actors.apply.members import Members
 from zetcd.actors.apply.metrics import ApplyMetrics
 from zetcd.actors.apply.proposer import Proposer
@@ -206,7 +206,7 @@ class ApplyActor(Actor):
         self._told_index: Index = 0
         self._next_tell = 0.0
         self._metrics = ApplyMetrics()
-        self._maintenance = Maintenance(
+        self._background = BackgroundWork(
             config,
             self.clock,
             backend,
@@ -281,7 +281,7 @@ class ApplyActor(Actor):
         if not self.is_running:
             # The store is marked as clean: not a page may change any more.
             return
-        if self._entries and not self._maintenance.holds_writers_back:
+        if self._entries and not self._background.holds_writers_back:
             now = self._apply(now)
             if self.is_draining or self.exit_code is not ExitCode.OK:
                 # A message that came during the transaction has ended the actor.
@@ -290,7 +290,7 @@ class ApplyActor(Actor):
             self._answers.answer_waits()
         if len(self._duties.queries):
             self._duties.answer(now)
-        self._maintenance.advance(now)
+        self._background.advance(now)
         if self._encryption is not None:
             self._encrypt(self._encryption, now)
         if now >= self._duties.propose_at:
@@ -317,7 +317,7 @@ class ApplyActor(Actor):
         due = [
             self._duties.propose_at,
             self._members.publication.next_timer(),
-            self._maintenance.wake_at(),
+            self._background.wake_at(),
         ]
         if self._told_index != self._applier.state.consistent_index:
             due.append(self._next_tell)
@@ -464,9 +464,9 @@ class ApplyActor(Actor):
         if self._long.is_large and not self.is_draining:
             # Before a large response is copied for its gateway.
             self._backend.release_memory()
-        self._maintenance.did_batch(output.counts, size)
+        self._background.did_batch(output.counts, size)
         if self._answers.committed(output):
-            self._maintenance.compaction_pace.hurry_from(now)
+            self._background.compaction_pace.hurry_from(now)
         self._note(output)
         for change in output.changes_due:
             self._answers.send_to_origin(change.origin, change.changed)
@@ -497,9 +497,9 @@ class ApplyActor(Actor):
     def _defragment(self, sender: Address, message: Defragment) -> None:
         """Begin, or join those who wait already."""
         self._answers.defragment_waits.append((sender, message.request_id))
-        self._maintenance.copy_pace.hurry_from(self.clock.now() + message.rest_seconds)
+        self._background.copy_pace.hurry_from(self.clock.now() + message.rest_seconds)
         if not self._backend.is_defragmenting:
-            self._maintenance.begin_defragmentation()
+            self._background.begin_defragmentation()
 
     def _encrypt(self, encryption: StoreEncryption, now: float) -> None:
         """Continue re-encrypting the store, if that is due."""
@@ -507,7 +507,7 @@ class ApplyActor(Actor):
             encryption.advance()
         if encryption.wants_new_file and not self._backend.is_defragmenting:
             encryption.file_begun()
-            self._maintenance.begin_defragmentation()
+            self._background.begin_defragmentation()
 
     def _on_defragmented(self, failure: str) -> None:
         self._answers.defragmented(failure)

@@ -10,7 +10,7 @@ from typing import Final
 
 from zetcd.runtime.clock import Clock
 
-#: The longest rest, in slices. Background work always continues.
+#: The longest pause, in slices. Background work never stops altogether.
 PAUSE_MAX: Final = 39.0
 #: A thread that waits for this share of the time that it works gets the longest pause.
 _FULL_PRESSURE_SHARE: Final = 0.4

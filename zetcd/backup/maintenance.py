@@ -44,7 +44,7 @@ _PROOF: Final = "proof"
 _PRUNE: Final = "prune"
 
 
-class Maintenance:
+class ArchiveMaintenance:
     """Maintains the archive of one `Archiver`."""
 
     def __init__(

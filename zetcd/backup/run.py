@@ -16,7 +16,7 @@ from zetcd.archive.retention import Retention
 from zetcd.backup.archiver import Archiver, LogReplaced
 from zetcd.backup.base_schedule import NO_CHECKPOINT, is_checkpointing
 from zetcd.backup.continuity import ArchiveAhead, NotYet
-from zetcd.backup.maintenance import Maintenance
+from zetcd.backup.maintenance import ArchiveMaintenance
 from zetcd.backup.member_state import poll
 from zetcd.backup.repository import Keys, StoredArchive
 from zetcd.backup.stores.object_store import ObjectStore
@@ -73,9 +73,9 @@ class RunOptions(NamedTuple):
             return self.base_every
         return max(1.0, min(86_400.0, self.retention.seconds))
 
-    def maintenance(self) -> Maintenance:
+    def maintenance(self) -> ArchiveMaintenance:
         """Return what proves and prunes."""
-        return Maintenance(self.prove_every, self.retention, self.scratch, self.destination)
+        return ArchiveMaintenance(self.prove_every, self.retention, self.scratch, self.destination)
 
 
 class Archived(NamedTuple):
@@ -184,7 +184,7 @@ def _opened_once(
         time.sleep(POLL_SECONDS)
 
 
-def _maintain_once(archiver: Archiver, maintenance: Maintenance) -> None:
+def _maintain_once(archiver: Archiver, maintenance: ArchiveMaintenance) -> None:
     """Do what is due, and wait for the checkpoints that it needs as long as the member works on one."""
     until = 0.0
     while maintenance.step(archiver, time.monotonic(), waits=True) and archiver.seen.is_running:

@@ -308,7 +308,7 @@ def test_under_cpu_pressure_a_compaction_is_throttled_unless_the_store_is_full(
             node.propose(AlarmRequest(AlarmAction.ACTIVATE, node.id, AlarmType.NOSPACE))
         node.propose(CompactionRequest(31))
         cluster.settle()
-        pace = node.actors[APPLY]._maintenance.compaction_pace
+        pace = node.actors[APPLY]._background.compaction_pace
         before = cluster.clock.seconds = max(pace.due, cluster.clock.now())
         node.actors[APPLY].turn()
         assert pace.due - before == pytest.approx(pause)
@@ -326,7 +326,7 @@ def test_a_slice_that_has_grown_over_new_keys_removes_little_where_the_history_b
         actor = node.actors[APPLY]
         removed = [actor._metrics.removed_records]
         while actor._applier.is_compacting:
-            cluster.clock.seconds = actor._maintenance.compaction_pace.due
+            cluster.clock.seconds = actor._background.compaction_pace.due
             actor.turn()
             removed.append(actor._metrics.removed_records)
         assert [each for each in removed if each] == [32, 128, 320, 500]

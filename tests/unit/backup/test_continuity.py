@@ -19,7 +19,7 @@ from tests.unit.backup.test_run import config_of
 from tests.unit.commands.backup.test_commands import run
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.continuity import AnotherHistory, NotYet
-from zetcd.backup.maintenance import Maintenance
+from zetcd.backup.maintenance import ArchiveMaintenance
 from zetcd.backup.run import Following, opened_archiver
 from zetcd.backup.stores.directory import DirectoryStore
 from zetcd.errors import DataDirMismatch
@@ -210,7 +210,7 @@ def test_an_archive_that_was_emptied_counts_as_a_gap(tmp_path: Path, history, re
     archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0)
     archiver.step(1.0)
     shutil.rmtree(tmp_path / "archive" / FIRST)
-    with capture_logs() as logs, closing(Maintenance(0, None, None)) as maintenance:
+    with capture_logs() as logs, closing(ArchiveMaintenance(0, None, None)) as maintenance:
         if restarts:
             archiver.close()
             archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0)

@@ -16,7 +16,7 @@ from tests.unit.commands.backup.test_commands import run
 from zetcd.archive.retention import Retention
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.listing import listed
-from zetcd.backup.maintenance import Maintenance
+from zetcd.backup.maintenance import ArchiveMaintenance
 from zetcd.backup.points import Target, find
 from zetcd.backup.prove import Live, prove
 from zetcd.backup.prune import prune
@@ -57,7 +57,9 @@ def in_folder(tmp_path: Path, keys: Keys) -> StoredArchive:
     return StoredArchive(DirectoryStore(tmp_path / "archive"), CLUSTER, keys)
 
 
-def settle(history: History, archiver: Archiver, maintenance: Maintenance, now: float) -> None:
+def settle(
+    history: History, archiver: Archiver, maintenance: ArchiveMaintenance, now: float
+) -> None:
     """Run the archiver beside a member that makes the checkpoints that it is asked for."""
     for _ in range(3):
         archiver.step(now)
@@ -139,7 +141,10 @@ def test_all_clusters_are_pruned_even_if_one_fails(tmp_path: Path, history: Hist
 def test_bases_proofs_and_pruning_need_no_other_process(tmp_path: Path, history: History) -> None:
     stored = archive_of(tmp_path / "archive")
     archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0, base_seconds=1e-9)
-    with closing(archiver), closing(Maintenance(1e-9, Retention(0), tmp_path)) as maintenance:
+    with (
+        closing(archiver),
+        closing(ArchiveMaintenance(1e-9, Retention(0), tmp_path)) as maintenance,
+    ):
         for now in range(100, 600, 100):
             history.add_entries(3)
             settle(history, archiver, maintenance, now)
@@ -158,7 +163,7 @@ def test_a_failed_proof_is_shown_and_stops_pruning(tmp_path: Path, history: Hist
     stored.put_proof(1000, 2)
     history.add_entries(1)
     archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0)
-    with closing(archiver), closing(Maintenance(DAY, Retention(0), tmp_path)) as maintenance:
+    with closing(archiver), closing(ArchiveMaintenance(DAY, Retention(0), tmp_path)) as maintenance:
         archiver.step(1.0)
         flip(max(tmp_path.glob("archive/*/log/*")))
         settle(history, archiver, maintenance, 100)
@@ -176,7 +181,7 @@ def test_a_new_recipient_alone_restores_the_newest_state(tmp_path: Path, history
     history.add_entries(changes)
     stored = in_folder(tmp_path, new)
     archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0, segments_kept=1)
-    with closing(archiver), closing(Maintenance(0, None, None)) as maintenance:
+    with closing(archiver), closing(ArchiveMaintenance(0, None, None)) as maintenance:
         for now in range(100, 700, 100):
             settle(history, archiver, maintenance, now)
             history.add_entries(changes)
@@ -209,7 +214,7 @@ def test_a_proof_after_a_change_of_keys_waits_for_the_new_base_backup(
     keys = sealing(tmp_path, "new")._replace(unseal=age_keys.Identities(tmp_path / "new").unseal)
     history.add_entries(3)
     archiver = Archiver(history.paths, in_folder(tmp_path, keys), history.seen, seconds_max=0.0)
-    with closing(archiver), closing(Maintenance(DAY, None, tmp_path)) as maintenance:
+    with closing(archiver), closing(ArchiveMaintenance(DAY, None, tmp_path)) as maintenance:
         archiver.step(1.0)
         history.checkpoint()
         assert maintenance.step(archiver, 1.0, waits=True), "it waits"
@@ -222,7 +227,7 @@ def test_a_clock_that_jumps_ahead_expires_nothing(tmp_path: Path, history, monke
     stored = archive_of(tmp_path / "archive")
     days_of(history, stored, 5)
     archiver = Archiver(history.paths, stored, history.seen, seconds_max=0.0)
-    with closing(archiver), closing(Maintenance(0, Retention(7 * DAY), None)) as maintenance:
+    with closing(archiver), closing(ArchiveMaintenance(0, Retention(7 * DAY), None)) as maintenance:
         for now, day, bases in ((0, 5, 5), (DAY, 400, 5), (7 * DAY, 406, 5), (9 * DAY, 408, 2)):
             monkeypatch.setattr(time, "time", lambda day=day: MONDAY + day * DAY)
             maintenance.step(archiver, now, waits=True)

@@ -5,7 +5,7 @@ How it works
     `answers` sends results and events. `leader_duties` runs the leases, `members` spreads the member table, and
     `proposer` proposes for both.
     `long_entry` follows an entry that takes many slices, and `entry_mark` remembers the one that apply has died of.
-    `maintenance` compacts and defragments; `pace` cuts such tasks into slices, so that no batch waits for long.
+    `background_work` compacts and defragments; `pace` cuts such tasks into slices, so that no batch waits for long.
     `store_encryption` encrypts the store with another key.
     `metrics` has what apply measures; `alarm_log` and `auth_log` log alarms and changes of users.
 

@@ -1,7 +1,8 @@
 """Runs apply's background work in slices between batches: compaction, defragmentation and the count of keys.
 
-Background work yields to writers until it falls behind them. Then the writers wait for it (`holds_writers_back`):
-otherwise history would grow faster than it is removed, until the quota stops all writes.
+Background work yields to writers, and is throttled under CPU pressure, until it falls behind them. Then the writers
+wait for it (`holds_writers_back`): otherwise history would grow faster than it is removed, until the quota stops all
+writes.
 """
 
 from __future__ import annotations
@@ -68,7 +69,7 @@ class Store(Backend, Protocol):
         """Close the store; no transaction may be open."""
 
 
-class Maintenance:
+class BackgroundWork:
     """The background work of one apply actor."""
 
     def __init__(  # noqa: PLR0913 - what it works on, and whom it informs
