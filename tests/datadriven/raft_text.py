@@ -6,7 +6,7 @@ from zetcd.messages import raft as m
 from zetcd.messages.storage import LogRead, LogReadResp, StorageAppend, StorageApply
 from zetcd.raft.membership import decode_conf_change
 from zetcd.raft.ready import Ready
-from zetcd.raft.status import Status
+from zetcd.raft.status import CoreStatus
 
 _CHANGE_LETTERS = {
     m.ConfChangeType.ADD_NODE: "v",
@@ -148,7 +148,7 @@ def ready_lines(ready: Ready) -> list[str]:
     return lines
 
 
-def status_lines(status: Status) -> list[str]:
+def status_lines(status: CoreStatus) -> list[str]:
     """Return a member on one line, and its view of its peers if it leads."""
     learner = " learner" if status.is_learner else ""
     member = "" if status.is_member else " not-a-member"

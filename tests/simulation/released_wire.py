@@ -22,7 +22,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.codec import encode
 from zetcd.messages.snapshot import SnapshotRequest
 from zetcd.runtime.mailbox import Address, Received
-from zetcd.runtime.peers.snapshot_socket import Answer, Asked
+from zetcd.runtime.peers.snapshot_socket import Asked, SnapshotAnswer
 
 #: Something of the released version: no type checker knows it.
 Released = Any
@@ -92,7 +92,7 @@ class ReleasedListener(SimulatedListener):
     def receive(self, limit: int) -> list[Asked]:
         return [each._replace(request=counterpart(each.request)) for each in super().receive(limit)]
 
-    def send(self, receiver: bytes, answer: Answer) -> bool:
+    def send(self, receiver: bytes, answer: SnapshotAnswer) -> bool:
         return super().send(receiver, counterpart(answer))
 
 
@@ -102,5 +102,5 @@ class ReleasedFetcher(SimulatedFetcher):
     def send(self, request: SnapshotRequest) -> bool:
         return super().send(counterpart(request))
 
-    def receive(self, limit: int) -> list[Answer]:
+    def receive(self, limit: int) -> list[SnapshotAnswer]:
         return [counterpart(each) for each in super().receive(limit)]

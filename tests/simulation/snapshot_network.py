@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from tests.simulation.link import Link
 from tests.simulation.world import World
 from zetcd.messages.snapshot import SnapshotChunk, SnapshotRequest
-from zetcd.runtime.peers.snapshot_socket import Answer, Asked
+from zetcd.runtime.peers.snapshot_socket import Asked, SnapshotAnswer
 from zetcd.scalars import NodeID
 
 
@@ -67,7 +67,7 @@ class SnapshotNetwork:
             connection.there_at = self._arrival(link, connection.there_at)
             self.world.at(connection.there_at, arrive)
 
-    def answer(self, connection: Connection, answer: Answer) -> None:
+    def answer(self, connection: Connection, answer: SnapshotAnswer) -> None:
         """Send an answer on its way."""
         fetcher = connection.fetcher
         link = self._links(connection.listener.node_id, fetcher.node_id)
@@ -131,7 +131,7 @@ class SimulatedListener:
     def receive(self, limit: int) -> list[Asked]:
         return [self.asked.popleft() for _ in range(min(limit, len(self.asked)))]
 
-    def send(self, receiver: bytes, answer: Answer) -> bool:
+    def send(self, receiver: bytes, answer: SnapshotAnswer) -> bool:
         connection = self.connections[receiver]
         if not connection.is_open:
             return False
@@ -149,7 +149,7 @@ class SimulatedFetcher:
         self._network = network
         self.node_id = node_id
         self.wake = wake
-        self.answers: deque[Answer] = deque()
+        self.answers: deque[SnapshotAnswer] = deque()
         self._connection: Connection | None = None
 
     def connect(self, url: str) -> None:
@@ -161,7 +161,7 @@ class SimulatedFetcher:
             self._network.ask(self._connection, request)
         return True
 
-    def receive(self, limit: int) -> list[Answer]:
+    def receive(self, limit: int) -> list[SnapshotAnswer]:
         return [self.answers.popleft() for _ in range(min(limit, len(self.answers)))]
 
     def close(self) -> None:

@@ -58,7 +58,7 @@ class Timestamp(Message, frozen=True):
     revision: Revision = 0
 
 
-class Part(Message, frozen=True):
+class SealedPart(Message, frozen=True):
     """Entries that were deflated and encrypted together."""
 
     last: Index
@@ -85,7 +85,7 @@ class Description(Message, frozen=True):
     #: Bytes of the entries before they were deflated.
     content_bytes: int
     #: Encrypted entries, in their order; none = they are unencrypted.
-    parts: tuple[Part, ...] = ()
+    parts: tuple[SealedPart, ...] = ()
 
     @property
     def name(self) -> SegmentName:
@@ -137,10 +137,10 @@ def encode_segment(
     after, size = extended(before, entries), len(content)
     first, last = entries[0].index, entries[-1].index
     body = zlib.compress(content, _LEVEL)
-    parts: tuple[Part, ...] = ()
+    parts: tuple[SealedPart, ...] = ()
     if seal is not None:
         body = seal(body)
-        parts = (Part(last, after, len(body), size),)
+        parts = (SealedPart(last, after, len(body), size),)
     description = Description(cluster_id, first, last, before, after, timestamps, size, parts)
     return description, assembled(description, body)
 

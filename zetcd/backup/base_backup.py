@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final, cast
 
 from zetcd.apply.tables import keep_only_key, load_encryption_keys
-from zetcd.backup.points import Point
+from zetcd.backup.points import RestorePoint
 from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.restore import replayed
@@ -43,7 +43,7 @@ def current_recipients(archive: StoredArchive) -> tuple[str, ...]:
 
 
 def write_base(
-    archive: StoredArchive, point: Point, scratch: Path | None, progress: Progress
+    archive: StoredArchive, point: RestorePoint, scratch: Path | None, progress: Progress
 ) -> tuple[Revision, int]:
     """Write a base backup for a point, which is one between two entries; return its revision and its bytes.
 

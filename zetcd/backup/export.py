@@ -6,7 +6,7 @@ import tempfile
 from contextlib import closing
 from pathlib import Path
 
-from zetcd.backup.points import Point
+from zetcd.backup.points import RestorePoint
 from zetcd.backup.replay import Progress
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.restore import replayed
@@ -15,7 +15,7 @@ from zetcd.scalars import Revision
 
 
 def export(
-    archive: StoredArchive, point: Point, file: Path, progress: Progress
+    archive: StoredArchive, point: RestorePoint, file: Path, progress: Progress
 ) -> tuple[Revision, int]:
     """Write the snapshot file; return its revision and its bytes.
 

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from zetcd.archive.cover import routes, spans
 from zetcd.archive.times import time_text
-from zetcd.backup.points import Point, Target, find
+from zetcd.backup.points import RestorePoint, Target, find
 from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.restore import (
@@ -69,7 +69,7 @@ class Change(NamedTuple):
 
 @contextmanager
 def keys_at(
-    archive: StoredArchive, point: Point, wanted: KeyRange, progress: Progress
+    archive: StoredArchive, point: RestorePoint, wanted: KeyRange, progress: Progress
 ) -> Iterator[tuple[Revision, Iterator[KeyValue]]]:
     """Give the revision of a point, and its keys some at a time: there may be more than memory holds.
 
@@ -137,7 +137,7 @@ def changes(
                         yield Change(revision, times.of(revision), event)
 
 
-def _start(archive: StoredArchive, since: Target, end: Point) -> Point:
+def _start(archive: StoredArchive, since: Target, end: RestorePoint) -> RestorePoint:
     """Return where to begin: right before the first change, or at the beginning of the longest way to the end."""
     if since.revision is not None:
         before = find(archive, Target(revision=max(1, since.revision - 1)))
@@ -146,7 +146,7 @@ def _start(archive: StoredArchive, since: Target, end: Point) -> Point:
         return find(archive, since)
     leading = [each for each in routes(archive.contents()) if each.last >= end.route.last]
     route = min(leading, key=lambda each: each.first)
-    return Point(route, route.first)
+    return RestorePoint(route, route.first)
 
 
 def _is_before_everything(archive: StoredArchive, wall_ms: int) -> bool:
@@ -160,7 +160,7 @@ def _is_before_everything(archive: StoredArchive, wall_ms: int) -> bool:
 class _Times:
     """Executes entries, and notes when each revision had been seen."""
 
-    def __init__(self, replay: ArchiveReplay, start: Point, end: Point) -> None:
+    def __init__(self, replay: ArchiveReplay, start: RestorePoint, end: RestorePoint) -> None:
         self._replay = replay
         self._start = start
         self._end = end

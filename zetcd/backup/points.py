@@ -32,7 +32,7 @@ class Target:
 
 
 @dataclass(frozen=True, slots=True)
-class Point:
+class RestorePoint:
     """A point that can be restored."""
 
     route: Route
@@ -48,7 +48,7 @@ class Point:
         return f"at-{self.index}" if self.revision is None else f"revision-{self.revision}"
 
 
-def find(archive: StoredArchive, target: Target) -> Point:
+def find(archive: StoredArchive, target: Target) -> RestorePoint:
     """Return the point of the archive that a target stands for.
 
     Raises:
@@ -64,12 +64,12 @@ def find(archive: StoredArchive, target: Target) -> Point:
     if route is None:
         raise NotArchived("the archive has no base backup yet")
     note = "a segment is missing in the archive, and this is the last state before it"
-    return Point(route, route.last, note=note if is_broken(contents) else "")
+    return RestorePoint(route, route.last, note=note if is_broken(contents) else "")
 
 
 def _at_revision(
     archive: StoredArchive, contents: Contents, revision: Revision, index: Index
-) -> Point:
+) -> RestorePoint:
     first, damage = 0, None
     for route in routes(contents):
         try:
@@ -85,7 +85,7 @@ def _at_revision(
                 f"the mark is at entry {index}, and the archive has the entries before it only up to {route.last}: "
                 "the rest is not archived yet, or was pruned"
             )
-        return Point(route, index or route.last, revision)
+        return RestorePoint(route, index or route.last, revision)
     if damage is not None:
         raise damage
     if not first:
@@ -95,7 +95,7 @@ def _at_revision(
     raise NotArchived(f"the archive begins at revision {first}, after revision {revision}")
 
 
-def _at_time(archive: StoredArchive, contents: Contents, wall_ms: int) -> Point:
+def _at_time(archive: StoredArchive, contents: Contents, wall_ms: int) -> RestorePoint:
     later: Timestamp | None = None
     damage: CorruptArchive | None = None
     for timestamp in _timestamps_backwards(archive, contents.segments, wall_ms):
@@ -107,7 +107,7 @@ def _at_time(archive: StoredArchive, contents: Contents, wall_ms: int) -> Point:
             note = _note(route, timestamp, later, wall_ms)
             if damage is not None:
                 note = f"changes after {time_text(timestamp.wall_ms)} may be missing. {damage}"
-            return Point(route, timestamp.index, note=note)
+            return RestorePoint(route, timestamp.index, note=note)
         elif any(each.first < each.last < timestamp.index for each in spans(contents)):
             raise NotArchived(f"the time {time_text(wall_ms)} is in a gap of the archive")
         else:
@@ -139,7 +139,7 @@ def _timestamps_backwards(
 
 def _at_base(
     archive: StoredArchive, contents: Contents, wall_ms: int, later: Timestamp | None
-) -> Point:
+) -> RestorePoint:
     """Return the newest base backup from before a time whose segments have been pruned."""
     manifests = archive.records.manifests(contents.bases)
     older = [base for base, each in manifests.items() if each.state_ms <= wall_ms]
@@ -159,7 +159,7 @@ def _at_base(
     )
     if later is not None and route.segments and manifest.time_ms:
         note = _note(route, Timestamp(0, manifest.time_ms, base.index), later, wall_ms)
-    return Point(route, base.index, note=note)
+    return RestorePoint(route, base.index, note=note)
 
 
 def _note(route: Route, timestamp: Timestamp, later: Timestamp | None, wall_ms: int) -> str:

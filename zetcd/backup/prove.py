@@ -19,7 +19,7 @@ from zetcd.archive.cover import routes
 from zetcd.archive.segment import Timestamp
 from zetcd.backup.listing import listed
 from zetcd.backup.member_files import opened_checkpoint
-from zetcd.backup.points import Point, Target, find
+from zetcd.backup.points import RestorePoint, Target, find
 from zetcd.backup.replay import ArchiveReplay, Progress, disk_keys
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.restore import replayed
@@ -97,7 +97,7 @@ def _caught_up(
     scratch: Path | None,
     progress: Progress,
     pause: Callable[[float], None],
-) -> tuple[Point, Revision, HashKVResponse]:
+) -> tuple[RestorePoint, Revision, HashKVResponse]:
     """Return a point that is as new as the cluster was, its revision, and the cluster's hash there."""
     reason, counted = "", Timestamp(0, 0, 0)
     for left in reversed(range(int(live.patience / _PAUSE_SECONDS) + 1)):
@@ -115,7 +115,11 @@ def _caught_up(
         reason += f" ({end.note})" if end.note else ""
         try:
             if known.revision >= live.revision:
-                return Point(end.route, known.index), known.revision, live.hash_at(known.revision)
+                return (
+                    RestorePoint(end.route, known.index),
+                    known.revision,
+                    live.hash_at(known.revision),
+                )
         except Compacted:
             reason = f"the cluster has compacted its history beyond revision {known.revision}, where the archive ends"
         except FutureRev:
@@ -130,7 +134,7 @@ def _caught_up(
     )
 
 
-def _newest_known(archive: StoredArchive, end: Point) -> Timestamp:
+def _newest_known(archive: StoredArchive, end: RestorePoint) -> Timestamp:
     """Return the last entry on the route to ``end`` whose revision is known without a restore."""
     route = end.route
     for segment in reversed(route.segments):
@@ -161,7 +165,7 @@ def prove_with_checkpoint(
         theirs = hash_of(backend, 0).hash
     revision = files.info(name).description.revision
 
-    def compared(point: Point) -> Proof:
+    def compared(point: RestorePoint) -> Proof:
         with _restored(archive, point, scratch, progress) as replay:
             return _compared(replay, revision, theirs)
 
@@ -173,8 +177,8 @@ def prove_with_checkpoint(
         if earlier != leading[0]:
             # The earlier one may need a retired key.
             with suppress(ArchiveMismatch, MissingEncryptionKey):
-                return record(compared(Point(earlier, name.index)))
-        return record(compared(Point(leading[0], name.index)))
+                return record(compared(RestorePoint(earlier, name.index)))
+        return record(compared(RestorePoint(leading[0], name.index)))
 
 
 @contextmanager
@@ -209,7 +213,7 @@ def recording(
 
 @contextmanager
 def _restored(
-    archive: StoredArchive, point: Point, scratch: Path | None, progress: Progress
+    archive: StoredArchive, point: RestorePoint, scratch: Path | None, progress: Progress
 ) -> Iterator[ArchiveReplay]:
     with (
         tempfile.TemporaryDirectory(prefix="zetcd-prove-", dir=scratch) as name,

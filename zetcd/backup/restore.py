@@ -9,7 +9,7 @@ from pathlib import Path
 
 from zetcd.apply import Identity
 from zetcd.archive.cover import Route, routes
-from zetcd.backup.points import Point
+from zetcd.backup.points import RestorePoint
 from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import StoredArchive
 from zetcd.config import Config
@@ -32,7 +32,7 @@ def repeated_bump(revision: Revision, bump: int, above: Revision) -> int:
 
 def restore(
     archive: StoredArchive,
-    point: Point,
+    point: RestorePoint,
     config: Config,
     bump_revision: int,
     progress: Progress,
@@ -71,7 +71,7 @@ def restore(
 
 
 def replayed(
-    archive: StoredArchive, point: Point, directory: Path, progress: Progress
+    archive: StoredArchive, point: RestorePoint, directory: Path, progress: Progress
 ) -> ArchiveReplay:
     """Return the store as it was at a point, made in an empty directory; raises as `restore`."""
     route, replay = begun(archive, point, directory, progress)
@@ -88,7 +88,7 @@ def replayed(
 
 
 def begun(
-    archive: StoredArchive, point: Point, directory: Path, progress: Progress
+    archive: StoredArchive, point: RestorePoint, directory: Path, progress: Progress
 ) -> tuple[Route, ArchiveReplay]:
     """Return the store from which a point is reached, and the route from there.
 
@@ -151,7 +151,7 @@ def naming_the_last_good(replay: ArchiveReplay, wanted: Revision | None = None) 
             raise
 
 
-def _check_end(replay: ArchiveReplay, point: Point, *, is_whole: bool) -> None:
+def _check_end(replay: ArchiveReplay, point: RestorePoint, *, is_whole: bool) -> None:
     reached = replay.state.current_revision
     if point.revision is not None and reached < point.revision:
         if not is_whole:

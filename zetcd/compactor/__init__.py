@@ -27,8 +27,8 @@ Not implemented
     first compaction comes a whole period after the start of the member that leads.
 """
 
-from zetcd.compactor.compactor import Compactor, Standing
+from zetcd.compactor.compactor import Compactor, CompactorInput
 from zetcd.compactor.periodic import PeriodicCompactor
 from zetcd.compactor.revision import RevisionCompactor
 
-__all__ = ["Compactor", "PeriodicCompactor", "RevisionCompactor", "Standing"]
+__all__ = ["Compactor", "CompactorInput", "PeriodicCompactor", "RevisionCompactor"]

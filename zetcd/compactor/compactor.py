@@ -7,7 +7,7 @@ from typing import NamedTuple, Protocol
 from zetcd.scalars import Revision
 
 
-class Standing(NamedTuple):
+class CompactorInput(NamedTuple):
     """Where the member stands when a compactor is polled."""
 
     current_revision: Revision
@@ -23,7 +23,7 @@ class Compactor(Protocol):
     #: When `poll` is due; read-only for others.
     next_at: float
 
-    def poll(self, standing: Standing, now: float) -> Revision | None:
+    def poll(self, standing: CompactorInput, now: float) -> Revision | None:
         """Take a sample; return the revision to compact at, or None.
 
         Called once ``next_at`` has come, also on members that do not lead.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from typing import Final
 
-from zetcd.compactor.compactor import Standing
+from zetcd.compactor.compactor import CompactorInput
 from zetcd.scalars import Revision
 
 #: Compactions are at most this far apart, however long the period is (etcd).
@@ -33,7 +33,7 @@ class PeriodicCompactor:
         self._is_first = True
         self.next_at = now
 
-    def poll(self, standing: Standing, now: float) -> Revision | None:
+    def poll(self, standing: CompactorInput, now: float) -> Revision | None:
         """See `Compactor.poll`."""
         self.next_at = now + self._pause
         self._note_done(standing.compact_revision, now)

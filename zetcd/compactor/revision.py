@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from zetcd.compactor.compactor import Standing
+from zetcd.compactor.compactor import CompactorInput
 from zetcd.scalars import Revision
 
 #: How often the revision is checked (etcd).
@@ -19,7 +19,7 @@ class RevisionCompactor:
         self._retention = retention
         self.next_at = now + INTERVAL_SECONDS
 
-    def poll(self, standing: Standing, now: float) -> Revision | None:
+    def poll(self, standing: CompactorInput, now: float) -> Revision | None:
         """See `Compactor.poll`."""
         self.next_at = now + INTERVAL_SECONDS
         revision = standing.current_revision - self._retention

@@ -16,12 +16,12 @@ from zetcd.ctl.cli import Cli, command, number
 from zetcd.ctl.exits import CtlError
 from zetcd.ctl.groups import CtlGroup
 from zetcd.ctl.printer import (
+    EndpointStatus,
     Hash,
     HashList,
     Health,
     HealthList,
     Origin,
-    Status,
     StatusList,
 )
 from zetcd.errors import PermissionDenied, ZetcdError
@@ -124,9 +124,9 @@ def status(cli: Cli, *, cluster: bool) -> None:
     cli.check()
     urls = endpoints_of(cli, is_cluster=cluster or cli.is_for_cluster)
 
-    def ask(url: str, client: Client) -> Status:
+    def ask(url: str, client: Client) -> EndpointStatus:
         response = client.status()
-        return Status(url, Origin(client.cluster_id, client.member_id), response)
+        return EndpointStatus(url, Origin(client.cluster_id, client.member_id), response)
 
     found, error = _ask_each(cli, urls, "status", ask)
     cli.show(StatusList(tuple(found)))

@@ -58,7 +58,7 @@ class Health(NamedTuple):
     error: str = ""
 
 
-class Status(NamedTuple):
+class EndpointStatus(NamedTuple):
     """The status of an endpoint."""
 
     endpoint: str
@@ -83,7 +83,7 @@ class HealthList(NamedTuple):
 class StatusList(NamedTuple):
     """What ``endpoint status`` found."""
 
-    items: tuple[Status, ...]
+    items: tuple[EndpointStatus, ...]
 
 
 class HashList(NamedTuple):
@@ -283,7 +283,7 @@ def status_rows(statuses: StatusList) -> list[tuple[str, ...]]:
     return [_status_row(status) for status in statuses.items]
 
 
-def _status_row(status: Status) -> tuple[str, ...]:
+def _status_row(status: EndpointStatus) -> tuple[str, ...]:
     response = status.response
     used_percent = response.db_size_in_use * 100 // response.db_size if response.db_size else 100
     return (

@@ -25,7 +25,7 @@ POLL_SECONDS: Final = 0.5
 _TOO_OLD: Final = "it is not zetcd 0.3.0 or later."
 
 
-class Answer(NamedTuple):
+class EndpointAnswer(NamedTuple):
     """What one endpoint has said."""
 
     endpoint: str
@@ -34,26 +34,26 @@ class Answer(NamedTuple):
     error: str = ""
 
 
-def survey(cli: Cli) -> list[Answer]:
+def survey(cli: Cli) -> list[EndpointAnswer]:
     """Ask all endpoints at once. Nobody logs in: that would need a quorum."""
     with ThreadPoolExecutor(len(cli.endpoints)) as threads:
         return list(threads.map(lambda endpoint: _ask(cli, endpoint), cli.endpoints))
 
 
-def _ask(cli: Cli, endpoint: str) -> Answer:
+def _ask(cli: Cli, endpoint: str) -> EndpointAnswer:
     options = cli.anonymous_options((endpoint,))
     if "command_timeout" not in cli.given:
         # A member answers from memory: one that is down must not hold the verdict up for long.
         options = replace(options, timeout=options.connect_timeout)
     try:
         with cli.connected(options) as client:
-            return Answer(endpoint, client.health())
+            return EndpointAnswer(endpoint, client.health())
     except ZetcdError as error:
         is_old = isinstance(error, (NotCapable, UnknownMessage)) or error.code is Code.UNIMPLEMENTED
-        return Answer(endpoint, None, _TOO_OLD if is_old else str(error))
+        return EndpointAnswer(endpoint, None, _TOO_OLD if is_old else str(error))
 
 
-def concluded(answers: list[Answer]) -> Verdict:
+def concluded(answers: list[EndpointAnswer]) -> Verdict:
     """Return the best informed verdict, with a note for each endpoint that gave none."""
     verdicts = [each.verdict for each in answers if each.verdict is not None]
     notes = [
@@ -101,7 +101,7 @@ def status(cli: Cli, *, check: bool, wait: float | None) -> int:
     return Exit.SUCCESS if any(each.verdict for each in answers) else Exit.BAD_CONNECTION
 
 
-def _wait_until_healthy(cli: Cli, seconds: float) -> list[Answer]:
+def _wait_until_healthy(cli: Cli, seconds: float) -> list[EndpointAnswer]:
     """Return the last answers; says on stderr what it waits for."""
     deadline = time.monotonic() + seconds
     said: set[str] = set()

@@ -32,7 +32,7 @@ from zetcd.errors import (
 )
 from zetcd.gateway.pending import Pending, Replies, begun_nothing
 from zetcd.gateway.read_rounds import ReadRounds
-from zetcd.health.serving import Need, Obstacle, Standing
+from zetcd.health.serving import Need, Obstacle, ServingState
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmAction, AlarmRequest
 from zetcd.messages.kv import TxnRequest
@@ -124,7 +124,7 @@ class Gate:
         self._defects = defects
         self._patience_seconds = timeout_seconds + _AFTER_DEADLINE_SECONDS
         self.awaits_leader = awaits_leader
-        self.standing = Standing()
+        self.standing = ServingState()
         #: No request meets an obstacle: the only check that a request usually costs.
         self.is_clear = False
         #: When `advance` has something to do.

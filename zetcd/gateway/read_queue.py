@@ -19,7 +19,7 @@ RETRY_SECONDS: Final = 0.01
 _SMALL_BYTES: Final = 32 * 1024
 
 
-class Answer:
+class RunningRead:
     """A read on its way, step by step."""
 
     def __init__(self, pending: Pending, connection: int) -> None:
@@ -52,15 +52,15 @@ class ReadQueue:
     def __init__(self, memory_bytes_max: int) -> None:
         """Start empty; all answers but the largest may hold ``memory_bytes_max``."""
         self._memory_bytes_max = memory_bytes_max
-        self._lanes: dict[int, deque[Answer]] = {}
+        self._lanes: dict[int, deque[RunningRead]] = {}
         self._order: deque[int] = deque()
-        #: Ascending by `Answer.retry_at`.
-        self._waiting: deque[Answer] = deque()
-        self._holders: dict[Answer, None] = {}
-        self._largest: Answer | None = None
+        #: Ascending by `RunningRead.retry_at`.
+        self._waiting: deque[RunningRead] = deque()
+        self._holders: dict[RunningRead, None] = {}
+        self._largest: RunningRead | None = None
         self.held_bytes = 0
 
-    def add(self, answer: Answer) -> None:
+    def add(self, answer: RunningRead) -> None:
         """Let an answer have its next step when its turn comes."""
         answer.retry_at = 0.0
         lane = self._lanes.get(answer.connection)
@@ -69,7 +69,7 @@ class ReadQueue:
             self._order.append(answer.connection)
         lane.append(answer)
 
-    def add_later(self, answer: Answer, now: float) -> None:
+    def add_later(self, answer: RunningRead, now: float) -> None:
         """Let an answer wait a moment."""
         answer.retry_at = now + RETRY_SECONDS
         self._waiting.append(answer)
@@ -80,7 +80,7 @@ class ReadQueue:
             self.add(self._waiting.popleft())
             answers_max -= 1
 
-    def take(self) -> Answer | None:
+    def take(self) -> RunningRead | None:
         """Return the next answer; the caller adds it again, or ends it."""
         if not self._order:
             return None
@@ -101,7 +101,7 @@ class ReadQueue:
 
     # --- memory -----------------------------------------------------------------------------------
 
-    def hold(self, answer: Answer, size: int) -> None:
+    def hold(self, answer: RunningRead, size: int) -> None:
         """Note what an answer holds now; 0 when it ends."""
         before, answer.held_bytes = answer.held_bytes, size
         self.held_bytes += size - before
@@ -120,7 +120,7 @@ class ReadQueue:
         """Whether answers should send what they can."""
         return self.held_bytes > self._memory_bytes_max // 2
 
-    def must_wait(self, answer: Answer, unsent_bytes: int) -> bool:
+    def must_wait(self, answer: RunningRead, unsent_bytes: int) -> bool:
         """Whether an answer may not grow now; ``unsent_bytes`` are those of finished answers."""
         if answer.held_bytes <= _SMALL_BYTES:
             return False
@@ -133,18 +133,18 @@ class ReadQueue:
         """Whether those that wait for memory wait for work, and not for a client."""
         return self._largest is not None and not self._largest.retry_at
 
-    def is_over_limit(self, answer: Answer) -> bool:
+    def is_over_limit(self, answer: RunningRead) -> bool:
         """Whether an answer must wait without holding anything: too many have begun at once."""
         others_bytes = self.held_bytes - (0 if self._largest is None else self._largest.held_bytes)
         is_too_much = others_bytes > self._memory_bytes_max
         return is_too_much and answer.held_bytes > _SMALL_BYTES and answer is not self._largest
 
-    def lacks_room(self, answer: Answer) -> bool:
+    def lacks_room(self, answer: RunningRead) -> bool:
         """Whether a large answer that holds nothing must wait before it reads."""
         others_bytes = self.held_bytes - (0 if self._largest is None else self._largest.held_bytes)
         is_empty = answer.held_bytes <= _SMALL_BYTES
         return answer.is_large and is_empty and others_bytes > self._memory_bytes_max // 2
 
 
-def _held_by(answer: Answer) -> int:
+def _held_by(answer: RunningRead) -> int:
     return answer.held_bytes

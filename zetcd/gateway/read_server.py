@@ -30,7 +30,7 @@ from zetcd.gateway.auth.guard import Guard
 from zetcd.gateway.gate import Gate
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import INSIDE, Pending, Replies, TakesEncodedRanges
-from zetcd.gateway.read_queue import Answer, ReadQueue
+from zetcd.gateway.read_queue import ReadQueue, RunningRead
 from zetcd.gateway.reads import children, key_history, lease_page, ranges, records
 from zetcd.gateway.reads.turn import Slices, Turn
 from zetcd.health.serving import Need
@@ -114,7 +114,7 @@ class ReadServer:
         self._queue = ReadQueue(limits.read_memory_bytes_max)
         self._waits: list[_Wait] = []
         self._probes: list[Pending] = []
-        #: The `Standing.needed_index` that apply was asked for.
+        #: The `ServingState.needed_index` that apply was asked for.
         self._asked_index: Index = 0
         #: Counters for status.
         self.served_count = 0
@@ -242,7 +242,7 @@ class ReadServer:
         except Exception as error:
             self._fail(pending, error)
             return _READ_COST
-        answer = Answer(pending, self._replies.connection_of(pending))
+        answer = RunningRead(pending, self._replies.connection_of(pending))
         answer.auth_revision = self._guard.revision
         self._queue.add(answer)
         return 1
@@ -289,7 +289,7 @@ class ReadServer:
                 self._queue.hold(answer, 0)
         return cost
 
-    def _end_or_repeat(self, answer: Answer, error: Exception) -> None:
+    def _end_or_repeat(self, answer: RunningRead, error: Exception) -> None:
         """End a read that has raised, unless only a compaction has overtaken it."""
         self._queue.hold(answer, 0)
         if (
@@ -302,7 +302,7 @@ class ReadServer:
         else:
             self._fail(answer.pending, error, has_sent=answer.has_sent)
 
-    def _step(self, answer: Answer, now: float) -> int:
+    def _step(self, answer: RunningRead, now: float) -> int:
         """Send or read one slice of an answer; it joins the queue again if more follows."""
         pending = answer.pending
         if self._is_guarded and answer.auth_revision != self._guard.revision:
@@ -331,7 +331,7 @@ class ReadServer:
             self._send_part(answer, now)
         return cost
 
-    def _read_slice(self, answer: Answer, now: float) -> int:
+    def _read_slice(self, answer: RunningRead, now: float) -> int:
         pending, queue = answer.pending, self._queue
         if answer.slices is None:
             answer.starts_count += 1
@@ -353,7 +353,7 @@ class ReadServer:
         self._extend(pending, now)
         return cost
 
-    def _send_part(self, answer: Answer, now: float) -> None:
+    def _send_part(self, answer: RunningRead, now: float) -> None:
         """Send the part of an answer, if it has one, and queue the answer again."""
         pending = answer.pending
         if answer.part is not None:
@@ -371,7 +371,7 @@ class ReadServer:
         deadline = min(now + self._stall_seconds, pending.client_deadline or float("inf"))
         pending.deadline = max(pending.deadline, deadline)
 
-    def _wait_for_client(self, answer: Answer, now: float) -> None:
+    def _wait_for_client(self, answer: RunningRead, now: float) -> None:
         """Come back to an answer later; its time does not run out while its client reads other ones."""
         taken_bytes = self._replies.taken_bytes(answer.pending)
         if taken_bytes != answer.taken_bytes:

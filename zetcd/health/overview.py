@@ -54,7 +54,7 @@ class MemberDetails(msgspec.Struct, frozen=True, kw_only=True):
     archive: Archive | None = None
 
 
-class Point(msgspec.Struct, frozen=True, array_like=True):
+class TimelinePoint(msgspec.Struct, frozen=True, array_like=True):
     """Ten seconds of the serving member; None = not known."""
 
     time: int
@@ -87,7 +87,7 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     #: Of the members that have sent them. The others begin within a second or two of the first call.
     details: tuple[MemberDetails, ...] = ()
     #: The last hour, the oldest first.
-    points: tuple[Point, ...] = ()
+    points: tuple[TimelinePoint, ...] = ()
     #: The newest first.
     events: tuple[Event, ...] = ()
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from zetcd.health.serving import Need, Obstacle, Standing
+from zetcd.health.serving import Need, Obstacle, ServingState
 from zetcd.health.verdict import Certificate, MemberHealth, MemberState, quorum_of
 from zetcd.health.words import timestamp
 from zetcd.messages.cluster import AlarmMember
@@ -90,7 +90,7 @@ def foreign_of(reports: Iterable[MemberReport]) -> dict[int, str]:
 
 def obstacle_of(report: MemberReport | None, need: Need) -> Obstacle | None:
     """Return why a member may not answer, by its own report; None: it may, or has not reported."""
-    return None if report is None else Standing.of_report(report).obstacle(need)
+    return None if report is None else ServingState.of_report(report).obstacle(need)
 
 
 def _by_leader(lead: MemberReport) -> list[Follower]:

@@ -1,17 +1,17 @@
 """The one rule for "may this member answer?"; pure.
 
-Gateways, snapshots, new watches, the probes and the verdict all ask `Standing.obstacle`. An answer has a `Need`,
+Gateways, snapshots, new watches, the probes and the verdict all ask `ServingState.obstacle`. An answer has a `Need`,
 and each need lists the obstacles that forbid it. A member without a quorum still serves what it had: only an
 answer that asks for a quorum waits for one.
 
 Invariants
-    - No data comes from a store below `Standing.needed_index`, and that index never falls. It is at least the
+    - No data comes from a store below `ServingState.needed_index`, and that index never falls. It is at least the
       index of every read that was let through, so a read keeps its index until its last step.
     - No data comes from a new log before its first catch-up.
     - What a member says of itself needs nothing.
 
     >>> from zetcd.messages.node import LeaderInfo, Role
-    >>> member = Standing()
+    >>> member = ServingState()
     >>> member.note_raft(LeaderInfo(3, 0, Role.FOLLOWER, serves_from=40))
     >>> member.note_store(25)
     >>> member.obstacle(Need.LOCAL), member.obstacle(Need.STATUS)
@@ -87,7 +87,7 @@ _OBSTACLES: Final[Mapping[Need, tuple[Obstacle, ...]]] = {
 }
 
 
-class Standing:
+class ServingState:
     """What a member knows of itself without asking anybody."""
 
     def __init__(self) -> None:
@@ -103,9 +103,9 @@ class Standing:
         self.store_index: Index = _NO_STORE
 
     @staticmethod
-    def of_report(report: MemberReport) -> Standing:
+    def of_report(report: MemberReport) -> ServingState:
         """Return the standing that a member has reported."""
-        standing = Standing()
+        standing = ServingState()
         standing.note_raft(
             LeaderInfo(
                 report.term,

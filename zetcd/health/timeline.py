@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from typing import Final, NamedTuple
 
-from zetcd.health.overview import Point
+from zetcd.health.overview import TimelinePoint
 
 POINT_SECONDS: Final = 10
 _POINTS_MAX: Final = 360
@@ -50,7 +50,7 @@ class Timeline:
     def __init__(self) -> None:
         """Start empty."""
         self._samples: deque[Sample] = deque(maxlen=_MINUTE_SAMPLES)
-        self._points: deque[Point] = deque(maxlen=_POINTS_MAX)
+        self._points: deque[TimelinePoint] = deque(maxlen=_POINTS_MAX)
 
     def add(self, sample: Sample, time: int) -> None:
         """Take a sample; ``time`` is in seconds since 1970."""
@@ -62,7 +62,7 @@ class Timeline:
         is_current = before.is_current and sample.is_current
         fsyncs = sample.totals.get("wal", Total()).since(before.totals.get("wal", Total()))
         self._points.append(
-            Point(
+            TimelinePoint(
                 time,
                 sample.revision,
                 _rate(sample.revision - before.revision, seconds) if is_current else None,
@@ -72,7 +72,7 @@ class Timeline:
             )
         )
 
-    def points(self, since: int) -> tuple[Point, ...]:
+    def points(self, since: int) -> tuple[TimelinePoint, ...]:
         """Return the points after a time."""
         return tuple([each for each in self._points if each.time > since])
 

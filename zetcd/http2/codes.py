@@ -47,7 +47,7 @@ class StreamFault(Exception):
         self.code = code
 
 
-class Status(NamedTuple):
+class GrpcStatus(NamedTuple):
     """How a call ended."""
 
     code: Code
@@ -59,4 +59,4 @@ class Status(NamedTuple):
     hint: str = ""
 
 
-OK: Final = Status(Code.OK)
+OK: Final = GrpcStatus(Code.OK)

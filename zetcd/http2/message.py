@@ -7,7 +7,7 @@ import zlib
 from typing import Final
 
 from zetcd.errors import Code
-from zetcd.http2.codes import Status
+from zetcd.http2.codes import GrpcStatus
 
 #: Compressed flag and length.
 PREFIX: Final = struct.Struct(">BI")
@@ -22,7 +22,7 @@ class BadMessage(Exception):
     def __init__(self, code: Code, text: str) -> None:
         """Keep the status of the call."""
         super().__init__(text)
-        self.status = Status(code, text)
+        self.status = GrpcStatus(code, text)
 
 
 def take_message(assembly: bytearray, bytes_max: int, *, is_gzip: bool) -> bytes | None:

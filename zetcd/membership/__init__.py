@@ -24,7 +24,7 @@ Worked example
     >>> from zetcd.messages.cluster import Member
     >>> from zetcd.messages.raft import ConfChange, ConfChangeType
     >>> three = tuple(Member(each, f"node{each}") for each in (1, 2, 3))
-    >>> standing = Standing(members=three, removed=(), leader=1, connected=frozenset({2}), matches={}, last_index=9)
+    >>> standing = LeaderView(members=three, removed=(), leader=1, connected=frozenset({2}), matches={}, last_index=9)
     >>> rules = Rules(is_strict=True, learners_max=1)
     >>> check(ConfChange(ConfChangeType.REMOVE_NODE, 3), standing, rules)  # 3 is down
     >>> check(ConfChange(ConfChangeType.REMOVE_NODE, 2), standing, rules)
@@ -40,17 +40,17 @@ from zetcd.membership.address_book import AddressBook
 from zetcd.membership.joining import Found, Joining, identify
 from zetcd.membership.peer_table import PeerTable
 from zetcd.membership.publication import Publication, is_started
-from zetcd.membership.reconfiguration import Rules, Standing, check
+from zetcd.membership.reconfiguration import LeaderView, Rules, check
 from zetcd.membership.same_places import are_same_places, names_in
 
 __all__ = [
     "AddressBook",
     "Found",
     "Joining",
+    "LeaderView",
     "PeerTable",
     "Publication",
     "Rules",
-    "Standing",
     "are_same_places",
     "check",
     "identify",

@@ -45,7 +45,7 @@ class Rules:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Standing:
+class LeaderView:
     """What the leader knows when it decides; every change before this one is in it."""
 
     members: tuple[Member, ...]
@@ -68,7 +68,7 @@ class Standing:
         return [each for each in self.members if not each.is_learner]
 
 
-def check(change: ConfChange, standing: Standing, rules: Rules) -> None:
+def check(change: ConfChange, standing: LeaderView, rules: Rules) -> None:
     """Say nothing if ``change`` may be proposed.
 
     Raises:
@@ -86,7 +86,7 @@ def check(change: ConfChange, standing: Standing, rules: Rules) -> None:
         _check_promotion(change.node_id, standing, rules)
 
 
-def _check_addition(change: ConfChange, standing: Standing, rules: Rules) -> None:
+def _check_addition(change: ConfChange, standing: LeaderView, rules: Rules) -> None:
     """Check a new member; it counts as not connected until it has shown otherwise."""
     is_learner = change.type is ConfChangeType.ADD_LEARNER
     if rules.is_strict and not is_learner:
@@ -107,7 +107,7 @@ def _check_addition(change: ConfChange, standing: Standing, rules: Rules) -> Non
             raise TooManyLearners(f"there are {count}, at most {rules.learners_max} are allowed")
 
 
-def _check_urls(change: ConfChange, standing: Standing) -> None:
+def _check_urls(change: ConfChange, standing: LeaderView) -> None:
     """Refuse an empty list of URLs, and URLs that belong to another member."""
     urls = _MEMBER_DECODER.decode(change.context).peer_urls if change.context else ()
     if not urls:
@@ -118,7 +118,7 @@ def _check_urls(change: ConfChange, standing: Standing) -> None:
                 raise PeerURLExist(f"{url} is a peer URL of member {other.id:x}")
 
 
-def _check_promotion(node_id: NodeID, standing: Standing, rules: Rules) -> None:
+def _check_promotion(node_id: NodeID, standing: LeaderView, rules: Rules) -> None:
     member = standing.member(node_id)
     if member is None:
         raise MemberNotFound
@@ -132,7 +132,7 @@ def _check_promotion(node_id: NodeID, standing: Standing, rules: Rules) -> None:
         raise MemberNotLearner
 
 
-def _check_removal(node_id: NodeID, standing: Standing, rules: Rules) -> None:
+def _check_removal(node_id: NodeID, standing: LeaderView, rules: Rules) -> None:
     member = standing.member(node_id)
     if member is None:
         raise MemberNotFound
@@ -153,7 +153,7 @@ def _started_count(voters: list[Member]) -> int:
     return sum(bool(each.name) for each in voters)
 
 
-def _connected_count(voters: list[Member], standing: Standing) -> int:
+def _connected_count(voters: list[Member], standing: LeaderView) -> int:
     """Return how many of ``voters`` are there: the leader itself, and whom it hears."""
     return sum(each.id == standing.leader or each.id in standing.connected for each in voters)
 

@@ -13,7 +13,7 @@ from zetcd.messages.cluster import Member
 from zetcd.operator.actions import CreateClaim, MarkClaim, Save, State
 from zetcd.operator.names import Names, number_of
 from zetcd.operator.spec import Restore, Template, bytes_of, template_of
-from zetcd.operator.world import Answer, Claim, Node, Pod, Record, World
+from zetcd.operator.world import Claim, MemberAnswer, Node, Pod, Record, World
 
 
 class Replica(NamedTuple):
@@ -25,7 +25,7 @@ class Replica(NamedTuple):
     #: Its row in the member list.
     listed: Member | None
     health: MemberHealth | None
-    answer: Answer
+    answer: MemberAnswer
     node: Node
 
     @property
@@ -50,7 +50,7 @@ class Replica(NamedTuple):
         return not self.node.exists or bool(self.node.unreachable_since)
 
 
-def verdict_of(answers: Iterable[Answer]) -> Verdict | None:
+def verdict_of(answers: Iterable[MemberAnswer]) -> Verdict | None:
     """Return the verdict of the member that knows most; None = no member answered."""
     verdicts = [each.verdict for each in answers if each.verdict is not None]
     return most_informed(verdicts) if verdicts else None
@@ -109,7 +109,7 @@ class Cluster:
             claim, pod, row = claims.get(name), pods.get(name), listed.get(name)
             health = self.health.get(f"{row.id:x}") if row else by_name.get(name)
             node = world.nodes.get((pod and pod.node) or (claim and claim.node) or "", Node())
-            answer = world.answers.get(name, Answer())
+            answer = world.answers.get(name, MemberAnswer())
             found.append(Replica(name, claim, pod, row, health, answer, node))
         return found
 

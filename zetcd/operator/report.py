@@ -19,7 +19,7 @@ from zetcd.operator.rules.certificates import URGENT_SECONDS, is_changing
 from zetcd.operator.rules.troubles import recovery_choices
 from zetcd.operator.rules.upkeep import is_nearly_full
 from zetcd.operator.spec import Json
-from zetcd.operator.world import Archive, Refusal
+from zetcd.operator.world import Archive, SpecRefusal
 
 #: Why a condition is false: a reason in one word, and a sentence. None = it is true.
 Problem = tuple[str, str] | None
@@ -29,7 +29,7 @@ _LAG_SECONDS: Final = 50
 _SPACE_REASONS: Final = {"alarm-nospace": "AlarmNoSpace", "space-low": "QuotaNear"}
 
 
-def bare_status(state: State, text: str, refusal: Refusal | None) -> Json:
+def bare_status(state: State, text: str, refusal: SpecRefusal | None) -> Json:
     """Return the status of a resource that has no cluster."""
     problem = (refusal.reason, refusal.text) if refusal else None
     conditions = [_condition("SpecAccepted", problem)]
@@ -38,7 +38,7 @@ def bare_status(state: State, text: str, refusal: Refusal | None) -> Json:
     return {"state": state.value, "next": text, "conditions": conditions}
 
 
-def status_of(cluster: Cluster, shown: Step, refusal: Refusal | None) -> Json:
+def status_of(cluster: Cluster, shown: Step, refusal: SpecRefusal | None) -> Json:
     """Return the status; empty = this step is a formality, and the status stays as it is."""
     if shown.actions and not shown.text:
         return {}
@@ -88,7 +88,7 @@ def _condition(kind: str, problem: Problem) -> Json:
 
 
 def _problems(
-    cluster: Cluster, shown: Step, refusal: Refusal | None
+    cluster: Cluster, shown: Step, refusal: SpecRefusal | None
 ) -> Iterator[tuple[str, Problem]]:
     said = (shown.state.value, shown.text)
     is_served = any(

@@ -17,17 +17,17 @@ _BINARY_UNITS: Final = {"Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 
 _QUOTA_MAX: Final = 8 << 30
 
 
-class Part(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
+class SpecPart(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
     """A part of the resource."""
 
 
-class SecretName(Part, frozen=True):
+class SecretName(SpecPart, frozen=True):
     """Names a Secret in the namespace of the resource."""
 
     name: str
 
 
-class Storage(Part, frozen=True):
+class Storage(SpecPart, frozen=True):
     """The volume of each member."""
 
     size: str
@@ -36,7 +36,7 @@ class Storage(Part, frozen=True):
     keep_old_volumes: str = "24h"
 
 
-class Tls(Part, frozen=True):
+class Tls(SpecPart, frozen=True):
     """The certificates."""
 
     mode: Literal["Managed", "Disabled"] = "Managed"
@@ -44,19 +44,19 @@ class Tls(Part, frozen=True):
     extra_names: tuple[str, ...] = ()
 
 
-class Encryption(Part, frozen=True):
+class Encryption(SpecPart, frozen=True):
     """The keys of encrypted disks."""
 
     keys: SecretName
 
 
-class Native(Part, frozen=True):
+class Native(SpecPart, frozen=True):
     """The keys of the native protocol."""
 
     keys: SecretName
 
 
-class PodSettings(Part, frozen=True):
+class PodSettings(SpecPart, frozen=True):
     """What is copied into each pod."""
 
     labels: dict[str, str] = field(default_factory=dict)
@@ -69,14 +69,14 @@ class PodSettings(Part, frozen=True):
     image_pull_secrets: tuple[SecretName, ...] = ()
 
 
-class Spread(Part, frozen=True):
+class Spread(SpecPart, frozen=True):
     """Whether members avoid each other."""
 
     hosts: Literal["Required", "Preferred", "Disabled"] = "Required"
     zones: Literal["Required", "Preferred", "Disabled"] = "Preferred"
 
 
-class Backup(Part, frozen=True):
+class Backup(SpecPart, frozen=True):
     """The options of ``zetcd backup run``."""
 
     to: str
@@ -96,7 +96,7 @@ class Backup(Part, frozen=True):
         return not self.recipients or self.identity is not None
 
 
-class Source(Part, frozen=True):
+class Source(SpecPart, frozen=True):
     """What a restore starts from; by default the cluster's own archive."""
 
     archive: str = ""
@@ -110,7 +110,7 @@ class Source(Part, frozen=True):
     survivor: str = ""
 
 
-class Point(Part, frozen=True):
+class Point(SpecPart, frozen=True):
     """A point in an archive; by default its end."""
 
     time: str = ""
@@ -118,7 +118,7 @@ class Point(Part, frozen=True):
     mark: str = ""
 
 
-class Restore(Part, frozen=True):
+class Restore(SpecPart, frozen=True):
     """An order to restore, which is carried out once for each id."""
 
     id: str
@@ -126,7 +126,7 @@ class Restore(Part, frozen=True):
     at: Point = Point()
 
 
-class Spec(Part, frozen=True):
+class Spec(SpecPart, frozen=True):
     """What the user asks for."""
 
     version: str
@@ -147,7 +147,7 @@ class Spec(Part, frozen=True):
     restore: Restore | None = None
 
 
-class Template(Part, frozen=True):
+class Template(SpecPart, frozen=True):
     """All that a member's pod is made from. Nothing of the operator is in it, so upgrading that restarts nothing."""
 
     version: str

@@ -8,7 +8,7 @@ from msgspec import Struct, field
 
 from zetcd.health import Verdict
 from zetcd.messages.cluster import AlarmMember, Member
-from zetcd.operator.spec import Json, Part, Spec, Template
+from zetcd.operator.spec import Json, Spec, SpecPart, Template
 
 
 class Waits(Struct, frozen=True):
@@ -24,7 +24,7 @@ class Waits(Struct, frozen=True):
     resync: float = 30
 
 
-class Record(Part, frozen=True):
+class Record(SpecPart, frozen=True):
     """What must survive the operator. It is an annotation of the resource."""
 
     #: Of the resource. A record that was copied from another one is ignored.
@@ -138,7 +138,7 @@ class Archive(Struct, frozen=True):
     window_start: float = 0
 
 
-class Answer(Struct, frozen=True, kw_only=True):
+class MemberAnswer(Struct, frozen=True, kw_only=True):
     """What a running member says of itself."""
 
     #: None = it did not answer on its client port, and ``error`` says why.
@@ -173,7 +173,7 @@ class Bundle(Struct, frozen=True, kw_only=True):
     changed: float = 0
 
 
-class Refusal(Struct, frozen=True):
+class SpecRefusal(Struct, frozen=True):
     """Why a spec is not applied."""
 
     reason: str
@@ -191,7 +191,7 @@ class World(Struct, frozen=True, kw_only=True):
     waits: Waits = Waits()
     is_deleted: bool = False
     #: What zetcd's configuration check or the apiserver has against a new spec.
-    refusal: Refusal | None = None
+    refusal: SpecRefusal | None = None
     record: Record | None = None
     #: Digests of the Secrets with disk keys that exist, by name.
     key_digests: dict[str, str] = field(default_factory=dict)
@@ -205,7 +205,7 @@ class World(Struct, frozen=True, kw_only=True):
     member_bundle: Bundle | None = None
     client_bundle: Bundle | None = None
     #: By the member's name.
-    answers: dict[str, Answer] = field(default_factory=dict)
+    answers: dict[str, MemberAnswer] = field(default_factory=dict)
     #: A linearizable member list. None = there is no leader, or it did not answer.
     members: tuple[Member, ...] | None = None
     alarms: tuple[AlarmMember, ...] = ()

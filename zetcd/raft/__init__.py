@@ -75,7 +75,7 @@ What differs from the papers, and why it is safe
 Limits
     Everything that can grow has a bound in `options.RaftOptions`: entries sent and not answered (messages
     and bytes, each peer), proposed and not committed, written and not durable, handed out and not applied,
-    kept in memory, reads waiting. Beyond it proposals and reads are refused with a reason (`Refusal`);
+    kept in memory, reads waiting. Beyond it proposals and reads are refused with a reason (`RefusalReason`);
     older entries are read from disk by `LogRead`. A leader whose disk falls behind by more than
     ``unstable_bytes_max``, ``unstable_writes_max`` or ``unstable_ticks_max`` hands over (`fitness`).
 
@@ -101,20 +101,20 @@ from __future__ import annotations
 from zetcd.raft.membership import bootstrap_entries, next_conf_state
 from zetcd.raft.options import RaftOptions, RaftStart
 from zetcd.raft.raw_node import RawNode
-from zetcd.raft.ready import ReadState, Ready, Refusal, RefusedRead, SoftState
-from zetcd.raft.status import PeerStatus, Status
+from zetcd.raft.ready import ReadState, Ready, RefusalReason, RefusedRead, SoftState
+from zetcd.raft.status import CoreStatus, PeerStatus
 
 __all__ = [
+    "CoreStatus",
     "PeerStatus",
     "RaftOptions",
     "RaftStart",
     "RawNode",
     "ReadState",
     "Ready",
-    "Refusal",
+    "RefusalReason",
     "RefusedRead",
     "SoftState",
-    "Status",
     "bootstrap_entries",
     "next_conf_state",
 ]

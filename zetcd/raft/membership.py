@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Final
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
 from zetcd.messages.raft import ConfChange, ConfChangeType, ConfState, EntryType, LogEntry
 from zetcd.raft import quorum, read_only, replication
-from zetcd.raft.ready import Refusal
+from zetcd.raft.ready import RefusalReason
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -85,21 +85,21 @@ def _without(nodes: list[NodeID], node: NodeID) -> tuple[NodeID, ...]:
     return tuple(other for other in nodes if other != node)
 
 
-def refusal(r: Raft, changes: Sequence[bytes]) -> Refusal | None:
+def refusal(r: Raft, changes: Sequence[bytes]) -> RefusalReason | None:
     """Return why the leader cannot take these configuration changes, None if it can."""
     if len(changes) > 1 or r.pending_conf_index > r.log.applying:
-        return Refusal.CONF_CHANGE_PENDING
+        return RefusalReason.CONF_CHANGE_PENDING
     try:
         change = decode_conf_change(changes[0])
     except DECODE_ERRORS:
-        return Refusal.CONF_CHANGE_INVALID
+        return RefusalReason.CONF_CHANGE_INVALID
     if change.node_id == 0:
-        return Refusal.CONF_CHANGE_INVALID
+        return RefusalReason.CONF_CHANGE_INVALID
     is_last_voter = r.conf.voters == (change.node_id,)
     if is_last_voter and change.type == ConfChangeType.REMOVE_NODE:
-        return Refusal.CONF_CHANGE_INVALID
+        return RefusalReason.CONF_CHANGE_INVALID
     if _lacks_votes(r, change):
-        return Refusal.CONF_CHANGE_PENDING
+        return RefusalReason.CONF_CHANGE_PENDING
     return None
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from zetcd.messages.raft import EntryType, ForwardProposal, LogEntry
 from zetcd.raft import membership
 from zetcd.raft.log_tail import ENTRY_OVERHEAD_BYTES
-from zetcd.raft.ready import Refusal
+from zetcd.raft.ready import RefusalReason
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -15,13 +15,13 @@ if TYPE_CHECKING:
     from zetcd.raft.raft import Raft
 
 
-def propose(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> Refusal | None:
+def propose(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> RefusalReason | None:
     """Append or forward ``proposals``, all or none; return why not, None if taken."""
     if r.leader == 0:
-        return Refusal.NO_LEADER
+        return RefusalReason.NO_LEADER
     if not r.is_leader:
         if r.log.committed - r.log.applied > r.options.apply_lag_entries_max:
-            return Refusal.APPLY_LAGGING
+            return RefusalReason.APPLY_LAGGING
         r.messages.append(ForwardProposal(r.node_id, r.leader, r.term, tuple(proposals)))
         return None
     refusal = _refusal(r, proposals)
@@ -33,7 +33,7 @@ def propose(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> Refusal | 
 def handle_forward_proposal(r: Raft, m: ForwardProposal) -> None:
     """Take the proposals of a follower; if that is not possible its proposer's deadline decides."""
     # Not passed on: a proposal travels one hop, so that it cannot run in circles.
-    refusal = _refusal(r, m.proposals) if r.is_leader else Refusal.NO_LEADER
+    refusal = _refusal(r, m.proposals) if r.is_leader else RefusalReason.NO_LEADER
     if refusal is not None:
         r.drop(refusal)
         return
@@ -43,10 +43,10 @@ def handle_forward_proposal(r: Raft, m: ForwardProposal) -> None:
         progress.awaited_index = r.log.last_index
 
 
-def _refusal(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> Refusal | None:
+def _refusal(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> RefusalReason | None:
     """Return why the leader cannot take ``proposals``, None if it can."""
     if r.transferee:
-        return Refusal.TRANSFERRING
+        return RefusalReason.TRANSFERRING
     log = r.log
     options = r.options
     bytes_count = sum(len(data) + ENTRY_OVERHEAD_BYTES for _, data in proposals)
@@ -55,14 +55,14 @@ def _refusal(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> Refusal |
         log.uncommitted_bytes
         and log.uncommitted_bytes + bytes_count > options.uncommitted_bytes_max
     ):
-        return Refusal.UNCOMMITTED_FULL
+        return RefusalReason.UNCOMMITTED_FULL
     if log.unstable_bytes and log.unstable_bytes + bytes_count > options.unstable_bytes_max:
-        return Refusal.STORAGE_FULL
+        return RefusalReason.STORAGE_FULL
     disk = r.persistence
     if disk.handed_count - disk.confirmed_count > options.unstable_writes_max:
-        return Refusal.STORAGE_FULL
+        return RefusalReason.STORAGE_FULL
     if log.committed - log.applied > options.apply_lag_entries_max:
-        return Refusal.APPLY_LAGGING
+        return RefusalReason.APPLY_LAGGING
     changes = [data for kind, data in proposals if kind == EntryType.CONF_CHANGE]
     return membership.refusal(r, changes) if changes else None
 

@@ -61,7 +61,7 @@ if TYPE_CHECKING:
     from zetcd.messages.raft import ConfState, SnapshotMetadata, StampedMessage, TermStart
     from zetcd.messages.storage import LogRead
     from zetcd.raft.options import RaftOptions, RaftStart, RandomSource, Trace
-    from zetcd.raft.ready import ReadState, Refusal, RefusedRead
+    from zetcd.raft.ready import ReadState, RefusalReason, RefusedRead
     from zetcd.scalars import Index, NodeID, Term, Ticks
 
     Handler = Callable[["Raft", PeerMessage], None]
@@ -190,7 +190,7 @@ class Raft:
         self.log_reads: list[LogRead] = []
         self.read_states: list[ReadState] = []
         self.refused_reads: list[RefusedRead] = []
-        self.dropped: dict[Refusal, int] = {}
+        self.dropped: dict[RefusalReason, int] = {}
         old_logs.start(self)
 
     def _load_what_apply_lacks(self, start: RaftStart) -> None:
@@ -308,7 +308,7 @@ class Raft:
 
     # --- outboxes -------------------------------------------------------------------------------
 
-    def drop(self, reason: Refusal) -> None:
+    def drop(self, reason: RefusalReason) -> None:
         """Count a proposal of a follower that could not be taken."""
         self.dropped[reason] = self.dropped.get(reason, 0) + 1
 

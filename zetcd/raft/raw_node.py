@@ -23,8 +23,8 @@ from zetcd.raft import (
     replication,
 )
 from zetcd.raft.raft import Raft, step, tick
-from zetcd.raft.ready import Ready, Refusal, SoftState
-from zetcd.raft.status import PeerStatus, Status
+from zetcd.raft.ready import Ready, RefusalReason, SoftState
+from zetcd.raft.status import CoreStatus, PeerStatus
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -80,7 +80,7 @@ class RawNode:
         """Advance the logical clock by one tick."""
         tick(self._raft)
 
-    def propose(self, proposals: Sequence[tuple[EntryType, bytes]]) -> Refusal | None:
+    def propose(self, proposals: Sequence[tuple[EntryType, bytes]]) -> RefusalReason | None:
         """Append ``proposals`` to the log, all or none, or forward them to the leader.
 
         Returns:
@@ -88,7 +88,7 @@ class RawNode:
         """
         return proposal.propose(self._raft, proposals)
 
-    def step_forwarded(self, message: ForwardProposal) -> Refusal | None:
+    def step_forwarded(self, message: ForwardProposal) -> RefusalReason | None:
         """Like `step`; return why the proposals were not appended, if they may be offered again."""
         dropped = self._raft.dropped
         dropped.clear()
@@ -347,11 +347,11 @@ class RawNode:
         """Return what this member's log waits for before it may count, None if it does."""
         return recovery.new_log(self._raft)
 
-    def status(self) -> Status:
+    def status(self) -> CoreStatus:
         """Return a picture of the whole core."""
         r = self._raft
         log = r.log
-        return Status(
+        return CoreStatus(
             node_id=r.node_id,
             term=r.term,
             vote=r.vote,
@@ -397,7 +397,7 @@ def _drain_messages(r: Raft) -> tuple[PeerMessage, ...]:
     return taken
 
 
-def _drain_counts(counts: dict[Refusal, int]) -> tuple[tuple[Refusal, int], ...]:
+def _drain_counts(counts: dict[RefusalReason, int]) -> tuple[tuple[RefusalReason, int], ...]:
     """Return ``counts`` and empty it."""
     taken = tuple(counts.items())
     counts.clear()

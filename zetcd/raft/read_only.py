@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from zetcd.messages.raft import ForwardReadIndex, ReadIndexResp
 from zetcd.raft import divergence, heartbeat, quorum
-from zetcd.raft.ready import ReadState, Refusal, RefusedRead
+from zetcd.raft.ready import ReadState, RefusalReason, RefusedRead
 
 if TYPE_CHECKING:
     from zetcd.raft.raft import Raft
@@ -135,9 +135,9 @@ class ReadOnly:
 def read_index(r: Raft, context: int) -> None:
     """Take a read of this node."""
     if r.leader == 0:
-        _refuse(r, context, Refusal.NO_LEADER)
+        _refuse(r, context, RefusalReason.NO_LEADER)
     elif r.read_only.count >= r.options.reads_waiting_max:
-        _refuse(r, context, Refusal.READS_FULL)
+        _refuse(r, context, RefusalReason.READS_FULL)
     elif r.is_leader:
         _wait(r, ReadRequest(r.node_id, context))
     else:
@@ -269,7 +269,7 @@ def handle_read_index_resp(r: Raft, m: ReadIndexResp) -> None:
         for asked in [asked for asked in forwarded if asked.round_id == m.context]:
             forwarded.remove(asked)
             for context in asked.contexts:
-                _refuse(r, context, Refusal.READ_REJECTED)
+                _refuse(r, context, RefusalReason.READ_REJECTED)
         return
     if not any(asked.round_id == m.context for asked in forwarded):
         return
@@ -297,27 +297,27 @@ def tick(r: Raft) -> None:
     reads.unasked, reads.quickest = [], set()
     while reads.forwarded and reads.forwarded[0].deadline <= reads.now:
         for context in reads.forwarded.popleft().contexts:
-            _refuse(r, context, Refusal.READ_TIMEOUT)
+            _refuse(r, context, RefusalReason.READ_TIMEOUT)
     if reads.round_id and reads.deadline <= reads.now:
         requests, reads.requests, reads.round_id = reads.requests, [], 0
-        _refuse_requests(r, requests, Refusal.READ_TIMEOUT)
+        _refuse_requests(r, requests, RefusalReason.READ_TIMEOUT)
     if reads.waiting and reads.waiting_since + r.options.election_ticks <= reads.now:
         requests, reads.waiting = reads.waiting, []
-        _refuse_requests(r, requests, Refusal.READ_TIMEOUT)
+        _refuse_requests(r, requests, RefusalReason.READ_TIMEOUT)
 
 
 def refuse_all(r: Raft) -> None:
     """Refuse every read, and start over: the leader, or the term, is about to change."""
     reads = r.read_only
     for context in reads.to_forward:
-        _refuse(r, context, Refusal.LEADER_CHANGED)
+        _refuse(r, context, RefusalReason.LEADER_CHANGED)
     for asked in reads.forwarded:
         for context in asked.contexts:
-            _refuse(r, context, Refusal.LEADER_CHANGED)
+            _refuse(r, context, RefusalReason.LEADER_CHANGED)
     # Other members notice the change by themselves.
     own = [request for request in (*reads.requests, *reads.waiting) if request.origin == r.node_id]
     for request in own:
-        _refuse(r, request.context, Refusal.LEADER_CHANGED)
+        _refuse(r, request.context, RefusalReason.LEADER_CHANGED)
     reads.to_forward = []
     reads.forwarded.clear()
     reads.requests = []
@@ -326,7 +326,7 @@ def refuse_all(r: Raft) -> None:
     reads.has_heard_leader = False
 
 
-def _refuse_requests(r: Raft, requests: list[ReadRequest], reason: Refusal) -> None:
+def _refuse_requests(r: Raft, requests: list[ReadRequest], reason: RefusalReason) -> None:
     """Refuse reads that waited at this leader."""
     for origin, context in requests:
         if origin == r.node_id:
@@ -337,6 +337,6 @@ def _refuse_requests(r: Raft, requests: list[ReadRequest], reason: Refusal) -> N
             )
 
 
-def _refuse(r: Raft, context: int, reason: Refusal) -> None:
+def _refuse(r: Raft, context: int, reason: RefusalReason) -> None:
     """Report that a read of this node is not answered."""
     r.refused_reads.append(RefusedRead(context, reason))

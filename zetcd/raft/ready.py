@@ -18,7 +18,7 @@ from zetcd.messages.storage import LogRead, StorageAppend, StorageApply
 from zetcd.scalars import Index, NodeID, Term
 
 
-class Refusal(IntEnum):
+class RefusalReason(IntEnum):
     """Why a proposal or a read was not taken; nothing has happened, so trying again is safe."""
 
     #: No leader is known, or this node is not a member.
@@ -51,7 +51,12 @@ class Refusal(IntEnum):
 
 
 _LIMITS = frozenset(
-    {Refusal.UNCOMMITTED_FULL, Refusal.STORAGE_FULL, Refusal.APPLY_LAGGING, Refusal.READS_FULL}
+    {
+        RefusalReason.UNCOMMITTED_FULL,
+        RefusalReason.STORAGE_FULL,
+        RefusalReason.APPLY_LAGGING,
+        RefusalReason.READS_FULL,
+    }
 )
 
 
@@ -76,7 +81,7 @@ class RefusedRead(msgspec.Struct, frozen=True, gc=False):
     """Answers `RawNode.read_index` in the negative; asking again is safe."""
 
     context: int
-    reason: Refusal
+    reason: RefusalReason
 
 
 class Ready(msgspec.Struct, frozen=True, gc=False):
@@ -98,6 +103,6 @@ class Ready(msgspec.Struct, frozen=True, gc=False):
     read_states: tuple[ReadState, ...] = ()
     refused_reads: tuple[RefusedRead, ...] = ()
     #: Proposals of followers that this node could not take, counted by reason; for metrics.
-    dropped: tuple[tuple[Refusal, int], ...] = ()
+    dropped: tuple[tuple[RefusalReason, int], ...] = ()
     #: A limit of the turn was reached: ask again.
     has_more: bool = False

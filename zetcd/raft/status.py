@@ -29,7 +29,7 @@ class PeerStatus(msgspec.Struct, frozen=True, gc=False):
     inflight_bytes: int
 
 
-class Status(msgspec.Struct, frozen=True, gc=False):
+class CoreStatus(msgspec.Struct, frozen=True, gc=False):
     """One node; `RawNode.status`."""
 
     node_id: NodeID

@@ -25,12 +25,12 @@ from zetcd.gateway.transport.grpc import (
     Call,
     Closed,
     Event,
+    GrpcStatus,
     HalfClosed,
     Head,
     Method,
     Opened,
     Sent,
-    Status,
     StreamMessage,
     Transport,
     TransportOptions,
@@ -98,7 +98,9 @@ class Echo:
             answer(token, message)
         elif head.method is FAIL:
             code, _, text = message.decode().partition(":")
-            self.transport.finish(token, Status(Code(int(code)), text, rpc_status(int(code), text)))
+            self.transport.finish(
+                token, GrpcStatus(Code(int(code)), text, rpc_status(int(code), text))
+            )
         elif head.method is METADATA:
             lines = [f"{name}={value}" for name, value in head.metadata]
             text = head.get("some-bin")

@@ -15,7 +15,7 @@ from zetcd.config.membership_id import member_id_of
 from zetcd.messages.cluster import Member
 from zetcd.operator.names import Names
 from zetcd.operator.spec import Spec
-from zetcd.operator.world import Answer, Archive, Claim, Node, Pod, Refusal, World
+from zetcd.operator.world import Archive, Claim, MemberAnswer, Node, Pod, SpecRefusal, World
 
 START = 1_800_000_000
 #: An image that cannot be pulled, a configuration that is refused, and a mark that no archive has.
@@ -64,7 +64,7 @@ class Model:
             namespace="prod",
             uid=self.uid,
             spec=self.spec,
-            refusal=Refusal("ConfigInvalid", "not TOML")
+            refusal=SpecRefusal("ConfigInvalid", "not TOML")
             if self.spec.config == BAD_CONFIG
             else None,
             record=self.record,
@@ -81,9 +81,9 @@ class Model:
             alarms=tuple(led.alarms) if led else (),
         )
 
-    def _answer(self, process: Process, connected: list[Process]) -> Answer:
+    def _answer(self, process: Process, connected: list[Process]) -> MemberAnswer:
         bundle, disk = process.bundle, process.disk
-        return Answer(
+        return MemberAnswer(
             verdict=store.verdict_of(process, connected, self.now),
             revision=disk.writes + 1,
             raft_index=disk.writes,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.compactor import PeriodicCompactor, Standing
+from zetcd.compactor import CompactorInput, PeriodicCompactor
 from zetcd.compactor.periodic import COMPACT_INTERVAL_SECONDS_MAX, SAMPLES_PER_INTERVAL
 from zetcd.scalars import Revision
 
@@ -27,7 +27,7 @@ class Run:
     def until(self, seconds: float) -> Run:
         while self.compactor.next_at - START <= seconds:
             now = self.compactor.next_at
-            standing = Standing(1 + int(now - START), self.compact_revision, self.is_leading)
+            standing = CompactorInput(1 + int(now - START), self.compact_revision, self.is_leading)
             revision = self.compactor.poll(standing, now)
             assert self.compactor.next_at > now
             if revision is not None:
@@ -78,7 +78,7 @@ def test_nothing_new_is_not_compacted_again() -> None:
     proposed, compact_revision = [], 0
     while now < START + 1000:
         now = compactor.next_at
-        revision = compactor.poll(Standing(7, compact_revision, is_leading=True), now)
+        revision = compactor.poll(CompactorInput(7, compact_revision, is_leading=True), now)
         if revision is not None:
             proposed.append(revision)
             compact_revision = revision

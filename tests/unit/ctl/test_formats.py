@@ -9,6 +9,7 @@ import pytest
 from zetcd.ctl.exits import CtlError, Exit
 from zetcd.ctl.printer import (
     AuthChanged,
+    EndpointStatus,
     Hash,
     HashList,
     Health,
@@ -20,7 +21,6 @@ from zetcd.ctl.printer import (
     Printable,
     Revoked,
     RolePermissions,
-    Status,
     StatusList,
     TimeToLive,
     UserRoles,
@@ -165,7 +165,7 @@ SHOWN: dict[str, Printable] = {
         0xA2, "promoted in", 0xC1, MemberPromoteResponse(MEMBER_HEADER, ADDED.members)
     ),
     "endpoint status": StatusList(
-        (Status("tcp://h:4", ORIGIN, STATUS), Status("tcp://i:4", OTHER, LAGGING))
+        (EndpointStatus("tcp://h:4", ORIGIN, STATUS), EndpointStatus("tcp://i:4", OTHER, LAGGING))
     ),
     "endpoint health": HealthList(
         (

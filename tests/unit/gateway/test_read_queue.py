@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.read_queue import RETRY_SECONDS, Answer, ReadQueue
+from zetcd.gateway.read_queue import RETRY_SECONDS, ReadQueue, RunningRead
 from zetcd.messages.kv import RangeRequest
 
 MIB = 1 << 20
 
 
 def answer_of(connection):
-    return Answer(Pending(None, 1, RangeRequest(b"k"), started=0.0, deadline=1.0), connection)
+    return RunningRead(Pending(None, 1, RangeRequest(b"k"), started=0.0, deadline=1.0), connection)
 
 
 def test_a_connection_with_many_reads_has_one_turn_like_any_other():

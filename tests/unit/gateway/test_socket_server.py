@@ -11,7 +11,7 @@ import uvloop
 
 from zetcd.defects import Defects
 from zetcd.gateway.transport.http import (
-    Answer,
+    HttpAnswer,
     HttpEvent,
     HttpOptions,
     HttpRequest,
@@ -21,7 +21,7 @@ from zetcd.gateway.transport.http import (
 from zetcd.gateway.transport.http_server import HttpServer
 
 REQUEST = b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n"
-ANSWER = Answer(200, "text/plain", b"metrics")
+ANSWER = HttpAnswer(200, "text/plain", b"metrics")
 PATIENCE_SECONDS = 20.0
 
 

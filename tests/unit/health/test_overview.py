@@ -7,7 +7,7 @@ import pytest
 from tests.datadriven.health_text import NOW, described, view_of
 from zetcd.health import assess
 from zetcd.health.events import EVENTS_MAX, Events
-from zetcd.health.overview import Archive, Event, MemberDetails, Overview, Point, Process
+from zetcd.health.overview import Archive, Event, MemberDetails, Overview, Process, TimelinePoint
 from zetcd.health.overview_text import overview_text
 from zetcd.health.processes import measured
 from zetcd.health.timeline import Sample, Timeline, Total
@@ -62,9 +62,9 @@ def test_a_replay_is_no_peak_of_writes_and_a_restart_no_negative_rate():
     ):
         timeline.add(Sample(at, is_current, revision, reads, 7, {"wal": fsyncs}), 100 + at)
     assert timeline.points(0) == (
-        Point(110, 9_000, None, 5, None, 7),
-        Point(120, 9_020, 2, 3, 2, 7),
-        Point(130, 9_020, 0, None, None, 7),
+        TimelinePoint(110, 9_000, None, 5, None, 7),
+        TimelinePoint(120, 9_020, 2, 3, 2, 7),
+        TimelinePoint(130, 9_020, 0, None, None, 7),
     )
     assert len(timeline.points(120)) == 1
 
@@ -98,7 +98,7 @@ def test_the_text_has_processes_archive_charts_and_events_without_control_charac
         time=NOW,
         verdict=assess(view_of(described("a leader")), NOW),
         details=(details,),
-        points=(Point(NOW, 1, None, 0, None, 0), Point(NOW + 10, 2, 1, 8, None, 0)),
+        points=(TimelinePoint(NOW, 1, None, 0, None, 0), TimelinePoint(NOW + 10, 2, 1, 8, None, 0)),
         events=(Event(NOW, "\x1b[2J"),),
     )
     assert overview_text(overview).partition("a: No process is slow.\n")[2].splitlines() == [

@@ -8,12 +8,12 @@ from msgspec.structs import replace
 from tests.datadriven.health_text import NOW, described, view_of
 from zetcd.errors import RetryClass
 from zetcd.health import MemberState, Status, assess
-from zetcd.health.serving import Need, Obstacle, Standing
+from zetcd.health.serving import Need, Obstacle, ServingState
 from zetcd.messages.node import LeaderInfo, Role
 
 
-def standing_of(store_index: int | None = 5, **info) -> Standing:
-    standing = Standing()
+def standing_of(store_index: int | None = 5, **info) -> ServingState:
+    standing = ServingState()
     standing.note_raft(replace(LeaderInfo(2, 1, Role.FOLLOWER, serves_from=5), **info))
     standing.note_store(store_index)
     return standing
@@ -31,7 +31,7 @@ def standing_of(store_index: int | None = 5, **info) -> Standing:
         (standing_of(contradiction="it has other entries"), {Need.STATUS}),
     ],
 )
-def test_what_a_member_may_answer(standing: Standing, allowed: set[Need]) -> None:
+def test_what_a_member_may_answer(standing: ServingState, allowed: set[Need]) -> None:
     assert {need for need in Need if standing.obstacle(need) is None} == allowed
 
 
@@ -45,7 +45,7 @@ def test_neither_a_new_raft_nor_a_new_store_lowers_the_index() -> None:
 
 
 def test_only_the_refusal_of_a_learner_is_final() -> None:
-    final = [each for each in Obstacle if Standing().refusal(each).retry is RetryClass.NEVER]
+    final = [each for each in Obstacle if ServingState().refusal(each).retry is RetryClass.NEVER]
     assert final == [Obstacle.LEARNER]
 
 

@@ -17,7 +17,7 @@ from zetcd.errors import (
     Unhealthy,
     ZetcdError,
 )
-from zetcd.membership import Rules, Standing, check
+from zetcd.membership import LeaderView, Rules, check
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import encode
 from zetcd.messages.raft import ConfChange, ConfChangeType
@@ -42,10 +42,10 @@ def standing(
     matches: dict[int, int] | None = None,
     removed: tuple[int, ...] = (),
     last_index: int = 100,
-) -> Standing:
+) -> LeaderView:
     """What member 1 knows as the leader; by default it hears everybody, and all are in sync."""
     ids = {each.id for each in members} - {1}
-    return Standing(
+    return LeaderView(
         members=members,
         removed=removed,
         leader=1,
@@ -98,7 +98,7 @@ def unstarted(members: tuple[Member, ...], *ids: int) -> tuple[Member, ...]:
         pytest.param(update(2, "tcp://x:2"), standing(voters(1, 2), set()), id="it has moved"),
     ],
 )
-def test_what_may_be(change: ConfChange, given: Standing) -> None:
+def test_what_may_be(change: ConfChange, given: LeaderView) -> None:
     check(change, given, STRICT)
 
 
@@ -163,7 +163,7 @@ def test_what_may_be(change: ConfChange, given: Standing) -> None:
         pytest.param(update(2), standing(voters(1, 2)), MemberBadURLs, id="moves nowhere"),
     ],
 )
-def test_what_may_not_be(change: ConfChange, given: Standing, error: type[ZetcdError]) -> None:
+def test_what_may_not_be(change: ConfChange, given: LeaderView, error: type[ZetcdError]) -> None:
     with pytest.raises(error):
         check(change, given, STRICT)
 

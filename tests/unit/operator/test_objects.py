@@ -31,7 +31,7 @@ from zetcd.operator.spec import (
     Spec,
     template_of,
 )
-from zetcd.operator.world import Answer, Archive, Claim
+from zetcd.operator.world import Archive, Claim, MemberAnswer
 
 CRD = Path(__file__).parents[3] / "charts/zetcd-crds/templates/etcdclusters.yaml"
 NAMES = Names("main", "prod")
@@ -242,8 +242,8 @@ def test_metrics_give_the_archive_and_the_certificates_in_use():
         f'{expiry}{{listener="peer",file="cert-file"}} 5\n{expiry}{{listener="client",file="cert-file"}} 6\n'
         f'{expiry}{{listener="peer",file="trusted-ca-file"}} 1.8e9\n'
     )
-    wanted = Answer(archive=Archive(lag=3, gaps=1), leaf_expires=5, authority_expires=1.8e9)
-    assert read_metrics(Answer(), text) == wanted
+    wanted = MemberAnswer(archive=Archive(lag=3, gaps=1), leaf_expires=5, authority_expires=1.8e9)
+    assert read_metrics(MemberAnswer(), text) == wanted
 
 
 def handshake(tmp_path, server, client, host):

@@ -29,7 +29,7 @@ from zetcd.messages.raft import (
     VoteResp,
 )
 from zetcd.raft.raw_node import RawNode
-from zetcd.raft.ready import Refusal
+from zetcd.raft.ready import RefusalReason
 
 
 def test_vote_requests_follow_the_write() -> None:
@@ -198,7 +198,7 @@ def test_transfer_to_a_complete_log() -> None:
     node.transfer_leader(3)
     assert persist(node) == [TimeoutNow(1, 3, node.term)]
     assert node.status().transferee == 3
-    assert node.propose([(EntryType.NORMAL, b"x")]) is Refusal.TRANSFERRING
+    assert node.propose([(EntryType.NORMAL, b"x")]) is RefusalReason.TRANSFERRING
     node.step(HeartbeatResp(2, 1, node.term))
     for _ in range(10):
         node.tick()

@@ -10,7 +10,7 @@ from tests.unit.raft.nodes import (
 )
 from zetcd.messages.node import Role
 from zetcd.messages.raft import Heartbeat, HeartbeatResp, TimeoutNow
-from zetcd.raft.ready import Refusal
+from zetcd.raft.ready import RefusalReason
 
 
 def test_a_follower_says_whether_it_is_fit() -> None:
@@ -94,7 +94,7 @@ def test_a_burst_that_apply_takes_in_time_is_no_lag() -> None:
     assert node.committed - applied == 4
     for _ in range(9):
         node.tick()
-    assert node.propose([(NORMAL, b"y")]) is Refusal.APPLY_LAGGING
+    assert node.propose([(NORMAL, b"y")]) is RefusalReason.APPLY_LAGGING
     assert node.status().is_fit
     node.applied(last - 1)
     node.tick()

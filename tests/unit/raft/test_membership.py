@@ -9,7 +9,7 @@ from zetcd.messages.storage import TermRun
 from zetcd.raft.membership import bootstrap_entries, decode_conf_change, next_conf_state
 from zetcd.raft.options import RaftStart
 from zetcd.raft.raw_node import RawNode
-from zetcd.raft.ready import Refusal
+from zetcd.raft.ready import RefusalReason
 
 ADD, REMOVE = ConfChangeType.ADD_NODE, ConfChangeType.REMOVE_NODE
 UPDATE, LEARN = ConfChangeType.UPDATE_NODE, ConfChangeType.ADD_LEARNER
@@ -70,7 +70,7 @@ def test_bootstrapped_member_campaigns_only_as_a_member() -> None:
     assert node.is_leader
 
 
-def propose(node: RawNode, kind: ConfChangeType, member: int) -> Refusal | None:
+def propose(node: RawNode, kind: ConfChangeType, member: int) -> RefusalReason | None:
     return node.propose([(EntryType.CONF_CHANGE, encode(ConfChange(kind, member)))])
 
 
@@ -84,11 +84,11 @@ def ready_leader() -> RawNode:
 def test_one_change_at_a_time() -> None:
     """The next one when this one was handed to apply."""
     node = leader_of()
-    assert propose(node, ADD, 4) is Refusal.CONF_CHANGE_PENDING
+    assert propose(node, ADD, 4) is RefusalReason.CONF_CHANGE_PENDING
     acknowledge(node, 1, 2, 3)
     persist(node)
     assert propose(node, ADD, 4) is None
-    assert propose(node, ADD, 5) is Refusal.CONF_CHANGE_PENDING
+    assert propose(node, ADD, 5) is RefusalReason.CONF_CHANGE_PENDING
     persist(node)
     acknowledge(node, 2, 2)
     persist(node)
@@ -100,7 +100,7 @@ def test_one_change_at_a_time() -> None:
 def test_nonsense_is_refused(data: bytes) -> None:
     """Before it is in the log, where every member would have to make sense of it."""
     node = ready_leader()
-    assert node.propose([(EntryType.CONF_CHANGE, data)]) is Refusal.CONF_CHANGE_INVALID
+    assert node.propose([(EntryType.CONF_CHANGE, data)]) is RefusalReason.CONF_CHANGE_INVALID
 
 
 def test_a_new_peer_is_probed_and_counts_as_heard() -> None:

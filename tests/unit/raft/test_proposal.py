@@ -1,12 +1,12 @@
 from tests.unit.raft.nodes import NORMAL, acknowledge, follower_of, leader_of, node_of, persist
 from zetcd.messages.raft import ForwardProposal
-from zetcd.raft.ready import Refusal
+from zetcd.raft.ready import RefusalReason
 
 
 def test_nobody_to_take_it() -> None:
     """Refused at once; nothing has happened."""
     node = node_of()
-    assert node.propose([(NORMAL, b"x")]) is Refusal.NO_LEADER
+    assert node.propose([(NORMAL, b"x")]) is RefusalReason.NO_LEADER
 
 
 def test_follower_forwards() -> None:
@@ -22,7 +22,7 @@ def test_forwarded_proposals_travel_one_hop() -> None:
     node = follower_of()
     for _ in range(2):
         node.step(ForwardProposal(3, 1, 5, ((NORMAL, b"a"),)))
-    assert node.ready().dropped == ((Refusal.NO_LEADER, 2),)
+    assert node.ready().dropped == ((RefusalReason.NO_LEADER, 2),)
     assert node.ready().dropped == ()
 
 
@@ -39,13 +39,13 @@ def test_bounds() -> None:
     acknowledge(node, 1, 2)
     persist(node)
     assert node.propose([(NORMAL, b"x" * 500)]) is None
-    assert node.propose([(NORMAL, b"")]) is Refusal.UNCOMMITTED_FULL
+    assert node.propose([(NORMAL, b"")]) is RefusalReason.UNCOMMITTED_FULL
     assert node.status().last_index == 2
     persist(node)
     acknowledge(node, 2, 2)
     persist(node)
     assert node.propose([(NORMAL, b"x" * 20)]) is None
-    assert node.propose([(NORMAL, b""), (NORMAL, b"")]) is Refusal.UNCOMMITTED_FULL
+    assert node.propose([(NORMAL, b""), (NORMAL, b"")]) is RefusalReason.UNCOMMITTED_FULL
     assert node.propose([(NORMAL, b"")]) is None
 
 
@@ -55,5 +55,5 @@ def test_apply_lag() -> None:
         log = node._raft.log
         log.append([])
         log.committed = log.applied + 2
-        assert node.propose([(NORMAL, b"x")]) is Refusal.APPLY_LAGGING
-        assert Refusal.APPLY_LAGGING.is_too_many_requests
+        assert node.propose([(NORMAL, b"x")]) is RefusalReason.APPLY_LAGGING
+        assert RefusalReason.APPLY_LAGGING.is_too_many_requests

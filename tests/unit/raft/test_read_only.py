@@ -19,7 +19,7 @@ from zetcd.messages.raft import (
 )
 from zetcd.raft import read_only
 from zetcd.raft.raw_node import RawNode
-from zetcd.raft.ready import ReadState, Refusal, RefusedRead
+from zetcd.raft.ready import ReadState, RefusalReason, RefusedRead
 
 
 def reading() -> RawNode:
@@ -134,7 +134,7 @@ def test_reads_are_refused_when_the_leader_changes() -> None:
     node.read_index(2)
     node.step(Heartbeat(2, 1, node.term + 1, 0))
     refused = node.ready().refused_reads
-    assert refused == tuple(RefusedRead(n, Refusal.LEADER_CHANGED) for n in (1, 2))
+    assert refused == tuple(RefusedRead(n, RefusalReason.LEADER_CHANGED) for n in (1, 2))
 
     follower = follower_of()
     follower.read_index(3)
@@ -167,7 +167,7 @@ def test_rejected_answer_refuses_its_round_only() -> None:
     node.read_index(2)
     persist(node)
     node.step(ReadIndexResp(2, 1, 5, 11, 0, rejected=True))
-    assert node.ready().refused_reads == (RefusedRead(1, Refusal.READ_REJECTED),)
+    assert node.ready().refused_reads == (RefusedRead(1, RefusalReason.READ_REJECTED),)
     node.step(ReadIndexResp(2, 1, 5, 12, 4))
     assert node.ready().read_states == (ReadState(2, 4),)
 
@@ -275,7 +275,7 @@ def test_nobody_to_ask() -> None:
     node.read_index(1)
     node.step(ForwardReadIndex(2, 1, 0, 55))
     ready = node.ready()
-    assert ready.refused_reads == (RefusedRead(1, Refusal.NO_LEADER),)
+    assert ready.refused_reads == (RefusedRead(1, RefusalReason.NO_LEADER),)
     assert ready.messages == (ReadIndexResp(1, 2, 0, 55, 0, rejected=True),)
 
 
@@ -302,4 +302,4 @@ def test_reads_are_bounded() -> None:
     node = leader_of(reads_waiting_max=2)
     for context in (1, 2, 3):
         node.read_index(context)
-    assert node.ready().refused_reads == (RefusedRead(3, Refusal.READS_FULL),)
+    assert node.ready().refused_reads == (RefusedRead(3, RefusalReason.READS_FULL),)

@@ -1,14 +1,14 @@
-from zetcd.raft.ready import Ready, Refusal
+from zetcd.raft.ready import Ready, RefusalReason
 
 
 def test_limits_are_told_from_inability() -> None:
     """Some refusals mean "too many requests", others "not now"."""
-    limits = {one for one in Refusal if one.is_too_many_requests}
+    limits = {one for one in RefusalReason if one.is_too_many_requests}
     assert limits == {
-        Refusal.UNCOMMITTED_FULL,
-        Refusal.STORAGE_FULL,
-        Refusal.APPLY_LAGGING,
-        Refusal.READS_FULL,
+        RefusalReason.UNCOMMITTED_FULL,
+        RefusalReason.STORAGE_FULL,
+        RefusalReason.APPLY_LAGGING,
+        RefusalReason.READS_FULL,
     }
 
 

@@ -15,7 +15,7 @@ from typing import Final
 
 from zetcd.messages.raft import ForwardProposal
 from zetcd.raft.raw_node import RawNode
-from zetcd.raft.ready import Refusal
+from zetcd.raft.ready import RefusalReason
 
 #: Far more than followers send: each of their gateways waits for results after a few batches.
 DEFERRED_BYTES_MAX: Final = 128 * 1024 * 1024
@@ -59,5 +59,5 @@ class Deferred:
         if refusal is None:
             return True
         if core.is_leader:
-            return refusal is not Refusal.TRANSFERRING and not refusal.is_too_many_requests
+            return refusal is not RefusalReason.TRANSFERRING and not refusal.is_too_many_requests
         return now >= self.led_at + self._seconds_max or core.propose(message.proposals) is None

@@ -23,7 +23,7 @@ from zetcd.messages.health import (
 )
 from zetcd.messages.node import LeaderInfo, PeerIntroduction, Role
 from zetcd.raft.raw_node import RawNode
-from zetcd.raft.status import Status
+from zetcd.raft.status import CoreStatus
 from zetcd.runtime.peers.links import KIND_CONTROL, PeerLinks
 from zetcd.scalars import Index, NodeID, Term
 
@@ -170,7 +170,7 @@ class HealthExchange:
             downgrade=self._downgrade_progress(),
         )
 
-    def _note(self, status: Status, now: float) -> None:
+    def _note(self, status: CoreStatus, now: float) -> None:
         """Keep the recent past of commits and elections."""
         self._committed.note(status.committed, now)
         is_waiting = status.role is Role.LEADER and status.committed < status.last_index

@@ -18,13 +18,13 @@ from zetcd.errors import (
     RequestTooManyRequests,
     ZetcdError,
 )
-from zetcd.membership import Rules, Standing, check
+from zetcd.membership import LeaderView, Rules, check
 from zetcd.messages.codec import DECODE_ERRORS, encode
 from zetcd.messages.node import ChangeMember, ChangeMemberRefused, Figure, MemberTable
 from zetcd.messages.raft import ConfChange, ConfChangeType, EntryType
 from zetcd.metrics import sample
 from zetcd.raft.raw_node import RawNode
-from zetcd.raft.status import Status
+from zetcd.raft.status import CoreStatus
 from zetcd.runtime.peers.links import KIND_CONTROL, PeerLinks
 from zetcd.scalars import NodeID
 
@@ -119,10 +119,10 @@ class MemberChanges:
             return None
         return RequestTooManyRequests(refusal.name.lower().replace("_", " "))
 
-    def _standing(self, status: Status, table: MemberTable, now: float) -> Standing:
+    def _standing(self, status: CoreStatus, table: MemberTable, now: float) -> LeaderView:
         # A member with a new log is there, but elects nobody yet.
         recovering = {peer.node_id for peer in status.progress if peer.is_recovering}
-        return Standing(
+        return LeaderView(
             members=table.members,
             removed=tuple(each.id for each in table.removed),
             leader=status.node_id,
@@ -143,7 +143,7 @@ class MemberChanges:
         return now < self._hand_over_until
 
 
-def _is_table_of(table: MemberTable, status: Status) -> bool:
+def _is_table_of(table: MemberTable, status: CoreStatus) -> bool:
     """Return whether apply's table is of the membership that raft knows.
 
     A new incarnation of raft has not heard of any table yet.

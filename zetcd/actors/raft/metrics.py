@@ -10,7 +10,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.node import Figure, LeaderInfo, RaftStatus, Role
 from zetcd.messages.raft import Heartbeat, HeartbeatResp
 from zetcd.metrics import Histogram, histogram_sample, sample
-from zetcd.raft.status import Status
+from zetcd.raft.status import CoreStatus
 from zetcd.scalars import NodeID, RequestID
 
 _ROUND_TRIP = "etcd_network_peer_round_trip_time_seconds"
@@ -101,7 +101,7 @@ class RaftMetrics:
         self._members = node_ids
         self._peers = {each: peer for each, peer in self._peers.items() if each in node_ids}
 
-    def samples(self, status: Status, now: float) -> tuple[Figure, ...]:
+    def samples(self, status: CoreStatus, now: float) -> tuple[Figure, ...]:
         """Return everything counted."""
         return (
             sample("etcd_server_has_leader", status.leader != 0),
@@ -126,7 +126,7 @@ class RaftMetrics:
             ),
         )
 
-    def facts(self, status: Status, tick_seconds: float) -> tuple[tuple[str, str], ...]:
+    def facts(self, status: CoreStatus, tick_seconds: float) -> tuple[tuple[str, str], ...]:
         """Return term, role, leader, cursors and heartbeat jitter for `zetcd status`."""
         # The latest thousandth; sorting all would hold up writes for half a millisecond.
         late = nlargest(-(-len(self._lateness_ms) // 1000), self._lateness_ms) or [0.0]
@@ -157,7 +157,7 @@ class RaftMetrics:
         )
 
 
-def status_answer(request_id: RequestID, node_id: NodeID, status: Status | None) -> RaftStatus:
+def status_answer(request_id: RequestID, node_id: NodeID, status: CoreStatus | None) -> RaftStatus:
     """Return the answer to `RaftStatusRequest`; None: the core is not there yet."""
     if status is None:
         return RaftStatus(request_id, node_id, 0, 0, Role.FOLLOWER, 0, 0, 0)

@@ -8,7 +8,7 @@ from typing import Final
 from zetcd.config import Config
 from zetcd.errors import LeaderChanged, NoLeader, RequestTooManyRequests, Timeout
 from zetcd.raft.options import RaftOptions
-from zetcd.raft.ready import Refusal
+from zetcd.raft.ready import RefusalReason
 
 #: Width of the number at which the ids of read rounds begin; leaves room to count up within 64 bits.
 _ROUND_SEED_BITS: Final = 62
@@ -48,12 +48,12 @@ def raft_options(config: Config, rng: random.Random, started_ms: int = 0) -> Raf
 
 #: What a refusal is called in the error catalogue; any other one means that nobody leads.
 _REFUSALS: Final = {
-    Refusal.LEADER_CHANGED: LeaderChanged.number,
-    Refusal.READ_TIMEOUT: Timeout.number,
+    RefusalReason.LEADER_CHANGED: LeaderChanged.number,
+    RefusalReason.READ_TIMEOUT: Timeout.number,
 }
 
 
-def error_number(refusal: Refusal) -> int:
+def error_number(refusal: RefusalReason) -> int:
     """Return the number of the error that a client gets for ``refusal``."""
     if refusal.is_too_many_requests:
         return RequestTooManyRequests.number

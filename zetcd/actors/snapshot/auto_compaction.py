@@ -10,7 +10,7 @@ from typing import Final
 
 import structlog
 
-from zetcd.compactor import Compactor, PeriodicCompactor, RevisionCompactor, Standing
+from zetcd.compactor import Compactor, CompactorInput, PeriodicCompactor, RevisionCompactor
 from zetcd.config import Config
 from zetcd.config.auto_compaction import REVISION, parse_retention
 from zetcd.messages.base import Message
@@ -63,7 +63,7 @@ class AutoCompaction:
             return
         with backend.read() as transaction:
             state = load_state(transaction)
-        standing = Standing(state.current_revision, state.compact_revision, self._is_leading)
+        standing = CompactorInput(state.current_revision, state.compact_revision, self._is_leading)
         revision = self._compactor.poll(standing, now)
         self._next_at = self._compactor.next_at
         if revision is None:

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from urllib.parse import unquote
 
 from zetcd.errors import Code
-from zetcd.http2.codes import ConnectionFault, ErrorCode, Status
+from zetcd.http2.codes import ConnectionFault, ErrorCode, GrpcStatus
 from zetcd.http2.frames import (
     ACK,
     CONTINUATION,
@@ -79,7 +79,7 @@ class Ended(NamedTuple):
     """The end of a call."""
 
     stream_id: int
-    status: Status
+    status: GrpcStatus
     #: The server says that it has not looked at the call at all.
     is_untouched: bool = False
 
@@ -270,7 +270,7 @@ class Connection:
             code = ErrorCode(number) if (number := unpack_number(payload)) <= 13 else None
             self._end(
                 stream_id,
-                Status(
+                GrpcStatus(
                     _CODES_OF_RESETS.get(code or ErrorCode.NO_ERROR, Code.INTERNAL),
                     f"the server ended the call: {code.name if code is not None else number}",
                 ),
@@ -307,7 +307,7 @@ class Connection:
             self._events.append(Ended(stream_id, error.status))
             return
         if flags & END_STREAM:
-            self._end(stream_id, Status(Code.INTERNAL, "the call ended without a status"))
+            self._end(stream_id, GrpcStatus(Code.INTERNAL, "the call ended without a status"))
         else:
             self._open_window(stream_id, stream)
 
@@ -355,10 +355,10 @@ class Connection:
 
     def _leave(self, last_stream_id: int, reason: str) -> None:
         for stream_id in [each for each in self._streams if each > last_stream_id]:
-            self._end(stream_id, Status(Code.UNAVAILABLE, reason), is_untouched=True)
+            self._end(stream_id, GrpcStatus(Code.UNAVAILABLE, reason), is_untouched=True)
         self._events.append(Leaving(reason))
 
-    def _end(self, stream_id: int, status: Status, *, is_untouched: bool = False) -> None:
+    def _end(self, stream_id: int, status: GrpcStatus, *, is_untouched: bool = False) -> None:
         if self._streams.pop(stream_id, None) is not None:
             self._events.append(Ended(stream_id, status, is_untouched))
 
@@ -384,13 +384,13 @@ def _without_padding(flags: int, payload: bytes) -> bytes:
     return payload[1 : len(payload) - payload[0]]
 
 
-def _status_of(fields: Mapping[bytes, bytes]) -> Status:
+def _status_of(fields: Mapping[bytes, bytes]) -> GrpcStatus:
     """Return how a call ended, after its trailers or an answer that is not gRPC's."""
     code = fields.get(b"grpc-status", b"")
     if not code.isdigit():
         http = fields.get(b":status", b"").decode("latin-1")
-        return Status(Code.UNIMPLEMENTED, f"no gRPC: HTTP status {http or 'missing'}")
+        return GrpcStatus(Code.UNIMPLEMENTED, f"no gRPC: HTTP status {http or 'missing'}")
     number = int(code)
     message = unquote(fields.get(b"grpc-message", b"").decode("latin-1"))
     hint = unquote(fields.get(b"zetcd-hint", b"").decode("latin-1"))
-    return Status(Code(number) if number <= max(Code) else Code.UNKNOWN, message, hint=hint)
+    return GrpcStatus(Code(number) if number <= max(Code) else Code.UNKNOWN, message, hint=hint)

@@ -6,7 +6,7 @@ from typing import Final
 
 from zetcd.api.calls import CALLS
 from zetcd.errors import BY_TEXT, Code, RetryClass
-from zetcd.http2.codes import Status
+from zetcd.http2.codes import GrpcStatus
 from zetcd.messages.auth import (
     AuthenticateRequest,
 )
@@ -38,7 +38,7 @@ _AMBIGUOUS: Final = frozenset(
 )
 
 
-def error_body(status: Status, *, is_untouched: bool = False) -> ErrorBody:
+def error_body(status: GrpcStatus, *, is_untouched: bool = False) -> ErrorBody:
     """Return an error of the etcd API as the native protocol has it.
 
     etcd's errors are known by their texts. zetcd's own have a detail behind it.

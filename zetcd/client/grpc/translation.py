@@ -49,7 +49,7 @@ from zetcd.errors import (
     SnapshotUnavailable,
     UserEmpty,
 )
-from zetcd.http2.codes import Status
+from zetcd.http2.codes import GrpcStatus
 from zetcd.messages.auth import AuthenticateResponse
 from zetcd.messages.base import Message
 from zetcd.messages.client import (
@@ -159,7 +159,7 @@ class _Snapshot:
     #: The request that waits for a part; 0: none does.
     request_id: int = 0
     #: How the call ended.
-    status: Status | None = None
+    status: GrpcStatus | None = None
 
 
 class Translation:
@@ -458,9 +458,9 @@ class Translation:
         self._answer(request_id, response)
 
 
-def _of_call(event: Ended) -> Status:
+def _of_call(event: Ended) -> GrpcStatus:
     if event.status.code is Code.OK:
-        return Status(Code.INTERNAL, "the call ended without a response")
+        return GrpcStatus(Code.INTERNAL, "the call ended without a response")
     return event.status
 
 

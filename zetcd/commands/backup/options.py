@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from zetcd.archive.retention import Retention
     from zetcd.backup.catalog import Named
     from zetcd.backup.inspect import KeyRange
-    from zetcd.backup.points import Point, Target
+    from zetcd.backup.points import RestorePoint, Target
     from zetcd.backup.repository import Keys, StoredArchive
     from zetcd.backup.stores.object_store import ObjectStore
     from zetcd.client import Client
@@ -328,7 +328,7 @@ def needing_age() -> Iterator[None]:
         ) from None
 
 
-def report_point(target: Target, point: Point, revision: Revision) -> None:
+def report_point(target: Target, point: RestorePoint, revision: Revision) -> None:
     """Print which moment and revision ``--to-time`` stands for, and what is uncertain about the point."""
     from zetcd.archive.times import exact_time_text  # noqa: PLC0415
 

@@ -17,7 +17,7 @@ from zetcd.errors import CannotAudit, Code, ZetcdError
 from zetcd.gateway.audit.backlog import Backlog, LineClass
 from zetcd.gateway.audit.lines import described, has_written, is_read, is_vital, text_of
 from zetcd.gateway.auth.failure_log import no_origin, no_user
-from zetcd.gateway.auth.guard import Verdict
+from zetcd.gateway.auth.guard import CallerCallback
 from zetcd.gateway.pending import INSIDE, NOTHING, Credentials, Pending
 from zetcd.messages.auth import AuthenticateRequest, Caller
 from zetcd.messages.base import Message
@@ -134,7 +134,7 @@ class Audit:
     def note_verdict(
         self,
         asked: tuple[int, Credentials, Message],
-        then: Verdict,
+        then: CallerCallback,
         verdict: Caller | ZetcdError,
     ) -> None:
         """Note whether a client may watch, then pass the verdict on.

@@ -16,7 +16,7 @@ from functools import partial
 from zetcd.errors import LimitReached, UserEmpty, ZetcdError
 from zetcd.gateway import checks
 from zetcd.gateway.auth.budgets import Budgets
-from zetcd.gateway.auth.guard import Guard, Verdict
+from zetcd.gateway.auth.guard import CallerCallback, Guard
 from zetcd.gateway.auth.identity import Authenticator
 from zetcd.gateway.auth.limits import Limits, OpenWatches
 from zetcd.gateway.gate import Gate, unconfirmed
@@ -73,7 +73,7 @@ class Admission:
         credentials: Credentials,
         request: Message,
         now: float,
-        then: Verdict,
+        then: CallerCallback,
         *,
         call: int = 0,
         connection: int = 0,
@@ -93,7 +93,7 @@ class Admission:
         call: int,
         credentials: Credentials,
         now: float,
-        then: Verdict,
+        then: CallerCallback,
         verdict: Caller | ZetcdError,
     ) -> None:
         if isinstance(verdict, ZetcdError):
@@ -104,7 +104,7 @@ class Admission:
         self,
         asked: tuple[WatchCreateRequest, int],
         now: float,
-        then: Verdict,
+        then: CallerCallback,
         verdict: Caller | ZetcdError,
     ) -> None:
         """Refuse a watch that its client may create, if it, or its connection, is one too many."""
@@ -121,7 +121,7 @@ class Admission:
         self,
         asked: tuple[tuple[WatchCreateRequest, int], float, Caller | ZetcdError],
         refusal: ZetcdError,
-        then: Verdict,
+        then: CallerCallback,
         is_confirmed: bool,
     ) -> None:
         """Decide by confirmed limits: they may have been raised."""

@@ -29,7 +29,7 @@ from zetcd.mvcc.backend import Backend, ReadTransaction
 from zetcd.scalars import LeaseID
 
 #: Takes the caller of a request, or the refusal.
-Verdict = Callable[[Caller | ZetcdError], None]
+CallerCallback = Callable[[Caller | ZetcdError], None]
 
 _AUTHORIZED_WHEN_READ: Final = kinds_with(Authorized.WHEN_READ)
 _AUTHORIZED_LATER: Final = kinds_with(Authorized.LATER)
@@ -100,7 +100,9 @@ class Guard:
         # Without a store nobody is known here. Apply will want a user, if there must be one.
         return self._backend is not None or kind not in _AUTHORIZED_LATER
 
-    def ask(self, credentials: Credentials, request: Message, now: float, then: Verdict) -> None:
+    def ask(
+        self, credentials: Credentials, request: Message, now: float, then: CallerCallback
+    ) -> None:
         """Tell ``then`` the caller of a request, or the refusal: at once, or when a refusal is certain."""
         if not self._identity.is_enabled:
             then(ANONYMOUS)
@@ -117,7 +119,7 @@ class Guard:
         self,
         asked: tuple[Credentials, Message, float],
         refusal: ZetcdError,
-        then: Verdict,
+        then: CallerCallback,
         is_confirmed: bool,
     ) -> None:
         """Authorize a refused request again, by all that was committed when it came."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from zetcd.gateway.transport.grpc import OK, Sent, Status
+from zetcd.gateway.transport.grpc import OK, GrpcStatus, Sent
 from zetcd.gateway.transport.http import HTTP_TOKENS
 
 
@@ -15,7 +15,7 @@ class CallTransport(Protocol):
         """Answer with one message and OK."""
         ...
 
-    def finish(self, token: int, status: Status = OK) -> None:
+    def finish(self, token: int, status: GrpcStatus = OK) -> None:
         """End a call, after what was sent."""
         ...
 
@@ -72,7 +72,7 @@ class SplitTransport:
         # Not through `_of`: every put comes by here.
         (self._grpc if token < HTTP_TOKENS else self._http).answer(token, message)
 
-    def finish(self, token: int, status: Status = OK) -> None:
+    def finish(self, token: int, status: GrpcStatus = OK) -> None:
         """End a call, after what was sent."""
         self._of(token).finish(token, status)
 

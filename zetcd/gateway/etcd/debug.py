@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from zetcd.gateway.transport.http import Answer
+from zetcd.gateway.transport.http import HttpAnswer
 from zetcd.gateway.transport.http.writing import NO_SNIFF, TEXT, text_error
 from zetcd.messages.node import Figure, LeaderInfo, Role
 
@@ -58,7 +58,7 @@ def _sum(samples: Iterable[Figure], name: str) -> int:
 
 def vars_answer(
     process: Process, member_id: int, info: LeaderInfo, samples: Sequence[Figure]
-) -> Answer:
+) -> HttpAnswer:
     """Return the variables of the member; ``samples`` are those of all its processes."""
     memory = {
         each.labels[0]: int(each.value)
@@ -88,18 +88,18 @@ def vars_answer(
         for name, value in variables.items()
     )
     body = "{\n" + ",\n".join(lines) + "\n}\n"
-    return Answer(200, _JSON, body.encode())
+    return HttpAnswer(200, _JSON, body.encode())
 
 
-def pprof_answer(path: str, process: Process) -> Answer:
+def pprof_answer(path: str, process: Process) -> HttpAnswer:
     """Answer a request for a profile."""
     if path == _CMDLINE:
-        return Answer(200, TEXT, "\0".join(process.command_line).encode(), NO_SNIFF)
+        return HttpAnswer(200, TEXT, "\0".join(process.command_line).encode(), NO_SNIFF)
     text = (
         "zetcd is not a Go program and has no Go profiles. `zetcd status` lists the processes of a "
         "member;\n"
         f"of this gateway, for example: py-spy record --pid {process.pid} --output profile.svg\n"
     )
     if path.rstrip("/") == _PPROF:
-        return Answer(200, TEXT, f"{_CMDLINE}\n{VARS}\n\n{text}".encode(), NO_SNIFF)
+        return HttpAnswer(200, TEXT, f"{_CMDLINE}\n{VARS}\n\n{text}".encode(), NO_SNIFF)
     return text_error(501, text)

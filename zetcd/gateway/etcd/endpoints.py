@@ -17,11 +17,11 @@ from zetcd.gateway.etcd.console import Console
 from zetcd.gateway.etcd.debug import PPROF_PATHS, VARS, pprof_answer, this_process
 from zetcd.gateway.etcd.replies import EtcdReplies
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.transport.http import Answer, HttpRequest, HttpTransport, Request, Surface
+from zetcd.gateway.transport.http import HttpAnswer, HttpRequest, HttpTransport, Request, Surface
 from zetcd.gateway.transport.http.access import is_console_file
 from zetcd.gateway.transport.http.writing import JSON, NO_SNIFF, TEXT, text_error
 from zetcd.health import Verdict, Writes
-from zetcd.health.serving import Need, Obstacle, Standing
+from zetcd.health.serving import Need, Obstacle, ServingState
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.kv import RangeRequest, RangeResponse
@@ -34,7 +34,7 @@ _PROBE_KEY: Final = b"health"
 _METRICS: Final = "/metrics"
 _VERDICT: Final = "/health/cluster"
 
-Probe = Generator[RangeRequest, ZetcdError | None, Answer]
+Probe = Generator[RangeRequest, ZetcdError | None, HttpAnswer]
 _Reading = Generator[RangeRequest, ZetcdError | None, str]
 
 
@@ -42,7 +42,7 @@ class Probed(Protocol):
     """The member, as the endpoints see it."""
 
     @property
-    def standing(self) -> Standing:
+    def standing(self) -> ServingState:
         """What decides whether it may answer."""
         ...
 
@@ -72,7 +72,7 @@ class Probed(Protocol):
         """Return what is said once for the whole member."""
         ...
 
-    def variables(self, samples: Sequence[Figure]) -> Answer:
+    def variables(self, samples: Sequence[Figure]) -> HttpAnswer:
         """Return ``/debug/vars``, from the metrics of the whole node."""
         ...
 
@@ -152,7 +152,7 @@ def endpoints(*, has_debug: bool = False) -> dict[Surface, frozenset[str]]:
     }
 
 
-def _wrong_method() -> Answer:
+def _wrong_method() -> HttpAnswer:
     return text_error(405, "Method Not Allowed\n", (("Allow", "GET"),))
 
 
@@ -171,7 +171,7 @@ def check_answer(
     if not is_good:
         return text_error(503, text + "\n")
     told = text if request.has_query("verbose") else ""
-    return Answer(200, TEXT, f"{told}ok\n".encode(), NO_SNIFF)
+    return HttpAnswer(200, TEXT, f"{told}ok\n".encode(), NO_SNIFF)
 
 
 def health_answer(request: Request, member: Probed, metrics: HealthMetrics) -> Probe:
@@ -182,7 +182,7 @@ def health_answer(request: Request, member: Probed, metrics: HealthMetrics) -> P
         metrics.failures += 1
         return text_error(503, body.decode() + "\n")
     metrics.success += 1
-    return Answer(200, TEXT, body)
+    return HttpAnswer(200, TEXT, body)
 
 
 def _health_problem(request: Request, member: Probed) -> _Reading:
@@ -201,10 +201,10 @@ def _health_problem(request: Request, member: Probed) -> _Reading:
     return f"RANGE ERROR:{reason}" if reason else ""
 
 
-def _verdict_answer(node: NodeFigures) -> Answer:
+def _verdict_answer(node: NodeFigures) -> HttpAnswer:
     """Return the verdict on the cluster, with status 503 unless writes work."""
     writes = msgspec.json.decode(node.verdict, type=Verdict).writes
-    return Answer(200 if writes is Writes.WORK else 503, JSON, node.verdict + b"\n", NO_SNIFF)
+    return HttpAnswer(200 if writes is Writes.WORK else 503, JSON, node.verdict + b"\n", NO_SNIFF)
 
 
 class Endpoints:
@@ -230,7 +230,7 @@ class Endpoints:
         self._waiting: dict[int, tuple[int, Probe]] = {}
         self._request_ids: dict[int, int] = {}
         #: Requests that wait for the supervisor's metrics: until when, and what they become.
-        self._scrapes: dict[int, tuple[float, Callable[[NodeFigures], Answer]]] = {}
+        self._scrapes: dict[int, tuple[float, Callable[[NodeFigures], HttpAnswer]]] = {}
         self.metrics = HealthMetrics()
 
     def handle(self, asked: HttpRequest) -> None:
@@ -253,14 +253,14 @@ class Endpoints:
         else:
             self._resume_probe(asked.token, self._probe(request), None)
 
-    def _version(self) -> Answer:
+    def _version(self) -> HttpAnswer:
         cluster = CLUSTER_VERSION if self._member.has_cluster_version else "not_decided"
         versions = {
             "etcdserver": self._server_version,
             "etcdcluster": cluster,
             "storage": self._storage_version,
         }
-        return Answer(200, JSON, msgspec.json.encode(versions))
+        return HttpAnswer(200, JSON, msgspec.json.encode(versions))
 
     def _probe(self, request: Request) -> Probe:
         kind, _, name = request.path.removeprefix("/").partition("/")
@@ -279,7 +279,7 @@ class Endpoints:
         except StopIteration as end:
             self._request_ids.pop(token, None)
             answer = end.value
-            assert isinstance(answer, Answer)
+            assert isinstance(answer, HttpAnswer)
             self._http.respond(token, answer)
             return
         request_id = self._replies.inner_id()
@@ -314,12 +314,12 @@ class Endpoints:
 
     # --- metrics ------------------------------------------------------------------------------------
 
-    def _scrape(self, token: int, become: Callable[[NodeFigures], Answer]) -> None:
+    def _scrape(self, token: int, become: Callable[[NodeFigures], HttpAnswer]) -> None:
         self._scrapes[token] = (self._member.ask_metrics(token), become)
 
-    def _exposition(self, node: NodeFigures) -> Answer:
+    def _exposition(self, node: NodeFigures) -> HttpAnswer:
         text = exposition((*node.figures, *self._member.own_metrics()))
-        return Answer(200, CONTENT_TYPE, text)
+        return HttpAnswer(200, CONTENT_TYPE, text)
 
     def node_metrics(self, message: NodeFigures) -> None:
         """Answer a request for metrics or variables."""

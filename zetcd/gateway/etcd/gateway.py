@@ -71,14 +71,14 @@ from zetcd.gateway.transport.grpc import (
 )
 from zetcd.gateway.transport.http import (
     HTTP_TOKENS,
+    HttpAnswer,
     HttpEvent,
     HttpOptions,
     HttpRequest,
     HttpTransport,
 )
-from zetcd.gateway.transport.http import Answer as HttpAnswer
 from zetcd.gateway.watches.watches import ToWatch
-from zetcd.health.serving import Standing
+from zetcd.health.serving import ServingState
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.codec import encode
@@ -439,7 +439,7 @@ class EtcdGateway(Gateway):
     # --- how this member stands, for the endpoints ------------------------------------------------
 
     @property
-    def standing(self) -> Standing:
+    def standing(self) -> ServingState:
         """What decides whether this member may answer."""
         return self.service.standing
 

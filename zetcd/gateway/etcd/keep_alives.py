@@ -20,7 +20,7 @@ from zetcd.gateway.etcd.replies import EtcdReplies
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import malformed, status_of
 from zetcd.gateway.pending import Credentials, Pending
-from zetcd.gateway.transport.grpc import OK, Status
+from zetcd.gateway.transport.grpc import OK, GrpcStatus
 from zetcd.messages.base import Message
 from zetcd.messages.kv import RangeResponse
 from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseKeepAliveResponse
@@ -138,7 +138,7 @@ class KeepAlives:
         if call is not None:
             self._forget_requests(call)
 
-    def end(self, token: int, status: Status) -> None:
+    def end(self, token: int, status: GrpcStatus) -> None:
         """End a stream from this side."""
         call = self._calls.pop(token, None)
         if call is not None:

@@ -16,7 +16,7 @@ from zetcd.gateway.etcd.outbox import Job, Outbox
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.responses import Responses, key_value
 from zetcd.gateway.reads.long_lists import slices_of
-from zetcd.gateway.transport.grpc import Status
+from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.messages.base import Message
 from zetcd.messages.codec import decoder_of
 from zetcd.messages.kv import DeleteRangeResponse, KeyValue, PutResponse, RangeResponse, TxnResponse
@@ -42,10 +42,10 @@ _decode_keys: Final = decoder_of(tuple[bytes, ...]).decode
 _decode_ids: Final = decoder_of(tuple[int, ...]).decode
 
 
-def too_large(size: int) -> Status:
+def too_large(size: int) -> GrpcStatus:
     """Return how a call ends whose response no client would take, as grpc-go words it."""
     text = f"trying to send message larger than max ({size} vs. {MESSAGE_BYTES_MAX})"
-    return Status(Code.RESOURCE_EXHAUSTED, text)
+    return GrpcStatus(Code.RESOURCE_EXHAUSTED, text)
 
 
 class LargeResponses:

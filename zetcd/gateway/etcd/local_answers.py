@@ -15,7 +15,7 @@ from zetcd.errors import (
 from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.proto import health_pb2
 from zetcd.gateway.etcd.responses import Responses
-from zetcd.gateway.transport.grpc import Status
+from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.messages.kv import ResponseHeader
 
 
@@ -40,7 +40,7 @@ def _check_health(call: LocalCall) -> None:
     """Say that this member serves; etcd registers the empty name only."""
     request = health_pb2.HealthCheckRequest.FromString(call.message)
     if request.service:
-        call.transport.finish(call.token, Status(Code.NOT_FOUND, "unknown service"))
+        call.transport.finish(call.token, GrpcStatus(Code.NOT_FOUND, "unknown service"))
         return
     serving = health_pb2.HealthCheckResponse(status=health_pb2.HealthCheckResponse.SERVING)
     call.transport.answer(call.token, serving.SerializeToString())

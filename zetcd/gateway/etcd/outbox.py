@@ -15,7 +15,7 @@ from typing import Final
 
 from zetcd.errors import ClientTooSlow, ZetcdError
 from zetcd.gateway.etcd.call_transport import CallTransport
-from zetcd.gateway.transport.grpc import OK, Sent, Status
+from zetcd.gateway.transport.grpc import OK, GrpcStatus, Sent
 
 #: Yields bytes to send, and the work that it has done, in about microseconds.
 Job = Iterator[bytes | int]
@@ -43,7 +43,7 @@ class _Waiting:
         #: It is one large response.
         self.is_answer = is_answer
         #: How the call ends after them; None: it continues.
-        self.status: Status | None = None
+        self.status: GrpcStatus | None = None
         #: When something last left, or a job last had a step.
         self.moved_at = now
 
@@ -118,7 +118,7 @@ class Outbox:
         else:
             self.stream_bytes += size
 
-    def finish(self, token: int, status: Status = OK) -> None:
+    def finish(self, token: int, status: GrpcStatus = OK) -> None:
         """End a call after what waits."""
         waiting = self._waiting.get(token)
         if waiting is None:

@@ -37,7 +37,7 @@ from zetcd.gateway.etcd.replies import Recipient
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import status_of
 from zetcd.gateway.pending import Credentials, Pending, TakesEncodedRanges
-from zetcd.gateway.transport.grpc import Status
+from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.gateway.transport.http import HTTP_TOKENS
 from zetcd.messages.base import Message
 from zetcd.messages.kv import (
@@ -62,7 +62,7 @@ _RANGE_RESPONSE_TAG: Final = b"\x0a"
 _FILLER_TAG: Final = b"\x7a"
 _ZEROS: Final = bytes(64 * 1024)
 
-_CHANGED: Final = Status(Code.INTERNAL, "zetcd: a list changed while it was sent")
+_CHANGED: Final = GrpcStatus(Code.INTERNAL, "zetcd: a list changed while it was sent")
 
 #: Submits a request that is read from the local store: (request id, request, asker, credentials).
 Resubmit = Callable[[int, Message, Recipient, Credentials], None]

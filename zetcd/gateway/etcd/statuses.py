@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from zetcd.errors import Code, NotCapable, ZetcdError, from_wire
-from zetcd.gateway.transport.grpc import Status
+from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.codec import decoder_of
 
@@ -22,14 +22,14 @@ _DETAIL_CHARACTERS_MAX: Final = 300
 _decode_error: Final = decoder_of(ErrorBody).decode
 
 
-def status_of(error: ZetcdError) -> Status:
+def status_of(error: ZetcdError) -> GrpcStatus:
     """Return the status that ends a call with ``error``."""
     is_own = error.number >= _OWN_NUMBERS_FROM and error.text.startswith("zetcd:")
     if is_own and error.detail:
-        return Status(error.code, f"{error.text}: {error.detail[:_DETAIL_CHARACTERS_MAX]}")
+        return GrpcStatus(error.code, f"{error.text}: {error.detail[:_DETAIL_CHARACTERS_MAX]}")
     if isinstance(error, NotCapable):
-        return Status(error.code, error.text, hint=error.detail[:_DETAIL_CHARACTERS_MAX])
-    return Status(error.code, error.text)
+        return GrpcStatus(error.code, error.text, hint=error.detail[:_DETAIL_CHARACTERS_MAX])
+    return GrpcStatus(error.code, error.text)
 
 
 def error_of_body(body: bytes | msgspec.Raw) -> ZetcdError:
@@ -38,9 +38,9 @@ def error_of_body(body: bytes | msgspec.Raw) -> ZetcdError:
     return from_wire(decoded.number, decoded.code, decoded.text, decoded.retry, decoded.detail)
 
 
-def malformed(reason: object) -> Status:
+def malformed(reason: object) -> GrpcStatus:
     """Return the status of a message that is not protobuf of its type, as grpc-go words it."""
-    return Status(Code.INTERNAL, f"grpc: error unmarshalling request: {reason}")
+    return GrpcStatus(Code.INTERNAL, f"grpc: error unmarshalling request: {reason}")
 
 
 def reason_text(error: ZetcdError) -> str:

@@ -24,7 +24,7 @@ from zetcd.gateway.etcd.statuses import malformed, reason_text, status_of
 from zetcd.gateway.etcd.watch_responses import WatchResponses
 from zetcd.gateway.pending import Credentials
 from zetcd.gateway.reads.long_lists import LARGE_BYTES
-from zetcd.gateway.transport.grpc import Status
+from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.gateway.transport.http import HTTP_TOKENS
 from zetcd.gateway.watches.body import NO_EVENTS, WatchBody
 from zetcd.gateway.watches.position import WHOLE_STREAM
@@ -128,7 +128,7 @@ class _Call(WatchSession):
 
     def interrupt(self) -> None:
         """End the call with the status after which etcd's clients resume."""
-        self._owner.end(self.call, Status(Code.UNAVAILABLE, "zetcd: watch restarted"))
+        self._owner.end(self.call, GrpcStatus(Code.UNAVAILABLE, "zetcd: watch restarted"))
 
     def fail(self, error: ZetcdError) -> None:
         """End the call."""
@@ -160,7 +160,7 @@ class WatchCalls:
         if call is not None:
             self.watches.close(call)
 
-    def end(self, token: int, status: Status) -> None:
+    def end(self, token: int, status: GrpcStatus) -> None:
         """End a call from this side."""
         if token in self._calls:
             self.outbox.finish(token, status)

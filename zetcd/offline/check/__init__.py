@@ -47,6 +47,13 @@ Not implemented
 
 from zetcd.offline.check.check import CheckOptions, check_member
 from zetcd.offline.check.member_lock import MemberPaths
-from zetcd.offline.check.report import CheckReport, CheckResult, Part
+from zetcd.offline.check.report import CheckedPart, CheckReport, CheckResult
 
-__all__ = ["CheckOptions", "CheckReport", "CheckResult", "MemberPaths", "Part", "check_member"]
+__all__ = [
+    "CheckOptions",
+    "CheckReport",
+    "CheckResult",
+    "CheckedPart",
+    "MemberPaths",
+    "check_member",
+]

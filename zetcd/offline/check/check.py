@@ -38,7 +38,7 @@ from zetcd.offline.check.log_check import (
 from zetcd.offline.check.member_lock import MemberPaths, held_still
 from zetcd.offline.check.plan import Comparison, Plan, plan_replay
 from zetcd.offline.check.replay import Replay, hash_of
-from zetcd.offline.check.report import CheckReport, CheckResult, Part, verdict_of
+from zetcd.offline.check.report import CheckedPart, CheckReport, CheckResult, verdict_of
 from zetcd.offline.check.store import open_store, probe
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
@@ -87,7 +87,7 @@ class _Check:
     options: CheckOptions
     scratch: Path
     stack: ExitStack
-    parts: list[Part] = field(default_factory=list)
+    parts: list[CheckedPart] = field(default_factory=list)
 
     def run(self) -> CheckReport:
         log = self._log()
@@ -110,10 +110,10 @@ class _Check:
         try:
             log = read_log(OSFileSystem(), str(self.paths.wal_dir), self.options.progress)
         except WalCorruption as error:
-            self.parts.append(Part("log", CheckResult.CORRUPT, error.detail))
+            self.parts.append(CheckedPart("log", CheckResult.CORRUPT, error.detail))
             return None
         if log is None:
-            self.parts.append(Part("log", CheckResult.SKIPPED, "there are no segments"))
+            self.parts.append(CheckedPart("log", CheckResult.SKIPPED, "there are no segments"))
             return None
         self.stack.callback(log.close)
         self.parts.append(log_part(log))
@@ -144,18 +144,20 @@ class _Check:
                 "the next start discards it and rebuilds it from checkpoint and log"
             )
         if reason:
-            self.parts.append(Part("store", CheckResult.SKIPPED, reason))
+            self.parts.append(CheckedPart("store", CheckResult.SKIPPED, reason))
             return None
         self.options.progress("store pages", 0, 1)
         damage = probe(directory)
         self.options.progress("store pages", 1, 1)
         if damage:
-            self.parts.append(Part("store", CheckResult.CORRUPT, damage))
+            self.parts.append(CheckedPart("store", CheckResult.CORRUPT, damage))
             return None
         try:
             store = open_store(directory)
         except (lmdb.Error, NotCapable) as error:
-            self.parts.append(Part("store", CheckResult.CORRUPT, f"cannot be opened: {error}"))
+            self.parts.append(
+                CheckedPart("store", CheckResult.CORRUPT, f"cannot be opened: {error}")
+            )
             return None
         self.stack.callback(store.close)
         return store
@@ -171,7 +173,7 @@ class _Check:
             self.parts.append(_store_part(store, state, log))
         if plan.base is None:
             verdict = CheckResult.CORRUPT if plan.is_corrupt else CheckResult.SKIPPED
-            self.parts.append(Part("replay", verdict, plan.reason))
+            self.parts.append(CheckedPart("replay", verdict, plan.reason))
             return
         directory = self.scratch / "replayed"
         directory.mkdir()
@@ -190,7 +192,7 @@ class _Check:
         ) as error:
             # In a node this ends the process; here it is what was looked for.
             self.parts.append(
-                Part("replay", CheckResult.CORRUPT, f"the log cannot be replayed: {error}")
+                CheckedPart("replay", CheckResult.CORRUPT, f"the log cannot be replayed: {error}")
             )
 
     def _replay_plan(self, plan: Plan, replay: Replay, store: LmdbBackend | None) -> None:
@@ -200,7 +202,7 @@ class _Check:
             self._compare(plan, replay, self._finished(store))
         elif store is not None:
             verdict = CheckResult.CORRUPT if plan.is_corrupt else CheckResult.SKIPPED
-            self.parts.append(Part("comparison", verdict, plan.reason))
+            self.parts.append(CheckedPart("comparison", verdict, plan.reason))
         replay.advance(plan.end_index)
         state, name = replay.state, plan.base.name or "the empty store"
         facts: dict[str, int | str] = {
@@ -212,7 +214,7 @@ class _Check:
             "hash": hash_of(replay.backend, 0).hash,
         }
         summary = f"from {name} to index {plan.end_index}, revision {state.current_revision}"
-        self.parts.append(Part("replay", CheckResult.OK, summary, facts))
+        self.parts.append(CheckedPart("replay", CheckResult.OK, summary, facts))
 
     def _finished(self, store: LmdbBackend) -> LmdbBackend:
         """Return a store whose compaction is finished: how far its removal is differs by member."""
@@ -241,7 +243,7 @@ class _Check:
             replay.compact_to(state.compact_revision)
         tables = tuple(Table) if is_exact else (Table.REV,)
         stop = None if is_exact else pack_key(revision + 1, 0)
-        parts: list[Part] = []
+        parts: list[CheckedPart] = []
         with store.read() as found, replay.backend.read() as expected:
             for number, table in enumerate(tables):
                 self.options.progress("compared tables", number, len(tables))
@@ -253,14 +255,16 @@ class _Check:
 
 def _compared(
     table: Table, found: ReadTransaction, expected: ReadTransaction, stop: bytes | None
-) -> Part:
+) -> CheckedPart:
     try:
         if table is Table.COUNT:
             # How keys are divided into blocks depends on when a member has counted them.
             return check_counts(found)
         return compare_table(table, found, expected, stop)
     except (lmdb.Error, struct.error) as error:
-        return Part(f"table {table.name.lower()}", CheckResult.CORRUPT, f"cannot be read: {error}")
+        return CheckedPart(
+            f"table {table.name.lower()}", CheckResult.CORRUPT, f"cannot be read: {error}"
+        )
 
 
 def _state_of(backend: Backend) -> StoreState:
@@ -268,7 +272,7 @@ def _state_of(backend: Backend) -> StoreState:
         return load_state(transaction)
 
 
-def _store_part(store: LmdbBackend, state: StoreState, log: LogContent) -> Part:
+def _store_part(store: LmdbBackend, state: StoreState, log: LogContent) -> CheckedPart:
     commit = log.index.hard_state.commit
     lag = commit - state.consistent_index
     where = ""
@@ -284,29 +288,29 @@ def _store_part(store: LmdbBackend, state: StoreState, log: LogContent) -> Part:
         "compact_revision": state.compact_revision,
         "bytes": store.size().file_bytes,
     }
-    return Part("store", CheckResult.OK, summary, facts)
+    return CheckedPart("store", CheckResult.OK, summary, facts)
 
 
-def _incomparable(state: StoreState, revision: Revision) -> Part:
+def _incomparable(state: StoreState, revision: Revision) -> CheckedPart:
     if state.current_revision < revision:
         summary = (
             f"the store is ahead of the log, but at revision {state.current_revision}, "
             f"before the log's {revision}"
         )
-        return Part("comparison", CheckResult.CORRUPT, summary)
+        return CheckedPart("comparison", CheckResult.CORRUPT, summary)
     summary = (
         f"the store is ahead of the log and compacted at {state.compact_revision}, "
         f"beyond the log's revision {revision}"
     )
-    return Part("comparison", CheckResult.SKIPPED, summary)
+    return CheckedPart("comparison", CheckResult.SKIPPED, summary)
 
 
-def _hash_part(store: Backend, replayed: Backend, revision: Revision) -> Part:
+def _hash_part(store: Backend, replayed: Backend, revision: Revision) -> CheckedPart:
     """Compare the hash that members compare among each other."""
     state = _state_of(store)
     if not state.compact_revision <= revision <= state.current_revision:
         summary = f"the store is at revision {state.current_revision}, the log says {revision}"
-        return Part("hash", CheckResult.CORRUPT, summary)
+        return CheckedPart("hash", CheckResult.CORRUPT, summary)
     found, expected = hash_of(store, revision), hash_of(replayed, revision)
     facts: dict[str, int | str] = {
         "revision": revision,
@@ -316,6 +320,6 @@ def _hash_part(store: Backend, replayed: Backend, revision: Revision) -> Part:
     }
     if found[:3] == expected[:3]:
         summary = f"{found.hash:08x} at revision {revision}, as the log says"
-        return Part("hash", CheckResult.OK, summary, facts)
+        return CheckedPart("hash", CheckResult.OK, summary, facts)
     summary = f"{found.hash:08x} at revision {revision}, the log says {expected.hash:08x}"
-    return Part("hash", CheckResult.CORRUPT, summary, facts)
+    return CheckedPart("hash", CheckResult.CORRUPT, summary, facts)

@@ -7,7 +7,7 @@ from pathlib import Path
 from zetcd.errors import CorruptCheckpoint
 from zetcd.offline.check.log_check import Progress
 from zetcd.offline.check.plan import Base
-from zetcd.offline.check.report import CheckResult, Part
+from zetcd.offline.check.report import CheckedPart, CheckResult
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.scalars import Index
@@ -23,7 +23,7 @@ class Checkpoints:
         self._progress = progress
         self._names: dict[Base, CheckpointName] = {}
         #: One for each checkpoint, oldest first.
-        self.parts: tuple[Part, ...] = tuple(map(self._verified, self._files.names()))
+        self.parts: tuple[CheckedPart, ...] = tuple(map(self._verified, self._files.names()))
 
     @property
     def bases(self) -> tuple[Base, ...]:
@@ -38,12 +38,12 @@ class Checkpoints:
         """
         self._files.restore(self._names[base], str(directory))
 
-    def _verified(self, name: CheckpointName) -> Part:
+    def _verified(self, name: CheckpointName) -> CheckedPart:
         title = f"checkpoint {name.index}"
         try:
             info = self._read(name)
         except CorruptCheckpoint as error:
-            return Part(title, CheckResult.CORRUPT, error.detail)
+            return CheckedPart(title, CheckResult.CORRUPT, error.detail)
         snapshot = info.snapshot
         self._names[Base(snapshot.index, snapshot.term, str(name))] = name
         facts: dict[str, int | str] = {
@@ -55,7 +55,7 @@ class Checkpoints:
             "digest": info.digest.hex(),
         }
         summary = f"{info.trailer.file_bytes} bytes, revision {info.description.revision}"
-        return Part(title, CheckResult.OK, f"{summary}, digest verified", facts)
+        return CheckedPart(title, CheckResult.OK, f"{summary}, digest verified", facts)
 
     def _read(self, name: CheckpointName) -> CheckpointInfo:
         info = self._files.info(name)
@@ -69,9 +69,9 @@ class Checkpoints:
             verification.close()
         return info
 
-    def missing(self, mark: Index) -> tuple[Part, ...]:
+    def missing(self, mark: Index) -> tuple[CheckedPart, ...]:
         """Return what the log's newest mark promises (0 = nothing) and no file here keeps."""
         if not mark or any(base.index >= mark for base in self._names):
             return ()
         summary = f"the log is marked at index {mark}, but no intact checkpoint has that index or a later one"
-        return (Part(f"checkpoint {mark} or newer", CheckResult.CORRUPT, summary),)
+        return (CheckedPart(f"checkpoint {mark} or newer", CheckResult.CORRUPT, summary),)

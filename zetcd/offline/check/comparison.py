@@ -25,7 +25,7 @@ from zetcd.mvcc.key_blocks import COUNTED_AT_KEY, KeyBlocks, live_count
 from zetcd.mvcc.record import decode_record, unpack_header
 from zetcd.mvcc.revision import TOMBSTONE, decode_entry, unpack_key
 from zetcd.mvcc.state import STATE_KEY, load_state, unpack_state
-from zetcd.offline.check.report import DIFFERENCES_MAX, CheckResult, Part
+from zetcd.offline.check.report import DIFFERENCES_MAX, CheckedPart, CheckResult
 
 #: Characters of a key or of bytes without a better form.
 _SHOWN_MAX: Final = 60
@@ -46,7 +46,7 @@ class _Side(NamedTuple):
 
 def compare_table(
     table: Table, store: ReadTransaction, replayed: ReadTransaction, stop: bytes | None = None
-) -> Part:
+) -> CheckedPart:
     """Compare one table of the member's store with what the log makes of it.
 
     Args:
@@ -69,9 +69,9 @@ def compare_table(
     facts: dict[str, int | str] = {"keys": keys_count, "differences": differences_count}
     name = f"table {table.name.lower()}"
     if not differences_count:
-        return Part(name, CheckResult.OK, f"{keys_count} keys, all as the log says", facts)
+        return CheckedPart(name, CheckResult.OK, f"{keys_count} keys, all as the log says", facts)
     summary = f"{differences_count} of {keys_count} keys differ from what the log says"
-    return Part(name, CheckResult.CORRUPT, summary, facts, tuple(differences))
+    return CheckedPart(name, CheckResult.CORRUPT, summary, facts, tuple(differences))
 
 
 def _merged(
@@ -108,7 +108,7 @@ def _meta_differs(key: bytes, found: list[bytes], expected: list[bytes]) -> bool
     return key != IDENTITY_KEY or not is_same_store(found[0], expected[0])
 
 
-def check_counts(store: ReadTransaction) -> Part:
+def check_counts(store: ReadTransaction) -> CheckedPart:
     """Compare the counts of live keys that the member keeps with what is there."""
     blocks = KeyBlocks()
     blocks.refresh(store, load_state(store))
@@ -122,9 +122,9 @@ def check_counts(store: ReadTransaction) -> Part:
     facts: dict[str, int | str] = {"keys": blocks_count, "differences": len(wrong)}
     name = f"table {Table.COUNT.name.lower()}"
     if not wrong:
-        return Part(name, CheckResult.OK, f"{blocks_count} counts, all of them right", facts)
+        return CheckedPart(name, CheckResult.OK, f"{blocks_count} counts, all of them right", facts)
     summary = f"{len(wrong)} of {blocks_count} counts are wrong"
-    return Part(name, CheckResult.CORRUPT, summary, facts, tuple(wrong[:DIFFERENCES_MAX]))
+    return CheckedPart(name, CheckResult.CORRUPT, summary, facts, tuple(wrong[:DIFFERENCES_MAX]))
 
 
 # --- words -----------------------------------------------------------------------------------

@@ -8,7 +8,7 @@ from typing import Final
 
 from zetcd.errors import WalCorruption
 from zetcd.messages.raft import LogEntry
-from zetcd.offline.check.report import CheckResult, Part
+from zetcd.offline.check.report import CheckedPart, CheckResult
 from zetcd.runtime.files.durable import FileSystem
 from zetcd.runtime.files.log_reader import LogReader, Segment
 from zetcd.runtime.files.log_scan import (
@@ -143,13 +143,13 @@ def cluster_of(filesystem: FileSystem, directory: str) -> int | None:
     return None
 
 
-def log_part(content: LogContent) -> Part:
+def log_part(content: LogContent) -> CheckedPart:
     """Describe a log that is whole."""
     index, tail = content.index, content.tail
     summary = f"entries {index.first_index} to {index.last_index}, each checksum and link verified"
     if tail.tail is Tail.TORN:
         summary += f"; the last batch is torn and will be cut at the next start: {tail.reason}"
-    return Part(
+    return CheckedPart(
         "log",
         CheckResult.OK,
         summary,

@@ -21,7 +21,7 @@ class CheckResult(Enum):
     SKIPPED = "skipped"
 
 
-class Part(msgspec.Struct, frozen=True):
+class CheckedPart(msgspec.Struct, frozen=True):
     """One thing that was checked, for example ``log`` or ``table rev``."""
 
     name: str
@@ -42,9 +42,9 @@ class CheckReport(msgspec.Struct, frozen=True):
     cluster_id: str
     member_id: str
     verdict: CheckResult
-    parts: tuple[Part, ...]
+    parts: tuple[CheckedPart, ...]
 
-    def part(self, name: str) -> Part:
+    def part(self, name: str) -> CheckedPart:
         """Return a part by name.
 
         Raises:
@@ -56,7 +56,7 @@ class CheckReport(msgspec.Struct, frozen=True):
         raise KeyError(name)
 
 
-def verdict_of(parts: tuple[Part, ...]) -> CheckResult:
+def verdict_of(parts: tuple[CheckedPart, ...]) -> CheckResult:
     """Return the verdict of the whole: damage outweighs all, and what was skipped is not passed."""
     verdicts = [part.verdict for part in parts]
     for verdict in (CheckResult.CORRUPT, CheckResult.SKIPPED):

@@ -25,7 +25,7 @@ from zetcd.operator.manifests import Owner
 from zetcd.operator.names import CLUSTER_LABEL
 from zetcd.operator.report import bare_status, with_failure
 from zetcd.operator.spec import Json
-from zetcd.operator.world import Refusal, Waits
+from zetcd.operator.world import SpecRefusal, Waits
 from zetcd.telemetry.log import configure_process
 
 _WATCHED: Final = ("EtcdCluster", "Pod", "PersistentVolumeClaim", *CACHED_KINDS)
@@ -157,7 +157,7 @@ class Keeper:
             try:
                 spec = spec_of(resource)
             except msgspec.ValidationError as error:
-                refusal = Refusal(
+                refusal = SpecRefusal(
                     "SpecUnknown", f"{error}: install the operator's version of zetcd-crds"
                 )
                 await write_status(self._kube, resource, bare_status(State.STUCK, "", refusal))

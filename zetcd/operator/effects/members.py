@@ -18,7 +18,7 @@ from zetcd.client.web import TlsOptions, WebAddress
 from zetcd.errors import NotConnected, ZetcdError
 from zetcd.operator.effects.pki import Files
 from zetcd.operator.names import CLIENT_PORT, METRICS_PORT, Names
-from zetcd.operator.world import Answer, Archive, Pod
+from zetcd.operator.world import Archive, MemberAnswer, Pod
 
 ASK_SECONDS: Final = 2.0
 _SAMPLE: Final = re.compile(
@@ -51,22 +51,24 @@ class Members:
         options = ClientOptions(endpoints=(endpoint,), tls=tls, client="zetcd-operator")
         return self._stack.enter_context(closing(AsyncClient(options=options)))
 
-    async def ask(self, pod: Pod, member_id: str) -> Answer:
+    async def ask(self, pod: Pod, member_id: str) -> MemberAnswer:
         """Return a member's verdict and status, which need no quorum. Its id is empty if its claim is gone."""
         try:
             client = self._connect(pod)
             verdict = await client.health(timeout=ASK_SECONDS)
         except ZetcdError as error:
-            return Answer(error=str(error))
+            return MemberAnswer(error=str(error))
         # After a node's restart, a pod's status may have an address that another cluster's member has by now.
         if member_id and verdict.seen_by != member_id:
-            return Answer(error=f"another member, {verdict.seen_by}, answers at {pod.address}")
+            return MemberAnswer(
+                error=f"another member, {verdict.seen_by}, answers at {pod.address}"
+            )
         self._clients[pod.name] = client
         try:
             status = await client.status(timeout=ASK_SECONDS)
         except ZetcdError as error:
-            return Answer(verdict=verdict, error=str(error))
-        return Answer(
+            return MemberAnswer(verdict=verdict, error=str(error))
+        return MemberAnswer(
             verdict=verdict,
             revision=status.header.revision,
             raft_index=status.raft_index,
@@ -89,7 +91,9 @@ def connected(names: Names, files: Files) -> Iterator[Members]:
         yield Members(names, tls, stack)
 
 
-async def with_metrics(answer: Answer, http: httpx2.AsyncClient, address: str) -> Answer:
+async def with_metrics(
+    answer: MemberAnswer, http: httpx2.AsyncClient, address: str
+) -> MemberAnswer:
     """Add what a member's metrics say. They need no certificate, so they are there when the Secrets were lost."""
     with suppress(httpx2.HTTPError, ValueError):
         url = httpx2.URL(scheme="http", host=address, port=METRICS_PORT, path="/metrics")
@@ -97,7 +101,7 @@ async def with_metrics(answer: Answer, http: httpx2.AsyncClient, address: str) -
     return answer
 
 
-def read_metrics(answer: Answer, text: str) -> Answer:
+def read_metrics(answer: MemberAnswer, text: str) -> MemberAnswer:
     """Return the answer with the state of the archive and the expiry of the certificates in use."""
     samples = [(name, labels, float(value)) for name, labels, value in _SAMPLE.findall(text)]
     values = {name: value for name, _, value in samples}

@@ -22,7 +22,7 @@ from zetcd.operator.manifests import Owner
 from zetcd.operator.member_config import problems_of
 from zetcd.operator.names import CLUSTER_LABEL, NATIVE_FILES, Names
 from zetcd.operator.spec import Json, SecretName, Spec, digest_of, template_of
-from zetcd.operator.world import Answer, Claim, Node, Pod, Refusal, Waits, World
+from zetcd.operator.world import Claim, MemberAnswer, Node, Pod, SpecRefusal, Waits, World
 
 #: Read again only after a change. No member is stopped or removed on account of these.
 CACHED_KINDS: Final = ("Service", "PodDisruptionBudget", "Secret")
@@ -114,19 +114,21 @@ class Observer:
                 digests[name] = digest_of(keys)
         return digests
 
-    async def _refusal(self, spec: Spec, owner: Owner) -> Refusal | None:
+    async def _refusal(self, spec: Spec, owner: Owner) -> SpecRefusal | None:
         """Find out now what would otherwise show only after a member has been stopped."""
         template = template_of(spec)
         if problems := problems_of(owner.names, template):
-            return Refusal("ConfigInvalid", problems)
+            return SpecRefusal("ConfigInvalid", problems)
         for field, secret, key in _secrets_of(spec):
             found = await self._kube.get("Secret", self._namespace, secret.name)
             if found is None or (key and key not in found.get("data", {})):
                 what = f"the Secret {secret.name}" + (f" with the key {key}" if key else "")
-                return Refusal("SecretMissing", f"spec.{field} needs {what}: create it")
+                return SpecRefusal("SecretMissing", f"spec.{field} needs {what}: create it")
         claim = spec.backup.claim if spec.backup else ""
         if claim and await self._kube.get("PersistentVolumeClaim", self._namespace, claim) is None:
-            return Refusal("ClaimMissing", f"spec.backup.claim needs the claim {claim}: create it")
+            return SpecRefusal(
+                "ClaimMissing", f"spec.backup.claim needs the claim {claim}: create it"
+            )
         trial = Claim(name="trial", member=f"{self._name}-trial", incarnation="trial")
         pod = manifests.member_pod(owner, CreatePod(trial, template, join=()))
         try:
@@ -134,7 +136,7 @@ class Observer:
         except KubeError as error:
             # A quota has no room for one more pod than the members, but it has for their successors.
             if error.code in (400, 403, 422) and "exceeded quota" not in str(error):
-                return Refusal("PodInvalid", f"Kubernetes refuses the pods: {error}")
+                return SpecRefusal("PodInvalid", f"Kubernetes refuses the pods: {error}")
             if error.code != 403:
                 raise
         return None
@@ -174,7 +176,7 @@ async def with_answers(world: World, members: Members, http: httpx2.AsyncClient)
     bundle, ids = world.member_bundle, {each.name: each.member_id for each in world.claims}
     needs_metrics = world.record.accepted.backup or (bundle and len(bundle.trusted) > 1)
 
-    async def ask(pod: Pod) -> tuple[str, Answer]:
+    async def ask(pod: Pod) -> tuple[str, MemberAnswer]:
         answer = await members.ask(pod, ids.get(pod.claim, ""))
         return pod.name, await with_metrics(answer, http, pod.address) if needs_metrics else answer
 

@@ -9,20 +9,22 @@ from msgspec.structs import replace
 from zetcd.operator.actions import State, Step, step
 from zetcd.operator.cluster import Cluster
 from zetcd.operator.spec import digest_of, release_of, template_of
-from zetcd.operator.world import Record, Refusal, World
+from zetcd.operator.world import Record, SpecRefusal, World
 
 #: Earlier members give no health verdict.
 _OLDEST_RELEASE: Final = (0, 3)
 
 
-def refusal_of(world: World) -> Refusal | None:
+def refusal_of(world: World) -> SpecRefusal | None:
     """Return why the spec is not applied; None = it is."""
     version, record = world.spec.version, world.record
     if record is not None and world.spec == record.accepted:
         return None
     major, minor = release_of(version)
     if (major, minor) < _OLDEST_RELEASE:
-        return Refusal("VersionNotSupported", f"version {version} is too old: write 0.3.0 or later")
+        return SpecRefusal(
+            "VersionNotSupported", f"version {version} is too old: write 0.3.0 or later"
+        )
     # A pod that cannot start has changed no data, so a mistyped version can be taken back.
     running = {each.version for each in world.pods if each.is_running and not each.restore}
     for other in sorted(
@@ -31,11 +33,11 @@ def refusal_of(world: World) -> Refusal | None:
         (low_major, low), (high_major, high) = sorted([(major, minor), release_of(other)])
         if (high_major, high) not in ((low_major, low), (low_major, low + 1), (low_major + 1, 0)):
             text = f"version {version} cannot run beside {other}: change it one minor version at a time"
-            return Refusal("VersionNotSupported", text)
+            return SpecRefusal("VersionNotSupported", text)
     return world.refusal
 
 
-def accepted(world: World, refusal: Refusal | None) -> Record | None:
+def accepted(world: World, refusal: SpecRefusal | None) -> Record | None:
     """Return the record with the spec that counts; None = no spec has ever been accepted."""
     if refusal is not None:
         return world.record

@@ -26,7 +26,12 @@ from zetcd.messages.snapshot import (
 )
 from zetcd.runtime.peers.links import KIND_SNAPSHOT, pack_frame, peer_lane
 from zetcd.runtime.peers.routes import DIRECT, PeerRoutes
-from zetcd.runtime.peers.snapshot_socket import Answer, Asked, SnapshotFetcher, SnapshotListener
+from zetcd.runtime.peers.snapshot_socket import (
+    Asked,
+    SnapshotAnswer,
+    SnapshotFetcher,
+    SnapshotListener,
+)
 from zetcd.scalars import NodeID
 
 _Body = SnapshotRequest | SnapshotChunk | SnapshotRefused
@@ -67,7 +72,7 @@ class SnapshotLanes:
         self._lanes: dict[NodeID, zmq.Socket[bytes]] = {}
         #: What has arrived, by who is to take it.
         self.asked: deque[Asked] = deque(maxlen=_ARRIVED_MAX)
-        self.answers: deque[tuple[int, Answer]] = deque(maxlen=_ARRIVED_MAX)
+        self.answers: deque[tuple[int, SnapshotAnswer]] = deque(maxlen=_ARRIVED_MAX)
 
     def set_members(self, table: MemberTable) -> None:
         """Take where the members are; a connection to elsewhere ends."""
@@ -149,7 +154,7 @@ class LaneListener:
         found = [asked.popleft() for _ in range(min(limit, len(asked)))]
         return found + self._others.receive(limit - len(found))
 
-    def send(self, receiver: bytes, answer: Answer) -> bool:
+    def send(self, receiver: bytes, answer: SnapshotAnswer) -> bool:
         """Send without waiting; False: the receiver is gone or does not read."""
         if len(receiver) != _RECEIVER.size:
             return self._others.send(receiver, answer)
@@ -187,7 +192,7 @@ class LaneFetcher:
             return self._others.send(request)
         return self._lanes.send(self._member, self._number, request)
 
-    def receive(self, limit: int) -> list[Answer]:
+    def receive(self, limit: int) -> list[SnapshotAnswer]:
         """Return at most ``limit`` answers without waiting."""
         answers = self._lanes.answers
         taken = [answers.popleft() for _ in range(min(limit, len(answers)))]

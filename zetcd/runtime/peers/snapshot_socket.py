@@ -25,10 +25,10 @@ _CHUNK_OVERHEAD_BYTES: Final = 1024
 _FRAMES_MAX: Final = 256
 
 
-Answer = SnapshotChunk | SnapshotRefused
+SnapshotAnswer = SnapshotChunk | SnapshotRefused
 
 _decode_request: Final = decoder_of(SnapshotRequest).decode
-_ANSWERS: Final = UnionDecoder(Answer)
+_ANSWERS: Final = UnionDecoder(SnapshotAnswer)
 
 
 class Asked(NamedTuple):
@@ -51,7 +51,7 @@ class SnapshotListener(Protocol):
         """Return at most ``limit`` requests without waiting."""
         ...
 
-    def send(self, receiver: bytes, answer: Answer) -> bool:
+    def send(self, receiver: bytes, answer: SnapshotAnswer) -> bool:
         """Send without waiting; False: the receiver is gone or does not read."""
         ...
 
@@ -71,7 +71,7 @@ class SnapshotFetcher(Protocol):
         """Send without waiting; False: too much waits already, or there is no connection."""
         ...
 
-    def receive(self, limit: int) -> list[Answer]:
+    def receive(self, limit: int) -> list[SnapshotAnswer]:
         """Return at most ``limit`` answers without waiting."""
         ...
 
@@ -126,7 +126,7 @@ class ZmqSnapshotListener:
                 continue
         return asked
 
-    def send(self, receiver: bytes, answer: Answer) -> bool:
+    def send(self, receiver: bytes, answer: SnapshotAnswer) -> bool:
         """Send without waiting; False: the receiver is gone or does not read."""
         try:
             self._socket.send_multipart((receiver, encode(answer)), zmq.NOBLOCK)
@@ -193,9 +193,9 @@ class ZmqSnapshotFetcher:
             return False
         return True
 
-    def receive(self, limit: int) -> list[Answer]:
+    def receive(self, limit: int) -> list[SnapshotAnswer]:
         """Return at most ``limit`` answers without waiting."""
-        answers: list[Answer] = []
+        answers: list[SnapshotAnswer] = []
         for _ in range(limit):
             if not has_input(self._socket):
                 break

@@ -6,7 +6,7 @@ from tests.unit.metrics.values import count_of, value_of
 from zetcd.actors.raft.metrics import RaftMetrics
 from zetcd.messages.node import LeaderInfo, Role
 from zetcd.messages.raft import Heartbeat, HeartbeatResp
-from zetcd.raft.status import Status
+from zetcd.raft.status import CoreStatus
 
 OWN, OTHER, THIRD = 0xA, 0xB, 0xC
 HEARTBEAT = Heartbeat(OWN, OTHER, 1, 0)
@@ -14,8 +14,8 @@ ANSWER = HeartbeatResp(OTHER, OWN, 1)
 ROUND_TRIP = "etcd_network_peer_round_trip_time_seconds"
 
 
-def status_of(role: Role = Role.LEADER, leader: int = OWN) -> Status:
-    return Status(
+def status_of(role: Role = Role.LEADER, leader: int = OWN) -> CoreStatus:
+    return CoreStatus(
         node_id=OWN,
         term=1,
         vote=OWN,

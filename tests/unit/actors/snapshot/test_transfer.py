@@ -17,7 +17,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.raft import InstallSnapshot
 from zetcd.messages.snapshot import SnapshotFetched, SnapshotRequest
 from zetcd.runtime.files.checkpoints import CheckpointFiles
-from zetcd.runtime.peers.snapshot_socket import Answer, Asked
+from zetcd.runtime.peers.snapshot_socket import Asked, SnapshotAnswer
 from zetcd.snapshot.checkpoint_format import CheckpointInfo
 
 URL = "tcp://127.0.0.1:2381"
@@ -28,7 +28,7 @@ class Wire:
 
     def __init__(self) -> None:
         self.requests: deque[Asked] = deque()
-        self.answers: deque[Answer] = deque()
+        self.answers: deque[SnapshotAnswer] = deque()
         self.connected: list[str] = []
 
 
@@ -43,7 +43,7 @@ class Listener:
     def receive(self, limit: int) -> list[Asked]:
         return [self._wire.requests.popleft() for _ in range(min(limit, len(self._wire.requests)))]
 
-    def send(self, receiver: bytes, answer: Answer) -> bool:
+    def send(self, receiver: bytes, answer: SnapshotAnswer) -> bool:
         self._wire.answers.append(answer)
         return True
 
@@ -65,7 +65,7 @@ class Fetcher:
         self._wire.requests.append(Asked(b"%d" % len(self._wire.connected), request))
         return True
 
-    def receive(self, limit: int) -> list[Answer]:
+    def receive(self, limit: int) -> list[SnapshotAnswer]:
         return [self._wire.answers.popleft() for _ in range(min(limit, len(self._wire.answers)))]
 
     def close(self) -> None:

@@ -14,7 +14,7 @@ from zetcd.client.grpc.connection import (
     Received,
 )
 from zetcd.errors import Code
-from zetcd.gateway.transport.grpc import Ending, Status
+from zetcd.gateway.transport.grpc import Ending, GrpcStatus
 from zetcd.gateway.transport.grpc.events import Call, Closed, HalfClosed
 from zetcd.http2.codes import ConnectionFault, ErrorCode
 from zetcd.http2.frames import (
@@ -43,7 +43,7 @@ def test_a_call_and_its_answer() -> None:
     assert (call.message, call.deadline, call.head.get("token")) == (b"question", 0.5, "t")
     pair.server.answer(call.token, b"answer")
     events = pair.exchange()
-    assert events == [Received(stream_id, b"answer"), Ended(stream_id, Status(Code.OK))]
+    assert events == [Received(stream_id, b"answer"), Ended(stream_id, GrpcStatus(Code.OK))]
     assert not pair.client.is_busy
 
 
@@ -60,7 +60,7 @@ def test_an_error_keeps_its_code_and_every_character_of_its_text() -> None:
     pair = Pair()
     stream_id = pair.client.call(UNARY, b"", {})
     pair.exchange()
-    status = Status(Code.OUT_OF_RANGE, "etcdserver: 100 % größer\n")
+    status = GrpcStatus(Code.OUT_OF_RANGE, "etcdserver: 100 % größer\n")
     pair.server.finish(pair.last_token(), status)
     assert pair.exchange() == [Ended(stream_id, status)]
 
@@ -134,7 +134,7 @@ def test_a_server_that_leaves_names_the_calls_it_never_looked_at() -> None:
     connection = settled()
     connection.call(UNARY, b"", {})
     assert connection.receive(pack_goaway(1, 0, "bye")) == [
-        Ended(3, Status(Code.UNAVAILABLE, "bye"), is_untouched=True),
+        Ended(3, GrpcStatus(Code.UNAVAILABLE, "bye"), is_untouched=True),
         Leaving("bye"),
     ]
     assert connection.is_busy
@@ -158,7 +158,7 @@ def test_a_call_that_the_server_resets(reset: int, code: Code, is_untouched: boo
 def test_an_answer_that_is_not_grpcs() -> None:
     block = pack_status(404) + pack_field(b"content-type", b"text/plain")
     (ended,) = settled().receive(pack_frame(HEADERS, END_HEADERS, 1, block))
-    assert ended == Ended(1, Status(Code.UNIMPLEMENTED, "no gRPC: HTTP status 404"))
+    assert ended == Ended(1, GrpcStatus(Code.UNIMPLEMENTED, "no gRPC: HTTP status 404"))
     (ended,) = settled().receive(pack_frame(HEADERS, END_HEADERS | END_STREAM, 1, pack_status(200)))
     assert isinstance(ended, Ended)
     assert ended.status.code is Code.UNIMPLEMENTED

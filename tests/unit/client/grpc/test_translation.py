@@ -15,7 +15,7 @@ from zetcd.client.snapshot import saving
 from zetcd.errors import Code, InvalidAuthToken, LeaseNotFound, NotCapable, RetryClass
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.transport.grpc import Status
+from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.gateway.transport.grpc.events import Call, Closed, Opened, StreamMessage
 from zetcd.messages.auth import AuthenticateRequest, AuthenticateResponse
 from zetcd.messages.base import Message
@@ -143,14 +143,14 @@ def test_a_wrong_password_ends_the_session() -> None:
     member = Member(user="root", password="pw")
     member.say(FrameType.HELLO, 0, ClientHello())
     text = "etcdserver: authentication failed, invalid user ID or password"
-    member.server.finish(member.last_token(), Status(Code.INVALID_ARGUMENT, text))
+    member.server.finish(member.last_token(), GrpcStatus(Code.INVALID_ARGUMENT, text))
     member.exchange()
     error = member.heard(ErrorBody, FrameType.ERR)
     assert (error.text, error.retry) == (text, RetryClass.NEVER)
 
 
 def refuse(member: Member, code: Code, text: str) -> None:
-    member.server.finish(member.last_token(), Status(code, f"etcdserver: {text}"))
+    member.server.finish(member.last_token(), GrpcStatus(code, f"etcdserver: {text}"))
     member.exchange()
 
 
@@ -237,7 +237,7 @@ def test_a_watch_never_promises_more_than_it_has_sent() -> None:
 def test_a_watch_that_its_member_cannot_serve_goes_on_elsewhere(code: Code) -> None:
     member = greeted()
     member.say(FrameType.WATCH, 6, WatchCreateRequest(6, b"k"))
-    member.server.finish(member.last_token(), Status(code, "etcdserver: no leader"))
+    member.server.finish(member.last_token(), GrpcStatus(code, "etcdserver: no leader"))
     member.exchange()
     assert member.heard(GoAway, FrameType.GOAWAY).reason == "etcdserver: no leader"
 
@@ -252,7 +252,7 @@ def test_a_watch_that_its_member_cannot_serve_goes_on_elsewhere(code: Code) -> N
 def test_a_watch_that_is_refused_ends(code: Code, text: str, *, need_leader: bool) -> None:
     member = greeted()
     member.say(FrameType.WATCH, 6, WatchCreateRequest(6, b"k", need_leader=need_leader))
-    member.server.finish(member.last_token(), Status(code, text))
+    member.server.finish(member.last_token(), GrpcStatus(code, text))
     member.exchange()
     assert member.heard(ErrorBody, FrameType.ERR, 6).text == text
 
@@ -288,7 +288,7 @@ def test_a_snapshot_is_read_part_by_part() -> None:
 def test_a_snapshot_that_breaks_off() -> None:
     member = greeted()
     member.say(FrameType.REQ, 9, SnapshotReadRequest())
-    member.server.finish(member.last_token(), Status(Code.UNAVAILABLE, "disk"))
+    member.server.finish(member.last_token(), GrpcStatus(Code.UNAVAILABLE, "disk"))
     member.exchange()
     assert member.heard(ErrorBody, FrameType.ERR, 9).text == "disk"
     member.say(FrameType.REQ, 10, SnapshotReadRequest(3, 100))
@@ -307,26 +307,26 @@ def test_pings_without_a_call_are_not_sent() -> None:
     ("status", "number", "text", "retry", "detail"),
     [
         (
-            Status(Code.NOT_FOUND, LeaseNotFound.text),
+            GrpcStatus(Code.NOT_FOUND, LeaseNotFound.text),
             LeaseNotFound.number,
             LeaseNotFound.text,
             RetryClass.NEVER,
             "",
         ),
         (
-            Status(Code.INVALID_ARGUMENT, "zetcd: invalid argument: a is 1, must be 2"),
+            GrpcStatus(Code.INVALID_ARGUMENT, "zetcd: invalid argument: a is 1, must be 2"),
             110,
             "zetcd: invalid argument",
             RetryClass.NEVER,
             "a is 1, must be 2",
         ),
-        (Status(Code.UNKNOWN, "new"), 0, "new", RetryClass.AMBIGUOUS, ""),
-        (Status(Code.OUT_OF_RANGE, "new"), 0, "new", RetryClass.NEVER, ""),
-        (Status(Code.INTERNAL), 0, "INTERNAL", RetryClass.AMBIGUOUS, ""),
+        (GrpcStatus(Code.UNKNOWN, "new"), 0, "new", RetryClass.AMBIGUOUS, ""),
+        (GrpcStatus(Code.OUT_OF_RANGE, "new"), 0, "new", RetryClass.NEVER, ""),
+        (GrpcStatus(Code.INTERNAL), 0, "INTERNAL", RetryClass.AMBIGUOUS, ""),
     ],
 )
 def test_errors_are_known_by_their_texts(
-    status: Status, number: int, text: str, retry: RetryClass, detail: str
+    status: GrpcStatus, number: int, text: str, retry: RetryClass, detail: str
 ) -> None:
     assert error_body(status) == ErrorBody(number, status.code, text, retry, detail)
     assert error_body(status, is_untouched=True).retry == RetryClass.SAFE

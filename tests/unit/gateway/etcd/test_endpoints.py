@@ -16,8 +16,14 @@ from zetcd.gateway.etcd.endpoints import Endpoints, endpoints
 from zetcd.gateway.etcd.replies import EtcdReplies
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.transport.grpc import Transport
-from zetcd.gateway.transport.http import Answer, HttpOptions, HttpRequest, HttpTransport, Surface
-from zetcd.health.serving import Standing
+from zetcd.gateway.transport.http import (
+    HttpAnswer,
+    HttpOptions,
+    HttpRequest,
+    HttpTransport,
+    Surface,
+)
+from zetcd.health.serving import ServingState
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.kv import RangeRequest, RangeResponse, ResponseHeader
 from zetcd.messages.node import Figure, LeaderInfo, NodeFigures, Role
@@ -42,8 +48,8 @@ class Member:
     scrapes: list[int] = field(default_factory=list)
 
     @property
-    def standing(self) -> Standing:
-        standing = Standing()
+    def standing(self) -> ServingState:
+        standing = ServingState()
         standing.note_store(0)
         leader = int(self.has_leader)
         standing.note_raft(
@@ -63,7 +69,7 @@ class Member:
         self.scrapes.append(request_id)
         return 2.0
 
-    def variables(self, samples: Sequence[Figure]) -> Answer:
+    def variables(self, samples: Sequence[Figure]) -> HttpAnswer:
         info = LeaderInfo(5, 0xB, Role.FOLLOWER)
         return vars_answer(Process(77, ("zetcd", "x")), 0xA, info, samples)
 

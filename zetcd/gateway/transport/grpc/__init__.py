@@ -110,7 +110,7 @@ from zetcd.gateway.transport.grpc.metrics import HandlingTimes, MethodMetrics
 from zetcd.gateway.transport.grpc.options import TransportOptions
 from zetcd.gateway.transport.grpc.sending import Sent
 from zetcd.gateway.transport.grpc.transport import Output, Transport
-from zetcd.http2.codes import OK, ErrorCode, Status
+from zetcd.http2.codes import OK, ErrorCode, GrpcStatus
 
 __all__ = [
     "OK",
@@ -119,6 +119,7 @@ __all__ = [
     "Ending",
     "ErrorCode",
     "Event",
+    "GrpcStatus",
     "HalfClosed",
     "HandlingTimes",
     "Head",
@@ -127,7 +128,6 @@ __all__ = [
     "Opened",
     "Output",
     "Sent",
-    "Status",
     "StreamMessage",
     "Transport",
     "TransportOptions",

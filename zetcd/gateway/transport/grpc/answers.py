@@ -7,7 +7,7 @@ from functools import lru_cache
 from typing import Final
 
 from zetcd.errors import Code
-from zetcd.http2.codes import Status
+from zetcd.http2.codes import GrpcStatus
 from zetcd.http2.frames import FRAME_PAYLOAD_BYTES_MAX
 from zetcd.http2.hpack import pack_field, pack_status
 
@@ -31,14 +31,14 @@ def percent_encode(message: str) -> bytes:
     return b"".join(bytes((byte,)) if byte in _PLAIN else b"%%%02X" % byte for byte in data)
 
 
-def trailers_of(status: Status) -> bytes:
+def trailers_of(status: GrpcStatus) -> bytes:
     """Return the block that ends a call with ``status``."""
     if status.details:
         return _trailers(status)
     return OK_TRAILERS if status.code is Code.OK else _cached_trailers(status)
 
 
-def _trailers(status: Status) -> bytes:
+def _trailers(status: GrpcStatus) -> bytes:
     block = pack_field(b"grpc-status", b"%d" % status.code)
     if status.message:
         block += pack_field(b"grpc-message", percent_encode(status.message))

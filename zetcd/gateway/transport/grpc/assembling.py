@@ -9,19 +9,19 @@ from zetcd.gateway.transport.grpc.head import REQUEST
 from zetcd.gateway.transport.grpc.intake import end_grant, holds_too_much
 from zetcd.gateway.transport.grpc.sending import count_assembling, refuse_call
 from zetcd.gateway.transport.grpc.stream import Stream
-from zetcd.http2.codes import Status
+from zetcd.http2.codes import GrpcStatus
 from zetcd.http2.message import BadMessage, take_message
 
-_NO_MESSAGE = Status(
+_NO_MESSAGE = GrpcStatus(
     Code.INTERNAL,
     "cardinality violation: received no request message from non-client-streaming RPC",
 )
-_SECOND_MESSAGE = Status(
+_SECOND_MESSAGE = GrpcStatus(
     Code.INTERNAL,
     "cardinality violation: received multiple request messages for non-client-streaming RPC",
 )
-_CUT_SHORT = Status(Code.INTERNAL, "unexpected EOF")
-_TOO_MUCH = Status(Code.RESOURCE_EXHAUSTED, "too many unfinished messages")
+_CUT_SHORT = GrpcStatus(Code.INTERNAL, "unexpected EOF")
+_TOO_MUCH = GrpcStatus(Code.RESOURCE_EXHAUSTED, "too many unfinished messages")
 
 
 def take_in(connection: Connection, stream: Stream, payload: bytes) -> None:

@@ -1,7 +1,7 @@
 """What a request's headers say: which method, how long, in which encoding.
 
 Checks are thorough because they are rare: heads are kept by the fields they were made of, and
-blocks by their bytes (see `routes`). A request that cannot be served yields a `Refusal`.
+blocks by their bytes (see `routes`). A request that cannot be served yields a `RefusedRequest`.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Final
 from zetcd.errors import Code
 from zetcd.gateway.transport.grpc.answers import ACCEPTED_ENCODINGS, http_headers, trailers_of
 from zetcd.gateway.transport.grpc.metrics import MethodMetrics
-from zetcd.http2.codes import Status
+from zetcd.http2.codes import GrpcStatus
 from zetcd.http2.hpack import ENTRY_OVERHEAD_BYTES, Field, pack_field
 
 
@@ -65,7 +65,7 @@ REQUEST: Final = Method("", client_streams=True, server_streams=True)
 
 
 @dataclass(frozen=True, slots=True)
-class Refusal:
+class RefusedRequest:
     """A request that the transport answers by itself."""
 
     #: The answer's header block; None: the request is malformed, and its stream is reset.
@@ -80,7 +80,7 @@ class Refusal:
     request: Head | None = None
 
 
-MALFORMED: Final = Refusal(None)
+MALFORMED: Final = RefusedRequest(None)
 
 _NAME: Final = re.compile(rb"[!#$%&'*+\-.^_`|~0-9a-z]+")
 _BAD_VALUE: Final = re.compile(rb"[\x00\r\n]|^[ \t]|[ \t]$")
@@ -142,7 +142,7 @@ def has_valid_trailers(fields: Sequence[Field]) -> bool:
     return has_valid_fields(fields, frozenset())
 
 
-def read_head(fields: Sequence[Field], methods: Mapping[bytes, Method]) -> Head | Refusal:
+def read_head(fields: Sequence[Field], methods: Mapping[bytes, Method]) -> Head | RefusedRequest:
     """Return what the fields of a request, without ``grpc-timeout``, say."""
     if not has_valid_fields(fields):
         return MALFORMED
@@ -197,9 +197,9 @@ def _metadata(fields: Sequence[Field]) -> tuple[tuple[str, str], ...]:
     return tuple(each for each in named if each[0][0] != ":" and each[0] not in _OF_GRPC)
 
 
-def refuse(status: Status, extra: bytes = b"") -> Refusal:
+def refuse(status: GrpcStatus, extra: bytes = b"") -> RefusedRequest:
     """Return a refusal in gRPC's form: one block with headers and status."""
-    return Refusal(http_headers(200, "application/grpc") + trailers_of(status) + extra)
+    return RefusedRequest(http_headers(200, "application/grpc") + trailers_of(status) + extra)
 
 
 def _is_grpc(by_name: Mapping[bytes, bytes]) -> bool:
@@ -211,7 +211,7 @@ def _is_grpc(by_name: Mapping[bytes, bytes]) -> bool:
 
 def _refuse_foreign(
     fields: Sequence[Field], by_name: Mapping[bytes, bytes], content_length: int | None
-) -> Refusal:
+) -> RefusedRequest:
     """Refuse what is valid HTTP/2, but no gRPC."""
     method = by_name[b":method"]
     if method == b"POST":
@@ -226,22 +226,24 @@ def _refuse_foreign(
             (name.decode("latin-1"), value.decode("latin-1")) for name, value in fields
         )
         request = Head(REQUEST, metadata, "", content_length=content_length)
-    return Refusal(block, body, is_foreign=True, content_length=content_length, request=request)
+    return RefusedRequest(
+        block, body, is_foreign=True, content_length=content_length, request=request
+    )
 
 
-def _refuse_encoding(encoding: bytes) -> Refusal:
+def _refuse_encoding(encoding: bytes) -> RefusedRequest:
     text = encoding.decode("latin-1")
-    status = Status(
+    status = GrpcStatus(
         Code.UNIMPLEMENTED, f'grpc: Decompressor is not installed for grpc-encoding "{text}"'
     )
     return refuse(status, pack_field(b"grpc-accept-encoding", ACCEPTED_ENCODINGS))
 
 
-def _unknown_method(path: bytes, methods: Mapping[bytes, Method]) -> Status:
+def _unknown_method(path: bytes, methods: Mapping[bytes, Method]) -> GrpcStatus:
     text = path.decode("utf-8", "replace")
     service, slash, method = text.removeprefix("/").rpartition("/")
     if not slash or not text.startswith("/"):
-        return Status(Code.UNIMPLEMENTED, f'malformed method name: "{text}"')
+        return GrpcStatus(Code.UNIMPLEMENTED, f'malformed method name: "{text}"')
     if not any(known.startswith(f"/{service}/".encode()) for known in methods):
-        return Status(Code.UNIMPLEMENTED, f"unknown service {service}")
-    return Status(Code.UNIMPLEMENTED, f"unknown method {method} for service {service}")
+        return GrpcStatus(Code.UNIMPLEMENTED, f"unknown service {service}")
+    return GrpcStatus(Code.UNIMPLEMENTED, f"unknown method {method} for service {service}")

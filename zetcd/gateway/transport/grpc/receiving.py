@@ -13,7 +13,7 @@ from zetcd.errors import Code
 from zetcd.gateway.transport.grpc.assembling import end_request, take_in
 from zetcd.gateway.transport.grpc.connection import Connection
 from zetcd.gateway.transport.grpc.events import Call, Ending, Opened
-from zetcd.gateway.transport.grpc.head import Head, Refusal, has_valid_trailers
+from zetcd.gateway.transport.grpc.head import Head, RefusedRequest, has_valid_trailers
 from zetcd.gateway.transport.grpc.intake import ask_window, open_connection_window, open_window
 from zetcd.gateway.transport.grpc.liveness import receive_ping
 from zetcd.gateway.transport.grpc.options import UNLIMITED_STREAMS
@@ -230,7 +230,7 @@ def _receive_block(connection: Connection, flags: int, stream_id: int, block: by
     head, timeout = connection.routes.read(block)
     if not _may_open(connection, stream_id):
         return
-    if isinstance(head, Refusal):
+    if isinstance(head, RefusedRequest):
         _refuse_request(connection, flags, stream_id, head)
         return
     shared = connection.shared
@@ -278,7 +278,9 @@ def _may_open(connection: Connection, stream_id: int) -> bool:
     return True
 
 
-def _refuse_request(connection: Connection, flags: int, stream_id: int, refusal: Refusal) -> None:
+def _refuse_request(
+    connection: Connection, flags: int, stream_id: int, refusal: RefusedRequest
+) -> None:
     if refusal.block is None:
         raise StreamFault(stream_id, _PROTOCOL)
     if refusal.request is not None and connection.shared.serves_requests:

@@ -19,7 +19,7 @@ from zetcd.gateway.transport.grpc.head import (
     MALFORMED,
     Head,
     Method,
-    Refusal,
+    RefusedRequest,
     has_valid_fields,
     header_list_bytes,
     is_call,
@@ -28,10 +28,10 @@ from zetcd.gateway.transport.grpc.head import (
     read_head,
     refuse,
 )
-from zetcd.http2.codes import Status
+from zetcd.http2.codes import GrpcStatus
 from zetcd.http2.hpack import Field, HeaderDecoder
 
-Route = tuple[Head | Refusal, float | None]
+Route = tuple[Head | RefusedRequest, float | None]
 
 _ROUTES_MAX: Final = 256
 _HEADS_MAX: Final = 2048
@@ -51,7 +51,7 @@ class HeadReader:
         """Know the methods that are served; keep nothing yet."""
         self._methods = methods
         self._list_bytes_max = list_bytes_max
-        self._heads: dict[tuple[Field, ...], Head | Refusal] = {}
+        self._heads: dict[tuple[Field, ...], Head | RefusedRequest] = {}
 
     def read(self, fields: list[Field]) -> Route:
         """Return what a request's fields say."""
@@ -61,7 +61,7 @@ class HeadReader:
                 timeout = parse_timeout(value)
                 if timeout is None:
                     text = value[:_KEPT_BYTES_MAX].decode("latin-1")
-                    status = Status(Code.INTERNAL, f'malformed grpc-timeout: "{text}"')
+                    status = GrpcStatus(Code.INTERNAL, f'malformed grpc-timeout: "{text}"')
                     return refuse(status), None
                 del fields[position]
                 break
@@ -71,7 +71,7 @@ class HeadReader:
             head = self._read(key)
         return head, timeout
 
-    def _read(self, fields: tuple[Field, ...]) -> Head | Refusal:
+    def _read(self, fields: tuple[Field, ...]) -> Head | RefusedRequest:
         size = header_list_bytes(fields)
         if size > self._list_bytes_max:
             return _too_large("header list", size, self._list_bytes_max)
@@ -84,7 +84,7 @@ class HeadReader:
             self._heads[fields] = head
         return head
 
-    def _read_long(self, fields: tuple[Field, ...]) -> Head | Refusal:
+    def _read_long(self, fields: tuple[Field, ...]) -> Head | RefusedRequest:
         """Read a call without what proxies have added, which its stream would keep as long as it lives."""
         if not has_valid_fields(fields):
             return MALFORMED
@@ -95,9 +95,9 @@ class HeadReader:
         return read_head(needed, self._methods)
 
 
-def _too_large(what: str, size: int, limit: int) -> Refusal:
+def _too_large(what: str, size: int, limit: int) -> RefusedRequest:
     text = f"{what} of {size} bytes is larger than max ({limit})"
-    return refuse(Status(Code.RESOURCE_EXHAUSTED, text))
+    return refuse(GrpcStatus(Code.RESOURCE_EXHAUSTED, text))
 
 
 class RouteReader:

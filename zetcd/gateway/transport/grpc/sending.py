@@ -18,7 +18,7 @@ from zetcd.gateway.transport.grpc.connection import Connection
 from zetcd.gateway.transport.grpc.events import Closed, Ending, Writable
 from zetcd.gateway.transport.grpc.intake import count_waiting, end_grant
 from zetcd.gateway.transport.grpc.stream import FOREIGN, Stream
-from zetcd.http2.codes import OK, ErrorCode, Status
+from zetcd.http2.codes import OK, ErrorCode, GrpcStatus
 from zetcd.http2.frames import (
     DATA,
     END_HEADERS,
@@ -97,7 +97,7 @@ def answer(connection: Connection, stream: Stream, message: bytes) -> None:
     forget(connection, stream)
 
 
-def finish(connection: Connection, stream: Stream, status: Status) -> None:
+def finish(connection: Connection, stream: Stream, status: GrpcStatus) -> None:
     """End a call with ``status``, after what its queue holds."""
     assert not stream.part_left or status.code is not Code.OK, "a message without its end"
     stream.head.method.metrics.end(status.code, stream.began_at)
@@ -424,7 +424,7 @@ def announce_end(connection: Connection, stream: Stream, ending: Ending, code: C
         connection.shared.cancelled[stream.token] = None
 
 
-def refuse_call(connection: Connection, stream: Stream, status: Status, ending: Ending) -> None:
+def refuse_call(connection: Connection, stream: Stream, status: GrpcStatus, ending: Ending) -> None:
     """End a call by ourselves: its queue is dropped, the status is sent."""
     if stream.has_trailers:
         # The application finished it before; its bytes never found a window.

@@ -55,11 +55,11 @@ from zetcd.gateway.transport.grpc.sending import (
     send_part,
 )
 from zetcd.gateway.transport.grpc.stream import Stream
-from zetcd.http2.codes import OK, ErrorCode, Status
+from zetcd.http2.codes import OK, ErrorCode, GrpcStatus
 from zetcd.http2.frames import LOW_31_BITS, PREFACE
 from zetcd.http2.hpack import pack_field, pack_status
 
-_DEADLINE_EXCEEDED = Status(Code.DEADLINE_EXCEEDED, "context deadline exceeded")
+_DEADLINE_EXCEEDED = GrpcStatus(Code.DEADLINE_EXCEEDED, "context deadline exceeded")
 
 
 class Output(NamedTuple):
@@ -234,7 +234,7 @@ class Transport:
         answer(connection, stream, message)
         self._shared.dirty[connection.number] = connection
 
-    def finish(self, token: int, status: Status = OK) -> None:
+    def finish(self, token: int, status: GrpcStatus = OK) -> None:
         """End a call, after what was sent; dropped if the call is over."""
         found = self._find(token)
         if found is not None:

@@ -21,7 +21,7 @@ Worked example
     >>> (asked,) = transport.take_events()
     >>> asked.request.path, asked.request.query_values("serializable")
     ('/health', ('true',))
-    >>> transport.respond(asked.token, Answer(200, "text/plain", b"fine"))
+    >>> transport.respond(asked.token, HttpAnswer(200, "text/plain", b"fine"))
     >>> (output,) = transport.take_output()
     >>> output.data.partition(b"\r\n")[0], output.data[-4:], output.is_last
     (b'HTTP/1.1 200 OK', b'fine', False)
@@ -58,14 +58,14 @@ Not implemented
 from zetcd.gateway.transport.http.binding import Binding
 from zetcd.gateway.transport.http.connection import HttpEvent
 from zetcd.gateway.transport.http.events import HttpRequest
-from zetcd.gateway.transport.http.exchange import HTTP_TOKENS, Answer, Request
+from zetcd.gateway.transport.http.exchange import HTTP_TOKENS, HttpAnswer, Request
 from zetcd.gateway.transport.http.options import HttpOptions, Surface
 from zetcd.gateway.transport.http.transport import HttpTransport
 
 __all__ = [
     "HTTP_TOKENS",
-    "Answer",
     "Binding",
+    "HttpAnswer",
     "HttpEvent",
     "HttpOptions",
     "HttpRequest",

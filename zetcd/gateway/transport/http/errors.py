@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 from zetcd.errors import Code
-from zetcd.gateway.transport.grpc import Status
+from zetcd.gateway.transport.grpc import GrpcStatus
 
 _STATUSES: Final[Mapping[Code, int]] = {
     Code.OK: 200,
@@ -36,7 +36,7 @@ def http_status(code: Code) -> int:
     return _STATUSES[code]
 
 
-def error_body(status: Status) -> bytes:
+def error_body(status: GrpcStatus) -> bytes:
     """Return the body of an answer that is an error."""
     # `error` is what etcd had up to 3.5; clients of both look at what they know.
     text, code = status.message, int(status.code)
@@ -44,7 +44,7 @@ def error_body(status: Status) -> bytes:
     return msgspec.json.encode({"error": text, "code": code, "message": text, **hint})
 
 
-def stream_error(status: Status) -> bytes:
+def stream_error(status: GrpcStatus) -> bytes:
     """Return the line that ends a stream with an error."""
     fields = {"code": int(status.code), "message": status.message}
     return msgspec.json.encode({"error": fields})

@@ -81,7 +81,7 @@ def clean_path(path: str) -> str:
     return f"/{'/'.join(steps)}{end}"
 
 
-class Answer(NamedTuple):
+class HttpAnswer(NamedTuple):
     """An answer as a whole, or the head of one whose body follows."""
 
     status: int
@@ -100,7 +100,7 @@ class Exchange:
     #: Sent with every answer.
     cors: tuple[tuple[str, str], ...]
     #: How it is answered without being served; None: it is served.
-    refusal: Answer | None = None
+    refusal: HttpAnswer | None = None
     #: The call of the JSON gateway that it is; None: something else.
     binding: Binding | None = None
     #: What the metrics of the method gave when the call began.

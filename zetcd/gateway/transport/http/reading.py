@@ -15,10 +15,10 @@ from zetcd.gateway.transport.grpc import (
     Call,
     Closed,
     Ending,
+    GrpcStatus,
     HalfClosed,
     Head,
     Opened,
-    Status,
     StreamMessage,
 )
 from zetcd.gateway.transport.grpc.head import parse_timeout
@@ -37,8 +37,8 @@ from zetcd.gateway.transport.http.access import (
 from zetcd.gateway.transport.http.connection import HttpConnection, Job
 from zetcd.gateway.transport.http.events import HttpRequest
 from zetcd.gateway.transport.http.exchange import (
-    Answer,
     Exchange,
+    HttpAnswer,
     Request,
     clean_path,
     read_request,
@@ -85,8 +85,8 @@ _IGNORED_NAME: Final = (
     "CommonName of client sending a request against gateway will be ignored "
     "and not used as expected\n"
 )
-_TOO_LARGE: Final = Status(Code.RESOURCE_EXHAUSTED, "http: request body too large")
-_NO_ROOM: Final = Status(Code.RESOURCE_EXHAUSTED, "etcdserver: too many requests")
+_TOO_LARGE: Final = GrpcStatus(Code.RESOURCE_EXHAUSTED, "http: request body too large")
+_NO_ROOM: Final = GrpcStatus(Code.RESOURCE_EXHAUSTED, "etcdserver: too many requests")
 
 
 def receive(connection: HttpConnection, data: bytes) -> None:
@@ -198,7 +198,7 @@ def fail(connection: HttpConnection, error: Exception) -> None:
 
 def expire(connection: HttpConnection, exchange: Exchange) -> None:
     """End a call whose deadline has passed."""
-    status = Status(Code.DEADLINE_EXCEEDED, "context deadline exceeded")
+    status = GrpcStatus(Code.DEADLINE_EXCEEDED, "context deadline exceeded")
     connection.shared.events.append(Closed(exchange.token, Ending.DEADLINE))
     finish_call(connection, exchange, status)
     read_on(connection)
@@ -243,14 +243,14 @@ def _head_bytes(event: h11.Request) -> int:
     return len(event.target) + sum(len(name) + len(value) + 4 for name, value in event.headers)
 
 
-def _screen(connection: HttpConnection, exchange: Exchange) -> Answer | None:
+def _screen(connection: HttpConnection, exchange: Exchange) -> HttpAnswer | None:
     """Return how a request is answered that is not served; None: it is."""
     request, options = exchange.request, connection.shared.options
     host = host_of(request)
     if not is_host_allowed(host, options, is_secure=connection.is_secure):
         return text_error(421, refused_host(host))
     if request.method == "OPTIONS" and connection.surface is Surface.CLIENT:
-        return Answer(200, "", b"")
+        return HttpAnswer(200, "", b"")
     query = f"?{request.raw_query}" if request.raw_query else ""
     path = clean_path(request.raw_path)
     if request.raw_path not in (path, "*"):
@@ -274,25 +274,25 @@ def _is_of_console(connection: HttpConnection, request: Request) -> bool:
     return is_own_page(request, connection.shared.options, is_secure=connection.is_secure)
 
 
-def _screen_call(connection: HttpConnection, exchange: Exchange) -> Answer | None:
+def _screen_call(connection: HttpConnection, exchange: Exchange) -> HttpAnswer | None:
     request, shared = exchange.request, connection.shared
     if connection.has_user and shared.is_guarded and not _is_of_console(connection, request):
         # A client that relies on its certificate would be anonymous here (etcd).
         return text_error(400, _IGNORED_NAME)
     binding = shared.bindings.get(request.path)
     if binding is None:
-        return call_error(Status(Code.NOT_FOUND, "Not Found"))
+        return call_error(GrpcStatus(Code.NOT_FOUND, "Not Found"))
     # Browsers open a WebSocket without asking first: the check of the origin below is the only one.
     wants_socket = binding.method.server_streams and is_upgrade(request)
     if request.method != "POST" and not wants_socket:
         # The status is grpc-gateway's: that of the code, not 405.
-        return call_error(Status(Code.UNIMPLEMENTED, "Method Not Allowed"))
+        return call_error(GrpcStatus(Code.UNIMPLEMENTED, "Method Not Allowed"))
     if not may_call(request, shared.options, is_secure=connection.is_secure):
         text = f"pages from {request.header('origin')} may not call; see cors"
-        return call_error(Status(Code.PERMISSION_DENIED, text))
+        return call_error(GrpcStatus(Code.PERMISSION_DENIED, text))
     timeout = request.header("grpc-timeout")
     if timeout and parse_timeout(timeout.encode("latin-1")) is None:
-        return call_error(Status(Code.INVALID_ARGUMENT, f"invalid grpc-timeout: {timeout}"))
+        return call_error(GrpcStatus(Code.INVALID_ARGUMENT, f"invalid grpc-timeout: {timeout}"))
     exchange.binding = binding
     exchange.is_web_socket = wants_socket
     return refusal(request) if wants_socket else None
@@ -359,7 +359,7 @@ def _take_messages(
             shared.refusals["request-memory"] += 1
             _break(connection, exchange, _NO_ROOM)
     except BadJson as error:
-        _break(connection, exchange, Status(Code.INVALID_ARGUMENT, str(error)))
+        _break(connection, exchange, GrpcStatus(Code.INVALID_ARGUMENT, str(error)))
 
 
 def _take_message(connection: HttpConnection, exchange: Exchange, text: bytes) -> None:
@@ -382,7 +382,7 @@ def _take_message(connection: HttpConnection, exchange: Exchange, text: bytes) -
             _break(connection, exchange, _NO_ROOM)
 
 
-def _break(connection: HttpConnection, exchange: Exchange, status: Status) -> None:
+def _break(connection: HttpConnection, exchange: Exchange, status: GrpcStatus) -> None:
     """End a stream because of what its client has sent."""
     connection.shared.events.append(Closed(exchange.token, Ending.REFUSED))
     finish_call(connection, exchange, status)
@@ -416,7 +416,7 @@ def _end(connection: HttpConnection) -> None:
         try:
             exchange.splitter.end()
         except BadJson as error:
-            _break(connection, exchange, Status(Code.INVALID_ARGUMENT, str(error)))
+            _break(connection, exchange, GrpcStatus(Code.INVALID_ARGUMENT, str(error)))
             return
         if not exchange.is_held:
             shared.events.append(HalfClosed(exchange.token))
@@ -449,7 +449,7 @@ def _read_call(connection: HttpConnection, exchange: Exchange) -> Job:
             yield work
             work = reader.step()
     except BadJson as error:
-        respond(connection, exchange, call_error(Status(Code.INVALID_ARGUMENT, str(error))))
+        respond(connection, exchange, call_error(GrpcStatus(Code.INVALID_ARGUMENT, str(error))))
         if exchange.body_bytes > _SMALL_BODY_BYTES:
             yield backlog.TURN_WORK_MAX
         return
@@ -457,7 +457,7 @@ def _read_call(connection: HttpConnection, exchange: Exchange) -> Job:
     limit = shared.options.message_bytes_max
     if len(message) > limit:
         text = f"grpc: received message larger than max ({len(message)} vs. {limit})"
-        respond(connection, exchange, call_error(Status(Code.RESOURCE_EXHAUSTED, text)))
+        respond(connection, exchange, call_error(GrpcStatus(Code.RESOURCE_EXHAUSTED, text)))
         return
     shared.body_bytes -= len(exchange.body)
     exchange.body.clear()

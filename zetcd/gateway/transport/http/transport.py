@@ -12,11 +12,11 @@ from functools import partial
 from typing import Final
 
 from zetcd.defects import Defects
-from zetcd.gateway.transport.grpc import OK, Output, Sent, Status, Writable
+from zetcd.gateway.transport.grpc import OK, GrpcStatus, Output, Sent, Writable
 from zetcd.gateway.transport.http import backlog
 from zetcd.gateway.transport.http.binding import Binding
 from zetcd.gateway.transport.http.connection import HttpConnection, HttpEvent, HttpShared
-from zetcd.gateway.transport.http.exchange import Answer, Exchange
+from zetcd.gateway.transport.http.exchange import Exchange, HttpAnswer
 from zetcd.gateway.transport.http.json_writer import STEP_BYTES
 from zetcd.gateway.transport.http.options import HttpOptions, Surface
 from zetcd.gateway.transport.http.reading import expire, fail, lose, read_on, receive, release
@@ -160,7 +160,7 @@ class HttpTransport:
 
     # --- from the application ---------------------------------------------------------------------
 
-    def respond(self, token: int, answer: Answer) -> None:
+    def respond(self, token: int, answer: HttpAnswer) -> None:
         """Answer a request for an endpoint; dropped if its client is gone."""
         found = self._find(token)
         if found is not None:
@@ -179,7 +179,7 @@ class HttpTransport:
             found[1].is_finished = True
             backlog.add(found[0], answer_in_steps(*found, message), len(message))
 
-    def finish(self, token: int, status: Status = OK) -> None:
+    def finish(self, token: int, status: GrpcStatus = OK) -> None:
         """End a call, after what was sent; dropped if the call is over."""
         found = self._unfinished(token)
         if found is None:

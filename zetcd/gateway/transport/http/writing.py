@@ -10,11 +10,11 @@ import h11
 import msgspec
 
 from zetcd.errors import Code
-from zetcd.gateway.transport.grpc import Status
+from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.gateway.transport.http.backlog import work_of
 from zetcd.gateway.transport.http.connection import HttpConnection, Job
 from zetcd.gateway.transport.http.errors import error_body, http_status, stream_error
-from zetcd.gateway.transport.http.exchange import Answer, Exchange, Request
+from zetcd.gateway.transport.http.exchange import Exchange, HttpAnswer, Request
 from zetcd.gateway.transport.http.frames import CONTINUATION, NORMAL, TEXT_FRAME, close_frame, frame
 from zetcd.gateway.transport.http.json_messages import to_json
 from zetcd.gateway.transport.http.json_writer import STEP_BYTES, JsonWriter
@@ -34,29 +34,29 @@ _WAITING_WORK: Final = 20
 _REASONS: Final = {each.value: each.phrase for each in HTTPStatus} | {499: "Client Closed Request"}
 
 
-def text_error(status: int, text: str, headers: tuple[tuple[str, str], ...] = ()) -> Answer:
+def text_error(status: int, text: str, headers: tuple[tuple[str, str], ...] = ()) -> HttpAnswer:
     """Return an error of an endpoint, as Go's ``http.Error`` writes it."""
-    return Answer(status, TEXT, text.encode(), (*NO_SNIFF, *headers))
+    return HttpAnswer(status, TEXT, text.encode(), (*NO_SNIFF, *headers))
 
 
-def redirect(request: Request, location: str) -> Answer:
+def redirect(request: Request, location: str) -> HttpAnswer:
     """Return the way to where a request should have gone, as Go's ``http.Redirect`` writes it.
 
     With 307 a client repeats its method and its body there.
     """
     headers = (("Location", location),)
     if request.method not in ("GET", "HEAD"):
-        return Answer(307, "", b"", headers)
+        return HttpAnswer(307, "", b"", headers)
     body = f'<a href="{location.translate(_HTML)}">Temporary Redirect</a>.\n\n'
-    return Answer(307, "text/html; charset=utf-8", body.encode(), headers)
+    return HttpAnswer(307, "text/html; charset=utf-8", body.encode(), headers)
 
 
-def call_error(status: Status, http: int = 0) -> Answer:
+def call_error(status: GrpcStatus, http: int = 0) -> HttpAnswer:
     """Return an error of a call."""
-    return Answer(http or http_status(status.code), JSON, error_body(status))
+    return HttpAnswer(http or http_status(status.code), JSON, error_body(status))
 
 
-def begin_answer(connection: HttpConnection, exchange: Exchange, answer: Answer) -> None:
+def begin_answer(connection: HttpConnection, exchange: Exchange, answer: HttpAnswer) -> None:
     """Send the head of an answer; its body is framed as the head says."""
     assert connection.frames is None, "a WebSocket has only frames"
     exchange.has_begun = True
@@ -71,7 +71,7 @@ def begin_answer(connection: HttpConnection, exchange: Exchange, answer: Answer)
     connection.write(connection.machine.send(response))
 
 
-def respond(connection: HttpConnection, exchange: Exchange, answer: Answer) -> None:
+def respond(connection: HttpConnection, exchange: Exchange, answer: HttpAnswer) -> None:
     """Send a whole answer; the exchange is over."""
     length = (("Content-Length", str(len(answer.body))),)
     begin_answer(connection, exchange, answer._replace(headers=(*length, *answer.headers)))
@@ -151,7 +151,7 @@ def answer_call(connection: HttpConnection, exchange: Exchange, message: bytes) 
     assert exchange.binding is not None
     if exchange.binding.method.server_streams:
         send_line(connection, exchange, message)
-        finish_call(connection, exchange, Status(Code.OK))
+        finish_call(connection, exchange, GrpcStatus(Code.OK))
     else:
         _respond_with(connection, exchange, _text_of(connection, exchange, message))
 
@@ -174,13 +174,13 @@ def _respond_with(connection: HttpConnection, exchange: Exchange, text: bytes) -
     assert exchange.binding is not None
     exchange.binding.method.metrics.messages_sent += 1
     count_end(exchange, Code.OK)
-    respond(connection, exchange, Answer(200, JSON, text))
+    respond(connection, exchange, HttpAnswer(200, JSON, text))
 
 
 def _begin_line(connection: HttpConnection, exchange: Exchange) -> None:
     assert exchange.binding is not None
     if not exchange.has_begun:
-        begin_answer(connection, exchange, Answer(200, JSON, b""))
+        begin_answer(connection, exchange, HttpAnswer(200, JSON, b""))
     exchange.binding.method.metrics.messages_sent += 1
 
 
@@ -192,7 +192,7 @@ def _write_line(connection: HttpConnection, text: bytes) -> None:
         connection.write(connection.machine.send(h11.Data(data=text + b"\n")))
 
 
-def finish_call(connection: HttpConnection, exchange: Exchange, status: Status) -> None:
+def finish_call(connection: HttpConnection, exchange: Exchange, status: GrpcStatus) -> None:
     """End a call."""
     binding = exchange.binding
     assert binding is not None
@@ -206,10 +206,10 @@ def finish_call(connection: HttpConnection, exchange: Exchange, status: Status) 
         end_answer(connection, exchange)
     elif is_good:
         body = b"" if binding.method.server_streams else b"{}"
-        respond(connection, exchange, Answer(200, JSON, body))
+        respond(connection, exchange, HttpAnswer(200, JSON, body))
     elif binding.method.server_streams:
         line = stream_error(status) + b"\n"
-        answer = Answer(http_status(status.code), JSON, line)
+        answer = HttpAnswer(http_status(status.code), JSON, line)
         respond(connection, exchange, answer)
     else:
         respond(connection, exchange, call_error(status))
@@ -231,7 +231,7 @@ def answer_in_steps(connection: HttpConnection, exchange: Exchange, message: byt
         yield from _collect(connection, exchange, message, chunks)
         _respond_with(connection, exchange, b"".join(chunks))
         return
-    finish_call(connection, exchange, Status(Code.OK))
+    finish_call(connection, exchange, GrpcStatus(Code.OK))
 
 
 def line_in_steps(connection: HttpConnection, exchange: Exchange, message: bytes) -> Job:

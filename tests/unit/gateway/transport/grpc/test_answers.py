@@ -10,7 +10,7 @@ import pytest
 
 from zetcd.errors import Code
 from zetcd.gateway.transport.grpc.answers import OK_TRAILERS, percent_encode, trailers_of
-from zetcd.http2.codes import OK, Status
+from zetcd.http2.codes import OK, GrpcStatus
 
 
 @pytest.mark.parametrize(
@@ -35,13 +35,13 @@ def test_a_lone_surrogate_does_not_fail() -> None:
     assert percent_encode("a\ud800") == b"a?"
 
 
-def fields_of(status: Status) -> dict[str, str]:
+def fields_of(status: GrpcStatus) -> dict[str, str]:
     decoded = hpack.Decoder().decode(trailers_of(status), raw=False)
     return {str(name): str(value) for name, value in decoded}
 
 
 def test_status_text_and_details() -> None:
-    fields = fields_of(Status(Code.NOT_FOUND, "not there", b"\x08\x05"))
+    fields = fields_of(GrpcStatus(Code.NOT_FOUND, "not there", b"\x08\x05"))
     assert fields["grpc-status"] == "5"
     assert fields["grpc-message"] == "not there"
     details = fields["grpc-status-details-bin"]
@@ -50,5 +50,5 @@ def test_status_text_and_details() -> None:
 
 
 def test_details_too_large_for_a_frame_are_left_out() -> None:
-    fields = fields_of(Status(Code.NOT_FOUND, "not there", b"x" * 20_000))
+    fields = fields_of(GrpcStatus(Code.NOT_FOUND, "not there", b"x" * 20_000))
     assert set(fields) == {"grpc-status", "grpc-message"}

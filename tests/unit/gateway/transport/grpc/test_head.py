@@ -6,7 +6,13 @@ import hpack
 import pytest
 
 from tests.unit.gateway.transport.grpc.peer import UNARY
-from zetcd.gateway.transport.grpc.head import MALFORMED, Head, Refusal, parse_timeout, read_head
+from zetcd.gateway.transport.grpc.head import (
+    MALFORMED,
+    Head,
+    RefusedRequest,
+    parse_timeout,
+    read_head,
+)
 from zetcd.gateway.transport.grpc.routes import HeadReader
 from zetcd.http2.hpack import Field
 
@@ -31,7 +37,7 @@ def without(name: bytes) -> list[Field]:
 
 def refusal_of(fields: list[Field]) -> dict[str, str]:
     refusal = read_head(fields, METHODS)
-    assert isinstance(refusal, Refusal)
+    assert isinstance(refusal, RefusedRequest)
     assert refusal.block is not None
     return {str(k): str(v) for k, v in hpack.Decoder().decode(refusal.block, raw=False)}
 
@@ -141,7 +147,7 @@ def test_equal_fields_give_the_same_head_whatever_the_timeout() -> None:
 
 def test_a_header_list_too_large_is_resource_exhausted() -> None:
     refusal, _ = HeadReader(METHODS, 1000).read([*GOOD, (b"a", b"b" * 1000)])
-    assert isinstance(refusal, Refusal)
+    assert isinstance(refusal, RefusedRequest)
     assert refusal.block is not None
     assert b"grpc-status\x018" in refusal.block
 

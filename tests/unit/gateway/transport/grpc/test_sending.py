@@ -18,7 +18,7 @@ from tests.unit.gateway.transport.grpc.peer import (
     message,
 )
 from zetcd.errors import Code
-from zetcd.gateway.transport.grpc import HandlingTimes, Sent, Status, TransportOptions, Writable
+from zetcd.gateway.transport.grpc import GrpcStatus, HandlingTimes, Sent, TransportOptions, Writable
 from zetcd.http2.frames import (
     DATA,
     END_STREAM,
@@ -61,7 +61,7 @@ def test_an_answer_is_headers_message_and_trailers() -> None:
 def test_an_error_is_one_block() -> None:
     peer = Peer()
     (token,) = opened(peer, 1, path=UNARY.path)
-    peer.transport.finish(token, Status(Code.NOT_FOUND, "lease not found"))
+    peer.transport.finish(token, GrpcStatus(Code.NOT_FOUND, "lease not found"))
     (only,) = peer.take()
     assert peer.fields(only) == {
         ":status": "200",
@@ -301,7 +301,7 @@ def test_metrics_count_calls_and_messages() -> None:
     peer = Peer()
     tokens = opened(peer, 1, 3, 5, path=UNARY.path)
     peer.transport.answer(tokens[0], b"")
-    peer.transport.finish(tokens[1], Status(Code.NOT_FOUND))
+    peer.transport.finish(tokens[1], GrpcStatus(Code.NOT_FOUND))
     peer.send(pack_rst_stream(5, 8))
     metrics = peer.transport.methods[0].metrics
     assert (metrics.started, metrics.messages_received, metrics.messages_sent) == (3, 3, 1)
@@ -316,7 +316,7 @@ def test_times_of_calls_are_measured_where_that_is_asked_for() -> None:
     tokens = opened(peer, 1, 3, 5, 7, path=UNARY.path)
     clock.advance(0.2)
     peer.transport.answer(tokens[0], b"")
-    peer.transport.finish(tokens[1], Status(Code.NOT_FOUND))
+    peer.transport.finish(tokens[1], GrpcStatus(Code.NOT_FOUND))
     peer.send(pack_rst_stream(5, 8))
     clock.advance(2)
     peer.transport.lost(peer.number)

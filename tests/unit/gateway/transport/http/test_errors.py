@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from zetcd.errors import Code
-from zetcd.gateway.transport.grpc import Status
+from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.gateway.transport.http.errors import error_body, http_status, stream_error
 
 
@@ -36,6 +36,6 @@ def test_no_code_is_left_out() -> None:
 
 
 def test_bodies() -> None:
-    status = Status(Code.NOT_FOUND, 'no "x"')
+    status = GrpcStatus(Code.NOT_FOUND, 'no "x"')
     assert error_body(status) == rb'{"error":"no \"x\"","code":5,"message":"no \"x\""}'
     assert stream_error(status) == b'{"error":{"code":5,"message":"no \\"x\\""}}'

@@ -7,9 +7,9 @@ import pytest
 from tests.unit.gateway.transport.http.browser import Browser, chunk, endings, request_of
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.transport.grpc import Call, Ending, HalfClosed, Opened, StreamMessage
-from zetcd.gateway.transport.http import Answer, HttpRequest, Surface
+from zetcd.gateway.transport.http import HttpAnswer, HttpRequest, Surface
 
-ANSWER = Answer(200, "text/plain", b"fine")
+ANSWER = HttpAnswer(200, "text/plain", b"fine")
 
 
 def test_a_call_is_protobuf_by_the_time_it_is_heard_of() -> None:

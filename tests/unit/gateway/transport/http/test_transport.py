@@ -8,7 +8,7 @@ from tests.doubles.clock import ManualClock
 from tests.unit.gateway.transport.http.browser import Browser, chunk, endings, request_of
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.transport.grpc import Ending, HandlingTimes
-from zetcd.gateway.transport.http import Answer
+from zetcd.gateway.transport.http import HttpAnswer
 
 
 def test_there_is_room_for_so_many() -> None:
@@ -53,7 +53,7 @@ def test_silence_after_an_answer() -> None:
     asked = browser.get("/health")
     browser.wait(1000)
     assert not browser.is_closed, "a request that is served has its own time-out"
-    browser.transport.respond(asked.token, Answer(200, "text/plain", b""))
+    browser.transport.respond(asked.token, HttpAnswer(200, "text/plain", b""))
     browser.listen()
     browser.wait(119)
     assert not browser.is_closed

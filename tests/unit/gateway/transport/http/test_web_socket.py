@@ -13,10 +13,10 @@ from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.transport.grpc import (
     Call,
     Ending,
+    GrpcStatus,
     HalfClosed,
     Opened,
     Sent,
-    Status,
     StreamMessage,
 )
 from zetcd.gateway.transport.http import HttpEvent
@@ -100,7 +100,7 @@ def test_a_call_with_one_question() -> None:
     assert switched(browser, "/v3/election/observe") == []
     (call,) = browser.say(masked(TEXT_FRAME, b'{"name":"Zm9v"}') * 2)
     assert isinstance(call, Call), "what follows the question is not looked at"
-    browser.transport.finish(call.token, Status(Code.UNAVAILABLE, "no"))
+    browser.transport.finish(call.token, GrpcStatus(Code.UNAVAILABLE, "no"))
     browser.listen()
     (_, error), (end, _) = frames(browser)
     assert json.loads(error) == {"error": {"code": 14, "message": "no"}}

@@ -8,8 +8,8 @@ from tests.unit.gateway.transport.http.browser import Browser, chunk, request_of
 from zetcd.errors import Code
 from zetcd.gateway.etcd.proto import kv_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.gateway.transport.grpc import Call, Opened, Sent, Status, Writable
-from zetcd.gateway.transport.http import Answer, HttpRequest
+from zetcd.gateway.transport.grpc import Call, GrpcStatus, Opened, Sent, Writable
+from zetcd.gateway.transport.http import HttpAnswer, HttpRequest
 
 
 def test_an_answer_is_json() -> None:
@@ -29,7 +29,7 @@ def test_an_answer_is_json() -> None:
 def test_an_error_is_json() -> None:
     browser = Browser()
     call = browser.call("/v3/lease/revoke")
-    status = Status(Code.NOT_FOUND, "etcdserver: requested lease not found")
+    status = GrpcStatus(Code.NOT_FOUND, "etcdserver: requested lease not found")
     browser.transport.finish(call.token, status)
     browser.listen()
     code, headers, body = browser.answer()
@@ -47,7 +47,7 @@ def test_head_gets_the_head() -> None:
     browser = Browser()
     (asked,) = browser.say(request_of("HEAD", "/health"))
     assert isinstance(asked, HttpRequest)
-    browser.transport.respond(asked.token, Answer(200, "text/plain", b"fine"))
+    browser.transport.respond(asked.token, HttpAnswer(200, "text/plain", b"fine"))
     browser.listen()
     _, headers, body = browser.answer()
     assert (headers["content-length"], body) == ("4", b"")
@@ -74,7 +74,7 @@ def test_a_stream_is_lines_until_it_ends() -> None:
         assert browser.transport.send(opened.token, message) is Sent.TAKEN
     browser.listen()
     assert b'{"result":{"watch_id":"1","created":true}}\n' in browser.heard
-    browser.transport.finish(opened.token, Status(Code.UNAVAILABLE, "etcdserver: no leader"))
+    browser.transport.finish(opened.token, GrpcStatus(Code.UNAVAILABLE, "etcdserver: no leader"))
     browser.listen()
     status, headers, body = browser.answer()
     assert status == 200
@@ -85,7 +85,7 @@ def test_a_stream_is_lines_until_it_ends() -> None:
 def test_a_stream_that_fails_before_it_begins_says_so_in_its_status() -> None:
     browser = Browser()
     opened = browser.open("/v3/watch")
-    browser.transport.finish(opened.token, Status(Code.UNAVAILABLE, "etcdserver: no leader"))
+    browser.transport.finish(opened.token, GrpcStatus(Code.UNAVAILABLE, "etcdserver: no leader"))
     browser.listen()
     status, _, body = browser.answer()
     assert status == 503
@@ -142,7 +142,7 @@ def test_a_list_that_breaks_off_is_seen_to_be_broken() -> None:
     call = browser.call("/v3/kv/range")
     browser.transport.begin_message(call.token, 1000)
     browser.transport.send_part(call.token, part(b"a"))
-    browser.transport.finish(call.token, Status(Code.OUT_OF_RANGE, "compacted"))
+    browser.transport.finish(call.token, GrpcStatus(Code.OUT_OF_RANGE, "compacted"))
     browser.listen()
     assert browser.is_closed
     assert not browser.heard.endswith(b"0\r\n\r\n")
@@ -170,7 +170,7 @@ def test_answers_to_calls_that_are_over_are_dropped() -> None:
     transport.take_events()
     transport.answer(call.token, b"")
     transport.finish(call.token)
-    transport.respond(call.token, Answer(200, "text/plain", b""))
+    transport.respond(call.token, HttpAnswer(200, "text/plain", b""))
     transport.hold(call.token)
     transport.release(call.token)
     transport.send_headers(call.token)
