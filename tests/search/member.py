@@ -147,7 +147,7 @@ class Member:
         sent += self._work()
         if kind == "message":
             self._trace_lineage(what[0], what[1], before)
-        if not self.lineage and (was_founding or kind == "start") and not raft.recovery.is_mute:
+        if not self.lineage and (was_founding or kind == "start") and not raft.life.is_mute:
             self.lineage = FOUNDED
         return sent
 
@@ -167,7 +167,7 @@ class Member:
         raft = self.core._raft
         if raft.is_leader:
             raft.become_follower(raft.term, 0)
-        elif raft.recovery.is_mute:
+        elif raft.life.is_mute:
             raft.set_leader(0)
             recovery.ask_founders(raft)
         elif raft.persistence.is_state_durable(raft) and not election.awaits_own_vote(raft):
