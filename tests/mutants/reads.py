@@ -177,8 +177,8 @@ READS: Final = (
         (
             Edit(
                 "zetcd/apply/batch_execution.py",
-                "if request.term == self.term and not self.alarms.forbids_revoking:",
-                "if not self.alarms.forbids_revoking:",
+                "if request.term == self.term and not self._alarms.forbids_revoking:",
+                "if not self._alarms.forbids_revoking:",
             ),
         ),
         NamedTests(

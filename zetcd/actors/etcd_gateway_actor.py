@@ -116,13 +116,25 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
 
     async def _listen(self, loop: asyncio.AbstractEventLoop) -> None:
         calls, listeners = _Calls(self), self._listeners
-        http = self._http_server = HttpServer(self._core.http, calls, loop=loop)
+        defects = self._core.service.defects
+        http = self._http_server = HttpServer(
+            self._core.http,
+            calls,
+            loop=loop,
+            defects=defects,
+            on_accept=self._on_accept,
+            read_bytes_max=_HTTP_READ_BYTES_MAX,
+        )
         # With a listener of its own, HTTP/1.1 is not served beside gRPC (etcd).
         take_over = None if listeners.http else http.adopt
-        self._server = GrpcServer(self._core.transport, calls, loop=loop, take_over=take_over)
-        self._server.defects = http.defects = self._core.service.defects
-        self._server.on_accept = http.on_accept = self._on_accept
-        http.read_bytes_max = _HTTP_READ_BYTES_MAX
+        self._server = GrpcServer(
+            self._core.transport,
+            calls,
+            loop=loop,
+            take_over=take_over,
+            defects=defects,
+            on_accept=self._on_accept,
+        )
         if take_over is not None:
             self._server.serve_requests(take_over)
         self._listening = EtcdListening(self._config, listeners, self._server, http)

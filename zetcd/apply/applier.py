@@ -212,14 +212,19 @@ class Applier:
                 self.permissions.refresh(AuthTables(transaction))
             writer = StoreWriter(transaction, self.state, self.key_counts, slicer)
             execution = BatchExecution(
-                transaction, writer, self.lessor, self.permissions, output, limits=self._limits
+                transaction,
+                writer,
+                self.lessor,
+                self.permissions,
+                output,
+                limits=self._limits,
+                alarms=self.alarms,
+                fences=self.fences,
+                version=self.version,
+                members=self._members,
+                abilities=self._abilities,
+                now=now,
             )
-            execution.now = now
-            execution.alarms = self.alarms
-            execution.fences = self.fences
-            execution.version = self.version
-            execution.members = self._members
-            execution.abilities = self._abilities
             self.transaction, self._execution, self._pause = transaction, execution, pause
             for position, entry in enumerate(fresh):
                 self.executing, self.revision_before = entry.index, self.state.current_revision
@@ -373,15 +378,9 @@ class Applier:
     ) -> None:
         """Execute the requests of one batch, each atomic."""
         wants_responses = batch.origin.node_id == self._options.node_id
-        execution.index = entry.index
-        execution.term = entry.term
-        execution.wants_responses = wants_responses
-        execution.compact_revision = 0
-        execution.callers = batch.callers
-        execution.caller_of = batch.caller_of
-        execution.is_internal = batch.is_internal
-        execution.budgets = batch.budgets
-        execution.begin_batch(len(batch.requests), self._room_for(batch, entry))
+        execution.begin_batch(
+            batch, entry, self._room_for(batch, entry), wants_responses=wants_responses
+        )
         bodies: list[bytes] = []
         errors: list[int] = []
         kinds, failed = output.counts.kinds, output.counts.failed_kinds

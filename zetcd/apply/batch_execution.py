@@ -100,7 +100,8 @@ from zetcd.messages.limits import (
     LimitSetRequest,
     LimitSetResponse,
 )
-from zetcd.messages.node import Proposal
+from zetcd.messages.node import Proposal, ProposalBatch
+from zetcd.messages.raft import LogEntry
 from zetcd.mvcc.backend import Table, WriteTransaction
 from zetcd.mvcc.budget import Meter
 from zetcd.mvcc.compaction import bump_revision, schedule_compaction
@@ -170,7 +171,7 @@ class BatchExecution:
         - ``output.revisions`` is ascending and holds every revision whose changes the writer has listed.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - all the state that requests change
         self,
         transaction: WriteTransaction,
         writer: StoreWriter,
@@ -179,6 +180,12 @@ class BatchExecution:
         output: ApplyOutput,
         *,
         limits: Limits,
+        alarms: Alarms,
+        fences: Fences,
+        version: StoredVersion,
+        members: dict[NodeID, Member],
+        abilities: dict[NodeID, tables.Abilities],
+        now: float,
     ) -> None:
         """Execute in ``transaction``, which is that of ``writer``; everything else given is changed in place."""
         self._transaction = transaction
@@ -189,12 +196,11 @@ class BatchExecution:
         self._output = output
         self._writer = writer
         self._writer.usage = limits.usage
-        #: Changed in place, too.
-        self.alarms = Alarms()
-        self.fences: Fences | None = None
-        self.version: StoredVersion | None = None
-        self.members: dict[NodeID, Member] = {}
-        self.abilities: dict[NodeID, tables.Abilities] = {}
+        self._alarms = alarms
+        self._fences = fences
+        self._version = version
+        self._members = members
+        self._abilities = abilities
         #: Of the batch that is being executed, as in `ProposalBatch`.
         self.callers: tuple[Caller, ...] = ()
         self.caller_of = b""
@@ -208,19 +214,29 @@ class BatchExecution:
         #: Of the entry that is being executed.
         self.index: Index = 0
         self.term: Term = 0
-        self.now = 0.0
+        self.now = now
         #: A client waits for the answers.
         self.wants_responses = False
         #: Physical compaction that the answers wait for; 0 = none.
         self.compact_revision: Revision = 0
 
-    def begin_batch(self, requests: int, room_bytes: int) -> None:
-        """Prepare for a batch, given its number of requests and the bytes of keys and values its responses may have."""
+    def begin_batch(
+        self, batch: ProposalBatch, entry: LogEntry, room_bytes: int, *, wants_responses: bool
+    ) -> None:
+        """Prepare for the batch of an entry; its responses may have ``room_bytes`` of keys and values."""
+        self.index = entry.index
+        self.term = entry.term
+        self.wants_responses = wants_responses
+        self.compact_revision = 0
+        self.callers = batch.callers
+        self.caller_of = batch.caller_of
+        self.is_internal = batch.is_internal
+        self.budgets = batch.budgets
         self._response_bytes = 0
         # Members that build no responses keep no keys for them.
         self._writer.room.left = room_bytes if self.wants_responses else 0
         self._writer.room.is_exceeded = False
-        self._writer.slicer.worked(requests)
+        self._writer.slicer.worked(len(batch.requests))
 
     def give_up_responses(self) -> None:
         """Leave no room for further keys in the responses to this batch."""
@@ -234,8 +250,8 @@ class BatchExecution:
         """
         self._position = position
         try:
-            if self.alarms.active:
-                self.alarms.check(request)
+            if self._alarms.active:
+                self._alarms.check(request)
             if self._permissions.is_enabled and not self.is_internal:
                 self._caller = caller_at(self.callers, self.caller_of, position)
                 self._permissions.authorize(self._caller, request, self._keys_of_lease)
@@ -431,7 +447,7 @@ class BatchExecution:
         request = cast(LeaseExpireRequest, proposal)
         # An old leader must not end what a new leader may have renewed. Under an alarm that forbids
         # to revoke, the leases stay; the leader proposes their end again.
-        if request.term == self.term and not self.alarms.forbids_revoking:
+        if request.term == self.term and not self._alarms.forbids_revoking:
             for lease_id in request.ids:
                 if lease_id in self._lessor.leases:
                     self._revoke(lease_id)
@@ -450,44 +466,41 @@ class BatchExecution:
     def _publish(self, proposal: Proposal) -> bytes:
         request = cast(PublishRequest, proposal)
         given = request.member
-        known = self.members.get(given.id)
+        known = self._members.get(given.id)
         if known is None:
             raise MemberNotFound
         member = replace(
             known, name=given.name, client_urls=given.client_urls, native_urls=given.native_urls
         )
-        self.members[member.id] = member
+        self._members[member.id] = member
         tables.save_member(self._transaction, member)
         abilities = tables.Abilities(request.log_version, request.encryption_keys)
-        before = self.abilities.get(member.id, abilities).log_version
-        if min(before, request.log_version) < LOG_VERSION_FENCES or not self.abilities:
+        before = self._abilities.get(member.id, abilities).log_version
+        if min(before, request.log_version) < LOG_VERSION_FENCES or not self._abilities:
             # A member of an earlier version keeps no fences, and may have a stale table when it is upgraded again.
-            assert self.fences is not None
-            self.fences.clear(self._transaction)
-        self.abilities[member.id] = abilities
+            self._fences.clear(self._transaction)
+        self._abilities[member.id] = abilities
         tables.save_abilities(self._transaction, member.id, abilities)
         self._output.has_new_members = True
         self._output.publications.append(request)
-        assert self.version is not None
-        self.version.note_published(request.log_version)
+        self._version.note_published(request.log_version)
         return NIL
 
     def _cluster_version(self, proposal: Proposal) -> bytes:
         request = cast(ClusterVersionRequest, proposal)
-        assert self.version is not None
-        self.version.execute(self._transaction, request, self.index, self.term)
+        self._version.execute(self._transaction, request, self.index, self.term)
         self._output.has_new_members = True
-        return encode(DowngradeResponse(self._header(), self.version.current.is_downgrade))
+        return encode(DowngradeResponse(self._header(), self._version.current.is_downgrade))
 
     def _alarm(self, proposal: Proposal) -> bytes:
         request = cast(AlarmRequest, proposal)
         check_alarm(request)
         if request.action is AlarmAction.GET:
-            changed = self.alarms.listed(request.alarm)
+            changed = self._alarms.listed(request.alarm)
         elif request.action is AlarmAction.ACTIVATE:
-            changed = self.alarms.activate(self._transaction, request.member_id, request.alarm)
+            changed = self._alarms.activate(self._transaction, request.member_id, request.alarm)
         else:
-            changed = self.alarms.deactivate(self._transaction, request.member_id, request.alarm)
+            changed = self._alarms.deactivate(self._transaction, request.member_id, request.alarm)
         return encode(AlarmResponse(self._header(), changed))
 
     def _auth_change(self, proposal: Proposal) -> bytes:

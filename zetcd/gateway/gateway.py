@@ -31,13 +31,21 @@ class Gateway:
     ) -> None:
         """Answer clients through ``replies``; for ``awaits_leader`` see `Service`."""
         self.service: Service = Service(
-            options, replies, awaits_leader=awaits_leader, watches=self._users_and_keys
+            options,
+            replies,
+            awaits_leader=awaits_leader,
+            watches=self._users_and_keys,
+            is_connected=self._is_connected,
         )
         self.watches: Watches = Watches(self.service, options)
         self.slow_requests = slow_requests
 
     def _users_and_keys(self) -> Iterable[tuple[str, bytes]]:
         return self.watches.users_and_keys()
+
+    def _is_connected(self, number: int) -> bool:
+        """Return whether the connection with this number is still open."""
+        raise NotImplementedError
 
     def step_node(self, message: Message, now: float) -> None:
         """Consume one message from inside the node."""

@@ -35,7 +35,7 @@ from zetcd.errors import (
 )
 from zetcd.gateway import checks
 from zetcd.gateway.auth.admission import Admission
-from zetcd.gateway.auth.limits import OpenWatches
+from zetcd.gateway.auth.limits import IsConnected, OpenWatches, is_never_open
 from zetcd.gateway.destinations import Destinations, ToApply, ToRaft
 from zetcd.gateway.gate import Confirmation, Gate, need_of
 from zetcd.gateway.leader_absence import LeaderAbsence
@@ -109,6 +109,7 @@ class Service:
         *,
         awaits_leader: bool = False,
         watches: OpenWatches = tuple,
+        is_connected: IsConnected = is_never_open,
     ) -> None:
         """Start without a leader, members and a store; for ``awaits_leader`` see `ProposalQueue`."""
         self._options = options
@@ -127,7 +128,13 @@ class Service:
         )
         self.standing = self.gate.standing
         self.admission = Admission(
-            options, replies, self.gate, self.submit, self._begin, watches=watches
+            options,
+            replies,
+            self.gate,
+            self.submit,
+            self._begin,
+            watches=watches,
+            is_connected=is_connected,
         )
         self.identity = self.admission.identity
         self.guard = self.admission.guard

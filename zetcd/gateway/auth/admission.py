@@ -18,7 +18,7 @@ from zetcd.gateway import checks
 from zetcd.gateway.auth.budgets import Budgets
 from zetcd.gateway.auth.guard import CallerCallback, Guard
 from zetcd.gateway.auth.identity import Authenticator
-from zetcd.gateway.auth.limits import Limits, OpenWatches
+from zetcd.gateway.auth.limits import IsConnected, Limits, OpenWatches
 from zetcd.gateway.gate import Gate, unconfirmed
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials, Pending, Replies, begun_nothing
@@ -31,7 +31,7 @@ from zetcd.messages.watch import WatchCreateRequest
 class Admission:
     """Lets the requests of one gateway proceed, or refuses them; see the module."""
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - its collaborators
         self,
         options: GatewayOptions,
         replies: Replies,
@@ -40,6 +40,7 @@ class Admission:
         proceed: Callable[[Pending], None],
         *,
         watches: OpenWatches,
+        is_connected: IsConnected,
     ) -> None:
         """Start without a store and a leader.
 
@@ -50,6 +51,7 @@ class Admission:
             submit: takes a request from the beginning.
             proceed: takes a request whose caller is known.
             watches: yields those that count towards limits.
+            is_connected: says whether a connection that counts is still open.
         """
         self._options = options
         self._replies = replies
@@ -58,7 +60,14 @@ class Admission:
         self._proceed = proceed
         self.identity = Authenticator(options.tokens, options.wall_seconds)
         self.guard = Guard(self.identity, gate)
-        self.limits = Limits(self.identity, self.guard, replies, Budgets(options.limits), watches)
+        self.limits = Limits(
+            self.identity,
+            self.guard,
+            replies,
+            Budgets(options.limits),
+            watches=watches,
+            is_connected=is_connected,
+        )
         options.failures.user_of = self.identity.user_of
         if options.audit is not None:
             options.audit.user_of = self.identity.user_of

@@ -66,11 +66,14 @@ _RENEWALS: Final = kinds_with(Counted.RENEWAL)
 
 #: Yields user and first key of each watch.
 OpenWatches = Callable[[], Iterable[tuple[str, bytes]]]
+#: Says whether the connection with a number is still open.
+IsConnected = Callable[[int], bool]
 #: How much a request takes from a rate.
 _Charge = tuple[Rate, int]
 
 
-def _is_never_open(_connection: int) -> bool:
+def is_never_open(_connection: int) -> bool:
+    """Say that no connection is open; for a service without a gateway."""
     return False
 
 
@@ -83,7 +86,9 @@ class Limits:
         guard: Guard,
         replies: Replies,
         budgets: Budgets,
+        *,
         watches: OpenWatches,
+        is_connected: IsConnected,
     ) -> None:
         """Start without limits, as without a store."""
         self._identity = identity
@@ -100,8 +105,7 @@ class Limits:
         self._refusals: list[tuple[float, int, Pending, Rate]] = []
         self._refused_bytes = 0
         self._watches = watches
-        #: Set by who knows them.
-        self.is_connected: Callable[[int], bool] = _is_never_open
+        self._is_connected = is_connected
         self._count_at = float("-inf")
         #: For /metrics.
         self.refused_count = 0
@@ -167,7 +171,7 @@ class Limits:
 
     def _admit_connection(self, accounts: list[Account], connection: int) -> None:
         for account in accounts:
-            refusal = account.refusal_of_connection(connection, self.is_connected)
+            refusal = account.refusal_of_connection(connection, self._is_connected)
             if refusal is not None:
                 self.refused_count += 1
                 raise refusal

@@ -44,6 +44,7 @@ from zetcd.gateway.etcd.metrics import (
     identity_metrics,
     zero_call_metrics,
 )
+from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.ranges import RangeAsker, RangeStreamAsker
 from zetcd.gateway.etcd.recipes import Recipes
 from zetcd.gateway.etcd.replies import EtcdReplies, Recipient
@@ -163,8 +164,17 @@ class EtcdGateway(Gateway):
         self._pending_max = options.limits.pending_requests_max
         self._responses = Responses(options.cluster_id, options.node_id)
         slow_requests = SlowRequests(options.slow_request_seconds)
-        self._replies = EtcdReplies(self._calls, slow_requests, options.audit, options.failures)
-        self._outbox = self._replies.outbox
+        self._outbox = Outbox(
+            self._calls, on_defect=self._fail_call, on_overflow=self._end_slow_call
+        )
+        self._replies = EtcdReplies(
+            self._outbox,
+            slow_requests,
+            options.audit,
+            options.failures,
+            call_of=self.call_of,
+            connection_of=self._connection_of,
+        )
         super().__init__(options, self._replies, slow_requests, awaits_leader=True)
         self._endpoints = Endpoints(
             self.http,
@@ -193,21 +203,12 @@ class EtcdGateway(Gateway):
         self.calls_count = 0
         self._client_versions = ClientVersions()
         self._handlers = self._handlers_of_calls()
-        self._connect_parts()
 
     def _unary_by_method(self, methods: Mapping[str, Method]) -> dict[Method, Unary]:
         range_streams = RangeStreamAsker(self._outbox, self._responses)
         large = LargeResponses(self._calls, self._outbox, self._responses)
         by_path = unary_methods(self._calls, self._responses, self._ranges, range_streams, large)
         return {methods[path]: unary for path, unary in by_path.items()}
-
-    def _connect_parts(self) -> None:
-        """Let limits, replies and outbox find calls, and end them."""
-        self.service.limits.is_connected = self._is_connected
-        self._replies.call_of = self.call_of
-        self._replies.connection_of_call = self._connection_of
-        self._replies.on_defect = self._outbox.on_defect = self._fail_call
-        self._outbox.on_overflow = self._end_slow_call
 
     def _connection_of(self, token: int) -> int:
         """Return a number for the connection of a call, of either transport; 0 = it has none."""

@@ -60,18 +60,24 @@ class Outbox:
         - ``_due`` has the calls whose first item is a job.
     """
 
-    def __init__(self, transport: CallTransport, stream_bytes_max: int = STREAM_BYTES_MAX) -> None:
-        """Keep nothing yet."""
-        self._transport = transport
+    def __init__(
+        self,
+        transport: CallTransport,
+        stream_bytes_max: int = STREAM_BYTES_MAX,
+        *,
+        on_defect: Callable[[int, Exception], None] = _raise,
+        on_overflow: Callable[[int, ZetcdError], None] = _raise,
+    ) -> None:
+        """Keep nothing yet. Each callback ends a call, whatever owns it, and has it forgotten here."""
+        self.transport = transport
         self._stream_bytes_max = stream_bytes_max
         self._waiting: dict[int, _Waiting] = {}
         self._due: dict[int, _Waiting] = {}
         self._now = 0.0
         self.stream_bytes = 0
         self.answer_bytes = 0
-        #: Set by the gateway: each ends a call, whatever owns it, and has it forgotten here.
-        self.on_defect: Callable[[int, Exception], None] = _raise
-        self.on_overflow: Callable[[int, ZetcdError], None] = _raise
+        self.on_defect = on_defect
+        self._on_overflow = on_overflow
 
     def is_full(self, token: int) -> bool:
         """Whether something of this call waits."""
@@ -79,12 +85,12 @@ class Outbox:
 
     def send(self, token: int, message: bytes) -> None:
         """Send a message, now or later."""
-        if token in self._waiting or self._transport.send(token, message) is Sent.FULL:
+        if token in self._waiting or self.transport.send(token, message) is Sent.FULL:
             self._keep(self._waiting_of(token, False, False), message, len(message))
 
     def send_part(self, token: int, part: bytes) -> None:
         """Send the next bytes of a message that was announced, now or later."""
-        if token in self._waiting or self._transport.send_part(token, part) is Sent.FULL:
+        if token in self._waiting or self.transport.send_part(token, part) is Sent.FULL:
             self._keep(self._waiting_of(token, True, False), part, len(part))
 
     def send_later(self, token: int, job: Job, size: int) -> None:
@@ -122,7 +128,7 @@ class Outbox:
         """End a call after what waits."""
         waiting = self._waiting.get(token)
         if waiting is None:
-            self._transport.finish(token, status)
+            self.transport.finish(token, status)
         elif waiting.status is None:
             waiting.status = status
 
@@ -131,7 +137,7 @@ class Outbox:
         waiting = self._waiting.get(token)
         if waiting is None:
             return True
-        send = self._transport.send_part if waiting.are_parts else self._transport.send
+        send = self.transport.send_part if waiting.are_parts else self.transport.send
         while waiting.items:
             item, size = waiting.items[0]
             if not isinstance(item, bytes):
@@ -144,7 +150,7 @@ class Outbox:
             self._count(waiting, -size)
         del self._waiting[token]
         if waiting.status is not None:
-            self._transport.finish(token, waiting.status)
+            self.transport.finish(token, waiting.status)
         return True
 
     def forget(self, token: int) -> None:
@@ -205,7 +211,7 @@ class Outbox:
                 must_end = is_over and self.stream_bytes > limit * 3 // 4
             if must_end:
                 detail = f"{waiting.size} bytes wait for this call, and {limit} may wait for all"
-                self.on_overflow(token, ClientTooSlow(detail))
+                self._on_overflow(token, ClientTooSlow(detail))
 
     @property
     def has_jobs(self) -> bool:

@@ -15,7 +15,6 @@ from zetcd.errors import ZetcdError
 from zetcd.gateway.audit.audit import Audit
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.auth.failure_log import FailureLog
-from zetcd.gateway.etcd.call_transport import CallTransport
 from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.statuses import error_of_body
 from zetcd.gateway.pending import Pending
@@ -44,10 +43,6 @@ class Recipient(Protocol):
         ...
 
 
-def _raise(_token: int, error: Exception) -> None:
-    raise error
-
-
 def _same(request_id: int) -> int:
     return request_id
 
@@ -60,27 +55,35 @@ class EtcdReplies:
 
     def __init__(
         self,
-        transport: CallTransport,
+        outbox: Outbox,
         slow: SlowRequests | None = None,
         audit: Audit | None = None,
         failures: FailureLog | None = None,
+        *,
+        call_of: Callable[[int], int] = _same,
+        connection_of: Callable[[int], int] = _same,
     ) -> None:
-        """Start without requests; ``transport`` knows which clients read."""
+        """Start without requests.
+
+        Args:
+            outbox: knows which clients read, and ends the call whose asker has raised.
+            slow: hears of slow requests.
+            audit: hears of every request.
+            failures: hears of every failed request.
+            call_of: returns the token of the call that a request belongs to, 0 = of none.
+            connection_of: returns a number for the connection of a call.
+        """
         self._slow = slow or SlowRequests()
         self._audit = audit
         self._failures = failures or FailureLog()
         #: Time of the current turn, in monotonic seconds.
         self.now = 0.0
-        self._transport = transport
-        self.outbox = Outbox(transport)
+        self._transport = outbox.transport
+        self._outbox = outbox
         self._open: dict[int, Pending] = {}
         self._last_inner_id = 0
-        #: Set by the gateway: returns the token of the call that a request belongs to, 0 = of none.
-        self.call_of: Callable[[int], int] = _same
-        #: Set by the gateway: returns a number for the connection of a call.
-        self.connection_of_call: Callable[[int], int] = _same
-        #: Set by the gateway: ends the call whose asker has raised.
-        self.on_defect: Callable[[int, Exception], None] = _raise
+        self._call_of = call_of
+        self._connection_of = connection_of
         #: Counters for status.
         self.errors_count = 0
 
@@ -120,7 +123,7 @@ class EtcdReplies:
             return
         self._close(pending)
         request_id = pending.request_id
-        token = request_id if request_id >= 0 else self.call_of(request_id)
+        token = request_id if request_id >= 0 else self._call_of(request_id)
         try:
             if self._audit is not None:
                 self._audit.answered(pending, response)
@@ -128,7 +131,7 @@ class EtcdReplies:
             if self.now - pending.started > self._slow.seconds_max and request_id >= 0:
                 self._slow.note(pending, self.now, response)
         except Exception as error:
-            self.on_defect(token, error)
+            self._outbox.on_defect(token, error)
 
     def answer_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
         """End the request with a response that another actor encoded."""
@@ -146,11 +149,11 @@ class EtcdReplies:
 
     def connection_of(self, pending: Pending) -> int:
         """Return a number for the connection of a request; 0 = it has none."""
-        return self.connection_of_call(self.call_of(pending.request_id))
+        return self._connection_of(self._call_of(pending.request_id))
 
     def unsent_bytes(self) -> int:
         """Return what the large responses hold that are made and not yet sent."""
-        return self.outbox.answer_bytes
+        return self._outbox.answer_bytes
 
     def can_take(self, pending: Pending, now: float) -> bool:
         """Whether the client reads its answers, so that one that may be big can be made for it."""
@@ -159,7 +162,7 @@ class EtcdReplies:
         if token < 0:
             return True
         return self._transport.takes_answer(token, now, is_small=is_small) and (
-            is_small or not self.outbox.is_full(token)
+            is_small or not self._outbox.is_full(token)
         )
 
     def taken_bytes(self, pending: Pending) -> int:
@@ -176,7 +179,7 @@ class EtcdReplies:
             return
         self._close(pending)
         self.errors_count += 1
-        token = self.call_of(pending.request_id)
+        token = self._call_of(pending.request_id)
         try:
             self._failures.failed(pending, error, self.now)
             if self._audit is not None:
@@ -185,7 +188,7 @@ class EtcdReplies:
             if self.now - pending.started > self._slow.seconds_max and pending.request_id >= 0:
                 self._slow.note(pending, self.now)
         except Exception as defect:
-            self.on_defect(token, defect)
+            self._outbox.on_defect(token, defect)
 
     def fail_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
         """End the request with an encoded `ErrorBody`."""

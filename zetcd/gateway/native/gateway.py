@@ -123,13 +123,11 @@ class NativeGateway(Gateway):
         self._sessions: dict[bytes, Session] = {}
         slow_requests = SlowRequests(options.slow_request_seconds)
         self._replies = NativeReplies(
-            self._sessions, slow_requests, options.audit, options.failures
+            self._sessions, self._applied_index, slow_requests, options.audit, options.failures
         )
         super().__init__(options, self._replies, slow_requests)
-        self._replies.applied_index = self.service.applied_index
         self._watch = WatchFrames(self.watches, self._send_away)
         self._session_ids: set[int] = set()
-        self.service.limits.is_connected = lambda number: number in self._session_ids
         #: Sessions with frames that their pipe did not take, and when to try again.
         self._blocked: dict[bytes, float] = {}
         #: GOAWAYs that the pipe did not take, and until when to try.
@@ -141,6 +139,12 @@ class NativeGateway(Gateway):
         self.frames_count = 0
         self.dismissed_count = 0
         self._refusals: Counter[str] = Counter()
+
+    def _applied_index(self) -> int:
+        return self.service.applied_index()
+
+    def _is_connected(self, number: int) -> bool:
+        return number in self._session_ids
 
     # --- frames of clients ------------------------------------------------------------------------
 

@@ -60,6 +60,7 @@ class NativeReplies:
     def __init__(
         self,
         sessions: dict[bytes, Session],
+        applied_index: Callable[[], int],
         slow: SlowRequests | None = None,
         audit: Audit | None = None,
         failures: FailureLog | None = None,
@@ -76,8 +77,8 @@ class NativeReplies:
         self._large = LargeFrames()
         #: Requests without an answer, over all sessions.
         self.pending_count = 0
-        #: Returns the index of the last entry in the store; set by the gateway.
-        self.applied_index: Callable[[], int] = int
+        #: Returns the index of the last entry in the store.
+        self._applied_index = applied_index
         #: Counters for status.
         self.errors_count = 0
 
@@ -213,7 +214,7 @@ class NativeReplies:
             if bytes(body) == FENCED_BODIES[BELOW_FLOOR]:
                 # What the client sends behind its PONG was sent after this index.
                 self.frames.append(
-                    (routing_id, pack_frame(_PING, INDEX_PING | self.applied_index()))
+                    (routing_id, pack_frame(_PING, INDEX_PING | self._applied_index()))
                 )
             self.frames.append((routing_id, pack_frame(_ERR, pending.request_id, body)))
             if self._audit is not None:

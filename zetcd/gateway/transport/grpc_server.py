@@ -118,13 +118,16 @@ class SocketServer(Generic[E]):
         - A turn is scheduled whenever `transport` has events or output.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - its collaborators
         self,
         transport: SocketTransport[E],
         application: Application[E],
         *,
         loop: asyncio.AbstractEventLoop,
         take_over: TakeOver | None = None,
+        defects: Defects | None = None,
+        on_accept: Callable[[], None] | None = None,
+        read_bytes_max: int = READ_BYTES_MAX,
     ) -> None:
         """Serve nothing yet; ``take_over``, if any, gets what the transport does not speak."""
         self.transport = transport
@@ -137,11 +140,11 @@ class SocketServer(Generic[E]):
         self.admits: Callable[[asyncio.Transport], bool] | None = None
         #: Returns the user that a connection's certificate stands for, empty = none; None = none does.
         self.user_of: Callable[[asyncio.Transport], str] | None = None
-        self.defects = Defects()
+        self.defects = defects or Defects()
         #: Hears of each connection before its handshake; None = nobody does.
-        self.on_accept: Callable[[], None] | None = None
+        self.on_accept = on_accept
         #: Bytes of one connection that are parsed before the others have their turn.
-        self.read_bytes_max = READ_BYTES_MAX
+        self.read_bytes_max = read_bytes_max
         self._is_turn_due = False
         self._timer: asyncio.Handle | None = None
         #: When the timer is due; uvloop's handles of timers that are due at once do not say.

@@ -13,6 +13,7 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.gateway import batching
+from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.replies import EtcdReplies
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.service import Service
@@ -32,7 +33,7 @@ class Writer:
 
     def __init__(self, info: LeaderInfo = NOBODY) -> None:
         self.now = 100.0
-        self.replies = EtcdReplies(Transport([]))
+        self.replies = EtcdReplies(Outbox(Transport([])))
         self.service = Service(options_of(), self.replies, awaits_leader=True)
         self.service.step(info, self.now)
         self.errors: dict[int, ZetcdError] = {}

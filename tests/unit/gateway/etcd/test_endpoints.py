@@ -13,6 +13,7 @@ from tests.unit.gateway.transport.http.browser import Browser, request_of
 from zetcd.errors import NoLeader, ZetcdError
 from zetcd.gateway.etcd.debug import PPROF_PATHS, Process, vars_answer
 from zetcd.gateway.etcd.endpoints import Endpoints, endpoints
+from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.replies import EtcdReplies
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.transport.grpc import Transport
@@ -43,7 +44,7 @@ class Member:
     is_recovering: bool = False
     is_apply_busy: bool = False
     on: tuple[AlarmType, ...] = ()
-    replies: EtcdReplies = field(default_factory=lambda: EtcdReplies(Transport([])))
+    replies: EtcdReplies = field(default_factory=lambda: EtcdReplies(Outbox(Transport([]))))
     reads: list[Pending] = field(default_factory=list)
     scrapes: list[int] = field(default_factory=list)
 

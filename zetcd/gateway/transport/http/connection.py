@@ -33,6 +33,7 @@ class HttpShared:
         options: HttpOptions,
         bindings: Mapping[str, Binding],
         endpoints: Mapping[Surface, frozenset[str]],
+        defects: Defects,
     ) -> None:
         """Start without connections."""
         self.options = options
@@ -46,7 +47,7 @@ class HttpShared:
         self.turn_work = 0
         #: Bytes of the messages whose JSON is being collected.
         self.collecting_bytes = 0
-        self.defects = Defects()
+        self.defects = defects
         #: Requests that the application was told of, and the connection of each.
         self.open: dict[int, HttpConnection] = {}
         self.last_token = HTTP_TOKENS

@@ -52,8 +52,7 @@ class HttpTransport:
     ) -> None:
         """Serve calls by path, and let the application serve the ``endpoints``."""
         self.options = options or HttpOptions()
-        self._shared = HttpShared(self.options, bindings, endpoints)
-        self._shared.defects = defects or Defects()
+        self._shared = HttpShared(self.options, bindings, endpoints, defects or Defects())
         self._connections: dict[int, HttpConnection] = {}
         self._last_number = 0
         #: While this is set, background work waits.
