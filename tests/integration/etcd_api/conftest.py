@@ -1,4 +1,4 @@
-"""One cluster for all tests of the etcd API that hurt nobody, and clients of each member."""
+"""One cluster for the tests of a file that hurt nobody, and clients of each member."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.integration.etcd_api.go_programs import program
 from tests.integration.etcd_api.stubs import EtcdClient
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def etcd_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Yield three members, shared: tests use keys of their own."""
     extra = 'metrics = "extensive"\nenable-pprof = true\n'
