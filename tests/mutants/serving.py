@@ -8,9 +8,9 @@ from tests.mutants.mutant import Edit, Mutant, NamedTests, Seeds
 
 _GATE: Final = "zetcd/gateway/gate.py"
 _RULE: Final = "zetcd/health/serving.py"
-_STANDING: Final = "zetcd/actors/raft/standing.py"
+_STANDING: Final = "zetcd/actors/raft/health.py"
 _GATE_TESTS: Final = "tests/unit/gateway/test_gate.py"
-_RAFT_TESTS: Final = "tests/unit/actors/raft/test_standing.py"
+_RAFT_TESTS: Final = "tests/unit/actors/raft/test_health.py"
 
 
 def _named(file: str, test: str, why: str) -> NamedTests:

@@ -204,7 +204,7 @@ SNAPSHOTS: Final = (
         "store believed on another mount",
         "the marker names boot, device and inode, and all are the same after a disk was unmounted too early",
         (Edit(_LMDB_TRUST, " {mount_of(directory)}", ""),),
-        NamedTests(("tests/unit/runtime/files/test_mounts.py",), _NO_PAGES),
+        NamedTests(("tests/unit/runtime/lmdb/test_trust.py",), _NO_PAGES),
     ),
     Mutant(
         "map as large as the quota",
@@ -223,12 +223,12 @@ SNAPSHOTS: Final = (
         "a slow copy keeps freed pages until the store cannot be written any more",
         (
             Edit(
-                "zetcd/runtime/lmdb/page_copy.py",
+                "zetcd/runtime/lmdb/pages.py",
                 "        if room < 0:\n",
                 "        if room < -(1 << 62):\n",
             ),
         ),
-        NamedTests(("tests/unit/runtime/lmdb/test_page_copy.py",), _NO_PAGES),
+        NamedTests(("tests/unit/runtime/lmdb/test_pages.py",), _NO_PAGES),
     ),
     Mutant(
         "part of a snapshot kept on a full disk",

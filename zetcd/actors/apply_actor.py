@@ -28,12 +28,11 @@ from zetcd.actors.actor import (
     Actor,
     gateway_addresses,
 )
-from zetcd.actors.apply.alarm_log import AlarmLog
 from zetcd.actors.apply.answers import Answers
-from zetcd.actors.apply.auth_log import say_auth_changes
 from zetcd.actors.apply.background_work import BackgroundWork, Store
 from zetcd.actors.apply.entry_mark import EntryMark
 from zetcd.actors.apply.leader_duties import LeaderDuties
+from zetcd.actors.apply.log_lines import AlarmLog, say_auth_changes
 from zetcd.actors.apply.long_entry import Interrupted, LongEntry
 from zetcd.actors.apply.members import Members
 from zetcd.actors.apply.metrics import ApplyMetrics

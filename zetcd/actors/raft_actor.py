@@ -19,7 +19,7 @@ import structlog
 from zetcd.actors.actor import APPLY, SNAPSHOT, SUPERVISOR, WAL, WATCH, Actor, gateway_addresses
 from zetcd.actors.raft.answer_route import AnswerRoute
 from zetcd.actors.raft.apply_feed import ApplyFeed
-from zetcd.actors.raft.health import HealthExchange
+from zetcd.actors.raft.health import HealthExchange, with_standing, with_store_kept
 from zetcd.actors.raft.history_log import HistoryLog
 from zetcd.actors.raft.liveness import LivenessCheck
 from zetcd.actors.raft.log_release import RaftLogRelease
@@ -30,7 +30,6 @@ from zetcd.actors.raft.peers import Peers
 from zetcd.actors.raft.proposals import Proposals
 from zetcd.actors.raft.reads import Reads
 from zetcd.actors.raft.setting import error_number, raft_options
-from zetcd.actors.raft.standing import with_standing, with_store_kept
 from zetcd.actors.raft.versions import PeerVersions
 from zetcd.actors.run import ActorSetting
 from zetcd.config import Config

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, get_args
 
-from zetcd.lease.lease import least_ttl
+from zetcd.lease.lessor import least_ttl
 from zetcd.messages.auth import AuthChange
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, PutTTLRequest, RequestOp, TxnRequest

@@ -41,7 +41,7 @@ from zetcd.errors import (
     RequestTooManyRequests,
     ZetcdError,
 )
-from zetcd.lease.lease import least_ttl
+from zetcd.lease.lessor import least_ttl
 from zetcd.messages.auth import Caller
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
 from zetcd.messages.kv import ResponseHeader

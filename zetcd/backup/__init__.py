@@ -9,15 +9,15 @@ How it works
 Files
     archiver     one log into one archive, step by step     run          ``run``: pauses, signals, log
     repository   one cluster's objects in an object store   stores       directories, buckets, encrypted files
-    join         makes few segments of many                 repair       writes missing segments again
-    base_backup  ``now``: a base backup from the archive    base_upload  uploads one while changes continue
+    join         makes few segments of many
+    base_backup  ``now``: a base backup from the archive
     replay       a store as it was                          restore      ``restore``: a new cluster at some point
     listing      ``list``: what can be restored             verify       ``verify``: reads and executes everything
     inspect      ``log`` and ``get``: changes and old keys  prove        ``prove``: compares with the running cluster
     revert       ``revert``: puts keys back                 prune        ``prune``: removes what is no longer needed
     export       ``export``: a snapshot file for etcd
     points       what a revision or time stands for         typed_times  times and durations as people type them
-    catalog      the archives in an object store            continuity   which archive a log continues
+    catalog      the archives in an object store            continuity   which archive a log continues; its repair
     records      history, manifests and key periods         mark         ``mark``: names a point
     member_state how far the member is                      member_files its checkpoints and its stopped store
     base_schedule  when a base backup is written            maintenance  scheduled proofs and pruning

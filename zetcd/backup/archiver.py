@@ -33,12 +33,13 @@ from zetcd.backup.continuity import (
     claim,
     compare,
     continued,
+    digest_of,
     history_of,
+    repair,
 )
 from zetcd.backup.join import Joiner
 from zetcd.backup.listing import Listed, listed
 from zetcd.backup.member_state import Seen
-from zetcd.backup.repair import digest_of, repair
 from zetcd.backup.repository import StoredArchive
 from zetcd.errors import (
     ArchiveMismatch,

@@ -35,8 +35,7 @@ Files
     recipe                  the steps of lock and election       grpc            the etcd API instead
     requests, txn           what a call sends                    watch_stream    one watch
     options                 endpoints, time limits, sizes        snapshot        parts to one file
-    login                   who the session speaks for
-    endpoint_names          addresses of endpoints with names    web             URLs of the etcd API, TLS
+    login                   who the session speaks for           web             URLs of the etcd API, TLS
     ports                   what listens on a wrong port         call            one call until it ends
     curve                   keys of encrypted native endpoints   fence           writes without an answer
     claims                  what a lease holds and cleans up     responses       decoders

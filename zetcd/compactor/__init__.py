@@ -11,9 +11,6 @@ How it works
                 the first compaction after one whole period, then one each period, at most an hour apart.
     revision    keep a number of revisions; checked every five minutes.
 
-Files
-    `compactor` is the common interface; `periodic` and `revision` are the two modes.
-
 Worked example, ``periodic``, retention 1h, one write a second
 
     ::
@@ -27,8 +24,11 @@ Not implemented
     first compaction comes a whole period after the start of the member that leads.
 """
 
-from zetcd.compactor.compactor import Compactor, CompactorInput
-from zetcd.compactor.periodic import PeriodicCompactor
-from zetcd.compactor.revision import RevisionCompactor
+from zetcd.compactor.compactor import (
+    Compactor,
+    CompactorInput,
+    PeriodicCompactor,
+    RevisionCompactor,
+)
 
 __all__ = ["Compactor", "CompactorInput", "PeriodicCompactor", "RevisionCompactor"]

@@ -9,15 +9,12 @@ How it works
 
 Files
     urls, native_urls    reading URLs, and dividing them among gateways
-    free_ports           port 0 becomes a free port
     membership_id        ids of members and cluster, computed as etcd does
     auth_token           which kind of tokens, and their keys
     auto_compaction      what a retention means in each mode
     peer_security        URLs and certificates that fit together
     cipher_suites        Go's names of cipher suites, and OpenSSL's
-    reachability         addresses that are advertised and not listened on
     warnings             settings that work and are probably a mistake
-    text_file            the text of a file, in any usual encoding
 
 Worked example
     >>> config = parse_config('name = "a"\nelection-timeout = 2000\n[raft]\nnice = 0\n')

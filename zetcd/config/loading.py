@@ -5,9 +5,12 @@ The only place that asks the environment: where temporary directories are, and w
 
 from __future__ import annotations
 
+import codecs
 import dataclasses
 import hashlib
 import os
+import re
+import socket
 import tempfile
 import tomllib
 from collections.abc import Mapping
@@ -15,9 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from zetcd.config.cross_checks import needed_limits, validate, validate_founder
-from zetcd.config.free_ports import with_free_ports
 from zetcd.config.rules import Section, key_of, read_section, shown, unknown_key
-from zetcd.config.text_file import read_text
 from zetcd.config.tree import SECTIONS, Config
 from zetcd.config.urls import format_initial_cluster, parse_initial_cluster, with_address
 from zetcd.errors import ConfigError, Problem
@@ -35,6 +36,53 @@ _SEGMENTS: Final = "????????-????????????????.wal"
 _RUNTIME_NAME: Final = "run"
 #: Longest name of a socket within the runtime directory.
 _SOCKET_NAME_LONGEST: Final = "etcd-gateway-255"
+#: URLs to listen on, and those that tell others about them.
+_LISTS: Final = (
+    ("listen_peer_urls", "initial_advertise_peer_urls"),
+    ("listen_client_urls", "advertise_client_urls"),
+    ("listen_native_client_urls", "advertise_native_client_urls"),
+    ("listen_client_http_urls", ""),
+    ("listen_metrics_urls", ""),
+)
+_PORT_0: Final = re.compile(r"(?<=:)0(?=/?(?:,|$))")
+#: Marks at the beginning of a file, and what they mean; the longer ones first, as they begin like others.
+_MARKS: Final = (
+    (codecs.BOM_UTF32_LE, "utf-32-le"),
+    (codecs.BOM_UTF32_BE, "utf-32-be"),
+    (codecs.BOM_UTF8, "utf-8"),
+    (codecs.BOM_UTF16_LE, "utf-16-le"),
+    (codecs.BOM_UTF16_BE, "utf-16-be"),
+)
+
+
+def read_text(path: Path) -> str:
+    r"""Return the text of a file in UTF-8, or in what its byte-order mark says; lines end with ``\n``.
+
+    Raises:
+        OSError: it cannot be read.
+        ValueError: it is no such text; the message names the line.
+    """
+    content = path.read_bytes()
+    mark, encoding = next(
+        ((mark, encoding) for mark, encoding in _MARKS if content.startswith(mark)),
+        (b"", _unmarked(content)),
+    )
+    content = content[len(mark) :]
+    try:
+        text = content.decode(encoding)
+    except UnicodeDecodeError as error:
+        line = content.count(b"\n", 0, error.start) + 1
+        raise ValueError(
+            f"line {line} is not {encoding.upper()}: byte 0x{content[error.start]:02x}"
+        ) from None
+    return text.replace("\r\n", "\n").replace("\r", "\n")
+
+
+def _unmarked(content: bytes) -> str:
+    """Return the encoding of a file without a mark: its first character is an ASCII one."""
+    if content[1:2] == b"\0":
+        return "utf-16-le"
+    return "utf-16-be" if content[:1] == b"\0" else "utf-8"
 
 
 def _places() -> dict[str, str]:
@@ -231,3 +279,34 @@ def spare_runtime_dir(config: Config) -> Path | None:
     data_dir = Path(config.data_dir)
     is_default = Path(config.runtime_dir) == data_dir / _RUNTIME_NAME
     return _short_runtime_dir(data_dir) if is_default else None
+
+
+# --- port 0: a free port stands there instead, wherever the member names it -----------------------
+
+
+def with_free_ports(config: Config) -> Config:
+    """Return ``config`` with a free port for each port 0 that it listens on.
+
+    What is advertised with port 0, and this member's place in ``initial-cluster``, get the port of the first.
+    """
+    changes: dict[str, object] = {}
+    for listening, advertised in _LISTS:
+        urls: tuple[str, ...] = getattr(config, listening)
+        ports = {url: _free_port() for url in urls if _PORT_0.search(url)}
+        if not ports:
+            continue
+        first = next(iter(ports.values()))
+        changes[listening] = tuple(_PORT_0.sub(ports.get(url, ""), url) for url in urls)
+        if advertised:
+            told: tuple[str, ...] = getattr(config, advertised)
+            changes[advertised] = tuple(_PORT_0.sub(first, url) for url in told)
+        if listening == "listen_peer_urls":
+            changes["initial_cluster"] = _PORT_0.sub(first, config.initial_cluster)
+    # Each value has the type of what it replaces.
+    return dataclasses.replace(config, **changes) if changes else config  # type: ignore[arg-type]
+
+
+def _free_port() -> str:
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return str(probe.getsockname()[1])

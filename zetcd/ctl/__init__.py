@@ -17,11 +17,11 @@ Commands
     `snapshot`, `check`, `user`, `role`, `limit`, `auth` and `status` have the commands of their names.
     `replace` has member replace, `mirror` make-mirror, `browse` overview, children and history,
     `downgrade` the way back to the previous release,
-    `about` version, help and completion, and `absent` the commands that are not implemented.
+    and `about` version, help and completion.
 
 Files
     `groups` finds the command by an unambiguous beginning. `txn_syntax` reads interactive transactions.
-    `new_member` prints what a new member is started with. `password` asks for passwords, `secrecy` hides them.
+    `password` asks for passwords, `secrecy` hides them.
     `go_text` writes numbers and strings as Go does, and `exits` has the exit codes.
 
 Worked example

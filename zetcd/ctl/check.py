@@ -12,7 +12,6 @@ from typing import Final, NamedTuple
 import click
 
 from zetcd.client import AsyncClient
-from zetcd.ctl.absent import absent
 from zetcd.ctl.cli import Cli, command, emit
 from zetcd.ctl.exits import CtlError, Exit, bad_arguments
 from zetcd.ctl.groups import CtlGroup
@@ -187,4 +186,21 @@ async def _show_progress(until: float) -> None:
 
 
 check.add_command(perf)
+
+
+def absent(name: str) -> click.Command:
+    """Return a command that takes anything and does nothing but say that it is not there yet."""
+
+    @click.command(
+        name,
+        short_help="Not implemented yet",
+        context_settings={"ignore_unknown_options": True, "allow_extra_args": True},
+    )
+    def refuse() -> None:
+        """Not implemented yet."""
+        raise CtlError("not implemented yet")
+
+    return refuse
+
+
 check.add_command(absent("datascale"))

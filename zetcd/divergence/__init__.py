@@ -27,7 +27,7 @@ A comparison that failed is not passed
     round is repeated at once, since by then all have the compaction.
 
 Files
-    comparison   hashes → who differs              round    one comparison of all members
+    round        one comparison of all members: hashes → who differs
     schedule     when a round begins, and a tally
 
     The hashes themselves: `zetcd.mvcc.hash`, driven by `zetcd.actors.snapshot.hash_jobs`.
@@ -37,8 +37,14 @@ Not implemented
     compares those. A member that joined with an already wrong snapshot of the leader is equal to it.
 """
 
-from zetcd.divergence.comparison import Comparison, MemberHash, Outcome, compare_hashes
-from zetcd.divergence.round import Round, RoundResult
+from zetcd.divergence.round import (
+    Comparison,
+    MemberHash,
+    Outcome,
+    Round,
+    RoundResult,
+    compare_hashes,
+)
 from zetcd.divergence.schedule import RandomSource, Schedule
 
 __all__ = [

@@ -5,8 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final, Protocol
 
-from zetcd.divergence.comparison import Outcome
-from zetcd.divergence.round import RoundResult
+from zetcd.divergence.round import Outcome, RoundResult
 
 #: Rounds spread over this share of the interval, so that clusters on one disk do not hash together.
 JITTER_SHARE: Final = 0.25

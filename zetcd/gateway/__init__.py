@@ -40,7 +40,6 @@ Files
     leader_questions  keep-alive, time-to-live        audit             who did what; slow requests
     member_changes    changes of the members          routing           checks and routes each request
     maintenance       status, snapshots, ...          destinations      the parts that routes lead to
-    overviews         asks the supervisor for overviews
     watches           the watch streams of both protocols, and of locks and elections
     quota             refuses what a full store cannot take
     fencing           secrets of sessions, ids of their writes
@@ -48,7 +47,7 @@ Files
     timeouts          ends requests whose time is up
     leader_absence    ends streams that want a leader
     reads             the steps of each kind of read  read_queue        whose step is next
-    checks, lease_ids, pending, options
+    checks, pending, options
 
 Not implemented
     REDIRECT: a follower serves everything itself.

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import cast
+
 from zetcd.gateway.auth.admission import Admission
+from zetcd.gateway.auth.guard import Guard
 from zetcd.gateway.auth.logins import Logins
 from zetcd.gateway.batching import ProposalQueue
 from zetcd.gateway.gate import Gate
@@ -10,11 +14,12 @@ from zetcd.gateway.leader_questions import LeaderQuestions
 from zetcd.gateway.maintenance import Maintenance
 from zetcd.gateway.member_changes import MemberChanges
 from zetcd.gateway.options import GatewayOptions
-from zetcd.gateway.overviews import Overviews
-from zetcd.gateway.pending import Replies
+from zetcd.gateway.pending import Pending, Replies
 from zetcd.gateway.quota import Quota
 from zetcd.gateway.read_rounds import ReadRounds
 from zetcd.gateway.read_server import ReadServer
+from zetcd.messages.browse import OverviewRequest, OverviewResponse
+from zetcd.messages.cluster import StatusRequest
 from zetcd.messages.kv import (
     ResponseHeader,
 )
@@ -25,6 +30,7 @@ from zetcd.messages.node import (
     LeaderInfo,
     LeaderRequest,
     MemberTable,
+    OverviewAnswer,
     OverviewQuery,
     PasswordCheck,
     PasswordHash,
@@ -39,6 +45,39 @@ from zetcd.messages.node import (
 ToRaft = Propose | ReadIndex | LeaderRequest | TransferLeader | RaftStatusRequest | ChangeMember
 #: Questions to apply, and those to snapshot, password and the supervisor.
 ToApply = ApplyWait | Defragment | SnapshotRead | PasswordCheck | PasswordHash | OverviewQuery
+
+
+class Overviews:
+    """Asks the supervisor for overviews. It answers from memory, so they need no quorum."""
+
+    def __init__(
+        self, replies: Replies, guard: Guard, header: Callable[[], ResponseHeader]
+    ) -> None:
+        """Start empty."""
+        self._replies = replies
+        self._guard = guard
+        self._header = header
+        self._waiting: dict[int, Pending] = {}
+        self._last_id = 0
+
+    def ask(self, pending: Pending) -> OverviewQuery:
+        """Return the question. A caller who may not ask for the status gets only the verdict, which is public."""
+        caller = pending.caller
+        needs_user = caller is not None and not self._guard.seems_allowed(caller, StatusRequest())
+        self._last_id += 1
+        self._waiting[self._last_id] = pending
+        since = cast(OverviewRequest, pending.request).since
+        return OverviewQuery(self._last_id, since, needs_user)
+
+    def answered(self, answer: OverviewAnswer) -> None:
+        """Hand out an overview."""
+        pending = self._waiting.pop(answer.request_id, None)
+        if pending is not None:
+            self._replies.answer(pending, OverviewResponse(self._header(), answer.overview))
+
+    def forget_expired(self) -> None:
+        """Forget the requests that have timed out."""
+        self._waiting = {number: each for number, each in self._waiting.items() if each.is_open}
 
 
 class Destinations:

@@ -17,8 +17,8 @@ Files
     is wrong and what to do, `assessment` the conclusion. `text` writes a verdict for people, in `words`. `replacement`
     finds the next step of replacing a member. `recent` keeps the last minutes of a counter.
     `downgrade` says whether a downgrade is ready.
-    `overview` is what the console shows beside the verdict: `timeline` keeps its last hour, `events` what happened,
-    `processes` finds the slow process, and `overview_text` writes it for people.
+    `overview` is what the console shows beside the verdict: `timeline` keeps its last hour and finds the slow process,
+    `events` says what happened, and `overview_text` writes it for people.
 
 Worked example
     >>> from zetcd.messages.cluster import Member

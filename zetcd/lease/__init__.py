@@ -17,17 +17,16 @@ How it works
               between, the entry would be void and the new leader would have its own expiry for 7.
 
 Files
-    lease        one lease                 lessor       all of them
-    lease_queue  who is due next
+    lessor       the leases                lease_queue  who is due next
 
 Not implemented
     Limits on the rate of grants: `zetcd.gateway.auth.limits` enforces those.
 """
 
-from zetcd.lease.lease import Lease
 from zetcd.lease.lease_queue import LeaseQueue
 from zetcd.lease.lessor import (
     TTL_SECONDS_MAX,
+    Lease,
     Lessor,
     LessorOptions,
     Renewal,

@@ -19,7 +19,6 @@ from math import ceil
 from typing import Final, NamedTuple
 
 from zetcd.errors import InvalidArgument, LeaseExist, LeaseNotFound, LeaseTTLTooLarge
-from zetcd.lease.lease import Lease, least_ttl
 from zetcd.lease.lease_queue import LeaseQueue
 from zetcd.messages.lease import LeaseCheckpoint
 from zetcd.scalars import LeaseID
@@ -29,6 +28,46 @@ TTL_SECONDS_MAX: Final = 9_000_000_000
 _LEASE_ID_MAX: Final = 2**63 - 1
 #: Leases that a new leader starts in one step: about ten milliseconds.
 START_SLICE: Final = 4_096
+
+
+@dataclass(slots=True)
+class Lease:
+    """One lease. Mutated by the lessor only."""
+
+    id: LeaseID
+    #: Seconds a keep-alive gives it.
+    granted_ttl: int
+    #: Seconds it had left at the last checkpoint, replicated; 0 = none, count from the granted TTL.
+    remaining_ttl: int = 0
+    #: Monotonic time at which it expires, if it runs here; see ``promotion``.
+    expiry: float | None = None
+    #: It has expired and its revocation has been handed out; it is never renewed any more.
+    is_expiring: bool = False
+    #: A checkpoint has been handed out that may still be on its way through the log.
+    is_checkpointing: bool = False
+    #: The least remaining TTL of those checkpoints; 0 = none.
+    checkpointing_ttl: int = 0
+    #: It was made for a key, and ends with the last one that it has; replicated.
+    ends_with_keys: bool = False
+    #: The user that it was granted to; empty = nobody had to log in. Replicated.
+    owner: str = ""
+    #: The promotion of this member to which ``expiry`` and the three fields after it belong.
+    promotion: int = 0
+
+    @property
+    def ttl_after_promotion(self) -> int:
+        """Seconds that a new leader gives it, before extension."""
+        return self.remaining_ttl or self.granted_ttl
+
+    @property
+    def assured_ttl(self) -> int:
+        """Seconds that a new leader gives it at least, whether or not the checkpoints on their way arrive."""
+        return least_ttl(self.ttl_after_promotion, self.checkpointing_ttl)
+
+
+def least_ttl(one: int, other: int) -> int:
+    """Return the lesser of two remaining TTLs, where 0 is none."""
+    return min(one, other) if one > 0 and other > 0 else max(one, other, 0)
 
 
 def ttl_seconds_min(election_timeout_seconds: float) -> int:

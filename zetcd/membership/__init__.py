@@ -15,7 +15,7 @@ How it works
 
     `peer_table` says where the other members are reached, and which were removed.
     `address_book` says at which addresses, if their URLs have names.
-    `joining` finds a new node in a running cluster's member list, `same_places` compares URLs for it, and
+    `joining` finds a new node in a running cluster's member list, and
     `publication` says when a member tells the others its name and client URLs: until they know, it serves nobody.
     `versions` decides which version each member counts as, so that no entry is proposed that one cannot execute.
     `cluster_version` decides whose formats the cluster writes.
@@ -37,11 +37,10 @@ Not implemented
 """
 
 from zetcd.membership.address_book import AddressBook
-from zetcd.membership.joining import Found, Joining, identify
+from zetcd.membership.joining import Found, Joining, are_same_places, identify, names_in
 from zetcd.membership.peer_table import PeerTable
 from zetcd.membership.publication import Publication, is_started
 from zetcd.membership.reconfiguration import LeaderView, Rules, check
-from zetcd.membership.same_places import are_same_places, names_in
 
 __all__ = [
     "AddressBook",

@@ -16,8 +16,7 @@ from zetcd.archive.summary import Summary
 from zetcd.health import Verdict
 from zetcd.health.events import Events
 from zetcd.health.overview import Archive, MemberDetails, Overview, Process
-from zetcd.health.processes import measured
-from zetcd.health.timeline import POINT_SECONDS, Sample, Timeline, Total
+from zetcd.health.timeline import POINT_SECONDS, Sample, Timeline, Total, measured
 from zetcd.messages.health import ClusterView
 from zetcd.messages.node import Figure, OverviewAnswer, OverviewQuery
 from zetcd.supervision.node_status import ActorStatus, NodeStatus

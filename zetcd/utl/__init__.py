@@ -20,7 +20,6 @@ Worked example, a cluster of one moved to etcd and back
 
 Files
     main          its commands; `zetcd.offline` does their work
-    command_line  arguments in etcdutl's order
     files         opens and verifies snapshot files
     new_member    options that describe a member of a new cluster
 

@@ -73,7 +73,7 @@ Files
     interval       finds the ranges that hold a key    past_revisions  what is read from the store
     stream         order and credit of one client      progress   progress notifications
     watcher        one watcher                         request    what clients ask for
-    response       encoded responses                   options    limits
+    response       encoded responses
     large_revision sends a revision of any size in slices
 
 What etcd does differently
@@ -88,8 +88,7 @@ Not implemented
     leader (all the gateway's).
 """
 
-from zetcd.watch.hub import Hub, HubMessage, RandomSource
-from zetcd.watch.options import WatchOptions
+from zetcd.watch.hub import Hub, HubMessage, RandomSource, WatchOptions
 from zetcd.watch.past_revisions import PastRevisions
 from zetcd.watch.stream import Delivery
 from zetcd.watch.watcher import KeyRange, watched_range

@@ -15,11 +15,11 @@ import pytest
 from structlog.testing import capture_logs
 
 from tests.unit.backup.history import CLUSTER, History
-from tests.unit.backup.test_repair import flip
+from tests.unit.backup.test_continuity import flip
 from tests.unit.backup.test_restore import archive, archive_of
 from zetcd.archive.summary import Summary
 from zetcd.backup.archiver import Archiver
-from zetcd.backup.base_upload import BaseUpload
+from zetcd.backup.base_schedule import BaseUpload
 from zetcd.backup.member_state import Seen
 from zetcd.backup.points import Target, find
 from zetcd.backup.repository import StoredArchive

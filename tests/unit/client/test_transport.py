@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+import select
 import subprocess
 import sys
+import threading
 
 import pytest
+
+from tests.unit.client.scripted_server import PATIENCE_SECONDS
+from zetcd.client.transport import EndpointNames, has_name
+from zetcd.name_lookup import NameLookups
 
 # In a process of its own: the fault is a collector that never returns.
 PROGRAM = """
@@ -42,6 +48,7 @@ with socket.create_server(("127.0.0.1", 0)) as server:
     for each in caught:
         print(each.category.__name__, each.message)
 """
+ENDPOINT = "tcp://db.test:2382"
 
 
 @pytest.mark.parametrize(
@@ -53,3 +60,60 @@ def test_a_forgotten_client_warns_and_closes_its_connection(kind, scheme):
     assert said.splitlines() == [
         f"ResourceWarning unclosed zetcd {kind}: call close(), or use it in a with statement"
     ]
+
+
+# --- endpoint names -------------------------------------------------------------------------------
+
+
+class NameServer:
+    def __init__(self, *addresses: str) -> None:
+        self.addresses = addresses
+        self.answers = threading.Event()
+        self.answers.set()
+
+    def resolve(self, name: str) -> tuple[str, ...]:
+        self.answers.wait(60)
+        if not self.addresses:
+            raise OSError(-2, f"{name}: not known")
+        return self.addresses
+
+
+def looked_up(names: EndpointNames) -> str:
+    assert select.select([names.lookups], [], [], PATIENCE_SECONDS)[0], "waited too long"
+    return names.found()
+
+
+def test_every_address_is_tried_and_the_one_that_works_stays_first() -> None:
+    names = EndpointNames(NameLookups(NameServer("10.0.0.1", "fd00::1").resolve))
+    assert names.begin(ENDPOINT) == ""
+    assert looked_up(names) == "tcp://10.0.0.1:2382"
+    # It failed: the name may lead elsewhere by now.
+    assert names.begin(ENDPOINT) == ""
+    assert looked_up(names) == "tcp://[fd00::1]:2382"
+    names.works()
+    assert names.begin(ENDPOINT) == "tcp://[fd00::1]:2382"
+
+
+def test_a_silent_name_server_delays_one_attempt_only() -> None:
+    server = NameServer("10.0.0.1")
+    names = EndpointNames(NameLookups(server.resolve))
+    names.begin(ENDPOINT)
+    looked_up(names)
+    server.answers.clear()
+    assert names.begin(ENDPOINT) == ""
+    assert names.found() == ""
+    assert names.begin(ENDPOINT) == "tcp://10.0.0.1:2382"
+    server.answers.set()
+
+
+def test_a_name_that_does_not_exist_is_named() -> None:
+    names = EndpointNames(NameLookups(NameServer().resolve))
+    assert names.begin(ENDPOINT) == ""
+    assert looked_up(names) == ""
+    assert names.error == "cannot find db.test: db.test: not known"
+
+
+@pytest.mark.parametrize("endpoint", ["tcp://10.0.0.1:1", "tcp://[fe80::1%lo]:1", "ipc:///run/x"])
+def test_addresses_and_files_are_not_looked_up(endpoint: str) -> None:
+    assert not has_name(endpoint)
+    assert EndpointNames().begin(endpoint) == endpoint

@@ -20,7 +20,7 @@ from zetcd.errors import (
     UserEmpty,
 )
 from zetcd.gateway.audit.lines import described
-from zetcd.gateway.reads.revision_times import RevisionTimes
+from zetcd.gateway.reads.turn import RevisionTimes
 from zetcd.messages.browse import (
     Child,
     ChildrenRequest,

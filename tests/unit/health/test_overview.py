@@ -9,8 +9,7 @@ from zetcd.health import assess
 from zetcd.health.events import EVENTS_MAX, Events
 from zetcd.health.overview import Archive, Event, MemberDetails, Overview, Process, TimelinePoint
 from zetcd.health.overview_text import overview_text
-from zetcd.health.processes import measured
-from zetcd.health.timeline import Sample, Timeline, Total
+from zetcd.health.timeline import Sample, Timeline, Total, measured
 
 THREE = "a leader\nb\nc"
 

@@ -219,3 +219,17 @@ def test_a_renewal_after_a_checkpoint_waits_for_its_end(leader: Lessor) -> None:
     leader.checkpoint(7, 0)
     assert leader.is_uncheckpointed(7)
     assert leader.renew(7, 103.0) == Renewal(1000)
+
+
+# --- one lease ------------------------------------------------------------------------------------
+
+
+def test_a_new_leader_counts_from_the_checkpoint_if_there_is_one() -> None:
+    assert Lease(7, 60).ttl_after_promotion == 60
+    assert Lease(7, 60, 12).ttl_after_promotion == 12
+
+
+def test_a_loaded_lease_does_not_run() -> None:
+    lease = Lease(7, 60)
+    assert lease.expiry is None
+    assert not lease.is_expiring

@@ -7,13 +7,14 @@ import pytest
 from zetcd.config.membership_id import member_id_of
 from zetcd.errors import CannotJoin
 from zetcd.membership import Joining, identify
-from zetcd.membership.joining import is_own_cluster
+from zetcd.membership.joining import are_same_places, is_own_cluster, names_in
 from zetcd.messages.cluster import Member
 from zetcd.messages.node import MembersAnswer
 
 OLD = Member(1, "a", ("tcp://h:1",))
 NEW = Member(7, "", ("tcp://h:2", "tcp://h:3"))
 CLUSTER = Joining.of("b", {"a": ("tcp://h:1",), "b": ("tcp://h:3", "tcp://h:2")})
+ADDRESSES = {"a.test": ("10.0.0.1",), "b.test": ("10.0.0.2", "fd00::2"), "b": ("fd00::2",)}
 
 
 def answer(*members: Member, index: int = 10, cluster_id: int = 0xC) -> MembersAnswer:
@@ -120,3 +121,34 @@ def test_a_member_with_the_nodes_name_may_be_the_node() -> None:
         CannotJoin, match=r"zetcdctl member update 1 --peer-urls=http://b.test:2380"
     ):
         identify([answer(OLD)], joining)
+
+
+# --- same places ----------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("urls", "others", "expected"),
+    [
+        (["http://a.test:1"], ["http://10.0.0.1:1"], True),
+        (["http://a.test:1"], ["http://10.0.0.1:2"], False),
+        (["http://a.test:1"], ["https://10.0.0.1:1"], False),
+        (["http://a.test:1"], ["http://10.0.0.2:1"], False),
+        (["http://b.test:1"], ["http://b:1"], True),
+        (["http://[fd00::2]:1", "http://10.0.0.1:1"], ["http://a.test:1", "http://b:1"], True),
+        (["http://a.test:1"], ["http://a.test:1", "http://10.0.0.1:1"], False),
+        (["http://a.test:1", "http://10.0.0.1:1"], ["http://a.test:1"], False),
+        # Nobody knows where it leads, but it is the same name.
+        (["http://c.test:1"], ["http://c.test:1"], True),
+        (["http://c.test:1"], ["http://d.test:1"], False),
+        (["no URL"], ["none either"], False),
+    ],
+)
+def test_urls_are_the_same_if_they_lead_to_the_same_places(
+    urls: list[str], others: list[str], expected: bool
+) -> None:
+    assert are_same_places(urls, others, ADDRESSES) is expected
+
+
+def test_only_names_are_looked_up() -> None:
+    urls = ["https://b.test:1", "http://[::1]:1", "http://10.0.0.1:1", "tcp://a.test:1"]
+    assert names_in([*urls, "http://a.test:2", "no URL"]) == ("a.test", "b.test")

@@ -6,6 +6,7 @@ import fcntl
 import hashlib
 from pathlib import Path
 
+import click
 import pytest
 
 from tests.unit.etcd_snapshot.stores import History, exported, sample
@@ -19,7 +20,7 @@ from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.log_storage import LogOptions, open_log
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
-from zetcd.utl.main import run
+from zetcd.utl.main import as_click_wants, root, run
 
 MAP_BYTES = 1 << 28
 CLUSTER = "a=tcp://127.0.0.1:1,b=tcp://127.0.0.1:2,c=tcp://127.0.0.1:3"
@@ -341,3 +342,37 @@ def test_a_file_that_cannot_be_written_is_named(
     error = capsys.readouterr().err
     assert error.startswith(f"Error: {target}")
     assert error.endswith(": no such file or directory\n")
+
+
+# --- command line ---------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ("snapshot status f", "snapshot status f"),
+        ("--write-out=table snapshot status f", "snapshot status --write-out=table f"),
+        ("-w table snap stat f", "snapshot status -w table f"),
+        ("--data-dir d snapshot restore f", "snapshot restore --data-dir d f"),
+        ("snapshot --data-dir d restore f", "snapshot restore --data-dir d f"),
+        ("snapshot restore f --skip-hash-check=true", "snapshot restore f --skip-hash-check"),
+        ("snapshot restore f --skip-hash-check=F", "snapshot restore f"),
+        ("--skip-hash-check snapshot restore f", "snapshot restore --skip-hash-check f"),
+        ("help snapshot restore", "snapshot restore --help"),
+        ("h f", "hashkv f"),
+        ("nonsense f", "nonsense f"),
+        ("export -- --skip-hash-check=true", "export -- --skip-hash-check=true"),
+        ("--version", "--version"),
+        ("", ""),
+    ],
+)
+def test_the_order_and_notation_of_etcdutl(typed: str, meant: str) -> None:
+    assert as_click_wants(root, typed.split()) == meant.split()
+
+
+def test_what_may_be_two_things_is_refused() -> None:
+    group = click.Group("x", {each: click.Command(each) for each in ("status", "store")})
+    with pytest.raises(click.UsageError, match='"s" may be status or store; type more letters'):
+        as_click_wants(group, ["s"])
+    with pytest.raises(click.UsageError, match='"maybe" is neither true nor false'):
+        as_click_wants(root, ["snapshot", "restore", "f", "--skip-hash-check=maybe"])

@@ -11,6 +11,7 @@ import zetcd.watch.interval
 from tests.unit.watch.stage import Stage, events_of
 from zetcd.messages.node import LeaderInfo, Role
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit
+from zetcd.watch.hub import WatchOptions
 
 
 @pytest.mark.interpreted
@@ -87,3 +88,15 @@ def test_a_victim_sent_in_part_goes_on_with_the_rest() -> None:
     assert stage.hub.watchers_count == {"synced": 0, "unsynced": 1, "victim": 0}
     stage.say(WatchCredit(1, 10, 10_000))
     assert [revision for revision, _ in events_of(stage.settle(), 0)] == [4]
+
+
+# --- options --------------------------------------------------------------------------------------
+
+
+def test_defaults() -> None:
+    options = WatchOptions()
+    assert options.sync_watchers_max == 512
+    assert options.sync_revisions_max == 1000
+    assert options.progress_interval == 600
+    # A round must fit into the queue, or every resync would end in another one.
+    assert options.sync_bytes_max <= options.queue_bytes_max

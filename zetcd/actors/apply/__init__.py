@@ -7,7 +7,7 @@ How it works
     `long_entry` follows an entry that takes many slices, and `entry_mark` remembers the one that apply has died of.
     `background_work` compacts and defragments; `pace` cuts such tasks into slices, so that no batch waits for long.
     `store_encryption` encrypts the store with another key.
-    `metrics` has what apply measures; `alarm_log` and `auth_log` log alarms and changes of users.
+    `metrics` has what apply measures; `log_lines` logs alarms and changes of users.
 
 Not implemented
     Executing anything: that is `zetcd.apply`.

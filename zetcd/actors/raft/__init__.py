@@ -6,7 +6,6 @@ How it works
     proposal_batching
                     when the leader lets proposals wait for each other
     deferred        proposals of followers that the leader cannot append now
-    standing        what raft contributes to the rule of who may answer
     reads           reads and lease questions, which wait until a quorum has confirmed the leader
     apply_feed      when committed entries go to apply
     answer_route    the way of an answer back to the gateway that asked, at any member
@@ -16,9 +15,9 @@ How it works
     liveness        asks whether wal and apply answer, and tells the core
     log_release     how much of the log may be deleted
     new_log         logs which members a member without a leader waits for
-    history_log     logs the histories that have met, in the words of history_text; stops a member that must yield
+    history_log     logs the histories that have met; stops a member that must yield
     lost_log        logs that this member's log was lost, and how to join again
-    health          exchanges health reports with the other members
+    health          exchanges health reports with the other members; what raft knows of who may answer
     metrics         what raft measures
 
 Not implemented

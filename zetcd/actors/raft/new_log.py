@@ -12,7 +12,7 @@ import structlog
 from msgspec.structs import replace
 
 from zetcd.actors.actor import gateway_addresses
-from zetcd.actors.raft.history_text import describe, dismiss_command
+from zetcd.actors.raft.history_log import describe, dismiss_command
 from zetcd.actors.raft.peers import Peers
 from zetcd.config import Config
 from zetcd.messages.node import LeaderInfo, Role

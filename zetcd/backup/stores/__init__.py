@@ -2,6 +2,6 @@
 
 How it works
     `object_store` is the interface. `directory` implements it with files, and `cloud` with a service such as S3, helped
-    by `cloud_settings` and `cloud_errors`. `opening` finds the store that a URL names. `age_keys` encrypts and
+    by `cloud_settings`. `opening` finds the store that a URL names. `age_keys` encrypts and
     decrypts, and `sealed_file` reads an encrypted base backup.
 """

@@ -11,8 +11,8 @@ How it works
 
 Files
     `command` makes it a command of `zetcd`. `settings` holds what was set, wherever it was written.
-    `values` reads Go's notation, and `yaml_text` YAML as etcd does. `feature_gates` reads ``--feature-gates``.
-    `usage` prints help and versions, and `flag_document` writes docs/etcd-flags.md from the table.
+    `values` reads Go's notation. `feature_gates` reads ``--feature-gates``.
+    `flag_document` writes docs/etcd-flags.md from the table.
     `new_cluster` is ``--force-new-cluster``.
 
 Worked example

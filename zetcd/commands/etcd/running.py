@@ -6,6 +6,7 @@ import os
 import platform
 import signal
 import sys
+import textwrap
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final, NoReturn
@@ -16,12 +17,11 @@ from zetcd.commands.etcd.checks import check, check_initial_cluster
 from zetcd.commands.etcd.command_line import HelpWanted, UsageError, read_command_line
 from zetcd.commands.etcd.config_file import read_config_file
 from zetcd.commands.etcd.environment import Shadowed, add_environment, unrecognized, variable_of
+from zetcd.commands.etcd.flags import FLAGS, LEGACY_FLAGS, LISTS, Flag, Kind, Treatment
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.translation import translate
-from zetcd.commands.etcd.usage import USAGE, help_text
 from zetcd.config import Config, ConfigError, config_from_table
-from zetcd.config.loading import holds_log
-from zetcd.config.text_file import read_text
+from zetcd.config.loading import holds_log, read_text
 from zetcd.ctl.go_text import os_error_text
 from zetcd.errors import ExitCode, require_asserts
 from zetcd.keys.encryption import KEY_FILE_VARIABLE
@@ -39,6 +39,29 @@ _SUBCOMMANDS: Final = {
 }
 #: The kernel does not end process 1 by a signal.
 _INIT_PID: Final = 1
+USAGE: Final = """\
+Usage:
+
+  zetcd etcd [flags]
+    Start a member, with etcd's flags.
+
+  zetcd etcd --version
+    Show the versions.
+
+  zetcd etcd -h | --help
+    Show what each flag does here.
+
+  zetcd etcd --config-file
+    Path to the server configuration file. Note that if a configuration file is provided, other
+    command line flags and environment variables will be ignored."""
+
+#: Columns of the help.
+_COLUMNS: Final = 100
+_SHORT: Final = {
+    Treatment.ACTED_ON: "",
+    Treatment.IGNORED: "Ignored with a warning: ",
+    Treatment.REFUSED: "Refused: ",
+}
 
 
 def run_as_etcd(arguments: Sequence[str], environment: Mapping[str, str]) -> NoReturn:
@@ -178,3 +201,36 @@ def _print_versions() -> None:
 
 def _print_error(text: str) -> None:
     sys.stderr.write(text + "\n")
+
+
+def help_text() -> str:
+    """Return every flag with what becomes of it."""
+    lines: list[str] = []
+    section = ""
+    for flag in FLAGS.values():
+        if flag.section != section:
+            section = flag.section
+            lines += ["", f"{section}:"]
+        lines.append(f"  --{flag.name} {_shown_default(flag)}".rstrip())
+        note = _SHORT[flag.treatment] + flag.note
+        if note:
+            lines += textwrap.wrap(
+                note[0].upper() + note[1:] + ".",
+                _COLUMNS,
+                initial_indent="    ",
+                subsequent_indent="    ",
+            )
+    lines += ["", "Accepted without effect, as in etcd:"]
+    lines += textwrap.wrap(
+        ", ".join(f"--{name}" for name in LEGACY_FLAGS),
+        _COLUMNS,
+        initial_indent="  ",
+        subsequent_indent="  ",
+    )
+    return "\n".join(lines[1:])
+
+
+def _shown_default(flag: Flag) -> str:
+    if flag.kind in (Kind.STRING, *LISTS):
+        return f"'{flag.default}'"
+    return f"'{flag.default}'" if flag.kind is Kind.BOOL else flag.default

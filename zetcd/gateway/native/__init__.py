@@ -5,7 +5,6 @@ Files
     lenient        decodes requests that have str for bin
     session        what is known of one client
     replies        answers → frames
-    large_frames   builds a very large frame over several turns
     watch_frames   the frames of watch streams
 
 Not implemented

@@ -6,6 +6,6 @@ Files
     turn          what a step sees and yields      ranges   ranges and read-only transactions
     long_lists    lists that stay encoded          records  hashes, leases, alarms, users and limits
     pages         the limits of the next three     key_history  the changes of one key
-    children      one level of keys                revision_times  when each was applied
-    lease_page    leases with their first keys     encoded_ranges  ranges whose keys are encoded
+    children      one level of keys                encoded_ranges  ranges whose keys are encoded
+    lease_page    leases with their first keys
 """

@@ -10,7 +10,7 @@ How it works
     `stamps` notices when log, store and checkpoints do not belong together.
     `rotating_file` is a file of lines that is renamed when it is full, `secret_file` one that only its process reads.
     `gradual_removal` frees the blocks of large files in steps, and `write_behind` writes them at a steady rate.
-    `disk_errors` has the messages for disk failures, and `mounts` tells one mount from another.
+    `disk_errors` has the messages for disk failures.
 
 Not implemented
     Any retry: a write or sync that fails ends the process.

@@ -3,7 +3,7 @@
 How it works
     `backend` is the one writer and the many readers. `address_space` says how much of it is mapped, `pages` what is
     used, `trust` whether a file can be trusted after the last stop. `checkpoint` copies the store while it is
-    written to, by `page_copy`, and `defragmentation` makes its file small. `failures` says what an error means.
+    written to, by `pages`, and `defragmentation` makes its file small. `failures` says what an error means.
     `encrypted_table` reads the tables of an encrypted store.
 
 Not implemented

@@ -40,8 +40,7 @@ from zetcd.runtime.lmdb.encrypted_table import (
     EncryptedTable,
 )
 from zetcd.runtime.lmdb.failures import disk_failure
-from zetcd.runtime.lmdb.page_copy import LmdbCopy
-from zetcd.runtime.lmdb.pages import free_pages
+from zetcd.runtime.lmdb.pages import LmdbCopy, free_pages
 
 #: Readers at once at most: 32 gateways, watch, snapshot and tools; each keeps its spare transactions, too.
 _READERS_MAX: Final = 512

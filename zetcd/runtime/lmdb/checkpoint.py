@@ -9,7 +9,7 @@ from zetcd.messages.raft import SnapshotMetadata
 from zetcd.mvcc.state import load_state
 from zetcd.runtime.files.checkpoints import TablesDescription
 from zetcd.runtime.lmdb.backend import LmdbBackend, LmdbReadTransaction
-from zetcd.runtime.lmdb.page_copy import LmdbCopy
+from zetcd.runtime.lmdb.pages import LmdbCopy
 
 
 class LmdbSource:

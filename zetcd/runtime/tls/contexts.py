@@ -10,6 +10,7 @@ Invariants
 
 from __future__ import annotations
 
+import _ssl
 import ipaddress
 import ssl
 from collections.abc import Iterable
@@ -21,9 +22,15 @@ from zetcd.config import Config, TransportSecurity
 from zetcd.config.cipher_suites import openssl_ciphers
 from zetcd.config.rules import shown
 from zetcd.errors import ConfigError, Problem
-from zetcd.runtime.tls.certificate_chain import shown_serials, use_refusal
 from zetcd.runtime.tls.handshakes import Handshake, failure_of
-from zetcd.runtime.tls.openssl import allow_any_usage, choose_issuers_by_signature
+from zetcd.runtime.tls.openssl import (
+    ANY_USAGE,
+    CLIENT_USAGE,
+    SERVER_USAGE,
+    allow_any_usage,
+    choose_issuers_by_signature,
+    key_usages,
+)
 from zetcd.runtime.tls.unusable_files import UnusableFile, naming, revoked_serials
 
 _VERSIONS: Final = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.TLSv1_3}
@@ -322,3 +329,26 @@ def check_files(
         names = ", ".join(files_of(security))
         problem = Problem(section, names, f"cannot be used: {error}", "fix or replace the files")
         raise ConfigError(problems=[problem]) from error
+
+
+def shown_serials(connection: ssl.SSLObject) -> frozenset[int]:
+    """Return the serial numbers of every certificate that the other end has sent.
+
+    Only OpenSSL parses them. It has verified them, and a stricter parser would refuse some that Go accepts.
+
+    Raises:
+        ValueError, ssl.SSLError: a certificate cannot be decoded.
+    """
+    chain = connection._sslobj.get_unverified_chain() or ()  # type: ignore[attr-defined]
+    return frozenset(int(each.get_info()["serialNumber"], 16) for each in chain)
+
+
+def use_refusal(connection: ssl.SSLObject) -> str:
+    """Return why the certificates of a verified connection must not be used for it; empty: they may."""
+    chain = connection._sslobj.get_verified_chain() or ()  # type: ignore[attr-defined]
+    wanted = ANY_USAGE | (CLIENT_USAGE if connection.server_side else SERVER_USAGE)
+    if all(key_usages(each.public_bytes(_ssl.ENCODING_DER)) & wanted for each in chain):
+        return ""
+    return (
+        "tls: failed to verify certificate: x509: certificate specifies an incompatible key usage"
+    )

@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Final
 
 from zetcd.name_lookup import socket_address
-from zetcd.runtime.peers.name_cache import NameCache
+from zetcd.runtime.peers.names import NameCache
 from zetcd.runtime.peers.piped_connection import PipedEnd
 from zetcd.runtime.peers.routes import SECURE_CHANNELS, Channel, Destination
 from zetcd.runtime.tls.contexts import Admission

@@ -30,8 +30,7 @@ from zetcd.defects import Defects
 from zetcd.messages.node import Figure
 from zetcd.name_lookup import plain_address, shown_address
 from zetcd.runtime.client_listeners import bind_listeners
-from zetcd.runtime.peers.name_cache import NameCache
-from zetcd.runtime.peers.names import PeerNames
+from zetcd.runtime.peers.names import NameCache, PeerNames
 from zetcd.runtime.peers.pace import PeerPace
 from zetcd.runtime.peers.piped_connection import PipedEnd
 from zetcd.runtime.peers.routes import (

@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import lmdb
+import pytest
 
-from zetcd.runtime.lmdb.pages import free_pages
+from tests.unit.mvcc.small_store import SmallStore
+from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.runtime.lmdb.pages import LmdbCopy, free_pages
+
+MAP_BYTES = 16 << 20
 
 
 def count(environment: lmdb.Environment, path: Path) -> int:
@@ -46,3 +52,61 @@ def test_a_tree_of_many_small_lists_is_added_up(tmp_path: Path) -> None:
     # Nearly all pages added took the place of one that was freed.
     assert 0.9 * added <= count(environment, tmp_path) <= added
     environment.close()
+
+
+# --- page copy ------------------------------------------------------------------------------------
+
+
+@pytest.fixture
+def backend(tmp_path: Path) -> Iterator[LmdbBackend]:
+    (tmp_path / "db").mkdir()
+    backend = LmdbBackend(tmp_path / "db", map_bytes=MAP_BYTES)
+    SmallStore(backend).put(b"a", b"1" * 100_000)
+    yield backend
+    backend.close()
+
+
+def content(copy: LmdbCopy) -> bytes:
+    parts = [copy.pread(10_000, at) for at in range(0, copy.bytes_total, 10_000)]
+    copy.close()
+    return b"".join(parts)
+
+
+def held(path: Path) -> bytes:
+    backend = LmdbBackend(path, map_bytes=MAP_BYTES, readonly=True, has_writer=False, is_file=True)
+    with SmallStore(backend).view() as view:
+        found = view.get(b"a")
+    backend.close()
+    return b"" if found is None else found.value
+
+
+def test_a_copy_is_of_the_file_that_is_open_and_not_of_one_that_took_its_place(
+    backend: LmdbBackend, tmp_path: Path
+) -> None:
+    """A defragmentation puts another file there before its readers hear of it."""
+    (tmp_path / "db").rename(tmp_path / "old")
+    (tmp_path / "db").mkdir()
+    (tmp_path / "db" / "data.mdb").write_bytes(bytes(500_000))
+    (tmp_path / "copy").write_bytes(content(backend.begin_copy()))
+    assert held(tmp_path / "copy") == b"1" * 100_000
+
+
+def test_a_copy_is_given_up_before_writes_are_refused(backend: LmdbBackend) -> None:
+    """The pages that writes free are kept for it: the file grows with every put."""
+    store, copy = SmallStore(backend), backend.begin_copy()
+
+    def read_slowly() -> None:
+        while copy.pread(4096, 8192):
+            store.put(b"a", b"2" * 100_000)
+            store.compact(store.state.current_revision)
+
+    with pytest.raises(OSError, match="No space left on device"):
+        read_slowly()
+    copy.close()
+    assert not backend.size().refusal(1_000_000, 0)
+    # The pages are free again, and the file grows no more.
+    file_bytes = backend.size().file_bytes
+    for _ in range(200):
+        store.put(b"a", b"3" * 50_000)
+        store.compact(store.state.current_revision)
+    assert backend.size().file_bytes == file_bytes

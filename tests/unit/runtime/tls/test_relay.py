@@ -23,7 +23,7 @@ from tests.peer_security import member_certificate, peer_security
 from tests.ports import free_port
 from zetcd.config import Config, parse_config
 from zetcd.errors import PortInUse
-from zetcd.runtime.peers.name_cache import NameCache
+from zetcd.runtime.peers.names import NameCache
 from zetcd.runtime.peers.routes import Channel, Destination, PeerRoutes
 from zetcd.runtime.peers.snapshot_socket import ZmqSnapshotFetcher
 from zetcd.runtime.peers.tunnel import with_tunnel

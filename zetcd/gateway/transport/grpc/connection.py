@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import Counter, OrderedDict, deque
 from collections.abc import Mapping
+from enum import IntEnum
 from typing import Final
 
 from zetcd.gateway.transport.grpc.events import Event
@@ -15,11 +16,15 @@ from zetcd.gateway.transport.grpc.options import TransportOptions
 from zetcd.gateway.transport.grpc.routes import HeadReader, RouteReader
 from zetcd.gateway.transport.grpc.stream import Stream
 from zetcd.gateway.transport.grpc.timers import TimerWheel
-from zetcd.http2.frames import FRAME_PAYLOAD_BYTES_MAX, WINDOW_BYTES_DEFAULT
+from zetcd.http2.frames import FRAME_PAYLOAD_BYTES_MAX, PREFACE, WINDOW_BYTES_DEFAULT
 from zetcd.token_bucket import TokenBucket
 
 #: Bits of a token below the number of its connection.
 STREAM_ID_BITS: Final = 31
+#: A stream that could send nothing for this time is left behind.
+_CHECK_SECONDS: Final = 1.0
+#: The answer to a read of one key may overtake lists: this many times as much may wait before it.
+SMALL_ANSWER_FACTOR: Final = 4
 
 
 def connection_of(token: int) -> int:
@@ -88,7 +93,7 @@ class Shared:
 
 
 class Reading:
-    """Whether the client reads what waits for it; see `backlog`."""
+    """Whether the client reads what waits for it; see `takes_answer`."""
 
     __slots__ = ("checked_at", "sent_bytes", "stalled_bytes", "taken_bytes")
 
@@ -203,3 +208,53 @@ class Connection:
         """Add bytes that need no window."""
         self.output.append(frame)
         self.output_bytes += len(frame)
+
+
+class Protocol(IntEnum):
+    """What the bytes seen so far can be."""
+
+    UNDECIDED = 0
+    HTTP2 = 1
+    OTHER = 2
+
+
+def protocol_of(seen: bytes) -> Protocol:
+    """Say what a connection that begins with ``seen`` speaks.
+
+    HTTP/1.1's methods all differ from ``PRI`` in the second byte, so that one packet decides.
+    """
+    if seen.startswith(PREFACE):
+        return Protocol.HTTP2
+    return Protocol.UNDECIDED if PREFACE.startswith(seen) else Protocol.OTHER
+
+
+def takes_answer(connection: Connection, now: float, *, is_small: bool) -> bool:
+    """Whether an answer may be made now; False: ask again a little later.
+
+    An answer that was made must be kept until it has left, so the application asks first, and waits as long as
+    the connection has too much to send. Streams that their own reader has left behind do not count: a proxy
+    serves many clients on one connection, and one that stopped reading must not hold up the others.
+    """
+    options, shared = connection.options, connection.shared
+    if shared.queued_bytes >= options.process_queue_bytes_max and connection.queued_bytes:
+        return False
+    bytes_max = options.connection_queue_bytes_max * (SMALL_ANSWER_FACTOR if is_small else 1)
+    reading = connection.reading
+    if connection.queued_bytes - reading.stalled_bytes < bytes_max:
+        return True
+    if now >= reading.checked_at + _CHECK_SECONDS:
+        reading.checked_at = now
+        _count_stalled(connection)
+    return connection.queued_bytes - reading.stalled_bytes < bytes_max
+
+
+def _count_stalled(connection: Connection) -> None:
+    """Add up what waits on streams that have sent nothing since the last check, for want of a window."""
+    reading = connection.reading
+    before, reading.sent_bytes = reading.sent_bytes, {}
+    reading.stalled_bytes = 0
+    for stream in connection.streams.values():
+        if stream.queued_bytes and stream.send_window <= 0:
+            reading.sent_bytes[stream.id] = stream.sent_bytes
+            if before.get(stream.id) == stream.sent_bytes:
+                reading.stalled_bytes += stream.queued_bytes

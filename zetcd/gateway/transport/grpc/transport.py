@@ -10,8 +10,14 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from zetcd.errors import Code
-from zetcd.gateway.transport.grpc.backlog import takes_answer
-from zetcd.gateway.transport.grpc.connection import STREAM_ID_BITS, Connection, Shared
+from zetcd.gateway.transport.grpc.connection import (
+    STREAM_ID_BITS,
+    Connection,
+    Protocol,
+    Shared,
+    protocol_of,
+    takes_answer,
+)
 from zetcd.gateway.transport.grpc.events import Call, Ending, Event, Opened
 from zetcd.gateway.transport.grpc.head import Method
 from zetcd.gateway.transport.grpc.intake import (
@@ -32,7 +38,6 @@ from zetcd.gateway.transport.grpc.liveness import (
     start_farewell,
 )
 from zetcd.gateway.transport.grpc.options import TransportOptions
-from zetcd.gateway.transport.grpc.preface import Protocol, protocol_of
 from zetcd.gateway.transport.grpc.receiving import receive, start_http2
 from zetcd.gateway.transport.grpc.sending import (
     Sent,

@@ -42,11 +42,10 @@ What a client may cost
     a moment later, because closing at once could destroy the answer on its way.
 
 Files
-    transport     all connections; the interface    binding        path → call
+    transport     all connections; the interface    access         hosts, origins
     connection    state of one connection           json_messages  JSON ↔ protobuf
     exchange      one request and its answer        json_stream    where an object ends
-    reading       bytes → requests, calls          errors         status → HTTP
-    writing       answers                           access         hosts, origins
+    reading       bytes → requests, calls          writing        answers, errors
     web_socket    who may switch to WebSocket       frames         what is said then
     backlog       background work, in turns         json_writer    protobuf → JSON in steps
 
@@ -55,10 +54,14 @@ Not implemented
     WebSocket. Compressed bodies, in either direction. Answers have no Date.
 """
 
-from zetcd.gateway.transport.http.binding import Binding
 from zetcd.gateway.transport.http.connection import HttpEvent
-from zetcd.gateway.transport.http.events import HttpRequest
-from zetcd.gateway.transport.http.exchange import HTTP_TOKENS, HttpAnswer, Request
+from zetcd.gateway.transport.http.exchange import (
+    HTTP_TOKENS,
+    Binding,
+    HttpAnswer,
+    HttpRequest,
+    Request,
+)
 from zetcd.gateway.transport.http.options import HttpOptions, Surface
 from zetcd.gateway.transport.http.transport import HttpTransport
 

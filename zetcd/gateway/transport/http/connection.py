@@ -14,9 +14,7 @@ import h11
 from zetcd.defects import Defects
 from zetcd.gateway.transport.grpc import Event
 from zetcd.gateway.transport.grpc.timers import TimerWheel
-from zetcd.gateway.transport.http.binding import Binding
-from zetcd.gateway.transport.http.events import HttpRequest
-from zetcd.gateway.transport.http.exchange import HTTP_TOKENS, Exchange
+from zetcd.gateway.transport.http.exchange import HTTP_TOKENS, Binding, Exchange, HttpRequest
 from zetcd.gateway.transport.http.frames import FrameReader
 from zetcd.gateway.transport.http.options import HttpOptions, Surface
 

@@ -7,14 +7,30 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 from urllib.parse import parse_qsl, unquote
 
-from zetcd.gateway.transport.http.binding import Binding
+import msgspec
+from google.protobuf.message import Message as ProtoMessage
+
+from zetcd.gateway.transport.grpc import Method
 from zetcd.gateway.transport.http.json_stream import JsonSplitter
 from zetcd.gateway.transport.http.json_writer import JsonWriter
+from zetcd.gateway.transport.http.options import Surface
 
 #: Tokens of calls over HTTP/1.1 are larger than those of any call over gRPC.
 HTTP_TOKENS: Final = 1 << 62
 #: Pairs of a query string that are looked at.
 _QUERY_PAIRS_MAX: Final = 100
+
+
+@dataclass(frozen=True, slots=True)
+class Binding:
+    """A call, and what its messages are.
+
+    What a path of the JSON gateway stands for.
+    """
+
+    method: Method
+    request: type[ProtoMessage]
+    response: type[ProtoMessage]
 
 
 class Request(NamedTuple):
@@ -142,3 +158,11 @@ class Exchange:
     def kept_bytes(self) -> int:
         """Bytes of the body that are kept, as all bodies together are counted."""
         return len(self.body) + (0 if self.splitter is None else self.splitter.kept_bytes)
+
+
+class HttpRequest(msgspec.Struct, frozen=True, gc=False):
+    """A request for one of the endpoints; answered with `HttpTransport.respond`."""
+
+    token: int
+    request: Request
+    surface: Surface

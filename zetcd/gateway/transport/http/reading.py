@@ -35,10 +35,10 @@ from zetcd.gateway.transport.http.access import (
     refused_host,
 )
 from zetcd.gateway.transport.http.connection import HttpConnection, Job
-from zetcd.gateway.transport.http.events import HttpRequest
 from zetcd.gateway.transport.http.exchange import (
     Exchange,
     HttpAnswer,
+    HttpRequest,
     Request,
     clean_path,
     read_request,

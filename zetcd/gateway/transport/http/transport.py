@@ -14,9 +14,8 @@ from typing import Final
 from zetcd.defects import Defects
 from zetcd.gateway.transport.grpc import OK, GrpcStatus, Output, Sent, Writable
 from zetcd.gateway.transport.http import backlog
-from zetcd.gateway.transport.http.binding import Binding
 from zetcd.gateway.transport.http.connection import HttpConnection, HttpEvent, HttpShared
-from zetcd.gateway.transport.http.exchange import Exchange, HttpAnswer
+from zetcd.gateway.transport.http.exchange import Binding, Exchange, HttpAnswer
 from zetcd.gateway.transport.http.json_writer import STEP_BYTES
 from zetcd.gateway.transport.http.options import HttpOptions, Surface
 from zetcd.gateway.transport.http.reading import expire, fail, lose, read_on, receive, release

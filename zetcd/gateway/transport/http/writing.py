@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from http import HTTPStatus
 from typing import Final
 
@@ -13,7 +13,6 @@ from zetcd.errors import Code
 from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.gateway.transport.http.backlog import work_of
 from zetcd.gateway.transport.http.connection import HttpConnection, Job
-from zetcd.gateway.transport.http.errors import error_body, http_status, stream_error
 from zetcd.gateway.transport.http.exchange import Exchange, HttpAnswer, Request
 from zetcd.gateway.transport.http.frames import CONTINUATION, NORMAL, TEXT_FRAME, close_frame, frame
 from zetcd.gateway.transport.http.json_messages import to_json
@@ -32,6 +31,25 @@ _COLLECTING_BYTES_MAX: Final = 32 * 1024 * 1024
 _SMALL_BYTES_MAX: Final = 256 * 1024
 _WAITING_WORK: Final = 20
 _REASONS: Final = {each.value: each.phrase for each in HTTPStatus} | {499: "Client Closed Request"}
+_STATUSES: Final[Mapping[Code, int]] = {
+    Code.OK: 200,
+    Code.CANCELED: 499,
+    Code.UNKNOWN: 500,
+    Code.INVALID_ARGUMENT: 400,
+    Code.DEADLINE_EXCEEDED: 504,
+    Code.NOT_FOUND: 404,
+    Code.ALREADY_EXISTS: 409,
+    Code.PERMISSION_DENIED: 403,
+    Code.RESOURCE_EXHAUSTED: 429,
+    Code.FAILED_PRECONDITION: 400,
+    Code.ABORTED: 409,
+    Code.OUT_OF_RANGE: 400,
+    Code.UNIMPLEMENTED: 501,
+    Code.INTERNAL: 500,
+    Code.UNAVAILABLE: 503,
+    Code.DATA_LOSS: 500,
+    Code.UNAUTHENTICATED: 401,
+}
 
 
 def text_error(status: int, text: str, headers: tuple[tuple[str, str], ...] = ()) -> HttpAnswer:
@@ -312,3 +330,25 @@ def _finish_parts(connection: HttpConnection, exchange: Exchange, *, is_good: bo
         abort(connection, exchange)
     else:
         end_answer(connection, exchange)
+
+
+# --- errors of calls: status and body as grpc-gateway's -------------------------------------------
+
+
+def http_status(code: Code) -> int:
+    """Return the status of an answer that is an error."""
+    return _STATUSES[code]
+
+
+def error_body(status: GrpcStatus) -> bytes:
+    """Return the body of an answer that is an error."""
+    # `error` is what etcd had up to 3.5; clients of both look at what they know.
+    text, code = status.message, int(status.code)
+    hint = {"hint": status.hint} if status.hint else {}
+    return msgspec.json.encode({"error": text, "code": code, "message": text, **hint})
+
+
+def stream_error(status: GrpcStatus) -> bytes:
+    """Return the line that ends a stream with an error."""
+    fields = {"code": int(status.code), "message": status.message}
+    return msgspec.json.encode({"error": fields})

@@ -29,7 +29,7 @@ from zetcd.gateway.transport.grpc import (
     Transport,
     TransportOptions,
 )
-from zetcd.gateway.transport.grpc.preface import Protocol, protocol_of
+from zetcd.gateway.transport.grpc.connection import Protocol, protocol_of
 from zetcd.http2.frames import (
     DATA,
     END_STREAM,

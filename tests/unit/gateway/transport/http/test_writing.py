@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from tests.unit.gateway.transport.http.browser import Browser, chunk, request_of
 from zetcd.errors import Code
 from zetcd.gateway.etcd.proto import kv_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.transport.grpc import Call, GrpcStatus, Opened, Sent, Writable
 from zetcd.gateway.transport.http import HttpAnswer, HttpRequest
+from zetcd.gateway.transport.http.writing import error_body, http_status, stream_error
 
 
 def test_an_answer_is_json() -> None:
@@ -188,3 +191,38 @@ def test_a_call_of_a_stream_may_have_one_answer() -> None:
     browser.transport.answer(call.token, b"")
     browser.listen()
     assert browser.answer()[2] == b'{"result":{}}\n'
+
+
+# --- errors ---------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("code", "status"),
+    [
+        (Code.CANCELED, 499),
+        (Code.UNKNOWN, 500),
+        (Code.INVALID_ARGUMENT, 400),
+        (Code.NOT_FOUND, 404),
+        (Code.PERMISSION_DENIED, 403),
+        (Code.UNAUTHENTICATED, 401),
+        (Code.RESOURCE_EXHAUSTED, 429),
+        (Code.FAILED_PRECONDITION, 400),
+        (Code.OUT_OF_RANGE, 400),
+        (Code.UNIMPLEMENTED, 501),
+        (Code.UNAVAILABLE, 503),
+        (Code.DEADLINE_EXCEEDED, 504),
+        (Code.DATA_LOSS, 500),
+    ],
+)
+def test_every_code_has_a_status(code: Code, status: int) -> None:
+    assert http_status(code) == status
+
+
+def test_no_code_is_left_out() -> None:
+    assert all(http_status(code) for code in Code)
+
+
+def test_bodies() -> None:
+    status = GrpcStatus(Code.NOT_FOUND, 'no "x"')
+    assert error_body(status) == rb'{"error":"no \"x\"","code":5,"message":"no \"x\""}'
+    assert stream_error(status) == b'{"error":{"code":5,"message":"no \\"x\\""}}'

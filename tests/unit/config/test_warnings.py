@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from zetcd.config import config_from_table
-from zetcd.config.reachability import unreachable
+from zetcd.config.warnings import unreachable
 
 ANYWHERE = "http://10.0.0.4:2380"
 

@@ -15,8 +15,8 @@ from zetcd.commands.etcd.translation import translate
 from zetcd.config import Config, config_from_table, load_config
 from zetcd.config.rules import key_of
 from zetcd.config.tree import SECTIONS
-from zetcd.ctl.new_member import added_lines
 from zetcd.ctl.printer import MemberAdded
+from zetcd.ctl.simple import added_lines
 from zetcd.errors import ConfigError
 from zetcd.messages.cluster import Member, MemberAddResponse
 from zetcd.messages.kv import ResponseHeader

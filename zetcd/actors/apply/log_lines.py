@@ -1,4 +1,4 @@
-"""Logs on every member who changed what of users, roles and limits, in etcd's words."""
+"""Logs on every member what entries have changed: alarms, and users, roles and limits in etcd's words."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Final
 import structlog
 
 from zetcd.apply.output import AuthChanging
+from zetcd.config import Config
 from zetcd.messages.auth import (
     AuthDisableRequest,
     AuthEnableRequest,
@@ -22,8 +23,10 @@ from zetcd.messages.auth import (
     UserRevokeRoleRequest,
 )
 from zetcd.messages.base import Message
+from zetcd.messages.cluster import AlarmMember, AlarmType
 from zetcd.messages.limits import BudgetLimitSetRequest, ExtendedLimitSetRequest, LimitSetRequest
 from zetcd.messages.request_text import request_text
+from zetcd.mvcc.backend import Backend
 
 _WORDS: Final[dict[type[Message], str]] = {
     AuthEnableRequest: "enabled authentication",
@@ -41,6 +44,44 @@ _WORDS: Final[dict[type[Message], str]] = {
     ExtendedLimitSetRequest: "changed a limit",
     BudgetLimitSetRequest: "changed a limit",
 }
+
+
+class AlarmLog:
+    """Logs on every member that an alarm was raised or disarmed, and what was full."""
+
+    def __init__(self, config: Config, backend: Backend, alarms: tuple[AlarmMember, ...]) -> None:
+        """Start with the ``alarms`` that are on, without a word."""
+        self._quota_bytes = config.quota_bytes() or 0
+        self._backend = backend
+        self._alarms = alarms
+
+    def note(self, alarms: tuple[AlarmMember, ...]) -> None:
+        """Log what has changed, in etcd's words."""
+        if alarms == self._alarms:
+            return
+        log = structlog.get_logger()
+        before, self._alarms = self._alarms, alarms
+        for each in alarms:
+            if each not in before:
+                log.warning("alarm raised", **_fields(each), **self._room(each))
+        for each in before:
+            if each not in alarms:
+                log.info("alarm disarmed", **_fields(each))
+
+    def _room(self, alarm: AlarmMember) -> dict[str, int]:
+        """Return quota and use of this member's store, if the alarm is about them."""
+        if alarm.alarm is not AlarmType.NOSPACE:
+            return {}
+        size = self._backend.size()
+        return {
+            "quota_bytes": self._quota_bytes,
+            "used_bytes": size.used_bytes,
+            "file_bytes": size.file_bytes,
+        }
+
+
+def _fields(alarm: AlarmMember) -> dict[str, str]:
+    return {"alarm": alarm.alarm.name, "from": f"{alarm.member_id:x}"}
 
 
 def say_auth_changes(changes: Sequence[AuthChanging]) -> None:
