@@ -15,7 +15,7 @@ from tests.unit.etcd_snapshot.stores import exported, sample
 from zetcd.client import Client
 from zetcd.errors import ExitCode, ZetcdError
 from zetcd.runtime.files.durable import OSFileSystem
-from zetcd.runtime.files.history_file import read_changes
+from zetcd.runtime.files.history_file import read_history
 from zetcd.utl.main import run
 
 pytestmark = pytest.mark.integration
@@ -25,7 +25,7 @@ _PATIENT = "[raft]\nfounding-wait = 60.0\n"
 
 
 def history_of(node: Node) -> int:
-    return read_changes(OSFileSystem(), node.config.wal_dir).id
+    return read_history(OSFileSystem(), node.config.wal_dir).id
 
 
 def add(cluster: Cluster, name: str) -> Node:

@@ -49,7 +49,7 @@ from zetcd.metrics import histogram_sample, sample
 from zetcd.mvcc.backend import Backend
 from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
 from zetcd.runtime.files.gradual_removal import GradualFileSystem
-from zetcd.runtime.files.history_file import read_changes
+from zetcd.runtime.files.history_file import read_history
 from zetcd.runtime.files.write_behind import Sweep
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
@@ -280,7 +280,7 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     config = setting.config
     filesystem = GradualFileSystem()
     files = CheckpointFiles(filesystem, config.snapshot_dir(), config.cluster_id())
-    files.history_id = lambda: read_changes(filesystem, config.wal_dir).id
+    files.history_id = lambda: read_history(filesystem, config.wal_dir).id
     files.prepare()
     rng = Random()  # noqa: S311 - spreads comparisons in time, protects no secret
     listener = ZmqSnapshotListener(setting.context, (listen_url(config),))

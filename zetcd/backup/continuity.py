@@ -30,7 +30,7 @@ from zetcd.backup.repository import StoredArchive
 from zetcd.errors import ArchiveMismatch, CorruptArchive
 from zetcd.messages.raft import HistoryOrigin, LogEntry
 from zetcd.runtime.files.durable import OSFileSystem
-from zetcd.runtime.files.history_file import read_changes
+from zetcd.runtime.files.history_file import read_history
 from zetcd.runtime.files.log_tail import LogTail
 from zetcd.scalars import Index
 
@@ -69,13 +69,13 @@ class LogFacts(NamedTuple):
 
 def history_of(wal_dir: Path) -> str:
     """Return the history id of a log in hexadecimal; empty = it has none yet."""
-    history = read_changes(OSFileSystem(), str(wal_dir))
+    history = read_history(OSFileSystem(), str(wal_dir))
     return f"{history.id:016x}" if history.id else ""
 
 
 def awaits_history(wal_dir: Path) -> bool:
     """Return whether a log begins a history whose id its first leader has not chosen yet."""
-    history = read_changes(OSFileSystem(), str(wal_dir))
+    history = read_history(OSFileSystem(), str(wal_dir))
     return not history.id and history.origin is not HistoryOrigin.UPGRADED
 
 
@@ -116,7 +116,7 @@ def continued(first: StoredArchive, log: LogFacts) -> StoredArchive:
             "the archive has another history with this cluster id, which is kept; beginning a new folder",
             folder=own.name,
         )
-    origin = read_changes(OSFileSystem(), str(log.directory)).origin
+    origin = read_history(OSFileSystem(), str(log.directory)).origin
     if not claim(own, log.history, began_empty=origin is HistoryOrigin.FOUNDED):
         raise another_history(own, 1)
     return own

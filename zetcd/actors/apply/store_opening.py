@@ -25,7 +25,7 @@ from zetcd.keys.encryption import NO_KEYS, EncryptionKeys
 from zetcd.mvcc.backend import Backend
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
-from zetcd.runtime.files.history_file import read_changes
+from zetcd.runtime.files.history_file import read_history
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.scalars import Index
@@ -140,7 +140,7 @@ def restore_checkpoint(
 def _refuse_foreign(config: Config, files: CheckpointFiles, name: CheckpointName) -> None:
     """Refuse a checkpoint of another history than the log's; a forced one shares those up to its fork."""
     theirs = files.info(name).description.history_id
-    own = read_changes(files.filesystem, config.wal_dir)
+    own = read_history(files.filesystem, config.wal_dir)
     if theirs and own.id and theirs != own.id and name.index > own.fork_index:
         raise DataDirMismatch(
             f"the checkpoint {files.path(str(name))} belongs to the history {theirs:016x}, but the log in "

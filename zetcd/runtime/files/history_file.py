@@ -24,7 +24,7 @@ _BYTES_MAX: Final = 1 << 16
 _decode: Final = decoder_of(tuple[int, HistoryState]).decode
 
 
-def read_changes(filesystem: FileSystem, directory: str) -> History:
+def read_history(filesystem: FileSystem, directory: str) -> History:
     """Return the history of the log in ``directory``, whose member may be running; its id is 0 if it has none.
 
     Raises:
@@ -44,7 +44,7 @@ def read_history_state(filesystem: FileSystem, directory: str, log_id: int) -> H
 
 
 def read_history_file(filesystem: FileSystem, directory: str) -> tuple[int, HistoryState]:
-    """Return the log id and what is stored for it; raises as `read_changes`."""
+    """Return the log id and what is stored for it; raises as `read_history`."""
     path = f"{directory}/{HISTORY_NAME}"
     try:
         file = filesystem.open(path, is_read_only=True)

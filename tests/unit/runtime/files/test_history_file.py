@@ -8,7 +8,7 @@ from tests.doubles.files import MemoryFileSystem
 from zetcd.errors import WalCorruption
 from zetcd.messages.raft import History, HistoryState
 from zetcd.messages.storage import StorageAppend
-from zetcd.runtime.files.history_file import read_changes, write_history_state
+from zetcd.runtime.files.history_file import read_history, write_history_state
 from zetcd.runtime.files.log_storage import LogOptions, open_log
 
 OPTIONS = LogOptions(1, 2, segment_bytes=4096)
@@ -25,7 +25,7 @@ def with_history() -> MemoryFileSystem:
 
 def test_it_survives_a_loss_of_power() -> None:
     disk = with_history().crash(lambda _path, _page: False)
-    assert read_changes(disk, "/wal").id == 7
+    assert read_history(disk, "/wal").id == 7
     assert open_log(disk, "/wal", OPTIONS).state().history == STATE
 
 
@@ -39,7 +39,7 @@ def test_a_new_log_removes_it() -> None:
     disk = with_history()
     disk.unlink("/wal/00000000-0000000000000001.wal")
     open_log(disk, "/wal", OPTIONS)
-    assert read_changes(disk, "/wal") == History()
+    assert read_history(disk, "/wal") == History()
 
 
 def test_damage_is_found() -> None:
