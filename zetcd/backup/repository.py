@@ -1,4 +1,4 @@
-"""Writes and verifies one cluster's segments and base backups in an object store."""
+"""Writes and verifies one cluster's archive segments and base backups in an object store."""
 
 from __future__ import annotations
 
@@ -320,7 +320,7 @@ class StoredArchive:
     def put_segment(
         self, entries: Sequence[LogEntry], before: bytes, timestamps: tuple[Timestamp, ...]
     ) -> tuple[Description, int]:
-        """Write a segment, unless another member has written the same one.
+        """Write an archive segment, unless another member has written the same one.
 
         Returns:
             What it says of itself, and its bytes.

@@ -1,4 +1,4 @@
-"""Names and headers of segments; must never know what a batch contains.
+"""Names and headers of the log's segments; must never know what a batch contains.
 
 A header fills a sector of its own, so that no later write touches the sector it is in.
 """
