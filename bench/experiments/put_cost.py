@@ -1,4 +1,4 @@
-"""`python -m bench put_cost`: instructions and system calls of one client's put, by actor, over three members.
+"""`python -m bench put_cost`: instructions and system calls of one client's put and get, by actor, over three members.
 
 Members run below callgrind, which counts whatever else the machine does. They are some forty times slower there,
 so timers would count too often: ticks are rare, and what an idle cluster does in the same time is subtracted.
@@ -13,6 +13,8 @@ import subprocess
 import time
 from collections import Counter
 from dataclasses import replace
+from functools import partial
+from itertools import product
 from pathlib import Path
 
 import psutil
@@ -28,7 +30,7 @@ _SETTINGS = (
     "heartbeat-interval = 1000\nelection-timeout = 10000\nsupervisor.silent-seconds-max = 120\n"
 )
 _START_SECONDS_MAX = 600.0
-_WARM_UP_PUTS = 50
+_WARM_UP_CALLS = 50
 
 #: By actor and event.
 Counts = Counter[tuple[str, str]]
@@ -83,29 +85,32 @@ def _dump(actors: dict[int, str], folder: Path, number: int) -> Counts:
     return counts
 
 
-def measure(cluster: ZetcdCluster, puts: int, *, is_native: bool = False) -> Counts:
-    """Return what this many puts at the leader cost, over gRPC or the native protocol."""
+def measure(cluster: ZetcdCluster, count: int, *, is_native: bool = False) -> dict[str, Counts]:
+    """Return what this many puts, and as many linearizable gets, cost at the leader."""
     actors, folder = _actors(cluster), cluster.directory.path
     leader = cluster.leader()
     endpoint = cluster.native[leader] if is_native else f"http://{cluster.endpoints[leader]}"
+    costs: dict[str, Counts] = {}
     with Client([endpoint], timeout=30) as client:
         _tell(actors, "instrumentation", "on")
-        for number in range(_WARM_UP_PUTS):
-            client.put(b"warm/%08d" % number, bytes(256))
-        _tell(actors, "zero")
-        began = time.monotonic()
-        for number in range(puts):
-            client.put(b"bench/%08d" % number, bytes(256))
-        seconds = time.monotonic() - began
-        busy = _dump(actors, folder, 1)
-        time.sleep(seconds)
-        return busy - _dump(actors, folder, 2)
+        for name, call in (("put", partial(client.put, value=bytes(256))), ("get", client.get)):
+            for number in range(_WARM_UP_CALLS):
+                call(b"warm/%08d" % number)
+            _tell(actors, "zero")
+            began = time.monotonic()
+            for number in range(count):
+                call(b"bench/%08d" % number)
+            seconds = time.monotonic() - began
+            busy = _dump(actors, folder, 2 * len(costs) + 1)
+            time.sleep(seconds)
+            costs[name] = busy - _dump(actors, folder, 2 * len(costs) + 2)
+    return costs
 
 
 def main() -> None:
     """Measure and print."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--puts", type=int, default=500)
+    parser.add_argument("--puts", type=int, default=500, help="and as many gets")
     parser.add_argument("--native", action="store_true", help="use the native protocol")
     parser.add_argument("--base-port", type=int, default=24_800)
     parser.add_argument("--keep", type=Path, help="a directory for callgrind's profiles")
@@ -116,14 +121,14 @@ def main() -> None:
         cluster = counted_cluster(Directory("zetcd", RUNS_DIR), arguments.base_port)
         cluster.start_seconds_max = _START_SECONDS_MAX
         with cluster:
-            counts = measure(cluster, arguments.puts, is_native=arguments.native)
+            costs = measure(cluster, arguments.puts, is_native=arguments.native)
             for pid, actor in _actors(cluster).items() if arguments.keep else ():
                 arguments.keep.mkdir(exist_ok=True)
                 shutil.copy(
                     cluster.directory.path / f"callgrind.out.{pid}.1",
                     arguments.keep / f"{actor}.{pid}",
                 )
-    print(f"{kind_of_modules():<14}", *(f"{each:>13}" for each in (*_ACTORS, "all")))
-    for event in _EVENTS:
+    print(f"{kind_of_modules():<18}", *(f"{each:>13}" for each in (*_ACTORS, "all")))
+    for (name, counts), event in product(costs.items(), _EVENTS):
         row = [counts[actor, event] / arguments.puts for actor in _ACTORS]
-        print(f"{event:<14}", *(f"{each:>13,.0f}" for each in (*row, sum(row))))
+        print(f"{name} {event:<14}", *(f"{each:>13,.0f}" for each in (*row, sum(row))))
