@@ -24,7 +24,7 @@ Cores, which decide and never wait
 
 What all of them use
     api, messages, config, metrics, errors, defects, scalars, version, compiled, varint, name_lookup, keys,
-    curve_keys, process_list, http2
+    curve_keys, process_list, http2, durations, token_bucket
 
 `docs/architecture.md` says how they work together.
 """

@@ -31,7 +31,7 @@ What is sent twice, and what never is
 Files
     client, async_client    how a client waits                   session         the protocol
     calls, users, watch     what it can do (see below)           transport       a native connection
-    lock, async_lock        locks, elections and their lease
+    lock, async_lock        locks, elections and their lease     session_watches its watches
     recipe                  the steps of lock and election       grpc            the etcd API instead
     requests, txn           what a call sends                    watch_stream    one watch
     options                 endpoints, time limits, sizes        snapshot        parts to one file

@@ -86,7 +86,7 @@ class AsyncClient(AsyncCalls):
 
     def _end_watch(self, stream: WatchStream) -> None:
         if self._session.state is not SessionState.CLOSED:
-            self._session.close_watch(stream)
+            self._session.watches.close(stream)
             self._flush()
         _wake(stream.waiter)
 
@@ -140,10 +140,10 @@ class AsyncClient(AsyncCalls):
             self._plan_turn()
         if session.completed:
             self._finish_calls()
-        if session.woken:
-            for stream in session.woken:
+        if session.watches.woken:
+            for stream in session.watches.woken:
                 _wake(stream.waiter)
-            session.woken.clear()
+            session.watches.woken.clear()
         if session.wake_at < self._timer_at:
             self._set_timer()
 

@@ -125,7 +125,7 @@ class AsyncWatch:
 
         There is none if the watch is just catching up; ask again.
         """
-        self._client._session.request_progress(self._stream)
+        self._client._session.watches.request_progress(self._stream)
         self._client._flush()
 
     def close(self) -> None:

@@ -79,7 +79,7 @@ class Client(Calls):
 
     def _end_watch(self, stream: WatchStream) -> None:
         if self._session.state is not SessionState.CLOSED:
-            self._session.close_watch(stream)
+            self._session.watches.close(stream)
             self._flush()
 
     # --- turns ------------------------------------------------------------------------------------
@@ -104,7 +104,7 @@ class Client(Calls):
         """Wait for input, the session's timer or ``until``, then do what is due."""
         session = self._session
         self._flush()
-        if not session.completed and not session.woken:
+        if not session.completed and not session.watches.woken:
             now = time.monotonic()
             pause = max(min(session.wake_at, until) - now, 0.0)
             if self._transport.number:
@@ -114,7 +114,7 @@ class Client(Calls):
                 time.sleep(min(pause, 60.0))
         self._receive(time.monotonic())
         session.completed.clear()
-        session.woken.clear()
+        session.watches.woken.clear()
         self._flush()
 
     def _receive(self, now: float) -> None:

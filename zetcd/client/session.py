@@ -7,7 +7,7 @@ after each what the session shows:
     connection   which endpoint a socket must be connected to (None: to none); a new number = a new socket
     outbox       frames to send on it, in order
     completed    calls that have their answer
-    woken        watches that have something to read, or are open now
+    watches      ``woken`` are those that have something to read, or are open now
 
 States
     IDLE ──call──> CONNECTING ──WELCOME──> READY <──token──> LOGGING_IN
@@ -50,6 +50,7 @@ from zetcd.client.responses import (
     decode_welcome,
     joined,
 )
+from zetcd.client.session_watches import SessionWatches
 from zetcd.client.watch_stream import WatchStream
 from zetcd.errors import (
     AuthFailed,
@@ -70,7 +71,6 @@ from zetcd.messages.auth import AuthenticateResponse
 from zetcd.messages.client import (
     FENCE,
     HEADER_BYTES,
-    NEED_LEADER,
     WATCH_CREDIT_INITIAL,
     ClientHello,
     FrameHeader,
@@ -82,9 +82,7 @@ from zetcd.messages.client import (
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import RangeResponse
 from zetcd.messages.watch import (
-    WatchCloseRequest,
     WatchCreateRequest,
-    WatchProgressRequest,
     WatchResponse,
 )
 
@@ -93,8 +91,6 @@ _HELLO: Final = int(FrameType.HELLO)
 _REQ: Final = int(FrameType.REQ)
 _RES: Final = int(FrameType.RES)
 _CANCEL: Final = int(FrameType.CANCEL)
-_WATCH: Final = int(FrameType.WATCH)
-_CREDIT: Final = int(FrameType.CREDIT)
 _PING: Final = int(FrameType.PING)
 _PONG: Final = int(FrameType.PONG)
 _GOAWAY: Final = int(FrameType.GOAWAY)
@@ -123,7 +119,7 @@ class ClientSession:
         self.welcome: Welcome | None = None
         self.outbox: list[bytes] = []
         self.completed: list[Call] = []
-        self.woken: list[WatchStream] = []
+        self.watches = SessionWatches(self.outbox, self._new_id)
         #: Why the last connection failed or ended.
         self.last_error: ZetcdError | None = None
         self._login = Login(options.user, options.password, options.token)
@@ -146,8 +142,6 @@ class ClientSession:
         self._waiting: deque[Call] = deque()
         self._retry_serial = 0
         self._retries: list[tuple[float, int, Call]] = []
-        self._streams: dict[int, WatchStream] = {}
-        self._watches: dict[WatchStream, None] = {}
         self._ready_at = 0.0
         self._last_received = 0.0
         self._last_answer = 0.0
@@ -168,7 +162,11 @@ class ClientSession:
 
     def frames_owed(self) -> int:
         """Return how many answers and watch responses the member may send without another request."""
-        return len(self._inflight) + WATCH_CREDIT_INITIAL[0] * len(self._streams)
+        return len(self._inflight) + WATCH_CREDIT_INITIAL[0] * len(self.watches.streams)
+
+    def _new_id(self) -> int:
+        self._last_id += 1
+        return self._last_id
 
     # --- calls ------------------------------------------------------------------------------------
 
@@ -283,7 +281,7 @@ class ClientSession:
     # --- watches ----------------------------------------------------------------------------------
 
     def watch(self, request: WatchCreateRequest, now: float) -> WatchStream:
-        """Begin a watch; it continues across connections until `close_watch` or an error.
+        """Begin a watch; it continues across connections until ``watches.close`` or an error.
 
         Raises:
             InvalidArgument: the request cannot be encoded.
@@ -291,9 +289,9 @@ class ClientSession:
         assert self.state is not SessionState.CLOSED, "the client is closed"
         encoded(request)
         stream = WatchStream(request)
-        self._watches[stream] = None
+        self.watches.wanted[stream] = None
         if self.state is SessionState.READY:
-            self._open_stream(stream)
+            self.watches.open(stream, self.welcome)
         elif self.state is SessionState.IDLE:
             self._connect(now)
         return stream
@@ -306,51 +304,9 @@ class ClientSession:
         """
         response = stream.take()
         if stream.can_open and self.state is SessionState.READY:
-            self._open_stream(stream)
-        self._grant(stream)
+            self.watches.open(stream, self.welcome)
+        self.watches.grant(stream)
         return response
-
-    def _grant(self, stream: WatchStream) -> None:
-        credit = stream.credit()
-        if credit is not None:
-            self.outbox.append(pack_frame(_CREDIT, stream.stream_id, encode(credit)))
-
-    def request_progress(self, stream: WatchStream) -> None:
-        """Ask for a progress notification; the server ignores it while the watch is catching up."""
-        if stream.stream_id and stream.is_created:
-            stream.progress_asked_count += 1
-            self._ask_progress(stream)
-        else:
-            stream.is_progress_wanted = True
-
-    def _ask_progress(self, stream: WatchStream) -> None:
-        body = encode(WatchProgressRequest(stream.stream_id))
-        self.outbox.append(pack_frame(_WATCH, stream.stream_id, body))
-
-    def close_watch(self, stream: WatchStream) -> None:
-        """End a watch; what is unread stays readable."""
-        stream.is_closed = True
-        self._watches.pop(stream, None)
-        self._close_stream(stream)
-
-    def _open_stream(self, stream: WatchStream) -> None:
-        assert self.welcome is not None
-        if stream.request.need_leader and NEED_LEADER not in self.welcome.features:
-            # It would ignore the option, and the watch would be silent.
-            stream.error = NotCapable("the version of the member does not know need_leader")
-            self._watches.pop(stream)
-            self.woken.append(stream)
-            return
-        self._last_id += 1
-        request = stream.open(self._last_id)
-        self._streams[stream.stream_id] = stream
-        self.outbox.append(pack_frame(_WATCH, stream.stream_id, encode(request)))
-
-    def _close_stream(self, stream: WatchStream) -> None:
-        if self._streams.pop(stream.stream_id, None) is not None:
-            body = encode(WatchCloseRequest(stream.stream_id))
-            self.outbox.append(pack_frame(_WATCH, stream.stream_id, body))
-        stream.suspend(stream.last_error)
 
     # --- frames of the server -----------------------------------------------------------------------
 
@@ -394,9 +350,9 @@ class ClientSession:
         """Send what has waited for the session."""
         self.state = SessionState.READY
         self._timer_at = now + self._ping_interval
-        for stream in list(self._watches):
+        for stream in list(self.watches.wanted):
             if stream.can_open:
-                self._open_stream(stream)
+                self.watches.open(stream, self.welcome)
         self._send_waiting(now)
 
     def _on_response(self, header: FrameHeader, body: memoryview, now: float) -> None:
@@ -433,7 +389,7 @@ class ClientSession:
     def _on_error(self, header: FrameHeader, body: memoryview, now: float) -> None:
         fields = decode_error(body)
         error = from_wire(fields.number, fields.code, fields.text, fields.retry, fields.detail)
-        stream = self._streams.get(header.request_id)
+        stream = self.watches.streams.get(header.request_id)
         call = self._inflight.pop(header.request_id, None)
         if call is not None:
             self._refused(call, error, now)
@@ -484,18 +440,16 @@ class ClientSession:
 
     def _stream_refused(self, stream: WatchStream, error: ZetcdError, now: float) -> None:
         stream_id = stream.stream_id
-        del self._streams[stream_id]
+        del self.watches.streams[stream_id]
         stream.suspend(error)
         if self._login.should_retry(error, stream.refusals):
             stream.refusals += 1
             stream.error = None
             self._log_in_after(stream_id, now)
             if self.state is SessionState.READY and stream.can_open:
-                self._open_stream(stream)
+                self.watches.open(stream, self.welcome)
             return
-        stream.error = error
-        self._watches.pop(stream, None)
-        self.woken.append(stream)
+        self.watches.fail(stream, error)
         if isinstance(error, NoLeader):
             self._move_on(error, now)
 
@@ -520,13 +474,11 @@ class ClientSession:
                 self._waiting.append(call)  # Keys and passwords may fit again later.
             elif not call.is_done:
                 self._fail(call, error)
-        for stream in self._watches:
-            stream.error = error
-            self.woken.append(stream)
-        self._watches.clear()
+        for stream in list(self.watches.wanted):
+            self.watches.fail(stream, error)
 
     def _on_watch(self, header: FrameHeader, body: memoryview, now: float) -> None:
-        stream = self._streams.get(header.request_id)
+        stream = self.watches.streams.get(header.request_id)
         if stream is None:
             return  # Closed meanwhile.
         response = decode_watch(body)
@@ -537,16 +489,8 @@ class ClientSession:
             return
         if stream.error is not None and self._login.should_retry(stream.error, stream.refusals):
             self._stream_refused(stream, stream.error, now)
-            return
-        if stream.error is not None:
-            self._watches.pop(stream, None)
-            self._close_stream(stream)
-        elif stream.is_progress_wanted and stream.is_created:
-            stream.is_progress_wanted = False
-            self.request_progress(stream)
-        elif not response.events:
-            self._grant(stream)
-        self.woken.append(stream)
+        else:
+            self.watches.received(stream, response)
 
     def _on_ping(self, header: FrameHeader, body: memoryview, now: float) -> None:
         self.outbox.append(pack_frame(_PONG, header.request_id))
@@ -627,9 +571,7 @@ class ClientSession:
         if moves:
             self._position += 1
         inflight, self._inflight = self._inflight, {}
-        self._streams.clear()
-        for stream in self._watches:
-            stream.suspend(error)
+        self.watches.suspend(error)
         repeated = []
         for call in inflight.values():
             if call.is_repeatable:
@@ -639,7 +581,7 @@ class ClientSession:
             else:
                 self._fail_or_await_fence(call, lost_in_flight(str(error)), now)
         self._waiting.extendleft(reversed(repeated))
-        if not (self._waiting or self._retries or self._watches):
+        if not (self._waiting or self._retries or self.watches.wanted):
             self.state = SessionState.IDLE
             self._timer_at = _FAR
             return
@@ -678,7 +620,7 @@ class ClientSession:
         self._timer_at = self._deadline_at = _FAR
         calls = [*self._inflight.values(), *self.fence.unresolved, *self._unsent()]
         waiters = [call.waiter for call in calls if not call.is_done]
-        return waiters + [stream.waiter for stream in self._watches]
+        return waiters + [stream.waiter for stream in self.watches.wanted]
 
     # --- time ---------------------------------------------------------------------------------------
 
@@ -728,9 +670,7 @@ class ClientSession:
         # Some versions of etcd answer a progress request ahead of events.
         if now >= self._progress_at and not is_web(self._endpoint):
             self._progress_at = now + _PROGRESS_SECONDS
-            for stream in self._streams.values():
-                if stream.is_progress_due():
-                    self._ask_progress(stream)
+            self.watches.ask_idle()
         silence = now - self._last_received
         if silence >= self._dead_after:
             reason = f"{self._endpoint}: silent for {silence:.1f} s"
@@ -784,13 +724,13 @@ class ClientSession:
             assert call.is_sent
             assert not call.is_done
             assert self._deadline_at <= call.deadline
-        for stream_id, stream in self._streams.items():
+        for stream_id, stream in self.watches.streams.items():
             assert stream.stream_id == stream_id
-            assert stream in self._watches
+            assert stream in self.watches.wanted
         if self.state is SessionState.READY:
             assert self.connection is not None
             assert not self._waiting or len(self._inflight) >= self._inflight_max
         if self.state is SessionState.IDLE:
             assert not self._waiting
             assert not self._retries
-            assert not self._watches
+            assert not self.watches.wanted

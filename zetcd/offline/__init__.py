@@ -10,6 +10,7 @@ Files
     overwritten  lets a member start after an earlier copy was copied over its directory
     new_history  begins the history of a restored or forced member; dismisses a foreign history
     owner        keeps files that root writes owned by the member's user
+    temporary_store  opens the store on which a log or an archive is replayed
 
 Not implemented
     Repairing a damaged log. The member is refilled from the others, or restored.

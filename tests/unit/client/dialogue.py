@@ -60,7 +60,8 @@ class Dialogue:
 
     def sent(self) -> list[Received]:
         """Return what the client has sent since the last look."""
-        frames, self.session.outbox = self.session.outbox, []
+        frames = self.session.outbox.copy()
+        self.session.outbox.clear()
         received = []
         for frame in frames:
             header = unpack_header(frame)

@@ -176,7 +176,7 @@ def test_a_refused_watch_ends_with_the_servers_reason(reason: str, error: type[E
         ResponseHeader(9, 2), 1, -1, created=True, canceled=True, cancel_reason=reason
     )
     feed(dialogue, stream, refused)
-    assert stream in dialogue.session.woken
+    assert stream in dialogue.session.watches.woken
     with pytest.raises(error):
         dialogue.session.take(stream)
     assert [type(each.body) for each in dialogue.sent()] == [WatchCloseRequest]
@@ -278,7 +278,7 @@ def test_what_was_received_before_gives_no_credit_to_the_new_stream() -> None:
 def test_a_closed_watch_is_closed_on_the_server_and_late_events_are_ignored() -> None:
     dialogue, stream = begin()
     stream_id = stream.stream_id
-    dialogue.session.close_watch(stream)
+    dialogue.session.watches.close(stream)
     (close,) = dialogue.sent()
     assert close.body == WatchCloseRequest(stream_id)
     dialogue.feed(FrameType.WATCH, stream_id, watch_events(2, put_event(b"k", 11)))
@@ -287,10 +287,10 @@ def test_a_closed_watch_is_closed_on_the_server_and_late_events_are_ignored() ->
 
 def test_a_progress_request_waits_for_its_stream() -> None:
     dialogue, stream = begin()
-    dialogue.session.request_progress(stream)
+    dialogue.session.watches.request_progress(stream)
     assert dialogue.sent()[0].body == WatchProgressRequest(stream.stream_id)
     dialogue.lose()
-    dialogue.session.request_progress(stream)
+    dialogue.session.watches.request_progress(stream)
     dialogue.connect()
     dialogue.sent()
     feed(dialogue, stream, watch_created())

@@ -1,0 +1,103 @@
+"""The watches of one session, across its connections: which stream each has, and the frames that they send.
+
+The session says when a connection is ready or lost, and decides what a refusal leads to.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from zetcd.client.watch_stream import WatchStream
+from zetcd.errors import NotCapable, ZetcdError
+from zetcd.messages.client import NEED_LEADER, FrameType, Welcome, pack_frame
+from zetcd.messages.codec import encode
+from zetcd.messages.watch import WatchCloseRequest, WatchProgressRequest, WatchResponse
+
+_WATCH: Final = int(FrameType.WATCH)
+_CREDIT: Final = int(FrameType.CREDIT)
+
+
+class SessionWatches:
+    """The watches that have not ended. Invariant: each of ``streams`` is in ``wanted``."""
+
+    def __init__(self, outbox: list[bytes], new_id: Callable[[], int]) -> None:
+        """Start without any; frames go to the session's ``outbox``, and ids come from ``new_id``."""
+        self._outbox = outbox
+        self._new_id = new_id
+        #: Oldest first.
+        self.wanted: dict[WatchStream, None] = {}
+        #: Those that are open on this connection, by stream id.
+        self.streams: dict[int, WatchStream] = {}
+        #: Those that have something to read, or are open now; the adapter empties it.
+        self.woken: list[WatchStream] = []
+
+    def open(self, stream: WatchStream, welcome: Welcome | None) -> None:
+        """Begin a stream on the connection that has sent ``welcome``."""
+        assert welcome is not None
+        if stream.request.need_leader and NEED_LEADER not in welcome.features:
+            # It would ignore the option, and the watch would be silent.
+            self.fail(stream, NotCapable("the version of the member does not know need_leader"))
+            return
+        request = stream.open(self._new_id())
+        self.streams[stream.stream_id] = stream
+        self._outbox.append(pack_frame(_WATCH, stream.stream_id, encode(request)))
+
+    def received(self, stream: WatchStream, response: WatchResponse) -> None:
+        """Do what follows from a response that ``stream`` has taken."""
+        if stream.error is not None:
+            self._end(stream)
+        elif stream.is_progress_wanted and stream.is_created:
+            stream.is_progress_wanted = False
+            self.request_progress(stream)
+        elif not response.events:
+            self.grant(stream)
+        self.woken.append(stream)
+
+    def grant(self, stream: WatchStream) -> None:
+        """Send the credit that is due."""
+        credit = stream.credit()
+        if credit is not None:
+            self._outbox.append(pack_frame(_CREDIT, stream.stream_id, encode(credit)))
+
+    def request_progress(self, stream: WatchStream) -> None:
+        """Ask for a progress notification; the server ignores it while the watch is catching up."""
+        if stream.stream_id and stream.is_created:
+            stream.progress_asked_count += 1
+            self._ask_progress(stream)
+        else:
+            stream.is_progress_wanted = True
+
+    def ask_idle(self) -> None:
+        """Let idle watches ask where the store is."""
+        for stream in self.streams.values():
+            if stream.is_progress_due():
+                self._ask_progress(stream)
+
+    def _ask_progress(self, stream: WatchStream) -> None:
+        body = encode(WatchProgressRequest(stream.stream_id))
+        self._outbox.append(pack_frame(_WATCH, stream.stream_id, body))
+
+    def close(self, stream: WatchStream) -> None:
+        """End a watch; what is unread stays readable."""
+        stream.is_closed = True
+        self._end(stream)
+
+    def _end(self, stream: WatchStream) -> None:
+        self.wanted.pop(stream, None)
+        if self.streams.pop(stream.stream_id, None) is not None:
+            body = encode(WatchCloseRequest(stream.stream_id))
+            self._outbox.append(pack_frame(_WATCH, stream.stream_id, body))
+        stream.suspend(stream.last_error)
+
+    def fail(self, stream: WatchStream, error: ZetcdError) -> None:
+        """End a watch that is not open with ``error``."""
+        stream.error = error
+        self.wanted.pop(stream, None)
+        self.woken.append(stream)
+
+    def suspend(self, error: ZetcdError) -> None:
+        """Note that the connection has ended; each watch waits for the next."""
+        self.streams.clear()
+        for stream in self.wanted:
+            stream.suspend(error)
