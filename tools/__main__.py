@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from functools import partial
 
-from tools import commands, settings, synchronous
+from tools import commands, etcd_flags, settings, synchronous
 from tools.protocol import files
 
 MADE = {
     commands.FILE: commands.text,
+    etcd_flags.FILE: etcd_flags.document,
     settings.FILE: settings.text,
     **{synchronous.CLIENT / f"{n}.py": partial(synchronous.made, n) for n in synchronous.MADE},
     **files.MADE,

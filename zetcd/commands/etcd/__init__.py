@@ -12,7 +12,6 @@ How it works
 Files
     `command` makes it a command of `zetcd`. `settings` holds what was set, wherever it was written.
     `values` reads Go's notation. `feature_gates` reads ``--feature-gates``.
-    `flag_document` writes docs/etcd-flags.md from the table.
     `new_cluster` is ``--force-new-cluster``.
 
 Worked example

@@ -2,7 +2,7 @@
 
 A flag that is set to etcd's default asks for nothing, so only other values are warned of or refused.
 What is dangerous to ignore is refused: security that is not there, a cluster other than the one meant.
-`docs/etcd-flags.md` is made from this table (`zetcd.commands.etcd.flag_document`).
+`docs/etcd-flags.md` is made from this table (``python -m tools``).
 """
 
 from __future__ import annotations

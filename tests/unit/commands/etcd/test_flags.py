@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from zetcd.commands.etcd.flag_document import document
+from tools.etcd_flags import document
 from zetcd.commands.etcd.flags import (
     ACCEPTED,
     EXPERIMENTAL_FLAGS,
@@ -187,9 +187,7 @@ def test_every_flag_that_is_acted_on_has_a_setting(flag: Flag) -> None:
 
 
 def test_the_document_is_made_from_the_table() -> None:
-    assert (ROOT / "docs" / "etcd-flags.md").read_text() == document(), (
-        "run python -m zetcd.commands.etcd.flag_document > docs/etcd-flags.md"
-    )
+    assert (ROOT / "docs" / "etcd-flags.md").read_text() == document(), "run python -m tools"
 
 
 def test_etcds_defaults_are_a_configuration() -> None:

@@ -1,12 +1,10 @@
-"""`docs/etcd-flags.md`, which is made from the table of flags.
-
-python -m zetcd.commands.etcd.flag_document > docs/etcd-flags.md
-"""
+"""`docs/etcd-flags.md`, which is made from the table of flags."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import groupby
+from pathlib import Path
 
 from zetcd.commands.etcd.feature_gates import GATES
 from zetcd.commands.etcd.flags import (
@@ -19,6 +17,8 @@ from zetcd.commands.etcd.flags import (
     Treatment,
 )
 
+FILE = Path(__file__).parents[1] / "docs" / "etcd-flags.md"
+
 _HEAD = """\
 # The flags of `zetcd etcd`
 
@@ -26,7 +26,7 @@ _HEAD = """\
 A variable is `ETCD_` and the flag in capitals: `ETCD_DATA_DIR` for `--data-dir`.
 A flag that is set to etcd's default never matters. `zetcd etcd --help` prints all defaults.
 
-Do not edit this page: `python -m zetcd.commands.etcd.flag_document` makes it from `zetcd/commands/etcd/flags.py`.
+Do not edit this page: `python -m tools` makes it from `zetcd/commands/etcd/flags.py`.
 """
 
 
@@ -82,9 +82,3 @@ def _old_names() -> Iterator[str]:
 
 def _names(names: Iterable[str]) -> str:
     return ", ".join(f"`{name}`" for name in names)
-
-
-if __name__ == "__main__":
-    import sys
-
-    sys.stdout.write(document())
