@@ -48,8 +48,12 @@ from zetcd.messages.lease import (
     LeaseRevokeRequest,
 )
 from zetcd.messages.node import Proposal
-from zetcd.mvcc import HashKV, Table, View, execute_range, read_changes
+from zetcd.mvcc.backend import Table
+from zetcd.mvcc.hash import HashKV
+from zetcd.mvcc.past_changes import read_changes
+from zetcd.mvcc.range import execute_range
 from zetcd.mvcc.revision import unpack_key
+from zetcd.mvcc.view import View
 
 RELATIONS = {
     "=": CompareResult.EQUAL,

@@ -48,19 +48,16 @@ from zetcd.messages.lease import LeaseGrantRequest, LeaseRevokeRequest
 from zetcd.messages.limits import Limit, LimitSetRequest, StoredUse
 from zetcd.messages.node import ActorRole, Origin, Proposal, ProposalBatch
 from zetcd.messages.raft import EntryType, LogEntry
-from zetcd.mvcc import (
-    HashKV,
-    RangeCursor,
-    StoreWriter,
-    Table,
-    View,
-    execute_range,
-    load_state,
-    read_changes,
-)
+from zetcd.mvcc.backend import Table
+from zetcd.mvcc.hash import HashKV
 from zetcd.mvcc.index_key import PLAIN_BYTES_MAX, index_key
+from zetcd.mvcc.past_changes import read_changes
+from zetcd.mvcc.range import RangeCursor, execute_range
 from zetcd.mvcc.revision import unpack_key
+from zetcd.mvcc.state import load_state
+from zetcd.mvcc.store import StoreWriter
 from zetcd.mvcc.validation import check_txn
+from zetcd.mvcc.view import View
 from zetcd.runtime.lmdb.backend import LmdbBackend
 
 NODE_ID = 1

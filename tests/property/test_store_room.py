@@ -24,7 +24,7 @@ from zetcd.messages.codec import encode
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 from zetcd.messages.node import ActorRole, Origin, Proposal, ProposalBatch
 from zetcd.messages.raft import EntryType, LogEntry
-from zetcd.mvcc import View
+from zetcd.mvcc.view import View
 from zetcd.runtime.files.checkpoints import CheckpointDraft, CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust

@@ -50,7 +50,8 @@ from tests.simulation.watchers import BriefWatcher, Watcher
 from tests.simulation.workload import DISARM, RandomClient
 from tests.simulation.world import World
 from zetcd.actors.apply_actor import open_applier
-from zetcd.config import ApplyConfig, Config, RaftConfig, SnapshotConfig, WalConfig
+from zetcd.config import Config, SnapshotConfig, WalConfig
+from zetcd.config.sections import ApplyConfig, RaftConfig
 from zetcd.errors import NotSupportedForLearner
 from zetcd.messages.base import Message
 from zetcd.messages.kv import PutRequest, RangeRequest

@@ -13,20 +13,20 @@ from hypothesis import strategies as st
 from zetcd.config import (
     Config,
     ConfigError,
-    cluster_id_of,
     config_from_table,
     format_duration,
     load_config,
     member_id_of,
     parse_config,
-    parse_duration,
-    validate,
 )
 from zetcd.config.auto_compaction import parse_retention
+from zetcd.config.cross_checks import validate
 from zetcd.config.loading import SOCKET_PATH_BYTES_MAX
+from zetcd.config.membership_id import cluster_id_of
 from zetcd.config.sections import GIB, MIB
 from zetcd.config.urls import format_initial_cluster, parse_initial_cluster, parse_url
 from zetcd.config.warnings import config_warnings
+from zetcd.durations import parse_duration
 
 EXAMPLES = sorted((Path(__file__).parents[2] / "examples").glob("*.toml"))
 THREE = "node0=tcp://127.0.0.1:2380,node1=tcp://127.0.0.1:2390,node2=tcp://127.0.0.1:2400"

@@ -49,9 +49,9 @@ Not implemented
 
 from zetcd.apply.applier import Applier, ApplierOptions
 from zetcd.apply.lease_proposals import LeaseProposalLimits, lease_proposals
-from zetcd.apply.lease_queries import LeaseQueries, LeaseQueriesReady
+from zetcd.apply.lease_queries import LeaseQueries
 from zetcd.apply.output import ApplyCounts, ApplyOutput, ResultsDue
-from zetcd.apply.tables import Identity, adopt, initialise, load_conf_state, load_members
+from zetcd.apply.tables import Identity, adopt, initialise
 
 __all__ = [
     "Applier",
@@ -61,11 +61,8 @@ __all__ = [
     "Identity",
     "LeaseProposalLimits",
     "LeaseQueries",
-    "LeaseQueriesReady",
     "ResultsDue",
     "adopt",
     "initialise",
     "lease_proposals",
-    "load_conf_state",
-    "load_members",
 ]

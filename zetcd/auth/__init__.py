@@ -30,8 +30,7 @@ Not implemented
     Groups, permissions to deny, permissions for leases or members: etcd has none either.
 """
 
-from zetcd.auth.digest import digest
-from zetcd.auth.grants import ROOT, Grants
+from zetcd.auth.grants import ROOT
 from zetcd.auth.limits import (
     check_limit,
     has_budget,
@@ -42,20 +41,15 @@ from zetcd.auth.limits import (
     writable_ranges,
 )
 from zetcd.auth.permissions import Permissions, Records
-from zetcd.auth.rules import RULES
-from zetcd.auth.users import WritableRecords, change, check_name
+from zetcd.auth.users import change, check_name
 
 __all__ = [
     "ROOT",
-    "RULES",
-    "Grants",
     "Permissions",
     "Records",
-    "WritableRecords",
     "change",
     "check_limit",
     "check_name",
-    "digest",
     "has_budget",
     "holder_of",
     "is_extended",

@@ -30,47 +30,30 @@ Not implemented
     etcd's discovery parameters are unknown keys.
 """
 
-from zetcd.config.cross_checks import validate
 from zetcd.config.loading import config_from_table, load_config, parse_config
-from zetcd.config.membership_id import cluster_id_of, member_id_of
+from zetcd.config.membership_id import member_id_of
 from zetcd.config.rules import format_duration
 from zetcd.config.sections import (
-    ApplyConfig,
-    AuditConfig,
     BackupConfig,
-    GatewayConfig,
-    RaftConfig,
     SnapshotConfig,
     SupervisorConfig,
     TransportSecurity,
     WalConfig,
-    WatchConfig,
 )
-from zetcd.config.tree import Config, InitialMember
-from zetcd.durations import parse_duration
-from zetcd.errors import ConfigError, Problem
+from zetcd.config.tree import Config
+from zetcd.errors import ConfigError
 
 __all__ = [
-    "ApplyConfig",
-    "AuditConfig",
     "BackupConfig",
     "Config",
     "ConfigError",
-    "GatewayConfig",
-    "InitialMember",
-    "Problem",
-    "RaftConfig",
     "SnapshotConfig",
     "SupervisorConfig",
     "TransportSecurity",
     "WalConfig",
-    "WatchConfig",
-    "cluster_id_of",
     "config_from_table",
     "format_duration",
     "load_config",
     "member_id_of",
     "parse_config",
-    "parse_duration",
-    "validate",
 ]

@@ -37,23 +37,7 @@ Not implemented
     compares those. A member that joined with an already wrong snapshot of the leader is equal to it.
 """
 
-from zetcd.divergence.round import (
-    Comparison,
-    MemberHash,
-    Outcome,
-    Round,
-    RoundResult,
-    compare_hashes,
-)
+from zetcd.divergence.round import Outcome, Round, RoundResult
 from zetcd.divergence.schedule import RandomSource, Schedule
 
-__all__ = [
-    "Comparison",
-    "MemberHash",
-    "Outcome",
-    "RandomSource",
-    "Round",
-    "RoundResult",
-    "Schedule",
-    "compare_hashes",
-]
+__all__ = ["Outcome", "RandomSource", "Round", "RoundResult", "Schedule"]

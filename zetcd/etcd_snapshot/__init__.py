@@ -35,6 +35,6 @@ Not implemented
 
 from zetcd.etcd_snapshot.exporting import Export
 from zetcd.etcd_snapshot.importing import Import, ImportOptions
-from zetcd.etcd_snapshot.status import SnapshotStatus, hash_kv, status_of
+from zetcd.etcd_snapshot.status import hash_kv, status_of
 
-__all__ = ["Export", "Import", "ImportOptions", "SnapshotStatus", "hash_kv", "status_of"]
+__all__ = ["Export", "Import", "ImportOptions", "hash_kv", "status_of"]

@@ -32,20 +32,10 @@ Not implemented
 """
 
 from zetcd.health.assessment import assess, most_informed, unknown
-from zetcd.health.verdict import (
-    Finding,
-    MemberHealth,
-    MemberState,
-    Severity,
-    Status,
-    Step,
-    Verdict,
-    Writes,
-)
+from zetcd.health.verdict import Finding, MemberState, Severity, Status, Step, Verdict, Writes
 
 __all__ = [
     "Finding",
-    "MemberHealth",
     "MemberState",
     "Severity",
     "Status",

@@ -23,24 +23,6 @@ Not implemented
     Limits on the rate of grants: `zetcd.gateway.auth.limits` enforces those.
 """
 
-from zetcd.lease.lease_queue import LeaseQueue
-from zetcd.lease.lessor import (
-    TTL_SECONDS_MAX,
-    Lease,
-    Lessor,
-    LessorOptions,
-    Renewal,
-    TimeToLive,
-    ttl_seconds_min,
-)
+from zetcd.lease.lessor import Lease, Lessor, LessorOptions
 
-__all__ = [
-    "TTL_SECONDS_MAX",
-    "Lease",
-    "LeaseQueue",
-    "Lessor",
-    "LessorOptions",
-    "Renewal",
-    "TimeToLive",
-    "ttl_seconds_min",
-]
+__all__ = ["Lease", "Lessor", "LessorOptions"]

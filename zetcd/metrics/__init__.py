@@ -37,18 +37,9 @@ Not implemented
     Exemplars, OpenMetrics, compression.
 """
 
-from zetcd.metrics.definitions import DEFINITIONS, Definition, Kind
+from zetcd.metrics.definitions import DEFINITIONS
 from zetcd.metrics.exposition import CONTENT_TYPE, exposition
 from zetcd.metrics.histogram import Histogram
 from zetcd.metrics.samples import histogram_sample, sample
 
-__all__ = [
-    "CONTENT_TYPE",
-    "DEFINITIONS",
-    "Definition",
-    "Histogram",
-    "Kind",
-    "exposition",
-    "histogram_sample",
-    "sample",
-]
+__all__ = ["CONTENT_TYPE", "DEFINITIONS", "Histogram", "exposition", "histogram_sample", "sample"]

@@ -88,18 +88,8 @@ Not implemented
     leader (all the gateway's).
 """
 
-from zetcd.watch.hub import Hub, HubMessage, RandomSource, WatchOptions
-from zetcd.watch.past_revisions import PastRevisions
+from zetcd.watch.hub import Hub, WatchOptions
 from zetcd.watch.stream import Delivery
-from zetcd.watch.watcher import KeyRange, watched_range
+from zetcd.watch.watcher import watched_range
 
-__all__ = [
-    "Delivery",
-    "Hub",
-    "HubMessage",
-    "KeyRange",
-    "PastRevisions",
-    "RandomSource",
-    "WatchOptions",
-    "watched_range",
-]
+__all__ = ["Delivery", "Hub", "WatchOptions", "watched_range"]

@@ -22,7 +22,8 @@ from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL, WATCH
 from zetcd.actors.raft.setting import raft_options
 from zetcd.actors.raft_actor import RaftActor
 from zetcd.actors.run import ActorSetting
-from zetcd.config import RaftConfig, parse_config
+from zetcd.config import parse_config
+from zetcd.config.sections import RaftConfig
 from zetcd.errors import NoLeader, PortInUse, Stopped
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import PutRequest

@@ -20,7 +20,8 @@ from zetcd.messages.kv import (
 )
 from zetcd.messages.node import ActorRole, Origin, ProposalBatch
 from zetcd.messages.raft import ConfChange, ConfChangeType, ConfState, EntryType, LogEntry
-from zetcd.mvcc import HashKV, View
+from zetcd.mvcc.hash import HashKV
+from zetcd.mvcc.view import View
 
 
 @pytest.fixture

@@ -51,7 +51,7 @@ from zetcd.messages.lease import (
     LeaseRevokeResponse,
 )
 from zetcd.messages.node import Proposal
-from zetcd.mvcc import View
+from zetcd.mvcc.view import View
 
 
 @pytest.fixture

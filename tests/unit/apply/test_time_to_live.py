@@ -24,7 +24,7 @@ from zetcd.messages.lease import (
     LeaseRevokeRequest,
 )
 from zetcd.messages.node import Proposal
-from zetcd.mvcc import View
+from zetcd.mvcc.view import View
 
 PUT = PutTTLRequest(b"a", b"1", 30, id=7)
 

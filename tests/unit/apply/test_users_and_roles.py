@@ -61,7 +61,7 @@ from zetcd.messages.lease import (
 )
 from zetcd.messages.limits import Limit, LimitSetRequest, StoredUse
 from zetcd.messages.node import ActorRole, LeaderInfo, LeaderQuery, Origin, Proposal, Role
-from zetcd.mvcc import View
+from zetcd.mvcc.view import View
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.backend import LmdbBackend

@@ -7,8 +7,7 @@ from msgspec.structs import replace
 
 from tests.unit.auth.cast import READ, records
 from zetcd.apply.auth_tables import WritableAuthTables
-from zetcd.auth import digest
-from zetcd.auth.digest import Digesting
+from zetcd.auth.digest import Digesting, digest
 from zetcd.auth.slices import SLICE_RECORDS
 from zetcd.messages.auth import Permission, Role, User
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.unit.auth.cast import BOTH, READ, WRITE
-from zetcd.auth import Grants
+from zetcd.auth.grants import Grants
 from zetcd.errors import PermissionDenied
 from zetcd.messages.auth import Permission, Role, User
 

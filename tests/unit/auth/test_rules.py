@@ -12,7 +12,8 @@ import pytest
 
 from tests.doubles.backend import MemoryBackend
 from zetcd.apply.auth_tables import WritableAuthTables
-from zetcd.auth import RULES, Permissions
+from zetcd.auth import Permissions
+from zetcd.auth.rules import RULES
 from zetcd.errors import AuthOldRevision, PermissionDenied, UserEmpty, UserNotFound, ZetcdError
 from zetcd.messages import auth, browse, cluster, fence, kv, lease, limits, watch
 from zetcd.messages.auth import AuthState, Caller, Permission, PermissionType, Role, User

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from zetcd.divergence import Comparison, MemberHash, Outcome, Round, compare_hashes
+from zetcd.divergence import Outcome, Round
 from zetcd.divergence.round import (
     BEHIND_SECONDS_MAX,
     REPEAT_SECONDS,
     ROUND_SECONDS_MAX,
     SILENT_SECONDS_MAX,
+    Comparison,
+    MemberHash,
+    compare_hashes,
 )
 from zetcd.messages.cluster import Member
 from zetcd.messages.node import HashAnswer, HashProgress

@@ -6,7 +6,8 @@ import random
 
 import pytest
 
-from zetcd.divergence import Comparison, Outcome, RoundResult, Schedule
+from zetcd.divergence import Outcome, RoundResult, Schedule
+from zetcd.divergence.round import Comparison
 from zetcd.divergence.schedule import JITTER_SHARE, REPEAT_PAUSE_SECONDS, REPETITIONS_MAX
 
 PASSED = RoundResult(9, Comparison(Outcome.EQUAL), (), 3)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from zetcd.errors import InvalidArgument, LeaseExist, LeaseNotFound, LeaseTTLTooLarge
-from zetcd.lease import Lease, Lessor, LessorOptions, Renewal, TimeToLive, ttl_seconds_min
-from zetcd.lease.lessor import START_SLICE, TTL_SECONDS_MAX
+from zetcd.lease import Lease, Lessor, LessorOptions
+from zetcd.lease.lessor import START_SLICE, TTL_SECONDS_MAX, Renewal, TimeToLive, ttl_seconds_min
 from zetcd.messages.lease import LeaseCheckpoint
 
 OPTIONS = LessorOptions(

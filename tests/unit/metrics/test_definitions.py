@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from zetcd.metrics import DEFINITIONS, Kind
-from zetcd.metrics.definitions import exponential
+from zetcd.metrics import DEFINITIONS
+from zetcd.metrics.definitions import Kind, exponential
 
 ROOT = Path(__file__).parents[3]
 GOLDEN = ROOT / "tests" / "testdata" / "metrics" / "names.txt"

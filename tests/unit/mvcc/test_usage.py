@@ -9,11 +9,13 @@ from hypothesis import strategies as st
 from tests.doubles.backend import MemoryBackend
 from zetcd.errors import LimitReached
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest
-from zetcd.mvcc import StoreState, StoreWriter, View
 from zetcd.mvcc.compaction import compact_step, schedule_compaction
 from zetcd.mvcc.index_key import PLAIN_BYTES_MAX
 from zetcd.mvcc.span_map import prefix_span, spans_of
+from zetcd.mvcc.state import StoreState
+from zetcd.mvcc.store import StoreWriter
 from zetcd.mvcc.usage import Usage, Use
+from zetcd.mvcc.view import View
 
 LONG = b"ab" + b"x" * PLAIN_BYTES_MAX
 keys = st.sampled_from([b"a", b"ab", b"ab1", b"abc", b"b", b"\xff\xff1", LONG + b"1", LONG + b"2"])
