@@ -50,7 +50,7 @@ from zetcd.messages.lease import (
 from zetcd.messages.node import Proposal
 from zetcd.mvcc.backend import Table
 from zetcd.mvcc.hash import HashKV
-from zetcd.mvcc.past_changes import read_changes
+from zetcd.mvcc.past_changes import read_past_changes
 from zetcd.mvcc.range import execute_range
 from zetcd.mvcc.revision import unpack_key
 from zetcd.mvcc.view import View
@@ -214,7 +214,9 @@ class Scenario:
         with self.machine.backend.read() as transaction:
             view = View(transaction)
             try:
-                found = read_changes(view, int(command.words[0]), events_max=99, bytes_max=9999)
+                found = read_past_changes(
+                    view, int(command.words[0]), events_max=99, bytes_max=9999
+                )
             except ZetcdError as error:
                 return [f"error {error.text}"]
         return [

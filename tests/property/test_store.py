@@ -51,7 +51,7 @@ from zetcd.messages.raft import EntryType, LogEntry
 from zetcd.mvcc.backend import Table
 from zetcd.mvcc.hash import HashKV
 from zetcd.mvcc.index_key import PLAIN_BYTES_MAX, index_key
-from zetcd.mvcc.past_changes import read_changes
+from zetcd.mvcc.past_changes import read_past_changes
 from zetcd.mvcc.range import RangeCursor, execute_range
 from zetcd.mvcc.revision import unpack_key
 from zetcd.mvcc.state import load_state
@@ -402,7 +402,7 @@ class StoreMachine(RuleBasedStateMachine):
         with self.backend.read() as transaction:
             view = View(transaction)
             try:
-                found = read_changes(view, start, events_max=events_max, bytes_max=1000)
+                found = read_past_changes(view, start, events_max=events_max, bytes_max=1000)
             except ZetcdError:
                 assert start < self.model.compacted
                 return

@@ -8,7 +8,7 @@ from typing import Final
 from zetcd.messages.kv import Event, KeyValue
 from zetcd.messages.node import RevisionEvents
 from zetcd.mvcc.backend import Backend, ReadTransaction
-from zetcd.mvcc.past_changes import read_changes, read_part
+from zetcd.mvcc.past_changes import read_part, read_past_changes
 from zetcd.mvcc.view import View
 from zetcd.scalars import Revision
 
@@ -46,7 +46,7 @@ class StoredRevisions:
         """Yield the revisions of [from_revision, to_revision] that changed anything, ascending."""
         position, last = from_revision, min(to_revision, self.current_revision)
         while position <= last:
-            revisions, position = read_changes(
+            revisions, position = read_past_changes(
                 self._view(),
                 position,
                 events_max=_SLICE_EVENTS_MAX,

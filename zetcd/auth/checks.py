@@ -60,7 +60,7 @@ def list_children(grants: Grants, request: Message, keys_of_lease: KeysOfLease) 
     raise PermissionDenied
 
 
-def read_changes(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
+def read_history(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
     """Demand the permission to read the key."""
     grants.demand_read(cast(HistoryRequest, request).key)
 

@@ -33,7 +33,7 @@ RULES: Final[dict[type[Message], checks.Check]] = {
     auth.UserGetRequest: checks.get_user,
     auth.RoleGetRequest: checks.get_role,
     browse.ChildrenRequest: checks.list_children,
-    browse.HistoryRequest: checks.read_changes,
+    browse.HistoryRequest: checks.read_history,
     # A watch is authorized when it is created.
     watch.WatchCreateRequest: checks.watch,
     watch.WatchCancelRequest: checks.anybody,

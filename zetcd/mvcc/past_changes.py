@@ -22,7 +22,7 @@ class ChangesSlice(NamedTuple):
     next_revision: Revision
 
 
-def read_changes(
+def read_past_changes(
     view: View,
     start_revision: Revision,
     *,
