@@ -24,7 +24,7 @@ from tests.unit.backup.test_restore import (
     history_hash,
     ignored,
 )
-from tests.unit.backup.test_run import config_of
+from tests.unit.backup.test_run import config_of, flip
 from tests.unit.commands.backup.test_commands import run
 from zetcd.backup.archiver import Archiver
 from zetcd.backup.continuity import AnotherHistory, NotYet
@@ -310,12 +310,6 @@ def following(history: History, stored: StoredArchive) -> Iterator[Archiver]:
             history.add_entries(3)
             made.step(second, second * SECOND)
         yield made
-
-
-def flip(path: Path) -> None:
-    content = bytearray(path.read_bytes())
-    content[len(content) // 2] ^= 1
-    path.write_bytes(content)
 
 
 @pytest.mark.parametrize("turns", ["a b a b", "b a b a", "ab ab a", "ab ab b"])

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from tests.unit.backup.history import CLUSTER, History
-from tests.unit.backup.test_continuity import flip
 from tests.unit.backup.test_restore import archive_of, at, history_hash, ignored
+from tests.unit.backup.test_run import flip
 from tests.unit.commands.backup.test_commands import run
 from zetcd.archive.retention import Retention
 from zetcd.backup.archiver import Archiver

@@ -15,7 +15,6 @@ import pytest
 from structlog.testing import capture_logs
 
 from tests.unit.backup.history import CLUSTER, History
-from tests.unit.backup.test_continuity import flip
 from tests.unit.backup.test_restore import archive, archive_of
 from zetcd.archive.summary import Summary
 from zetcd.backup.archiver import Archiver
@@ -197,3 +196,9 @@ def test_sigterm_leaves_no_temporary_store(tmp_path: Path) -> None:
     with pytest.raises(SystemExit, match="143"), refusing():
         verify(stored, tmp_path, terminate)
     assert not list(tmp_path.glob("zetcd-*"))
+
+
+def flip(path: Path) -> None:
+    content = bytearray(path.read_bytes())
+    content[len(content) // 2] ^= 1
+    path.write_bytes(content)
