@@ -28,7 +28,7 @@ class Route(Enum):
 
     #: Apply, after the request was committed. A transaction or an alarm that only reads takes `CONFIRMED` instead.
     LOG = 1
-    #: The local store; after a read index, if the request asks for one.
+    #: The local store; after a read index, if its handler in `zetcd.gateway.routing` asks for one.
     STORE = 2
     #: The local store, always after a read index. etcd proposes these.
     CONFIRMED = 3
