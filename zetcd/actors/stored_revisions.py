@@ -21,7 +21,7 @@ _LARGE_BYTES: Final = 4 * 1024 * 1024
 
 
 class StoredRevisions:
-    """`zetcd.watch.PastRevisions` over the store's tables.
+    """`zetcd.watch.past_revisions.PastRevisions` over the store's tables.
 
     Invariant: a snapshot is open only between the first read of a turn and `release`.
     """

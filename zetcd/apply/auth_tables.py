@@ -145,7 +145,7 @@ class AuthTables:
 
 
 class WritableAuthTables(AuthTables):
-    """The same in a write transaction; implements `zetcd.auth.WritableRecords`."""
+    """The same in a write transaction; implements `zetcd.auth.users.WritableRecords`."""
 
     def __init__(self, transaction: WriteTransaction, slicer: Slicer | None = None) -> None:
         """Read and write in ``transaction``; ``slicer`` counts the users that are read and written."""
