@@ -1,7 +1,8 @@
-"""Lets a client work with a real cluster, kills the members that it uses, and compares what it says with the history.
+"""Lets a client work with a real cluster, restarts the members that it uses, and compares its words with the history.
 
 The client writes a key again and again and watches it. At the end the store says what has happened. Then
 
+    - no put has failed while members were stopped with SIGTERM, as in a rolling restart
     - the watch has brought each change once, in order, and nothing else
     - a put that was answered is in the history, with the revision of its answer
     - a put that failed with the outcome "none" is not there
@@ -49,7 +50,7 @@ class Trial:
         self._reader: asyncio.Task[None]
 
     async def run(self) -> str:
-        """Kill a follower, then the leader; return a summary of what the client has done.
+        """Stop a follower and the leader, then kill them; return a summary of what the client has done.
 
         Raises:
             Failed: it did what it must not do.
@@ -59,7 +60,11 @@ class Trial:
         writers = [asyncio.create_task(self._write(number)) for number in range(WRITERS)]
         self._reader = asyncio.create_task(self._read())
         try:
-            await self._kill_members()
+            await self._restart_members(Node.stop)
+            for value, answer in self._answers.items():
+                if "error" in answer:
+                    raise Failed(f"{value} failed in a rolling restart: {answer['error']}")
+            await self._restart_members(Node.kill)
             self._is_over = True
             await asyncio.gather(*writers)
             history = await asyncio.to_thread(self._history)
@@ -78,11 +83,11 @@ class Trial:
         unknown = sum("error" in answer for answer in self._answers.values())
         return f"{len(history)} events, {unknown} puts that failed"
 
-    async def _kill_members(self) -> None:
+    async def _restart_members(self, end: Callable[[Node], object]) -> None:
         for must_lead in (False, True):
             await self._wait(self._progressed(PUTS), "the client writes")
             node = await asyncio.to_thread(self._choose, must_lead=must_lead)
-            await asyncio.to_thread(node.kill)
+            await asyncio.to_thread(end, node)
             role = "leader" if must_lead else "follower"
             await self._wait(self._progressed(PUTS), f"the client writes without its {role}")
             await asyncio.to_thread(node.start_serving)
