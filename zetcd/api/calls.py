@@ -28,7 +28,7 @@ class Route(Enum):
 
     #: Apply, after the request was committed. A transaction or an alarm that only reads takes `CONFIRMED` instead.
     LOG = 1
-    #: The local store; after a read index, if its handler in `zetcd.gateway.routing` asks for one.
+    #: The local store; after a read index if the request has a field ``serializable`` that is false.
     STORE = 2
     #: The local store, always after a read index. etcd proposes these.
     CONFIRMED = 3
@@ -111,6 +111,17 @@ class Repeated(Enum):
     IF_NOT_EXECUTED = 3
 
 
+class Forbidden(Enum):
+    """Which alarms forbid it, when it goes through the log."""
+
+    #: None.
+    NEVER = 1
+    #: CORRUPT.
+    IF_CORRUPT = 2
+    #: CORRUPT, and NOSPACE because it needs room. A transaction needs room only if it may put.
+    IF_CORRUPT_OR_FULL = 3
+
+
 class Row(Struct, frozen=True):
     """One call. The defaults are the strictest rules: those of a change that an administrator makes."""
 
@@ -130,6 +141,7 @@ class Row(Struct, frozen=True):
     #: Fields that its audit line shows, as ``field`` or ``field:name in the line``. Never a value or a secret.
     shown: tuple[str, ...] = ()
     repeated: Repeated = Repeated.NEVER
+    forbidden: Forbidden = Forbidden.NEVER
     #: A client holds it back while a fence is pending. A serializable range never waits.
     waits_for_fence: bool = True
     #: It asks a member about itself, so the member answers in every state, as a learner too.
@@ -141,7 +153,7 @@ class Row(Struct, frozen=True):
 # fmt: off
 _key_write: Final = partial(
     Row, permitted=Permitted.BY_CHECK, authorized=Authorized.LATER, counted=Counted.KEYS, audited=Audited.WRITE,
-    repeated=Repeated.IF_NOT_EXECUTED,
+    repeated=Repeated.IF_NOT_EXECUTED, forbidden=Forbidden.IF_CORRUPT_OR_FULL,
 )
 _lease_write: Final = partial(_key_write, audited=Audited.ALWAYS, shown=("id:lease",))
 _read: Final = partial(
@@ -161,14 +173,14 @@ _maintenance: Final = partial(Row, route=Route.MAINTENANCE, audited=Audited.ALWA
 _ROWS: Final = (
     # Keys.
     _key_read(kv.RangeRequest, kv.RangeResponse, "/etcdserverpb.KV/Range", ("/v3/kv/range",),
-        shown=("key", "range_end")),
+        shown=("key", "range_end"), forbidden=Forbidden.IF_CORRUPT),
     _key_write(kv.PutRequest, kv.PutResponse, "/etcdserverpb.KV/Put", ("/v3/kv/put",), shown=("key", "lease")),
     _key_write(kv.PutTTLRequest, kv.PutTTLResponse, shown=("key", "id:lease")),
     _key_write(kv.DeleteRangeRequest, kv.DeleteRangeResponse, "/etcdserverpb.KV/DeleteRange", ("/v3/kv/deleterange",),
-        shown=("key", "range_end")),
+        shown=("key", "range_end"), forbidden=Forbidden.IF_CORRUPT),
     _key_write(kv.TxnRequest, kv.TxnResponse, "/etcdserverpb.KV/Txn", ("/v3/kv/txn",)),
     Row(kv.CompactionRequest, kv.CompactionResponse, "/etcdserverpb.KV/Compact", ("/v3/kv/compaction",),
-        audited=Audited.ALWAYS, shown=("revision:compact_revision",)),
+        audited=Audited.ALWAYS, shown=("revision:compact_revision",), forbidden=Forbidden.IF_CORRUPT),
     _read(fence.FenceRequest, fence.FenceResponse,
         route=Route.FENCE, authorized=Authorized.FIRST, counted=Counted.RENEWAL, waits_for_fence=False),
 
@@ -176,7 +188,7 @@ _ROWS: Final = (
     _lease_write(lease.LeaseGrantRequest, lease.LeaseGrantResponse, "/etcdserverpb.Lease/LeaseGrant",
         ("/v3/lease/grant",), permitted=Permitted.USER, counted=Counted.USER),
     _lease_write(lease.LeaseRevokeRequest, lease.LeaseRevokeResponse, "/etcdserverpb.Lease/LeaseRevoke",
-        ("/v3/lease/revoke", "/v3/kv/lease/revoke"), counted=Counted.UNLESS_OWNER),
+        ("/v3/lease/revoke", "/v3/kv/lease/revoke"), counted=Counted.UNLESS_OWNER, forbidden=Forbidden.IF_CORRUPT),
     _lease_read(lease.LeaseKeepAliveRequest, lease.LeaseKeepAliveResponse, "/etcdserverpb.Lease/LeaseKeepAlive",
         ("/v3/lease/keepalive",), counted=Counted.RENEWAL, waits_for_fence=False),
     _lease_read(lease.LeaseTimeToLiveRequest, lease.LeaseTimeToLiveResponse, "/etcdserverpb.Lease/LeaseTimeToLive",

@@ -14,18 +14,11 @@ import struct
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
+from zetcd.api.calls import Forbidden, kinds_with
 from zetcd.errors import Corrupt, InvalidArgument, NoSpace
 from zetcd.messages.cluster import AlarmMember, AlarmRequest, AlarmType
 from zetcd.messages.codec import decoder_of, encode
-from zetcd.messages.kv import (
-    CompactionRequest,
-    DeleteRangeRequest,
-    PutRequest,
-    PutTTLRequest,
-    RangeRequest,
-    TxnRequest,
-)
-from zetcd.messages.lease import LeaseGrantRequest, LeaseRevokeRequest
+from zetcd.messages.kv import TxnRequest
 from zetcd.messages.node import Proposal
 from zetcd.mvcc.backend import ReadTransaction, Table, WriteTransaction
 from zetcd.scalars import NodeID
@@ -33,19 +26,8 @@ from zetcd.scalars import NodeID
 _KEY: Final = struct.Struct(">IQ")
 _DECODER: Final = decoder_of(AlarmMember)
 
-_FORBIDDEN_BY_CORRUPT: Final = frozenset(
-    {
-        PutRequest,
-        PutTTLRequest,
-        DeleteRangeRequest,
-        TxnRequest,
-        CompactionRequest,
-        RangeRequest,
-        LeaseGrantRequest,
-        LeaseRevokeRequest,
-    }
-)
-
+_FORBIDDEN_BY_CORRUPT: Final = kinds_with(Forbidden.IF_CORRUPT, Forbidden.IF_CORRUPT_OR_FULL)
+_NEED_ROOM: Final = kinds_with(Forbidden.IF_CORRUPT_OR_FULL)
 
 #: Member ids are unsigned 64-bit numbers.
 _MEMBER_ID_MAX: Final = 2**64 - 1
@@ -136,11 +118,8 @@ class Alarms:
 def _needs_room(request: Proposal) -> bool:
     """Return whether a request may make the store grow."""
     if isinstance(request, TxnRequest):
-        return any(
-            isinstance(each, PutRequest | TxnRequest) and _needs_room(each)
-            for each in request.success + request.failure
-        )
-    return isinstance(request, PutRequest | PutTTLRequest | LeaseGrantRequest)
+        return any(_needs_room(each) for each in request.success + request.failure)
+    return type(request) in _NEED_ROOM
 
 
 def load_alarms(transaction: ReadTransaction | WriteTransaction) -> tuple[AlarmMember, ...]:

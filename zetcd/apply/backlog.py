@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, get_args
 
+from zetcd.api.calls import Repeated, kinds_with
 from zetcd.lease.lessor import least_ttl
 from zetcd.messages.auth import AuthChange
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of
@@ -25,6 +26,8 @@ from zetcd.scalars import Index, LeaseID, Term
 
 _BATCH_DECODER: Final = decoder_of(ProposalBatch)
 _AUTH_CHANGES: Final = frozenset(get_args(AuthChange))
+#: Writes of keys and leases. One that `Backlog` does not know may change anything.
+_WRITES: Final = kinds_with(Repeated.IF_NOT_EXECUTED)
 #: Deleted ranges that are told apart; with more of them, any key may be deleted.
 RANGES_MAX: Final = 256
 
@@ -96,6 +99,8 @@ class Backlog:
                 self._add_checkpoint(each.id, each.remaining_ttl)
         elif type(request) in _AUTH_CHANGES:
             self.changes_permissions = True
+        elif type(request) in _WRITES:
+            self.is_unreadable = True
 
     def _add_checkpoint(self, lease_id: LeaseID, remaining_ttl: int) -> None:
         self.checkpoints[lease_id] = least_ttl(self.checkpoints.get(lease_id, 0), remaining_ttl)

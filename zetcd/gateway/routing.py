@@ -123,7 +123,7 @@ class Routing:
         """Return what takes each request: its route, unless it needs checks or preparation of its own."""
         routes: dict[Route, Callable[[Pending], None]] = {
             Route.LOG: self._mutate,
-            Route.STORE: self._local,
+            Route.STORE: self._from_store,
             Route.CONFIRMED: self._linearizable,
             Route.LESSOR: self._question,
             Route.MEMBER_TABLE: self._member_list,
@@ -249,25 +249,24 @@ class Routing:
             self._linearizable(pending)
 
     def _page(self, pending: Pending) -> None:
-        request = cast(PageRequest, pending.request)
-        check_page(request)
-        if request.serializable:
-            self._to.reads.add(pending)
-        else:
-            self._linearizable(pending)
+        check_page(cast(PageRequest, pending.request))
+        self._from_store(pending)
 
     def _linearizable(self, pending: Pending) -> None:
         pending.is_confirmed = True
         self._to.rounds.add(pending)
 
-    def _local(self, pending: Pending) -> None:
+    def _from_store(self, pending: Pending) -> None:
         checks.check_request(pending.request)
-        self._to.reads.add(pending)
+        if getattr(pending.request, "serializable", True):
+            self._to.reads.add(pending)
+        else:
+            self._linearizable(pending)
 
     def _list_leases(self, pending: Pending) -> None:
         if self._to.awaits_leader:
             # etcd answers it without asking anybody.
-            self._current_if_possible(pending, self._local)
+            self._current_if_possible(pending, self._from_store)
         else:
             self._linearizable(pending)
 
