@@ -6,7 +6,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import groupby
 from pathlib import Path
 
-from zetcd.commands.etcd.feature_gates import GATES
 from zetcd.commands.etcd.flags import (
     EXPERIMENTAL_FLAGS,
     EXPERIMENTAL_GATES,
@@ -16,6 +15,7 @@ from zetcd.commands.etcd.flags import (
     Flag,
     Treatment,
 )
+from zetcd.commands.etcd.translation import GATES
 
 FILE = Path(__file__).parents[1] / "docs" / "etcd-flags.md"
 

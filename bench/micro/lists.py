@@ -16,7 +16,7 @@ from zetcd.apply import Applier, ApplierOptions, Identity, initialise
 from zetcd.compiled import kind_of_modules
 from zetcd.gateway.etcd.key_messages import encoded_kv
 from zetcd.gateway.etcd.responses import Responses
-from zetcd.gateway.reads.encoded_ranges import EncodedRange
+from zetcd.gateway.reads.ranges import EncodedRange
 from zetcd.lease import Lessor
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import encode

@@ -9,7 +9,7 @@ from tests.mutants.mutant import Edit, Mutant, NamedTests
 _WATCHES: Final = "zetcd/gateway/watches/watches.py"
 _REQUEST: Final = "zetcd/watch/request.py"
 _TESTS: Final = NamedTests(
-    ("tests/unit/gateway/watches/test_read_index.py", "tests/unit/gateway/watches/test_watches.py"),
+    ("tests/unit/gateway/watches/test_watches.py",),
     "takes a member that is behind when a watcher is created",
 )
 

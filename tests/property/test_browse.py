@@ -12,7 +12,7 @@ from tests.unit.gateway.etcd.stage import EtcdStage
 from zetcd.auth.ranges import Ranges
 from zetcd.config.sections import GatewayConfig
 from zetcd.gateway.reads.children import list_children
-from zetcd.gateway.reads.key_history import list_changes
+from zetcd.gateway.reads.records import list_changes
 from zetcd.gateway.reads.turn import Turn
 from zetcd.messages.browse import ChildrenRequest, HistoryRequest
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest

@@ -16,7 +16,7 @@ from zetcd.api.protobuf import decode, encode
 from zetcd.bolt.reader import BoltReader
 from zetcd.client import AsyncClient, ClientOptions
 from zetcd.client.grpc.connection import Connection, Ended, Leaving, Received
-from zetcd.client.grpc.methods import METHODS, SNAPSHOT, WATCH, error_body
+from zetcd.client.grpc.translation import METHODS, SNAPSHOT, WATCH, error_body
 from zetcd.client.watch_stream import WatchCompacted
 from zetcd.errors import (
     Canceled,

@@ -15,7 +15,7 @@ from tests.robustness.draws import Draws
 from tests.robustness.history import Operation, parts_of
 from tests.robustness.varied_clients import DIALOGUE_REQUESTS
 from zetcd.api.calls import CALLS
-from zetcd.client.grpc.methods import WATCH
+from zetcd.client.grpc.translation import WATCH
 from zetcd.gateway import checks
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.messages import auth, browse, cluster, kv, lease, limits

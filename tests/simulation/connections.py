@@ -13,7 +13,7 @@ from tests.simulation.node import SimulatedNode
 from tests.simulation.processes import ETCD_GATEWAY, GATEWAY
 from zetcd.api import protobuf
 from zetcd.client.grpc import connection as grpc
-from zetcd.client.grpc.methods import METHODS, WATCH, error_body
+from zetcd.client.grpc.translation import METHODS, WATCH, error_body
 from zetcd.errors import Code, NotConnected, UnknownOutcome, ZetcdError, from_wire
 from zetcd.messages.base import Message
 from zetcd.messages.client import (

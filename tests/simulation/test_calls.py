@@ -8,7 +8,7 @@ from typing import get_args
 import pytest
 
 from tests.simulation.invariants.answers import MODELS
-from zetcd.client.grpc.methods import METHODS, WATCH
+from zetcd.client.grpc.translation import METHODS, WATCH
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.messages import auth, browse, client, cluster, limits, watch
 

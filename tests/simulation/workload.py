@@ -11,7 +11,7 @@ from tests.simulation.draws import Draws
 from tests.simulation.history import Call, Outcome
 from tests.simulation.invariants.answers import RANGE_STREAM
 from zetcd.api import protobuf
-from zetcd.client.grpc.methods import SNAPSHOT
+from zetcd.client.grpc.translation import SNAPSHOT
 from zetcd.errors import LeaseNotFound, NoSpace
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.browse import ChildrenRequest, HistoryRequest, LeasePageRequest

@@ -38,8 +38,8 @@ Files
     output           what an actor gets back            alarms          what an alarm forbids
     auth_tables      users, roles and limits            encrypted_entries  decrypts entries
     fences           writes that must do nothing        recent_writes    which writes were executed
-    later_entries    entries that need a later version  cluster_version  whose formats are written
     limits           keys and leases that may be there  backlog          leases that wait for an entry
+    cluster_version  whose formats are written
 
 Not implemented
     The quota while applying: gateways check it, refuse requests, and raise NOSPACE. The apply actor installs

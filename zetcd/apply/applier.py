@@ -19,25 +19,25 @@ from typing import Final
 
 import msgspec
 
+import zetcd
 from zetcd.apply import tables
 from zetcd.apply.alarms import Alarms, load_alarms
 from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
 from zetcd.apply.batch_execution import FENCED_BODIES, RESPONSE_GIVEN_UP, BatchExecution
 from zetcd.apply.cluster_version import StoredVersion
 from zetcd.apply.fences import SESSIONS_MAX, Fences
-from zetcd.apply.later_entries import check_requirement, check_undecodable
 from zetcd.apply.limits import Limits
 from zetcd.apply.membership import changed_member
 from zetcd.apply.output import ApplyOutput, ChangeDue, ResultsDue
 from zetcd.apply.recent_writes import RecentWrites, without
 from zetcd.auth import Permissions
-from zetcd.errors import InvariantViolation
+from zetcd.errors import InvariantViolation, UnknownEntry
 from zetcd.lease import Lessor
 from zetcd.messages.cluster import Member
-from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
+from zetcd.messages.codec import DECODE_ERRORS, TAGS, decoder_of, encode
 from zetcd.messages.fence import Fence, FenceResponse
 from zetcd.messages.kv import ResponseHeader
-from zetcd.messages.node import ApplyResults, MemberChanged, Origin, ProposalBatch
+from zetcd.messages.node import ApplyResults, MemberChanged, Origin, ProposalBatch, Requirement
 from zetcd.messages.raft import ConfChange, ConfState, EntryType, LogEntry
 from zetcd.mvcc.backend import Backend, WriteTransaction
 from zetcd.mvcc.compaction import CompactionStep, compact_step, is_compacting
@@ -56,6 +56,14 @@ _ORIGIN_DECODER: Final = decoder_of(Origin)
 _NO_ABILITIES: Final = tables.Abilities()
 #: Room for the responses to an entry that nobody waits for, or whose responses may have ended an earlier process.
 _SPARE_RESPONSE_BYTES: Final = 16 * 1024 * 1024
+_FIELDS: Final = decoder_of(list[msgspec.Raw])
+_REQUESTS: Final = decoder_of(list[list[msgspec.Raw]])
+_REQUIREMENT: Final[msgspec.msgpack.Decoder[Requirement | None]] = msgspec.msgpack.Decoder(
+    Requirement | None
+)
+_TAG: Final = decoder_of(int)
+_NEEDS_AT: Final = ProposalBatch.__struct_fields__.index("needs")
+_REQUESTS_AT: Final = ProposalBatch.__struct_fields__.index("requests")
 
 
 @dataclass(frozen=True, slots=True)
@@ -469,3 +477,30 @@ class Applier:
             tables.delete_member(transaction, node_id)
             self._removed[node_id] = member
             tables.save_removed(transaction, member)
+
+
+def check_requirement(entry: LogEntry, needs: Requirement | None) -> None:
+    """Raise `UnknownEntry` if ``entry`` needs a later version than this one."""
+    if needs is not None and needs.log_version > LOG_VERSION:
+        raise _unknown(entry, f"zetcd {needs.release} or later")
+
+
+def check_undecodable(entry: LogEntry) -> None:
+    """Raise `UnknownEntry` if a batch that does not decode is that of a later version, and not damaged."""
+    try:
+        fields = _FIELDS.decode(entry.data)
+        if len(fields) > _NEEDS_AT:
+            check_requirement(entry, _REQUIREMENT.decode(fields[_NEEDS_AT]))
+        tags = [_TAG.decode(each[0]) for each in _REQUESTS.decode(fields[_REQUESTS_AT])]
+    except (*DECODE_ERRORS, IndexError):
+        return
+    for tag in tags:
+        if tag not in TAGS:
+            raise _unknown(entry, f"a later version for its request of type {tag}")
+
+
+def _unknown(entry: LogEntry, wanted: str) -> UnknownEntry:
+    return UnknownEntry(
+        f"entry {entry.index} needs {wanted}, and this is zetcd {zetcd.__version__}. "
+        "Upgrade this member and start it again; its data is intact"
+    )

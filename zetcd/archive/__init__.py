@@ -28,11 +28,10 @@ Files
     object_names  names of the objects             committed     which entries of a log on disk are committed
     segment       the format of a segment          schedule      when a segment or a base backup is due
     cover         what can be restored, and how    timestamps    how far the log was at which time
-    splitting     an entry, request by request     hold          what the log must keep for the archive
+    manifests     history, times and needed keys   hold          what the log must keep for the archive
     times         times as they are printed        retention     what may be pruned
     joining       which segments become one        named_points  marks: points with a name
     sealed_base   an encrypted base backup         summary       what a member shows of its archive
-    manifests     history, times and needed keys
 
 Not implemented
     Signatures: anybody with write access to the object store can forge an archive.

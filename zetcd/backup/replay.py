@@ -5,7 +5,7 @@ Uses the state machine that apply uses, so leases expire and history is compacte
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import Final, Self
@@ -15,10 +15,13 @@ from msgspec.structs import replace
 from zetcd.apply import Identity
 from zetcd.apply.encrypted_entries import decrypted
 from zetcd.apply.tables import refound
-from zetcd.archive.splitting import requests_of
 from zetcd.keys.encryption import EncryptionKeys, keys_of_environment, read_keys
 from zetcd.messages.cluster import Member
-from zetcd.messages.raft import FOUNDING_TERM, LogEntry
+from zetcd.messages.codec import decoder_of, encode
+from zetcd.messages.fence import WRITE_ID_BYTES
+from zetcd.messages.lease import LeaseExpireRequest
+from zetcd.messages.node import Proposal, ProposalBatch
+from zetcd.messages.raft import FOUNDING_TERM, EntryType, LogEntry
 from zetcd.mvcc.backend import BackendSize, ReadTransaction, Table, WriteTable, WriteTransaction
 from zetcd.mvcc.compaction import bump_revision, schedule_compaction
 from zetcd.mvcc.state import StoreState, load_state, save_state
@@ -38,6 +41,7 @@ _NO_LIMIT: Final = 2**63
 
 #: Called with the index reached; 0 = a base backup is being read or written.
 Progress = Callable[[Index], None]
+_BATCH_DECODER: Final = decoder_of(ProposalBatch)
 
 
 def disk_keys(file: str) -> EncryptionKeys | None:
@@ -218,3 +222,31 @@ class ArchiveReplay:
     def close(self) -> None:
         """Close the store."""
         self.backend.close()
+
+
+def requests_of(entry: LogEntry) -> Iterator[LogEntry]:
+    """Yield an entry for each request, which makes one revision at most; all have the index of ``entry``.
+
+    The entry is divided because the wanted revision may be in the middle of it.
+    """
+    if entry.type is not EntryType.NORMAL or not entry.data:
+        yield entry
+        return
+    batch = _BATCH_DECODER.decode(entry.data)
+    for position, request in enumerate(batch.requests):
+        caller = batch.caller_of[position : position + 1]
+        write_id = batch.write_ids[position * WRITE_ID_BYTES : (position + 1) * WRITE_ID_BYTES]
+        for single in _single(request):
+            data = encode(
+                replace(batch, requests=(single,), caller_of=caller, write_ids=write_id, fences=())
+            )
+            yield replace(entry, data=data)
+
+
+def _single(request: Proposal) -> Iterator[Proposal]:
+    """Yield what makes one revision each: leases that end together do so one after the other."""
+    if isinstance(request, LeaseExpireRequest):
+        for lease_id in request.ids:
+            yield replace(request, ids=(lease_id,))
+    else:
+        yield request

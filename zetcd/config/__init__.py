@@ -12,7 +12,6 @@ Files
     membership_id        ids of members and cluster, computed as etcd does
     auth_token           which kind of tokens, and their keys
     auto_compaction      what a retention means in each mode
-    peer_security        URLs and certificates that fit together
     cipher_suites        Go's names of cipher suites, and OpenSSL's
     warnings             settings that work and are probably a mistake
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from itertools import combinations
 from typing import Final
@@ -11,9 +11,8 @@ from zetcd.config.auth_token import parse_auth_token
 from zetcd.config.auto_compaction import REVISION, parse_retention
 from zetcd.config.cipher_suites import unknown_suites
 from zetcd.config.membership_id import member_id_of
-from zetcd.config.peer_security import check_key_pair, check_peer_security
 from zetcd.config.rules import check_section, format_duration, key_of, shown
-from zetcd.config.sections import KIB
+from zetcd.config.sections import KIB, TransportSecurity
 from zetcd.config.tree import SECTIONS, Config
 from zetcd.config.urls import (
     CLIENT_SCHEMES,
@@ -49,6 +48,7 @@ _OPTIONAL_URL_LISTS: Final = ("listen_client_http_urls", "listen_metrics_urls")
 _FRAME_OVERHEAD_BYTES: Final = 64 * KIB
 #: Bytes that a frame adds to a request.
 _REQUEST_OVERHEAD_BYTES: Final = 512
+_SECTION: Final = "peer-transport-security"
 
 
 def validate(config: Config, *, is_member: bool = False) -> tuple[Problem, ...]:
@@ -395,3 +395,62 @@ _CHECKS: Final[tuple[Callable[[Config], Iterable[Problem]], ...]] = (
     _check_auth_token,
     _check_safeguards,
 )
+
+
+# --- what URLs and certificates must have in common, in etcd's words ------------------------------
+
+
+def check_peer_security(
+    security: TransportSecurity, *, listening: Sequence[str], advertised: Sequence[str]
+) -> Iterator[Problem]:
+    """Yield what is wrong with the section, and with URLs that it does not fit."""
+    yield from check_key_pair(_SECTION, security)
+    yield from _check_clients(security)
+    secure = list(filter(is_secure, listening))
+    if secure and not security.cert_file and not security.auto_tls:
+        address = secure[0].partition("://")[2].rstrip("/")
+        yield Problem(
+            "listen-peer-urls",
+            shown(secure[0]),
+            f"cannot listen on TLS for {address}: KeyFile and CertFile are not presented",
+            f"set cert-file and key-file in [{_SECTION}]",
+        )
+    if not secure:
+        for url in filter(is_secure, advertised):
+            yield Problem(
+                "initial-advertise-peer-urls",
+                shown(url),
+                "has TLS, and this member listens for others without",
+                "make one of listen-peer-urls https",
+            )
+
+
+def check_key_pair(section: str, security: TransportSecurity) -> Iterator[Problem]:
+    """Yield that a section has a certificate and no key, or the other way round."""
+    certificate, key = security.cert_file, security.key_file
+    if bool(certificate) != bool(key):
+        yield Problem(
+            section,
+            shown(certificate or key),
+            f"KeyFile and CertFile must both be present[key: {key}, cert: {certificate}]",
+            "set both",
+        )
+
+
+def _check_clients(security: TransportSecurity) -> Iterator[Problem]:
+    certificate, key = security.client_cert_file, security.client_key_file
+    if bool(certificate) != bool(key):
+        yield Problem(
+            _SECTION,
+            shown(certificate or key),
+            "ClientKeyFile and ClientCertFile must both be present or both absent: "
+            f"key: {key}, cert: {certificate}]",
+            "set both",
+        )
+    if security.allowed_cn and security.allowed_hostname:
+        yield Problem(
+            _SECTION,
+            shown(security.allowed_cn[0]),
+            "AllowedCNs and AllowedHostnames are mutually exclusive",
+            "set only one of allowed-cn and allowed-hostname",
+        )

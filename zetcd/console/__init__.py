@@ -2,7 +2,7 @@
 
 How it works
     The page has no API of its own. It makes calls of the JSON gateway with the token of its user, and shows the
-    sentences of `zetcd.health`. `zetcd.gateway.etcd.console` serves the files. All addresses are relative, and the
+    sentences of `zetcd.health`. `zetcd.gateway.etcd.endpoints` serves the files. All addresses are relative, and the
     place within the page is behind ``#``, so it works below any path of a proxy.
 
 Invariants

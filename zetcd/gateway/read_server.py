@@ -31,7 +31,7 @@ from zetcd.gateway.gate import Gate
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import INSIDE, Pending, Replies, TakesEncodedRanges
 from zetcd.gateway.read_queue import ReadQueue, RunningRead
-from zetcd.gateway.reads import children, key_history, lease_page, ranges, records
+from zetcd.gateway.reads import children, ranges, records
 from zetcd.gateway.reads.turn import Slices, Turn
 from zetcd.health.serving import Need
 from zetcd.messages.auth import Caller
@@ -403,10 +403,10 @@ class ReadServer:
             readable = self._guard.readable(pending.caller)
             return children.list_children(turn, request, meter, readable)
         if isinstance(request, HistoryRequest):
-            return key_history.list_changes(turn, request, meter)
+            return records.list_changes(turn, request, meter)
         if isinstance(request, LeasePageRequest):
             readable = self._guard.readable(pending.caller)
-            return lease_page.list_lease_page(turn, request, meter, readable)
+            return records.list_lease_page(turn, request, meter, readable)
         return records.answer_about_users(turn, cast(user_answers.Question, request))
 
     def _key_check(self, caller: Caller | None) -> records.KeyCheck | None:

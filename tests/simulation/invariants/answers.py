@@ -15,7 +15,7 @@ from tests.simulation.invariants.window import Window
 from zetcd import errors
 from zetcd.api import protobuf
 from zetcd.bolt import BoltReader
-from zetcd.client.grpc.methods import SNAPSHOT
+from zetcd.client.grpc.translation import SNAPSHOT
 from zetcd.etcd_snapshot import status_of
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages import browse, cluster, fence, kv, lease

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import msgspec
 import pytest
 
 from tests.doubles.backend import MemoryBackend
 from tests.unit.apply.machine import NODE_ID, OTHER_NODE_ID, Machine
-from zetcd.errors import FutureRev, InvariantViolation, LeaseNotFound
+from zetcd.apply import Applier, ApplierOptions, Identity, initialise
+from zetcd.errors import ExitCode, FutureRev, InvariantViolation, LeaseNotFound, UnknownEntry
+from zetcd.lease import Lessor, LessorOptions
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import (
@@ -18,10 +21,16 @@ from zetcd.messages.kv import (
     ResponseHeader,
     TxnRequest,
 )
-from zetcd.messages.node import ActorRole, Origin, ProposalBatch
+from zetcd.messages.node import ActorRole, Origin, ProposalBatch, Requirement
 from zetcd.messages.raft import ConfChange, ConfChangeType, ConfState, EntryType, LogEntry
 from zetcd.mvcc.hash import HashKV
 from zetcd.mvcc.view import View
+from zetcd.supervision.restart_policy import FATAL_EXIT_CODES
+from zetcd.version import LOG_VERSION
+
+PUT = PutRequest(b"k", b"v")
+UNKNOWN = msgspec.Raw(encode([9999, b"k"]))
+LATER = Requirement(LOG_VERSION + 1, "7.1.0")
 
 
 @pytest.fixture
@@ -213,3 +222,38 @@ def test_an_applier_needs_only_its_tables() -> None:
     batch = ProposalBatch(Origin(NODE_ID, ActorRole.GATEWAY, 0, 2), 1, ())
     again.apply(LogEntry(EntryType.NORMAL, 1, 2, encode(batch)))
     assert again.output.results[0].results.bodies == ()
+
+
+# --- later entries --------------------------------------------------------------------------------
+
+
+def execute(request, needs: Requirement | None) -> Applier:
+    backend = MemoryBackend()
+    initialise(backend, Identity(1, 1), ())
+    applier = Applier(backend, Lessor(LessorOptions()), ApplierOptions(1))
+    batch = ProposalBatch(Origin(1, ActorRole.APPLY, 0, 1), 1, (request,), needs=needs)
+    applier.apply_entries([LogEntry(EntryType.NORMAL, 1, 1, encode(batch))], 0.0)
+    return applier
+
+
+@pytest.mark.parametrize(
+    ("request_", "needs", "text"),
+    [
+        (PUT, LATER, "entry 1 needs zetcd 7.1.0 or later"),
+        (UNKNOWN, LATER, "entry 1 needs zetcd 7.1.0 or later"),
+        (UNKNOWN, None, "entry 1 needs a later version for its request of type 9999"),
+    ],
+)
+def test_the_member_stops_once_and_names_what_it_needs(request_, needs, text) -> None:
+    with pytest.raises(UnknownEntry, match=text) as caught:
+        execute(request_, needs)
+    assert ExitCode(caught.value.exit_code) in FATAL_EXIT_CODES
+
+
+def test_an_entry_that_needs_this_version_is_executed() -> None:
+    assert execute(PUT, Requirement(LOG_VERSION, "0.3.0")).state.current_revision == 2
+
+
+def test_a_damaged_request_of_a_known_type_is_no_later_version() -> None:
+    with pytest.raises(InvariantViolation):
+        execute(msgspec.Raw(encode([PutRequest.__struct_config__.tag, 7])), None)

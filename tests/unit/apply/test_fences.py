@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from tests.unit.apply.machine import MEMBERS, Machine
 from zetcd.apply.tables import Identity, refound
-from zetcd.archive.splitting import requests_of
+from zetcd.backup.replay import requests_of
 from zetcd.errors import Fenced
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.cluster import AlarmAction, AlarmRequest, AlarmType, PublishRequest

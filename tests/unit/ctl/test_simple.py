@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from zetcd.commands.etcd.checks import check
-from zetcd.commands.etcd.environment import add_environment
+from zetcd.commands.etcd.command_line import add_environment
 from zetcd.commands.etcd.settings import Settings
 from zetcd.commands.etcd.translation import translate
 from zetcd.config import Config, config_from_table, load_config

@@ -6,10 +6,13 @@ gets its messages before clients get answers, so that the cluster works meanwhil
 
 from __future__ import annotations
 
+import random
 import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final, Generic, TypeVar
+
+import structlog
 
 import zetcd
 from zetcd.actors.actor import (
@@ -24,13 +27,14 @@ from zetcd.actors.actor import (
     Actor,
 )
 from zetcd.actors.defect_log import logged_defects
-from zetcd.actors.gateway.audit_feed import AuditFeed, audit_of
 from zetcd.actors.gateway.refusals import RefusalLog, refusal_metrics
 from zetcd.actors.gateway.tokens import tokens_of
 from zetcd.actors.run import ActorSetting
 from zetcd.actors.slow_request_log import SlowRequestLog, slow_request_seconds
 from zetcd.config import Config
 from zetcd.errors import NotCapable
+from zetcd.gateway.audit.audit import Audit
+from zetcd.gateway.audit.backlog import Backlog
 from zetcd.gateway.destinations import ToApply, ToRaft
 from zetcd.gateway.gateway import Gateway
 from zetcd.gateway.options import GatewayOptions
@@ -46,6 +50,7 @@ from zetcd.messages.node import (
     ApplyBusy,
     ApplyReached,
     ApplyResults,
+    AuditLines,
     AuditWritten,
     AuthChanged,
     ChangeMemberRefused,
@@ -74,7 +79,7 @@ from zetcd.messages.node import (
     WatchTaken,
 )
 from zetcd.runtime.lmdb.backend import LmdbBackend
-from zetcd.runtime.mailbox import Address
+from zetcd.runtime.mailbox import Address, Mailbox
 
 _Inbox = (
     Hello
@@ -122,6 +127,50 @@ _DELIVERED_WORK_MAX: Final = 2_000
 _DELIVERED_BYTES_PER_WORK: Final = 1_024
 
 G = TypeVar("G", bound=Gateway)
+
+
+def audit_of(config: Config) -> Audit | None:
+    """Return the audit log of a gateway; None: there is none."""
+    if not config.audit.file:
+        return None
+    return Audit(
+        config.name,
+        read_share=config.audit.read_share,
+        random=random.random,
+        wall_seconds=time.time,
+        backlog=Backlog(
+            refusal_bytes_per_second=config.audit.refusal_bytes_per_second,
+            is_required=config.audit.required,
+        ),
+    )
+
+
+class AuditFeed:
+    """Brings the lines of a gateway's audit log to the actor that writes them."""
+
+    def __init__(self, audit: Audit, mailbox: Mailbox) -> None:
+        """Send what ``audit`` collects."""
+        self._audit = audit
+        self._mailbox = mailbox
+        self._has_told = False
+        self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
+
+    def send(self, now: float, *, is_last: bool = False) -> None:
+        """Send what is due; ``is_last``: all that there is, since the gateway ends."""
+        audit = self._audit
+        self._send(audit.take(now, is_last=is_last))
+        if audit.backlog.lost_count and not self._has_told:
+            self._has_told = True
+            self._log.error("lines of the audit log are lost: they are not written fast enough")
+
+    def again(self) -> None:
+        """Send to a new process what the old one may not have written."""
+        self._send(self._audit.backlog.unwritten())
+
+    def _send(self, batch: AuditLines | None) -> None:
+        if batch is not None:
+            # If the audit actor is down, `again` sends the batch later.
+            self._mailbox.send(AUDIT, batch)
 
 
 def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:

@@ -2,6 +2,5 @@
 
 How it works
     `object_store` is the interface. `directory` implements it with files, and `cloud` with a service such as S3, helped
-    by `cloud_settings`. `opening` finds the store that a URL names. `age_keys` encrypts and
-    decrypts, and `sealed_file` reads an encrypted base backup.
+    by `cloud_settings`. `opening` finds the store that a URL names. `age_keys` encrypts and decrypts.
 """

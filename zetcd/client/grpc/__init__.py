@@ -14,10 +14,8 @@ How it works
         Carrier            name look-up, TCP and TLS, in a thread
 
 Files
-    transport      joins the others
-    translation    frames ↔ calls         methods     which request is which method; errors
-    connection     calls ↔ bytes         tls         how certificates are checked
-    carrier        bytes ↔ the server
+    transport      joins the others; TLS    translation    frames ↔ calls; methods and errors
+    connection     calls ↔ bytes            carrier        bytes ↔ the server
 
 Worked example
     >>> from zetcd.client import Client

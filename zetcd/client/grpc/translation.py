@@ -26,18 +26,12 @@ from typing import Final, cast
 
 import msgspec
 
+from zetcd.api.calls import CALLS
 from zetcd.api.protobuf import decode, encode
 from zetcd.client.grpc.connection import Connection, Ended, Event, Leaving, Pong, Received
-from zetcd.client.grpc.methods import (
-    AUTHENTICATE,
-    METHODS,
-    SNAPSHOT,
-    STATUS,
-    WATCH,
-    error_body,
-)
 from zetcd.client.requests import Request
 from zetcd.errors import (
+    BY_TEXT,
     AuthNotEnabled,
     AuthOldRevision,
     Code,
@@ -50,7 +44,10 @@ from zetcd.errors import (
     UserEmpty,
 )
 from zetcd.http2.codes import GrpcStatus
-from zetcd.messages.auth import AuthenticateResponse
+from zetcd.messages.auth import (
+    AuthenticateRequest,
+    AuthenticateResponse,
+)
 from zetcd.messages.base import Message
 from zetcd.messages.client import (
     BUDGETS,
@@ -68,7 +65,12 @@ from zetcd.messages.client import (
     pack_frame,
     unpack_header,
 )
-from zetcd.messages.cluster import SnapshotReadRequest, SnapshotReadResponse, StatusResponse
+from zetcd.messages.cluster import (
+    SnapshotReadRequest,
+    SnapshotReadResponse,
+    StatusRequest,
+    StatusResponse,
+)
 from zetcd.messages.codec import UnionDecoder, decoder_of
 from zetcd.messages.codec import encode as pack_body
 from zetcd.messages.kv import PutTTLRequest, ResponseHeader
@@ -103,6 +105,51 @@ _DIGEST_BYTES: Final = 32
 #: Fields of WatchRequest, and of Authenticate's request.
 _CREATE, _PROGRESS = 1, 3
 _NAME, _PASSWORD = 1, 2
+WATCH: Final = "/etcdserverpb.Watch/Watch"
+SNAPSHOT: Final = "/etcdserverpb.Maintenance/Snapshot"
+AUTHENTICATE: Final = CALLS[AuthenticateRequest].grpc_path
+STATUS: Final = CALLS[StatusRequest].grpc_path
+
+#: Method and response of each request that has one response.
+METHODS: Final = {
+    kind: (row.grpc_path, row.response) for kind, row in CALLS.items() if row.grpc_path
+}
+
+#: Codes of errors that no catalogue knows after which the call may have been executed.
+_AMBIGUOUS: Final = frozenset(
+    {
+        Code.CANCELED,
+        Code.UNKNOWN,
+        Code.DEADLINE_EXCEEDED,
+        Code.ABORTED,
+        Code.INTERNAL,
+        Code.UNAVAILABLE,
+    }
+)
+
+
+def error_body(status: GrpcStatus, *, is_untouched: bool = False) -> ErrorBody:
+    """Return an error of the etcd API as the native protocol has it.
+
+    etcd's errors are known by their texts. zetcd's own have a detail behind it.
+    Earlier members send one behind ``not capable``, too.
+    """
+    text, detail = status.message, status.hint
+    known = BY_TEXT.get(text)
+    if known is None and text.startswith(("zetcd: ", "etcdserver: not capable: ")):
+        source, _, rest = text.partition(": ")
+        name, _, rest = rest.partition(": ")
+        known = BY_TEXT.get(f"{source}: {name}")
+        if known is not None:
+            text, detail = known.text, rest
+    if is_untouched:
+        retry = RetryClass.SAFE
+    elif known is not None:
+        retry = known.retry
+    else:
+        retry = RetryClass.AMBIGUOUS if status.code in _AMBIGUOUS else RetryClass.NEVER
+    number = 0 if known is None else known.number
+    return ErrorBody(number, status.code, text or status.code.name, retry, detail)
 
 
 class _SnapshotMessage(Message, frozen=True):

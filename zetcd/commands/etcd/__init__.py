@@ -2,8 +2,8 @@ r"""`zetcd etcd`: starts a member with the flags, variables and files of etcd 3.
 
 How it works
     `flags` is the table of all flags: what each takes, etcd's default, and whether zetcd acts on it,
-    ignores it with a warning, or refuses it because ignoring it would be dangerous. `command_line`,
-    `environment` and `config_file` read the three places in which they are set, with etcd's precedence
+    ignores it with a warning, or refuses it because ignoring it would be dangerous. `command_line`
+    (with the variables) and `config_file` read the three places in which they are set, with etcd's precedence
     (a file excludes everything else; a flag goes before its variable, and both together are fatal).
     `checks` refuses what etcd refuses, in etcd's words. `translation` makes a configuration of zetcd,
     which is checked as any other, and `running` runs it under the same supervisor as
@@ -11,8 +11,7 @@ How it works
 
 Files
     `command` makes it a command of `zetcd`. `settings` holds what was set, wherever it was written.
-    `values` reads Go's notation. `feature_gates` reads ``--feature-gates``.
-    `new_cluster` is ``--force-new-cluster``.
+    `values` reads Go's notation. `new_cluster` is ``--force-new-cluster``.
 
 Worked example
     zetcd etcd --name a --listen-client-urls http://127.0.0.1:2379 \

@@ -14,9 +14,16 @@ from typing import Final, NoReturn
 from zetcd import __version__
 from zetcd.commands.encryption_variables import ignored_variables, is_required
 from zetcd.commands.etcd.checks import check, check_initial_cluster
-from zetcd.commands.etcd.command_line import HelpWanted, UsageError, read_command_line
+from zetcd.commands.etcd.command_line import (
+    HelpWanted,
+    Shadowed,
+    UsageError,
+    add_environment,
+    read_command_line,
+    unrecognized,
+    variable_of,
+)
 from zetcd.commands.etcd.config_file import read_config_file
-from zetcd.commands.etcd.environment import Shadowed, add_environment, unrecognized, variable_of
 from zetcd.commands.etcd.flags import FLAGS, LEGACY_FLAGS, LISTS, Flag, Kind, Treatment
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.translation import translate

@@ -41,14 +41,13 @@ Files
     gateway         events and messages in          requests, responses   protobuf ↔ ours
     methods, unary  which method is what            statuses              errors → codes and texts
     replies         open requests                   lock, election        recipes
-    outbox          messages not yet sent           watch_responses       events, translated once
-    readers         how each call is read           endpoints             version, health, readiness
+    outbox          messages not yet sent           own_services          the calls that etcd lacks
+    readers         how each call is read           endpoints             version, health, readiness, the console
     call_transport  gRPC and JSON, answered alike   snapshots             a saved file as a stream
     debug           what is below ``/debug``        metrics               what this gateway measures
     key_messages    writes keys, events and the operations of transactions
     large_responses translates long lists in slices
     waiting_calls   calls that wait until the gateway has room
-    own_services    the calls that etcd lacks       console               its files
     proto           etcd's protobuf messages
 
 Not implemented

@@ -6,20 +6,21 @@ that has to read is a generator: it yields the read and is sent its error, or No
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Final, Protocol, cast
+from pathlib import Path
+from typing import Final, NamedTuple, Protocol, cast
 
 import msgspec
 
 from zetcd.errors import NoLeader, ZetcdError
-from zetcd.gateway.etcd.console import Console
 from zetcd.gateway.etcd.debug import PPROF_PATHS, VARS, pprof_answer, this_process
 from zetcd.gateway.etcd.replies import EtcdReplies
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.transport.http import HttpAnswer, HttpRequest, HttpTransport, Request, Surface
-from zetcd.gateway.transport.http.access import is_console_file
-from zetcd.gateway.transport.http.writing import JSON, NO_SNIFF, TEXT, text_error
+from zetcd.gateway.transport.http.access import CONSOLE_PATH, is_console_file
+from zetcd.gateway.transport.http.writing import JSON, NO_SNIFF, TEXT, redirect, text_error
 from zetcd.health import Verdict, Writes
 from zetcd.health.serving import Need, Obstacle, ServingState
 from zetcd.messages.base import Message
@@ -36,6 +37,75 @@ _VERDICT: Final = "/health/cluster"
 
 Probe = Generator[RangeRequest, ZetcdError | None, HttpAnswer]
 _Reading = Generator[RangeRequest, ZetcdError | None, str]
+FOLDER: Final = Path(__file__).parents[2] / "console"
+_TYPES: Final = {
+    ".html": "text/html; charset=utf-8",
+    ".css": "text/css; charset=utf-8",
+    ".js": "text/javascript; charset=utf-8",
+    ".json": JSON,
+    ".svg": "image/svg+xml",
+}
+_SETTINGS: Final = "settings.json"
+_POLICY: Final = (
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
+    "form-action 'none'; base-uri 'none'; frame-ancestors 'none'; "
+    "require-trusted-types-for 'script'; trusted-types 'none'"
+)
+_HEADERS: Final = (
+    ("Content-Security-Policy", _POLICY),
+    ("X-Content-Type-Options", "nosniff"),
+    ("X-Frame-Options", "DENY"),
+    ("Referrer-Policy", "same-origin"),
+    ("Cross-Origin-Opener-Policy", "same-origin"),
+    ("Cross-Origin-Resource-Policy", "same-origin"),
+    ("Cache-Control", "no-cache"),
+    ("Vary", "Accept-Encoding"),
+)
+#: zlib's number for the format of gzip.
+_GZIP: Final = 31
+
+
+class _File(NamedTuple):
+    compressed: bytes
+    tag: str
+
+
+class Console:
+    """Serves the files of the console. Each is read at its first request, so an unused console takes no memory."""
+
+    def __init__(self, mode: str) -> None:
+        """Serve the page in a mode of the setting ``console``."""
+        self._mode = mode
+        self._files: dict[str, _File] = {}
+
+    def answer(self, request: Request) -> HttpAnswer:
+        """Answer a request for ``/console`` or a path below it."""
+        if request.method not in ("GET", "HEAD"):
+            return text_error(405, "Method Not Allowed\n", (("Allow", "GET, HEAD"),))
+        if request.path == CONSOLE_PATH:
+            return redirect(request, "console/")
+        name = request.path.removeprefix(f"{CONSOLE_PATH}/") or "index.html"
+        file = self._files.get(name) or self._read(name)
+        if file is None:
+            return text_error(404, "404 page not found\n")
+        headers = (*_HEADERS, ("ETag", file.tag))
+        kind = _TYPES[Path(name).suffix]
+        if file.tag in request.header("if-none-match"):
+            return HttpAnswer(304, "", b"", headers)
+        if "gzip" in request.header("accept-encoding"):
+            return HttpAnswer(200, kind, file.compressed, (*headers, ("Content-Encoding", "gzip")))
+        return HttpAnswer(200, kind, zlib.decompress(file.compressed, _GZIP), headers)
+
+    def _read(self, name: str) -> _File | None:
+        if name == _SETTINGS:
+            content = msgspec.json.encode({"console": self._mode})
+        elif name in [each.name for each in FOLDER.iterdir() if each.suffix in _TYPES]:
+            content = (FOLDER / name).read_bytes()
+        else:
+            return None
+        tag = f'W/"{zlib.crc32(content):x}-{len(content):x}"'
+        self._files[name] = _File(zlib.compress(content, wbits=_GZIP), tag)
+        return self._files[name]
 
 
 class Probed(Protocol):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from zetcd.gateway.reads.encoded_ranges import EncodedRange
+from zetcd.gateway.reads.ranges import EncodedRange
 from zetcd.messages.kv import (
     DeleteRangeResponse,
     Event,

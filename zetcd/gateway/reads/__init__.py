@@ -3,9 +3,7 @@
 `zetcd.gateway.read_server` runs them: it gives each step a fresh view, and decides whose step is next.
 
 Files
-    turn          what a step sees and yields      ranges   ranges and read-only transactions
-    long_lists    lists that stay encoded          records  hashes, leases, alarms, users and limits
-    pages         the limits of the next three     key_history  the changes of one key
-    children      one level of keys                encoded_ranges  ranges whose keys are encoded
-    lease_page    leases with their first keys
+    turn          what a step sees and yields      ranges    ranges and read-only transactions
+    long_lists    lists that stay encoded          records   hashes, leases, a key's changes, alarms, users and limits
+    pages         the limits of a page             children  one level of keys
 """

@@ -13,7 +13,6 @@ from msgspec.structs import replace
 
 from zetcd.errors import Compacted, FutureRev
 from zetcd.gateway.pending import Pending
-from zetcd.gateway.reads.encoded_ranges import EncodedRange
 from zetcd.gateway.reads.long_lists import LongList, ResponseSize
 from zetcd.gateway.reads.turn import Slice, Slices, Turn
 from zetcd.messages.kv import (
@@ -42,6 +41,16 @@ _PAGE_KEYS_MAX: Final = 512
 _KEY_OBJECT_BYTES: Final = 200
 #: Work after which a transaction ends its step.
 _TXN_STEP_COST: Final = 500
+
+
+class EncodedRange(RangeResponse, frozen=True):
+    """A response, or a part of one, that has ``encoded_kvs`` instead of ``kvs``. It never leaves its gateway.
+
+    Its keys are encoded as they are read, for recipients that only pass them on.
+    """
+
+    #: One for each key, as `GatewayOptions.encode_key` has written it.
+    encoded_kvs: tuple[bytes, ...] = ()
 
 
 class _Chunks:

@@ -1,4 +1,4 @@
-"""Reads what is not a range: hashes, leases and their keys, alarms, users, roles and limits.
+"""Reads what is not a range: hashes, leases and their keys, a key's changes, alarms, users, roles and limits.
 
 Only keys have a history. A list of leases, their keys, users or roles that takes several steps has everything
 that existed throughout; what came or went meanwhile may be in it or not.
@@ -17,25 +17,38 @@ from msgspec.structs import replace
 from zetcd.apply.alarms import load_alarms
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.apply.tables import load_lease
+from zetcd.auth.ranges import FROM_KEY, Ranges
 from zetcd.auth.slices import Named, in_slices
 from zetcd.gateway.auth import user_answers
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.reads.long_lists import LongList, ResponseSize
+from zetcd.gateway.reads.pages import COUNT_MAX, ITEMS_DEFAULT, PAGE_WORK_MAX, Page, Readable
 from zetcd.gateway.reads.turn import Slice, Slices, Turn
 from zetcd.lease import Lease
 from zetcd.messages.auth import RoleListRequest, RoleListResponse, UserListRequest, UserListResponse
 from zetcd.messages.base import Message
+from zetcd.messages.browse import (
+    HistoryRequest,
+    HistoryResponse,
+    KeyChange,
+    LeasePageRequest,
+    LeasePageResponse,
+    ListedLease,
+)
 from zetcd.messages.cluster import AlarmRequest, AlarmResponse, AlarmType, HashKVRequest
 from zetcd.messages.lease import LeaseLeasesResponse, LeaseTimeToLiveResponse
 from zetcd.messages.limits import LimitListResponse
 from zetcd.mvcc.backend import Table
 from zetcd.mvcc.budget import Meter
 from zetcd.mvcc.hash import HashKV
-from zetcd.mvcc.index_key import PLAIN_BYTES_MAX
+from zetcd.mvcc.index_key import PLAIN_BYTES_MAX, index_key
 from zetcd.mvcc.key_scan import LONG_KEYS_MAX
 from zetcd.mvcc.lease_key import pack_lease, unpack_lease
-from zetcd.mvcc.reading import Reading
+from zetcd.mvcc.reading import BYTES_PER_WORK, Reading
+from zetcd.mvcc.record import HEADER_BYTES, lease_of
+from zetcd.mvcc.revision import TOMBSTONE, decode_entry, entry_bound, record_key_of
 from zetcd.mvcc.sorter import Sorter
+from zetcd.mvcc.view import View
 from zetcd.scalars import LeaseID
 
 #: Records, leases or keys of one step.
@@ -47,6 +60,13 @@ _ID_BYTES: Final = 9
 
 #: Raises unless the caller may read these keys; None stands for a caller who may read all.
 KeyCheck = Callable[[list[bytes]], None]
+#: What a lease counts beside its keys, and a key beside its bytes.
+_LEASE_BYTES: Final = 80
+_KEY_BYTES: Final = 4
+#: A long key is read from its record, which may be as large as a request.
+_LONG_KEY_WORK: Final = 250
+_LEASE_WORK: Final = 8
+_CHANGE_BYTES: Final = 100
 
 
 def hash_history(turn: Turn, request: HashKVRequest) -> Slices:
@@ -188,3 +208,111 @@ def list_limits(turn: Turn) -> Slices:
             yield Slice(1 + 2 * len(leases))
     uses = user_answers.limits_in_use(turn.transaction, owned)
     yield Slice(len(uses), LimitListResponse(turn.header(), uses), True)
+
+
+def list_lease_page(
+    turn: Turn, request: LeasePageRequest, meter: Meter, readable: Readable
+) -> Slices:
+    """List one page of leases in one step.
+
+    A caller who may not read all keys sees the leases of the keys that it may read.
+    """
+    reading = _LeaseReading(turn, Page(request.limit, meter), readable)
+    leases: list[ListedLease] = []
+    following = 0
+    for stored, _ in turn.transaction.table(Table.LEASE).scan(pack_lease(request.start), None):
+        lease_id = unpack_lease(stored)
+        if reading.is_spent or not reading.add(lease_id, request.keys, leases):
+            following = lease_id
+            break
+    yield Slice(reading.work, LeasePageResponse(turn.header(), tuple(leases), following), True)
+
+
+class _LeaseReading:
+    """One page while it is read."""
+
+    def __init__(self, turn: Turn, page: Page, readable: Readable) -> None:
+        self._turn = turn
+        self._page = page
+        self._ranges = Ranges((low, high or FROM_KEY) for low, high in readable)
+        self._reads_all = self._ranges.covers(b"\0", FROM_KEY)
+        self.work = 0
+        self.is_spent = False
+
+    def add(self, lease_id: LeaseID, keys_max: int, leases: list[ListedLease]) -> bool:
+        """Append a lease unless it is hidden; False: it belongs on the next page."""
+        is_first = not self.work
+        keys, is_partial = self._keys_of(lease_id)
+        if self.is_spent and is_partial and not is_first:
+            return False
+        if not keys and not self._reads_all:
+            return True
+        shown, size = [], _LEASE_BYTES
+        for key in sorted(keys)[:keys_max]:
+            if not leases and size + len(key) + _KEY_BYTES > self._page.bytes_left:
+                break
+            shown.append(key)
+            size += len(key) + _KEY_BYTES
+        if not self._page.add(size):
+            return False
+        lease = load_lease(self._turn.transaction, lease_id)
+        assert lease is not None
+        leases.append(ListedLease(lease_id, lease.granted_ttl, len(keys), is_partial, tuple(shown)))
+        return True
+
+    def _keys_of(self, lease_id: LeaseID) -> tuple[list[bytes], bool]:
+        """Return the readable ones among the first keys of a lease, and whether it has further keys."""
+        table = self._turn.transaction.table(Table.LEASE_KEYS)
+        places = table.values_from(pack_lease(lease_id), b"", COUNT_MAX + 1)
+        keys: list[bytes] = []
+        self.work += _LEASE_WORK
+        for place in places[:COUNT_MAX]:
+            if self.work >= PAGE_WORK_MAX or not self._page.visit():
+                self.is_spent = True
+                return keys, True
+            self.work += 1 if len(place) <= PLAIN_BYTES_MAX else _LONG_KEY_WORK
+            key = self._turn.view.whole_key(place)
+            if self._reads_all or self._ranges.covers(key):
+                keys.append(key)
+        self.is_spent = self.work >= PAGE_WORK_MAX
+        return keys, len(places) > COUNT_MAX
+
+
+def list_changes(turn: Turn, request: HistoryRequest, meter: Meter) -> Slices:
+    """Lists the changes of one key from its entries in the index, and estimates when each was applied."""
+    view, page = turn.view, Page(request.limit, meter)
+    meter.visit(1)
+    changes: list[KeyChange] = []
+    work = 0
+    entries = _entries(view, request)
+    for entry in entries:
+        if work >= PAGE_WORK_MAX or not page.add(_CHANGE_BYTES):
+            break
+        revision, _, _, version, flags = decode_entry(entry)
+        times = turn.times.between(revision)
+        if flags & TOMBSTONE:
+            changes.append(KeyChange(revision, 0, 0, 0, *times))
+            continue
+        record = view.rev.get_many([record_key_of(entry)])[0]
+        size = len(record) - HEADER_BYTES - len(request.key)
+        changes.append(KeyChange(revision, version, size, lease_of(record), *times))
+        work += 2 + len(record) // BYTES_PER_WORK
+    more = len(changes) < len(entries)
+    compacted = max(0, view.state.compact_revision)
+    yield Slice(work, HistoryResponse(turn.header(), tuple(changes), more, compacted), True)
+
+
+def _entries(view: View, request: HistoryRequest) -> list[bytes]:
+    """Return the wanted entries and one more, without those that a running compaction has yet to remove."""
+    compacted = view.state.compact_revision
+    before = request.before or view.state.current_revision + 1
+    bound = entry_bound(max(before - 1, compacted))
+    count = (request.limit or ITEMS_DEFAULT) + 1
+    entries = []
+    for entry in view.index.values_from(index_key(request.key), bound, count):
+        revision, _, _, _, flags = decode_entry(entry)
+        if revision < before and not (revision < compacted and flags & TOMBSTONE):
+            entries.append(entry)
+        if revision <= compacted:
+            break
+    return entries

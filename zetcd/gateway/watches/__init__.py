@@ -12,6 +12,6 @@ its next watcher is not decided, while too many of its requests have no answer, 
 
 Files
     watches     requests in, responses out            session     a client's streams, and what waits in them
-    read_index  which revision "from now" means       position    where each watcher stands, for a restart of watch
     body        a response whose events stay encoded  pacing      holds watch back while clients read
+    position    where each watcher stands, for a restart of watch
 """

@@ -9,8 +9,14 @@ import pytest
 
 from tests.unit.client.grpc.server import Pair
 from zetcd.client.grpc.connection import Connection
-from zetcd.client.grpc.methods import AUTHENTICATE, SNAPSHOT, STATUS, WATCH, error_body
-from zetcd.client.grpc.translation import Translation
+from zetcd.client.grpc.translation import (
+    AUTHENTICATE,
+    SNAPSHOT,
+    STATUS,
+    WATCH,
+    Translation,
+    error_body,
+)
 from zetcd.client.snapshot import saving
 from zetcd.errors import Code, InvalidAuthToken, LeaseNotFound, NotCapable, RetryClass
 from zetcd.gateway.etcd.methods import etcd_methods

@@ -8,7 +8,7 @@ from zetcd.commands.etcd.command_line import read_command_line
 from zetcd.commands.etcd.config_file import read_config_file
 from zetcd.commands.etcd.flags import DEPRECATED, FLAGS, Flag, Kind, Treatment
 from zetcd.commands.etcd.settings import LauncherError, Settings
-from zetcd.commands.etcd.translation import translate
+from zetcd.commands.etcd.translation import gate_warnings, read_gates, translate
 from zetcd.commands.etcd.values import default_of
 from zetcd.config import Config, TransportSecurity, config_from_table
 from zetcd.config.warnings import config_warnings
@@ -279,3 +279,44 @@ def test_one_flag_reaches_every_setting_of_a_section() -> None:
 def test_a_wrong_setting_is_named(assignment: str, said: str) -> None:
     with pytest.raises((LauncherError, ConfigError), match=said):
         config_of(f"--zetcd-set={assignment}")
+
+
+# --- feature gates --------------------------------------------------------------------------------
+
+
+def test_gates_of_both_kinds() -> None:
+    gates = read_gates("InitialCorruptCheck=true, AllBeta=false", {"CompactHashCheck": True})
+    assert gates == {"InitialCorruptCheck": True, "AllBeta": False, "CompactHashCheck": True}
+    assert gate_warnings(gates) == (
+        (
+            "feature gate InitialCorruptCheck is ignored: "
+            "members compare their histories while they serve, not before"
+        ),
+    )
+
+
+@pytest.mark.parametrize(
+    ("text", "flags", "why"),
+    [
+        ("AllBeta", {}, "missing bool value for AllBeta"),
+        ("Nothing=true", {}, "unrecognized feature gate: Nothing"),
+        ("AllBeta=maybe", {}, "invalid value of AllBeta=maybe, err: parse error"),
+        (
+            "InitialCorruptCheck=false",
+            {"InitialCorruptCheck": True},
+            (
+                "cannot specify both flags: --experimental-initial-corrupt-check=true and "
+                "--feature-gates=InitialCorruptCheck=false at the same time"
+            ),
+        ),
+        (
+            "LeaseCheckpointPersist=true",
+            {},
+            "enabling feature gate LeaseCheckpointPersist requires enabling",
+        ),
+    ],
+)
+def test_refuses(text: str, flags: dict[str, bool], why: str) -> None:
+    with pytest.raises(LauncherError) as caught:
+        read_gates(text, flags)
+    assert str(caught.value).startswith(why)

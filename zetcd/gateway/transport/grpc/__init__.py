@@ -75,10 +75,9 @@ Files
     transport     all connections; the interface     head, routes       what headers say; caches
     connection    state of one connection            answers            blocks of answers
     stream        state of one call                  timers             deadlines
-    receiving     frames → calls                     intake             windows of clients
-    assembling    DATA → messages                    metrics            what is counted of each method
+    receiving     frames → calls and messages        intake             windows of clients
+    events        what the application gets          metrics            what is counted of each method
     sending       queues, turns, windows             liveness           pings, time-outs, farewell
-    events        what the application gets
 
     Frames, header blocks and messages are in `zetcd.http2`, which the client uses too.
 

@@ -10,23 +10,30 @@ from collections.abc import Callable
 from typing import Final
 
 from zetcd.errors import Code
-from zetcd.gateway.transport.grpc.assembling import end_request, take_in
 from zetcd.gateway.transport.grpc.connection import Connection
-from zetcd.gateway.transport.grpc.events import Call, Ending, Opened
-from zetcd.gateway.transport.grpc.head import Head, RefusedRequest, has_valid_trailers
-from zetcd.gateway.transport.grpc.intake import ask_window, open_connection_window, open_window
+from zetcd.gateway.transport.grpc.events import Call, Ending, HalfClosed, Opened, StreamMessage
+from zetcd.gateway.transport.grpc.head import REQUEST, Head, RefusedRequest, has_valid_trailers
+from zetcd.gateway.transport.grpc.intake import (
+    ask_window,
+    end_grant,
+    holds_too_much,
+    open_connection_window,
+    open_window,
+)
 from zetcd.gateway.transport.grpc.liveness import receive_ping
 from zetcd.gateway.transport.grpc.options import UNLIMITED_STREAMS
 from zetcd.gateway.transport.grpc.sending import (
     announce_end,
     answer_foreign,
     close_connection,
+    count_assembling,
     forget,
+    refuse_call,
     reset,
     schedule,
 )
 from zetcd.gateway.transport.grpc.stream import FOREIGN, Stream
-from zetcd.http2.codes import ConnectionFault, ErrorCode, StreamFault
+from zetcd.http2.codes import ConnectionFault, ErrorCode, GrpcStatus, StreamFault
 from zetcd.http2.frames import (
     ACK,
     CONTINUATION,
@@ -61,7 +68,7 @@ from zetcd.http2.frames import (
     unpack_number,
     unpack_settings,
 )
-from zetcd.http2.message import PREFIX_BYTES
+from zetcd.http2.message import PREFIX_BYTES, BadMessage, take_message
 
 #: A window update that opens less than this is one of those that cost tokens.
 _TINY_WINDOW_BYTES: Final = 1024
@@ -69,6 +76,16 @@ _TINY_WINDOW_BYTES: Final = 1024
 _IDLE_FRAMES_PER_USEFUL: Final = 4
 _CALM: Final = ErrorCode.ENHANCE_YOUR_CALM
 _PROTOCOL: Final = ErrorCode.PROTOCOL_ERROR
+_NO_MESSAGE = GrpcStatus(
+    Code.INTERNAL,
+    "cardinality violation: received no request message from non-client-streaming RPC",
+)
+_SECOND_MESSAGE = GrpcStatus(
+    Code.INTERNAL,
+    "cardinality violation: received multiple request messages for non-client-streaming RPC",
+)
+_CUT_SHORT = GrpcStatus(Code.INTERNAL, "unexpected EOF")
+_TOO_MUCH = GrpcStatus(Code.RESOURCE_EXHAUSTED, "too many unfinished messages")
 
 
 def start_http2(connection: Connection) -> None:
@@ -549,3 +566,70 @@ _HANDLERS: Final[dict[int, _Handler]] = {
     WINDOW_UPDATE: _receive_window_update,
     CONTINUATION: _receive_continuation,
 }
+
+
+# --- messages -------------------------------------------------------------------------------------
+
+
+def take_in(connection: Connection, stream: Stream, payload: bytes) -> None:
+    """Add the payload of a DATA frame to its call, within the limits of all three levels; messages become events."""
+    shared = connection.shared
+    if stream.head.method is REQUEST:
+        connection.useful_count += 1
+        shared.events.append(StreamMessage(stream.token, payload))
+        return
+    assembly = stream.assembly
+    if assembly is None:
+        assembly = stream.assembly = bytearray()
+    assembly += payload
+    count_assembling(connection, len(payload))
+    try:
+        while stream.is_open and (message := _take(connection, stream, assembly)) is not None:
+            _receive_message(connection, stream, message)
+    except BadMessage as bad:
+        refuse_call(connection, stream, bad.status, Ending.REFUSED)
+        return
+    if stream.is_open and (assembly or stream.only_message) and holds_too_much(connection):
+        shared.refusals["request-memory"] += 1
+        refuse_call(connection, stream, _TOO_MUCH, Ending.REFUSED)
+
+
+def _take(connection: Connection, stream: Stream, assembly: bytearray) -> bytes | None:
+    before = len(assembly)
+    try:
+        return take_message(
+            assembly, connection.options.message_bytes_max, is_gzip=stream.head.is_gzip
+        )
+    finally:
+        count_assembling(connection, len(assembly) - before)
+
+
+def _receive_message(connection: Connection, stream: Stream, message: bytes) -> None:
+    method = stream.head.method
+    method.metrics.messages_received += 1
+    stream.message_count += 1
+    connection.useful_count += 1
+    if method.client_streams:
+        connection.shared.events.append(StreamMessage(stream.token, message))
+    elif stream.message_count > 1:
+        refuse_call(connection, stream, _SECOND_MESSAGE, Ending.REFUSED)
+    else:
+        # It counts until the request has ended: the client decides how long that takes.
+        stream.only_message = message
+        end_grant(connection, stream)
+        count_assembling(connection, len(message))
+
+
+def end_request(connection: Connection, stream: Stream) -> None:
+    """Handle the end of a call's request."""
+    if stream.assembly:
+        refuse_call(connection, stream, _CUT_SHORT, Ending.REFUSED)
+    elif stream.head.method.client_streams:
+        connection.shared.events.append(HalfClosed(stream.token))
+    elif stream.only_message is None:
+        refuse_call(connection, stream, _NO_MESSAGE, Ending.REFUSED)
+    else:
+        message, stream.only_message = stream.only_message, None
+        count_assembling(connection, -len(message))
+        stream.is_announced = True
+        connection.shared.events.append(Call(stream.token, stream.head, message, stream.deadline))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from zetcd.archive.splitting import requests_of
+from zetcd.backup.replay import requests_of
 from zetcd.messages.auth import Caller
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.kv import PutRequest
