@@ -13,7 +13,7 @@ applier must not be used again, the process ends and starts from its tables.
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -134,11 +134,6 @@ class Applier:
     def members(self) -> tuple[Member, ...]:
         """The member table, sorted by id."""
         return tuple(self._members[member_id] for member_id in sorted(self._members))
-
-    @property
-    def member_ids(self) -> Container[NodeID]:
-        """The ids of the members."""
-        return self._members.keys()
 
     @property
     def removed(self) -> tuple[Member, ...]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
-from types import TracebackType
 from typing import TYPE_CHECKING, Final, Protocol, Self, TextIO
 
 import click
@@ -45,12 +44,7 @@ class LocalView(Protocol):
         """Take the terminal."""
         ...
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         """Give it back."""
         ...
 
@@ -99,12 +93,7 @@ class PlainView:
         """Return itself: there is nothing to take."""
         return self
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         """Do nothing."""
 
     def say(self, line: str) -> None:
@@ -154,12 +143,7 @@ class LiveView:
         self._size = self._live.console.size
         return self
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         """Leave the last table on the screen."""
         if self._live is not None:
             self._live.stop()

@@ -54,8 +54,7 @@ Not implemented
     Slices for checking and encoding one request: the largest nested transaction takes one turn.
 """
 
-from zetcd.config.native_urls import all_urls, urls_of
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.service import Service
 
-__all__ = ["GatewayOptions", "Service", "all_urls", "urls_of"]
+__all__ = ["GatewayOptions", "Service"]

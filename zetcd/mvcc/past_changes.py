@@ -6,7 +6,7 @@ import sys
 from typing import NamedTuple
 
 from zetcd.errors import Compacted
-from zetcd.messages.kv import Event, KeyValue
+from zetcd.messages.kv import Event
 from zetcd.messages.node import RevisionEvents
 from zetcd.mvcc.record import event_of
 from zetcd.mvcc.revision import pack_key, unpack_key
@@ -87,11 +87,3 @@ def read_part(
         events.append(event_of(revision, record))
         total += len(record)
     return events, None
-
-
-def previous(view: View, key: bytes, revision: Revision) -> KeyValue | None:
-    """Return ``key`` as it was just before ``revision``; None if absent or compacted meanwhile."""
-    before = revision - 1
-    if before < max(view.state.compact_revision, 1):
-        return None
-    return view.get(key, before)

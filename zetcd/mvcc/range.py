@@ -50,21 +50,18 @@ _LISTS_MAX: Final = 1_024
 _WHOLE_CHUNK_BYTES: Final = 16 * 1024 * 1024
 
 
-def execute_range(
-    view: View, request: RangeRequest, *, header_revision: Revision = 0, raft_term: Term = 0
-) -> RangeResponse:
+def execute_range(view: View, request: RangeRequest, *, raft_term: Term = 0) -> RangeResponse:
     """Answer a request that `validation.check_range` accepts, in one step however large it is.
 
     Args:
         view: The key space to read.
         request: What to read.
-        header_revision: Revision for the header; 0 = the current one.
         raft_term: Term for the header.
 
     Raises:
         Compacted, FutureRev: see `View.resolve_revision`.
     """
-    header = ResponseHeader(header_revision or view.state.current_revision, raft_term)
+    header = ResponseHeader(view.state.current_revision, raft_term)
     if not (request.range_end or request.keys_only or request.count_only or is_filtered(request)):
         # By far the most frequent read.
         kv = view.get(request.key, view.resolve_revision(request.revision))

@@ -101,20 +101,5 @@ from __future__ import annotations
 from zetcd.raft.membership import bootstrap_entries, next_conf_state
 from zetcd.raft.options import RaftOptions, RaftStart
 from zetcd.raft.raw_node import RawNode
-from zetcd.raft.ready import ReadState, Ready, RefusalReason, RefusedRead, SoftState
-from zetcd.raft.status import CoreStatus, PeerStatus
 
-__all__ = [
-    "CoreStatus",
-    "PeerStatus",
-    "RaftOptions",
-    "RaftStart",
-    "RawNode",
-    "ReadState",
-    "Ready",
-    "RefusalReason",
-    "RefusedRead",
-    "SoftState",
-    "bootstrap_entries",
-    "next_conf_state",
-]
+__all__ = ["RaftOptions", "RaftStart", "RawNode", "bootstrap_entries", "next_conf_state"]

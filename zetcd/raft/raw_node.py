@@ -417,5 +417,4 @@ def _peer_status(peer: NodeID, progress: Progress) -> PeerStatus:
         is_recovering=progress.recovering_log_id != 0,
         is_paused=progress.is_paused,
         inflight_messages=len(progress.inflights),
-        inflight_bytes=progress.inflights.bytes_total,
     )

@@ -26,7 +26,6 @@ class PeerStatus(msgspec.Struct, frozen=True, gc=False):
     #: Nothing is sent until the peer answers, or the wal has read old entries.
     is_paused: bool
     inflight_messages: int
-    inflight_bytes: int
 
 
 class CoreStatus(msgspec.Struct, frozen=True, gc=False):

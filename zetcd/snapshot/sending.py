@@ -81,8 +81,6 @@ class Sender:
         rate = options.bytes_per_second
         self._bucket = TokenBucket(rate, max(rate, options.chunk_bytes), now)
         self._bucket.tokens = float(rate)
-        #: A counter for status.
-        self.dropped_count = 0
 
     def step(self, receiver: bytes, request: SnapshotRequest, now: float) -> None:
         """Take a request; too many, or of too many receivers, are dropped and come again."""
@@ -90,12 +88,10 @@ class Sender:
         if waiting is None:
             self._forget_connections_of(request.node_id)
             if len(self._receivers) >= self._options.receivers_max:
-                self.dropped_count += 1
                 return
             waiting = self._receivers[receiver] = _Waiting(request.node_id)
         waiting.heard_at = now
         if len(waiting.requests) >= self._options.requests_max:
-            self.dropped_count += 1
             return
         if not waiting.requests:
             self._turns.append(receiver)

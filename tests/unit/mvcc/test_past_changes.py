@@ -7,7 +7,7 @@ import pytest
 from tests.unit.mvcc.small_store import SmallStore
 from zetcd.errors import Compacted
 from zetcd.messages.kv import EventType
-from zetcd.mvcc.past_changes import previous, read_past_changes
+from zetcd.mvcc.past_changes import read_past_changes
 
 
 @pytest.fixture
@@ -51,15 +51,3 @@ def test_the_compact_revision_itself_can_be_read(store: SmallStore) -> None:
         assert len(found.revisions[0].events) == 2
         with pytest.raises(Compacted):
             read_past_changes(view, 3, events_max=99, bytes_max=1000)
-
-
-def test_the_key_before_a_change(store: SmallStore) -> None:
-    with store.view() as view:
-        before = previous(view, b"a", 4)
-        assert before is not None
-        assert before.value == b"1"
-        assert previous(view, b"a", 5) is None
-        assert previous(view, b"a", 2) is None
-    store.compact(4)
-    with store.view() as view:
-        assert previous(view, b"b", 4) is None

@@ -77,7 +77,7 @@ def test_too_many_requests_and_receivers_are_dropped() -> None:
         sender.step(A, request(offset, node_id=ord(A)), 0.0)
     sender.step(B, request(0, node_id=ord(B)), 0.0)
     sender.step(C, request(0, node_id=ord(C)), 0.0)
-    assert (sender.dropped_count, sender.receivers_count) == (3, 2)
+    assert sender.receivers_count == 2
     assert sorted(sent(sender, 0.0)) == [(A, 0), (A, 1), (A, 2), (B, 0)]
 
 
@@ -108,7 +108,6 @@ def test_a_member_that_connects_anew_takes_the_place_of_its_dead_connections() -
     for number in range(20):
         sender.step(b"%d" % number, request(number, node_id=2), 0.0)
         sender.check()
-    assert sender.dropped_count == 0
     assert sender.receivers_count == 2
     assert sent(sender, 0.0) == [(A, 0), (b"19", 19)]
     # Their files are closed.

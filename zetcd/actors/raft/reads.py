@@ -62,11 +62,6 @@ class Reads:
         #: No lessor's answer may be older; see `lessor_restarted`.
         self._lessor_index: Index = 0
 
-    @property
-    def count(self) -> int:
-        """Questions without an answer."""
-        return len(self._waiting)
-
     def core_started(self, core: RawNode) -> None:
         """Ask ``core`` from now on."""
         self._core = core

@@ -19,7 +19,6 @@ import structlog
 
 from zetcd.config import Config
 from zetcd.errors import CorruptCheckpoint
-from zetcd.messages.raft import SnapshotMetadata
 from zetcd.messages.snapshot import CheckpointMark, CheckpointMarked, CheckpointsKept, LogSize
 from zetcd.metrics import Histogram
 from zetcd.mvcc.backend import ReadTransaction
@@ -97,7 +96,6 @@ class Checkpointer:
         #: `LogSize.checkpoint_floor`.
         self._floor: Index = 0
         self._applied_index: Index = 0
-        self._is_forced = False
         self._draft: CheckpointDraft | None = None
         self._draft_began = 0.0
         self._verification: Verification | None = None
@@ -161,10 +159,6 @@ class Checkpointer:
         if self._send(CheckpointsKept(0 if oldest is None else oldest.index)):
             self._told_mark = index
 
-    def force(self) -> None:
-        """Make a checkpoint now, whatever the policy says, unless there is nothing new."""
-        self._is_forced = True
-
     # --- turns -----------------------------------------------------------------------------------
 
     def advance(self, store: CheckpointStore | None, now: float) -> None:
@@ -203,11 +197,10 @@ class Checkpointer:
             index,
             store.copy_bytes(),
         )
-        is_wanted = (self._is_forced and self._applied_index > index) or any(
+        is_wanted = any(
             index < each <= self._applied_index
             for each in (wanted_checkpoint(self._wal_dir), self._floor)
         )
-        self._is_forced = False
         if is_wanted or is_due(growth, self._options):
             self._begin(store, now)
 
@@ -300,11 +293,6 @@ class Checkpointer:
         if self._draft is not None or self._verification is not None:
             return self._next_step
         return self._next_mark if self._unmarked is not None else self._next_poll
-
-    def newest(self) -> SnapshotMetadata | None:
-        """Return the point of the log that the newest readable checkpoint stands for."""
-        info = self._newest_info()
-        return None if info is None else info.snapshot
 
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return what `zetcd status` shows of checkpoints; sorted."""

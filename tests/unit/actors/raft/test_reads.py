@@ -39,7 +39,7 @@ def test_reads_that_cannot_be_confirmed_are_refused_and_forgotten(cluster: Memor
     assert sorted(each.request_id for each in leader.gateway.of(ReadIndexResult)) == list(
         range(1, 50)
     )
-    assert not leader.raft._reads.count
+    assert not leader.raft._reads._waiting
 
 
 def test_keep_alives_are_answered_by_the_leader_wherever_they_are_asked(
