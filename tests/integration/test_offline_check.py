@@ -12,6 +12,7 @@ import pytest
 from tests.integration.cluster import Cluster, Node, client_of, wait_until
 from tests.integration.load import Writer
 from tests.integration.tampering import change_value, discard_store
+from tests.unit.offline.check.member_files import part_of
 from zetcd.client import Client, put
 from zetcd.errors import ExitCode
 from zetcd.offline.check import CheckReport, CheckResult, MemberPaths, check_member
@@ -58,7 +59,7 @@ def test_members_are_well_after_a_clean_stop_and_a_kill(tmp_path: Path) -> None:
     for report in reports:
         print(msgspec.json.format(msgspec.json.encode(report)).decode())
         assert report.verdict is CheckResult.OK, report
-        assert report.part("table rev").verdict is CheckResult.OK
+        assert part_of(report, "table rev").verdict is CheckResult.OK
     assert len({report.cluster_id for report in reports}) == 1
     assert len({report.member_id for report in reports}) == 3
 
@@ -100,5 +101,5 @@ def test_a_store_ahead_of_its_log_is_well_as_far_as_the_log_goes(tmp_path: Path)
         report = checked(leader)
     print(msgspec.json.format(msgspec.json.encode(report)).decode())
     assert report.verdict is CheckResult.OK, report
-    assert "ahead of the log" in report.part("store").summary
-    assert report.part("hash").verdict is CheckResult.OK
+    assert "ahead of the log" in part_of(report, "store").summary
+    assert part_of(report, "hash").verdict is CheckResult.OK

@@ -44,17 +44,6 @@ class CheckReport(msgspec.Struct, frozen=True):
     verdict: CheckResult
     parts: tuple[CheckedPart, ...]
 
-    def part(self, name: str) -> CheckedPart:
-        """Return a part by name.
-
-        Raises:
-            KeyError: there is none.
-        """
-        for each in self.parts:
-            if each.name == name:
-                return each
-        raise KeyError(name)
-
 
 def verdict_of(parts: tuple[CheckedPart, ...]) -> CheckResult:
     """Return the verdict of the whole: damage outweighs all, and what was skipped is not passed."""

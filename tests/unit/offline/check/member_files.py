@@ -150,3 +150,8 @@ class MemberFiles:
             for path in sorted(self.paths.data_dir.rglob("*"))
             if path.is_file()
         }
+
+
+def part_of(report, name):
+    """Return the part of a report that has this name."""
+    return {each.name: each for each in report.parts}[name]

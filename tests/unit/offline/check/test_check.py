@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from tests.unit.offline.check.member_files import MEMBER_ID, MemberFiles, entry, history
+from tests.unit.offline.check.member_files import MEMBER_ID, MemberFiles, entry, history, part_of
 from zetcd.commands.main import main
 from zetcd.errors import DataDirMismatch, ExitCode
 from zetcd.messages.auth import User, UserAddRequest
@@ -43,10 +43,10 @@ def test_a_member_that_is_well_passes_in_every_part(files: MemberFiles) -> None:
     names = [part.name for part in report.parts]
     tables = [f"table {table.name.lower()}" for table in Table]
     assert names == ["log", "store", "hash", *tables, "replay"]
-    assert report.part("log").facts["last_index"] == LAST
-    assert report.part("log").facts["segments"] == len(files.segments()) > 1
-    assert report.part("table rev").facts["keys"] == 44
-    assert report.part("hash").facts["hash"] == report.part("replay").facts["hash"]
+    assert part_of(report, "log").facts["last_index"] == LAST
+    assert part_of(report, "log").facts["segments"] == len(files.segments()) > 1
+    assert part_of(report, "table rev").facts["keys"] == 44
+    assert part_of(report, "hash").facts["hash"] == part_of(report, "replay").facts["hash"]
 
 
 def test_nothing_is_written(files: MemberFiles) -> None:
@@ -79,8 +79,8 @@ def test_a_changed_value_is_named(files: MemberFiles) -> None:
     files.put_into_store(Table.REV, pack_key(5, 0), record)
     report = check_member(files.paths)
     assert report.verdict is CheckResult.CORRUPT
-    assert report.part("hash").verdict is CheckResult.CORRUPT
-    part = report.part("table rev")
+    assert part_of(report, "hash").verdict is CheckResult.CORRUPT
+    part = part_of(report, "table rev")
     assert part.facts["differences"] == 1
     (difference,) = part.differences
     assert difference.startswith("revision 5.0: store has put of 'a' version 2")
@@ -97,8 +97,10 @@ def test_a_lost_record_an_invented_one_and_a_lease_are_found(files: MemberFiles)
     report = check_member(files.paths)
     corrupt = [part.name for part in report.parts if part.verdict is CheckResult.CORRUPT]
     assert corrupt == ["hash", "table rev", "table lease", "table member", "table alarm"]
-    assert report.part("table rev").differences[0].startswith("revision 10.0: store has nothing")
-    assert "log says nothing" in report.part("table lease").differences[0]
+    assert (
+        part_of(report, "table rev").differences[0].startswith("revision 10.0: store has nothing")
+    )
+    assert "log says nothing" in part_of(report, "table lease").differences[0]
 
 
 def test_a_changed_user_is_named_and_no_secret_is(tmp_path: Path) -> None:
@@ -108,7 +110,7 @@ def test_a_changed_user_is_named_and_no_secret_is(tmp_path: Path) -> None:
     files.write_store(entries)
     files.put_into_store(Table.AUTH, b"ual", encode(User("al", b"WRONG", ("root",), since=2)))
     report = check_member(files.paths)
-    (difference,) = report.part("table auth").differences
+    (difference,) = part_of(report, "table auth").differences
     assert difference == (
         "user al: store has roles root, password of revision 2, log says roles none, password of revision 2"
     )
@@ -126,7 +128,7 @@ def test_what_version_0_1_0_did_not_store_is_no_damage(tmp_path: Path) -> None:
 
 def test_a_wrong_count_of_keys_is_named(files: MemberFiles) -> None:
     files.put_into_store(Table.COUNT, FIRST, BLOCK.pack(1_000, 1, 1))
-    part = check_member(files.paths).part("table count")
+    part = part_of(check_member(files.paths), "table count")
     assert part.summary == "1 of 1 counts are wrong"
     assert part.differences[0].startswith("keys from '\\x00': 1000 counted, ")
 
@@ -134,7 +136,7 @@ def test_a_wrong_count_of_keys_is_named(files: MemberFiles) -> None:
 def test_only_the_first_differences_are_spelled_out(files: MemberFiles) -> None:
     for revision in range(10, 30):
         files.put_into_store(Table.REV, pack_key(revision, 0), b"garbage")
-    part = check_member(files.paths).part("table rev")
+    part = part_of(check_member(files.paths), "table rev")
     assert part.facts["differences"] == 20
     assert len(part.differences) == 5
     assert "unreadable" in part.differences[0]
@@ -146,8 +148,8 @@ def test_a_store_behind_the_log_is_compared_where_it_is(tmp_path: Path) -> None:
     files.write_store(ENTRIES[:20])
     report = check_member(files.paths)
     assert report.verdict is CheckResult.OK, report
-    assert f"{LAST - 20} committed entries behind the log" in report.part("store").summary
-    assert report.part("replay").facts["index"] == LAST
+    assert f"{LAST - 20} committed entries behind the log" in part_of(report, "store").summary
+    assert part_of(report, "replay").facts["index"] == LAST
 
 
 def test_what_is_applied_is_committed_also_where_the_log_does_not_say_so(tmp_path: Path) -> None:
@@ -156,7 +158,7 @@ def test_what_is_applied_is_committed_also_where_the_log_does_not_say_so(tmp_pat
     files.write_store(ENTRIES)
     report = check_member(files.paths)
     assert report.verdict is CheckResult.OK, report
-    assert report.part("replay").facts["index"] == LAST
+    assert part_of(report, "replay").facts["index"] == LAST
 
 
 def ahead(tmp_path: Path) -> MemberFiles:
@@ -171,7 +173,7 @@ def ahead(tmp_path: Path) -> MemberFiles:
 def test_a_store_ahead_of_the_log_is_compared_as_far_as_the_log_goes(tmp_path: Path) -> None:
     report = check_member(ahead(tmp_path).paths)
     assert report.verdict is CheckResult.OK, report
-    assert "ahead of the log" in report.part("store").summary
+    assert "ahead of the log" in part_of(report, "store").summary
     assert [part.name for part in report.parts] == ["log", "store", "hash", "table rev", "replay"]
 
 
@@ -179,8 +181,10 @@ def test_a_difference_in_a_store_ahead_of_the_log_is_found(tmp_path: Path) -> No
     files = ahead(tmp_path)
     files.put_into_store(Table.REV, pack_key(30, 0), None)
     report = check_member(files.paths)
-    assert report.part("hash").verdict is CheckResult.CORRUPT
-    assert report.part("table rev").differences[0].startswith("revision 30.0: store has nothing")
+    assert part_of(report, "hash").verdict is CheckResult.CORRUPT
+    assert (
+        part_of(report, "table rev").differences[0].startswith("revision 30.0: store has nothing")
+    )
 
 
 def test_an_unfinished_compaction_is_no_difference(tmp_path: Path) -> None:
@@ -199,7 +203,7 @@ def test_an_entry_applied_with_another_term_than_was_committed(tmp_path: Path) -
     files.write_store(other)
     report = check_member(files.paths)
     assert report.verdict is CheckResult.CORRUPT
-    assert f"applied index {LAST} with term 2" in report.part("comparison").summary
+    assert f"applied index {LAST} with term 2" in part_of(report, "comparison").summary
 
 
 @pytest.mark.parametrize("segment", [0, 1])
@@ -207,16 +211,16 @@ def test_a_flipped_bit_in_the_log(files: MemberFiles, segment: int) -> None:
     files.flip_bit(files.segments()[segment], 1000)
     report = check_member(files.paths)
     assert report.verdict is CheckResult.CORRUPT
-    part = report.part("log")
+    part = part_of(report, "log")
     assert part.verdict is CheckResult.CORRUPT
     assert files.segments()[segment].name in part.summary
     with pytest.raises(KeyError):
-        report.part("replay")
+        part_of(report, "replay")
 
 
 def test_a_missing_segment(files: MemberFiles) -> None:
     files.segments()[1].unlink()
-    part = check_member(files.paths).part("log")
+    part = part_of(check_member(files.paths), "log")
     assert part.verdict is CheckResult.CORRUPT
     assert "segment 1 is missing" in part.summary
 
@@ -241,10 +245,10 @@ def test_the_newest_checkpoint_and_the_log_lead_to_the_store(checkpointed: Membe
     assert checkpointed.contents() == before
     names = [part.name for part in report.parts[:4]]
     assert names == ["log", "checkpoint 20", "checkpoint 30", "store"]
-    assert report.part("log").facts["checkpoint_mark"] == 30
-    assert report.part("replay").facts["from_index"] == 30
+    assert part_of(report, "log").facts["checkpoint_mark"] == 30
+    assert part_of(report, "replay").facts["from_index"] == 30
     oldest = check_member(checkpointed.paths, CheckOptions(prefers_oldest=True))
-    assert oldest.part("replay").facts["from_index"] == 20
+    assert part_of(oldest, "replay").facts["from_index"] == 20
     assert oldest.verdict is CheckResult.OK
 
 
@@ -253,32 +257,32 @@ def test_a_flipped_bit_in_a_checkpoint(checkpointed: MemberFiles, offset: int) -
     newest = max(checkpointed.paths.checkpoint_dir.iterdir())
     checkpointed.flip_bit(newest, offset % newest.stat().st_size)
     report = check_member(checkpointed.paths)
-    assert report.part("checkpoint 30").verdict is CheckResult.CORRUPT
+    assert part_of(report, "checkpoint 30").verdict is CheckResult.CORRUPT
     # The log says that there is one at 30, and the one before it is too old for that.
-    assert report.part("checkpoint 30 or newer").verdict is CheckResult.CORRUPT
-    assert report.part("replay").facts["from_index"] == 20
-    assert report.part("table rev").verdict is CheckResult.OK
+    assert part_of(report, "checkpoint 30 or newer").verdict is CheckResult.CORRUPT
+    assert part_of(report, "replay").facts["from_index"] == 20
+    assert part_of(report, "table rev").verdict is CheckResult.OK
 
 
 def test_a_change_from_before_the_checkpoint_is_found_too(checkpointed: MemberFiles) -> None:
     checkpointed.put_into_store(Table.REV, pack_key(10, 0), None)
-    part = check_member(checkpointed.paths).part("table rev")
+    part = part_of(check_member(checkpointed.paths), "table rev")
     assert part.differences[0].startswith("revision 10.0: store has nothing")
 
 
 def test_checkpoints_beside_a_damaged_log_are_verified(checkpointed: MemberFiles) -> None:
     checkpointed.flip_bit(checkpointed.segments()[-1], 700)
     report = check_member(checkpointed.paths)
-    assert report.part("log").verdict is CheckResult.CORRUPT
-    assert report.part("checkpoint 30").verdict is CheckResult.OK
+    assert part_of(report, "log").verdict is CheckResult.CORRUPT
+    assert part_of(report, "checkpoint 30").verdict is CheckResult.OK
 
 
 def test_lost_checkpoints_are_missed(checkpointed: MemberFiles) -> None:
     for path in checkpointed.paths.checkpoint_dir.iterdir():
         path.unlink()
     report = check_member(checkpointed.paths)
-    assert report.part("checkpoint 30 or newer").verdict is CheckResult.CORRUPT
-    assert "no checkpoint leads up to it" in report.part("replay").summary
+    assert part_of(report, "checkpoint 30 or newer").verdict is CheckResult.CORRUPT
+    assert "no checkpoint leads up to it" in part_of(report, "replay").summary
 
 
 def test_a_log_that_begins_late_without_a_checkpoint(files: MemberFiles) -> None:
@@ -290,15 +294,15 @@ def test_a_store_that_a_start_would_discard_is_not_passed(files: MemberFiles) ->
     (files.paths.store_dir / "trust").write_text("another boot")
     report = check_member(files.paths)
     assert report.verdict is CheckResult.SKIPPED
-    assert report.part("replay").verdict is CheckResult.OK
+    assert part_of(report, "replay").verdict is CheckResult.OK
 
 
 def test_a_store_file_that_was_cut_short(files: MemberFiles) -> None:
     path = files.paths.store_dir / "data.mdb"
     os.truncate(path, 8192)
     report = check_member(files.paths)
-    assert report.part("store").verdict is CheckResult.CORRUPT
-    assert report.part("replay").verdict is CheckResult.OK
+    assert part_of(report, "store").verdict is CheckResult.CORRUPT
+    assert part_of(report, "replay").verdict is CheckResult.OK
 
 
 def test_a_log_that_makes_no_sense(tmp_path: Path) -> None:
@@ -307,8 +311,8 @@ def test_a_log_that_makes_no_sense(tmp_path: Path) -> None:
     files.write_log([*ENTRIES, type(broken)(broken.type, 1, LAST + 1, b"\xff")], commit=LAST + 1)
     files.write_store(ENTRIES)
     report = check_member(files.paths)
-    assert report.part("replay").verdict is CheckResult.CORRUPT
-    assert f"entry {LAST + 1} cannot be decoded" in report.part("replay").summary
+    assert part_of(report, "replay").verdict is CheckResult.CORRUPT
+    assert f"entry {LAST + 1} cannot be decoded" in part_of(report, "replay").summary
 
 
 @pytest.mark.parametrize("directory", ["data_dir", "wal_dir"])
