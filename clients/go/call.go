@@ -38,6 +38,7 @@ type answer struct {
 	body    []byte // of RES
 	refusal *Error // of ERR
 	lost    error  // why the session ended
+	unread  bool   // GOAWAY says that the member has not read it
 }
 
 var calls = sync.Pool{New: func() any { return &call{answers: make(chan answer, 1)} }}
@@ -133,7 +134,7 @@ func pauseBefore(ctx context.Context, pause time.Duration) bool {
 }
 
 var (
-	// errNotSent means that the session ended before the request went out, or that a fence is pending.
+	// errNotSent means that the session ended before the member read the request, or that a fence is pending.
 	errNotSent = errors.New("not sent")
 	// errLost means that the session ended before the answer came.
 	errLost = errors.New("the session ended before the answer")
@@ -156,6 +157,8 @@ func (s *session) roundTrip(ctx context.Context, a *call, response Message) erro
 		found = <-a.answers
 	}
 	switch {
+	case found.unread:
+		return errNotSent
 	case found.lost != nil:
 		err := ErrTimeoutDueToConnectionLost.like(found.lost.Error(), RetryUnknown)
 		err.cause = errors.Join(errLost, found.lost)

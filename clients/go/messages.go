@@ -587,13 +587,16 @@ type goAway struct {
 	Reason string
 	// Milliseconds the client should wait before it connects again, plus jitter.
 	ReconnectAfterMS int64
+	// Requests with this id or a higher one were not read, and never will be. 0 = not said.
+	FirstUnreadID int64
 }
 
-func (*goAway) layout() layout { return layout{123, 1, 2} }
+func (*goAway) layout() layout { return layout{123, 1, 3} }
 
 func (m *goAway) walk(c *coder) {
 	c.text(&m.Reason)
 	c.int(&m.ReconnectAfterMS)
+	c.int(&m.FirstUnreadID)
 }
 
 // HashKVRequest: asks for the hash of the key-value history up to a revision (0 = current).

@@ -20,6 +20,8 @@ const (
 	unsentBytesMax = 16 << 20
 	// What a client says when it leaves may take this long.
 	farewellTime = 200 * time.Millisecond
+	// After a write has failed, reading the rest may take this long.
+	lastFramesTime = time.Second
 
 	maxDeadlineMS = math.MaxUint32
 )
@@ -172,6 +174,7 @@ func (s *session) write() {
 			continue
 		}
 		if err := s.peer.Write(batch); err != nil {
+			s.awaitReader()
 			s.client.mu.Lock()
 			s.leave(s.lost("%v", err), true)
 			s.client.mu.Unlock()
@@ -181,6 +184,14 @@ func (s *session) write() {
 		}
 	}
 	_ = s.peer.Close()
+}
+
+// awaitReader lets the reader take what came before the end of the connection, such as GOAWAY.
+func (s *session) awaitReader() {
+	select {
+	case <-s.done:
+	case <-time.After(lastFramesTime):
+	}
 }
 
 // --- receiving ---
@@ -303,6 +314,11 @@ func (s *session) receiveGoaway(body []byte) error {
 	// Not all clients come back, or to the next member, at the same moment.
 	d.members[s.member].notUntil = now.Add(wish + rand.N(goawaySpread))
 	d.notUntil = now.Add(rand.N(goawaySpread))
+	for id, call := range s.inflight {
+		if first := farewell.FirstUnreadID; first > 0 && id >= uint64(first) && !call.isRepeatable {
+			s.answer(id, answer{unread: true})
+		}
+	}
 	s.leave(s.lost("it stops: %s", farewell.Reason), true)
 	return nil
 }

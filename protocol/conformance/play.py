@@ -221,9 +221,11 @@ class Stage:
     async def _refuse(self, name: str, error: str, **fields: object) -> None:
         self._session.send("ERR", self._requests[name], _error(error, **fields))
 
-    async def _goaway(self, reconnect_after_ms: int) -> None:
-        body = encode("GoAway", {"reason": "stopping", "reconnect_after_ms": reconnect_after_ms})
-        self._session.send("GOAWAY", 0, body)
+    async def _goaway(self, reconnect_after_ms: int, unread: str = "") -> None:
+        fields = {"reason": "stopping", "reconnect_after_ms": reconnect_after_ms}
+        if unread:
+            fields["first_unread_id"] = self._requests[unread]
+        self._session.send("GOAWAY", 0, encode("GoAway", fields))
 
     async def _stream(self, to: str, first: int, last: int) -> None:
         """Send an event for each revision, as far as there is credit, and the rest when there is more."""

@@ -501,7 +501,8 @@ class ClientSession:
     def _on_goaway(self, header: FrameHeader, body: memoryview, now: float) -> None:
         goaway = decode_goaway(body)
         pause = pause_after_goaway(self._rng, goaway, len(self.options.endpoints))
-        self._end_connection(Stopped(goaway.reason), now, pause=pause)
+        error = Stopped(goaway.reason)
+        self._end_connection(error, now, pause=pause, first_unread_id=goaway.first_unread_id)
 
     # --- logging in ---------------------------------------------------------------------------------
 
@@ -560,7 +561,13 @@ class ClientSession:
             self._end_connection(NotConnected(f"{self.connection.endpoint}: {reason}"), now)
 
     def _end_connection(
-        self, error: ZetcdError, now: float, *, pause: float = 0.0, moves: bool = True
+        self,
+        error: ZetcdError,
+        now: float,
+        *,
+        pause: float = 0.0,
+        moves: bool = True,
+        first_unread_id: int = 0,
     ) -> None:
         """Give the connection up, and continue with the next endpoint if anything is wanted."""
         logger().info("connection ended: %s", error)
@@ -574,7 +581,7 @@ class ClientSession:
         self.watches.suspend(error)
         repeated = []
         for call in inflight.values():
-            if call.is_repeatable:
+            if call.is_repeatable or 0 < first_unread_id <= call.request_id:
                 call.is_sent = False
                 call.last_error = error
                 repeated.append(call)

@@ -41,6 +41,8 @@ CONNECTION_FRAMES_MAX: Final = 2_000_000_000
 _OWED_FRAMES_MAX: Final = 100_000_000
 #: Time a farewell has to leave the process.
 _LINGER_MS: Final = 50
+#: Until ZeroMQ connects again by itself. With -1 it drops unread frames, such as GOAWAY, when the connection ends.
+_NEVER_MS: Final = 2**29
 
 _NOBLOCK: Final = int(zmq.NOBLOCK)
 _LOST_EVENTS: Final = {
@@ -239,7 +241,7 @@ class Transport:
         self._move_limit(socket)
         socket.setsockopt(zmq.MAXMSGSIZE, self._frame_bytes_max)
         socket.setsockopt(zmq.LINGER, 0)
-        socket.setsockopt(zmq.RECONNECT_IVL, -1)
+        socket.setsockopt(zmq.RECONNECT_IVL, _NEVER_MS)
         socket.setsockopt(zmq.TCP_KEEPALIVE, 1)
         address = f"inproc://monitor-{number}"
         socket.monitor(address, _MONITORED)

@@ -223,6 +223,8 @@ class GoAway(Message, frozen=True, tag=123):
     reason: str
     #: Milliseconds the client should wait before it connects again, plus jitter.
     reconnect_after_ms: int = 0
+    #: Requests with this id or a higher one were not read, and never will be. 0 = not said.
+    first_unread_id: int = 0
 
 
 UnaryRequest = (

@@ -213,18 +213,31 @@ void call_refused(zetcd *client, call *each, const zetcd_error *refusal, int64_t
     calls_send(client);
 }
 
+static void await_next_session(zetcd *client, call *each, const zetcd_error *error)
+{
+    withdraw(client, each);
+    each->is_sent = false;
+    each->error = *error;
+    list_prepend(&client->waiting, each);
+}
+
+void calls_take_back(zetcd *client, int64_t first_unread_id, const zetcd_error *error)
+{
+    if (first_unread_id <= 0)
+        return;
+    /* The list is in the order of the ids. */
+    while (client->in_flight.last != NULL && client->in_flight.last->named.id >= (uint64_t)first_unread_id)
+        await_next_session(client, client->in_flight.last, error);
+}
+
 void calls_session_ended(zetcd *client, const zetcd_error *error)
 {
     while (client->in_flight.last != NULL) {
         call *each = client->in_flight.last;
-        if (!each->is_repeatable) {
+        if (each->is_repeatable)
+            await_next_session(client, each, error);
+        else
             finish_unknown(client, each, error->text);
-            continue;
-        }
-        withdraw(client, each);
-        each->is_sent = false;
-        each->error = *error;
-        list_prepend(&client->waiting, each);
     }
 }
 

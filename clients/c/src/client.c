@@ -214,8 +214,9 @@ void zetcd_step(zetcd *client)
         if (client->state == IDLE && (client->waiting.count > 0 || streams_are_wanted(client)))
             session_connect(client);
         session_timer(client);
-        calls_send(client);
+        /* In this order: no request is sent into a session that ended since the last step. */
         receive(client);
+        calls_send(client);
         deliver(client);
         clean_at = cleaners_tend(client);
         has_more = has_work(client);

@@ -268,6 +268,8 @@ void list_prepend(call_list *list, call *each);
 void list_remove(call *each);
 void calls_send(zetcd *client);
 void calls_timers(zetcd *client);
+/** Let the requests that the member has not read wait for the next session; 0 = it has not said which. */
+void calls_take_back(zetcd *client, int64_t first_unread_id, const zetcd_error *error);
 void calls_session_ended(zetcd *client, const zetcd_error *error);
 void calls_fail_all(zetcd *client, const zetcd_error *error);
 void call_answered(zetcd *client, call *each, const uint8_t *body, size_t size, bool is_partial);

@@ -62,8 +62,9 @@ const message_type type_error_body = {"ErrorBody", 122, sizeof(zetcd_error_body)
 static const message_field fields_go_away[] = {
     FIELD(zetcd_go_away, reason, REQUIRED, KIND_STR, SHAPE_ONE, NULL),
     FIELD(zetcd_go_away, reconnect_after_ms, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_go_away, first_unread_id, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
 };
-const message_type type_go_away = {"GoAway", 123, sizeof(zetcd_go_away), fields_go_away, 2};
+const message_type type_go_away = {"GoAway", 123, sizeof(zetcd_go_away), fields_go_away, 3};
 
 static const message_field fields_key_value[] = {
     FIELD(zetcd_key_value, key, REQUIRED, KIND_BIN, SHAPE_ONE, NULL),

@@ -122,6 +122,8 @@ struct zetcd_go_away {
     zetcd_bytes reason;
     /** Milliseconds the client should wait before it connects again, plus jitter. */
     int64_t reconnect_after_ms;
+    /** Requests with this id or a higher one were not read, and never will be. 0 = not said. */
+    int64_t first_unread_id;
 };
 
 /** Removes a watcher; an unknown id is ignored, as in etcd. */

@@ -306,6 +306,7 @@ static void on_goaway(zetcd *client, const zetcd_go_away *goaway)
     int64_t wait = goaway->reconnect_after_ms < AWAY_MAX ? goaway->reconnect_after_ms : AWAY_MAX;
     if (wait > 0)
         client->endpoints[client->position].not_before = client->now + wait + random_pause(client, wait, wait, 0);
+    calls_take_back(client, goaway->first_unread_id, &error);
     /* Or all clients of a member that stops come to the next one at the same moment. */
     session_end(client, &error, random_pause(client, GOAWAY_SPREAD, GOAWAY_SPREAD, 0), true);
 }

@@ -107,12 +107,15 @@ void transport_expect(transport *link, size_t requests, size_t watches)
     move_limit(link);
 }
 
+/* Until ZeroMQ connects again by itself. With -1 it drops unread frames, such as GOAWAY, when the connection ends. */
+enum { NEVER_MS = INT32_MAX / 4 };
+
 static bool set_options(transport *link, const char *url, const zetcd_options *options)
 {
     void *socket = link->socket;
     /* The server's limit of requests bounds what waits here to be sent. */
     bool is_set = set_int(socket, ZMQ_SNDHWM, 0) && move_limit(link) && set_int(socket, ZMQ_LINGER, 0) &&
-                  set_int(socket, ZMQ_RECONNECT_IVL, -1) && set_int(socket, ZMQ_TCP_KEEPALIVE, 1) &&
+                  set_int(socket, ZMQ_RECONNECT_IVL, NEVER_MS) && set_int(socket, ZMQ_TCP_KEEPALIVE, 1) &&
                   set_int(socket, ZMQ_IPV6, strchr(url, '[') != NULL) &&
                   zmq_setsockopt(socket, ZMQ_MAXMSGSIZE, &options->frame_bytes_max, sizeof(int64_t)) == 0;
     return is_set || fail(link, "a socket cannot be set up", zmq_strerror(zmq_errno()));
@@ -161,8 +164,7 @@ bool transport_begin_probe(transport *link)
 {
     void *socket = zmq_socket(link->context, ZMQ_STREAM);
     link->probe = (probe){.socket = socket};
-    /* Not -1: that drops what was received when the connection ends. */
-    return socket != NULL && set_int(socket, ZMQ_RECONNECT_IVL, INT32_MAX / 4) &&
+    return socket != NULL && set_int(socket, ZMQ_RECONNECT_IVL, NEVER_MS) &&
            set_int(socket, ZMQ_IPV6, strchr(link->url, '[') != NULL) && watch_fd(link, fd_of(socket)) &&
            zmq_connect(socket, link->url) == 0;
 }

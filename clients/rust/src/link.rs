@@ -24,6 +24,10 @@ enum Socket {
     Open(TcpStream),
 }
 
+fn is_hang_up(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset)
+}
+
 pub(crate) struct Link {
     options: Options,
     connection: Option<Connection>,
@@ -191,6 +195,8 @@ impl Link {
             match stream.try_write(&self.zmtp.output[self.written..]) {
                 Ok(count) => self.written += count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
+                // `read` finds the end too, after what came before it, such as GOAWAY.
+                Err(error) if is_hang_up(&error) => self.written = self.zmtp.output.len(),
                 Err(error) => return Err(self.closed(error.to_string())),
             }
         }

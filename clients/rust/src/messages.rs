@@ -496,6 +496,8 @@ messages! {
         reason: String,
         /// Milliseconds the client should wait before it connects again, plus jitter.
         reconnect_after_ms: i64 = 0,
+        /// Requests with this id or a higher one were not read, and never will be. 0 = not said.
+        first_unread_id: i64 = 0,
     }
 
     /// Asks for the hash of the key-value history up to a revision (0 = current).

@@ -275,6 +275,7 @@ impl Session {
         let has_others = self.options.endpoints.len() > 1;
         let pause = if has_others { GOAWAY_SPREAD.mul_f64(jitter()) } else { asked };
         let error = Error::disconnected(format!("the member has gone: {}", goaway.reason));
+        self.take_back(goaway.first_unread_id, &error);
         self.end_connection(error, now, pause, true);
     }
 

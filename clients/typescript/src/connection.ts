@@ -173,7 +173,8 @@ class Connection implements Link {
     if (this.#isClosed) return;
     const socket = new Dealer({
       linger: LINGER_MS,
-      reconnectInterval: -1,
+      // Never, in effect. With -1 ZeroMQ drops unread frames, such as GOAWAY, when the connection ends.
+      reconnectInterval: 2 ** 29,
       maxMessageSize: FRAME_BYTES_MAX,
       receiveHighWaterMark: queueLimit(0, this.#owedPeak),
       // What may be sent is bounded by the server's limit of unanswered requests.

@@ -32,7 +32,7 @@ export interface Owner {
   /** A frame that is not about the session itself. */
   received(type: number, id: number, frame: Buffer): void;
   /** The session is over: nothing that was sent in it will be answered. */
-  ended(error: ZetcdError): void;
+  ended(error: ZetcdError, firstUnreadId: number): void;
   /** No member will ever have this client. */
   excluded(error: ZetcdError): void;
 }
@@ -46,6 +46,8 @@ export interface EndOptions {
   readonly isFinal?: boolean;
   /** Whether the member did nothing wrong. */
   readonly isOwnFault?: boolean;
+  /** The member has not read the requests from this id on; 0 = it has not said so. */
+  readonly firstUnreadId?: number;
 }
 
 export class Connector {
@@ -89,7 +91,7 @@ export class Connector {
 
   /** Gives the session up, and begins another one if it is wanted. */
   end(error: ZetcdError, options: EndOptions = {}): void {
-    const { pause = 0, moves = true, isFinal = false, isOwnFault = false } = options;
+    const { pause = 0, moves = true, isFinal = false, isOwnFault = false, firstUnreadId = 0 } = options;
     const { endpoints, log } = this.#settings;
     const event = this.state === "open" ? "session ended" : "connection failed";
     log("warn", event, { endpoint: this.endpoint, error: error.message });
@@ -104,7 +106,7 @@ export class Connector {
       this.#refusals.clear();
       this.#owner.excluded(error);
     }
-    this.#owner.ended(error);
+    this.#owner.ended(error, firstUnreadId);
     if (!this.#owner.isWanted) {
       this.state = "idle";
       return;
@@ -200,11 +202,11 @@ export class Connector {
     this.#owner.opened(welcome);
   }
 
-  #dismissed({ reason, reconnectAfterMs }: GoAway): void {
+  #dismissed({ reason, reconnectAfterMs, firstUnreadId }: GoAway): void {
     const pause = SPREAD_MS * Math.random();
     const away = Math.min(Number(reconnectAfterMs), AWAY_MS_MAX);
     this.#awayUntil.set(this.endpoint, now() + away + pause);
-    this.end(notConnected(`${this.endpoint} went away: ${reason}`), { pause });
+    this.end(notConnected(`${this.endpoint} went away: ${reason}`), { pause, firstUnreadId: Number(firstUnreadId) });
   }
 
   /** The member has no session for us, or wants none. */

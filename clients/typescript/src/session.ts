@@ -318,7 +318,7 @@ export class Session implements Owner, Sender, Carrier {
     else this.#serve();
   }
 
-  ended(error: ZetcdError): void {
+  ended(error: ZetcdError, firstUnreadId: number): void {
     this.#isReady = false;
     clearTimeout(this.#loginTimer);
     this.#loginTimer = undefined;
@@ -326,11 +326,14 @@ export class Session implements Owner, Sender, Carrier {
     const inflight = [...this.#inflight.values()];
     this.#inflight.clear();
     for (const call of inflight) {
-      this.fence.abandon(call);
-      if (call.isRepeatable) call.postpone(error);
-      else this.#fail(call, unknownOutcome(error.message));
+      if (call.isRepeatable || (firstUnreadId > 0 && call.requestId >= firstUnreadId)) {
+        call.postpone(error);
+      } else {
+        this.fence.abandon(call);
+        this.#fail(call, unknownOutcome(error.message));
+      }
     }
-    this.#waiting = new Set([...inflight.filter((call) => call.isRepeatable), ...this.#waiting]);
+    this.#waiting = new Set([...inflight.filter((call) => !call.isSent), ...this.#waiting]);
   }
 
   excluded(error: ZetcdError): void {

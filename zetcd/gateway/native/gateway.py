@@ -80,7 +80,8 @@ _FAREWELL_SECONDS: Final = 30.0
 _FAREWELLS_MAX: Final = 1_024
 #: What a client is told to wait when the member stops; with jitter of its own.
 RECONNECT_AFTER_STOP_MS: Final = 500
-#: Time without requests before that GOAWAY: a write that crosses it has an unknown outcome until its fence.
+#: Time without requests before that GOAWAY. Clients before 0.4.0 do not know `first_unread_id`:
+#: for them, a write that crosses it has an unknown outcome.
 _QUIET_SECONDS: Final = 0.05
 #: The longest name of a client that is remembered.
 _CLIENT_CHARACTERS_MAX: Final = 100
@@ -277,6 +278,8 @@ class NativeGateway(Gateway):
 
     def _on_request(self, session: Session, header: FrameHeader, frame: bytes, now: float) -> None:
         request_id = header.request_id
+        if request_id > session.highest_request_id:  # noqa: PLR1730 - max() costs a call
+            session.highest_request_id = request_id
         if request_id == 0 or request_id in session.pending:
             # An answer could not be told from another one's.
             self._break(session.routing_id, BadFrame(f"request id {request_id} is 0 or in use"))
@@ -373,7 +376,7 @@ class NativeGateway(Gateway):
         """End a session from this side."""
         self._drop(session.routing_id)
         self.dismissed_count += 1
-        frame = goaway_frame(reason, reconnect_after_ms)
+        frame = goaway_frame(session, reason, reconnect_after_ms)
         self._replies.frames.append((session.routing_id, frame))
 
     def _send_away(self, session: Session, reason: str) -> None:

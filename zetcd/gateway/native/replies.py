@@ -90,9 +90,13 @@ def error_frame(request_id: int, error: ZetcdError) -> bytes:
     return pack_frame(_ERR, request_id, encode(body))
 
 
-def goaway_frame(reason: str, reconnect_after_ms: int = 0) -> bytes:
-    """Return the frame that ends a session."""
-    return pack_frame(_GOAWAY, 0, encode(GoAway(reason, reconnect_after_ms)))
+def goaway_frame(session: Session, reason: str, reconnect_after_ms: int) -> bytes:
+    """Return the frame that ends a session, and tells which of its requests were not read."""
+    first_unread_id = session.highest_request_id + 1
+    # A header's id is unsigned, and the field is signed.
+    if first_unread_id.bit_length() > 63:
+        first_unread_id = 0
+    return pack_frame(_GOAWAY, 0, encode(GoAway(reason, reconnect_after_ms, first_unread_id)))
 
 
 class NativeReplies:

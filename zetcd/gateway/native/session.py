@@ -28,6 +28,7 @@ class Session:
         "address",
         "client",
         "fence_secret",
+        "highest_request_id",
         "is_open",
         "last_seen",
         "outbox",
@@ -71,6 +72,8 @@ class Session:
         self.last_seen = now
         self.pinged_at = float("-inf")
         self.pending: dict[int, Pending] = {}
+        #: Of all requests that were read, whatever became of them.
+        self.highest_request_id = 0
         self.outbox: deque[bytes] = deque()
         self.outbox_bytes = 0
         #: Bytes of large answers sent, and how many of them the client has read for certain.

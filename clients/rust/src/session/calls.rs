@@ -235,6 +235,17 @@ impl Session {
         }
     }
 
+    /// Lets the requests that the member has not read wait for the next session; 0 = it has not said which.
+    pub(super) fn take_back(&mut self, first_unread_id: i64, error: &Error) {
+        let Ok(first @ 1..) = u64::try_from(first_unread_id) else {
+            return;
+        };
+        for mut call in self.inflight.split_off(&first).into_values().rev() {
+            call.wait(error.clone());
+            self.waiting.push_front(call);
+        }
+    }
+
     /// Forgets the calls that nobody waits for any more.
     pub fn reap(&mut self, now: Instant) {
         self.waiting.retain(|call| !call.is_abandoned());

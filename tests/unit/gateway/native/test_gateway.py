@@ -445,6 +445,28 @@ def test_a_stopping_member_answers_what_it_took_and_takes_nothing_new() -> None:
     assert body.reconnect_after_ms > 0
 
 
+@pytest.mark.parametrize(
+    ("request_ids", "first_unread_id"),
+    [((), 1), ((1, 2), 3), ((9, 4), 10), ((2**63 - 2,), 2**63 - 1), ((2**63 - 1, 5), 0)],
+)
+def test_goaway_names_the_first_request_that_is_never_read(
+    request_ids: tuple[int, ...], first_unread_id: int
+) -> None:
+    stage = Stage()
+    stage.hello()
+    put = encode(PutRequest(b"a"))
+    for request_id in request_ids:
+        stage.frame(ALICE, pack_frame(FrameType.REQ, request_id, put))
+    stage.gateway.say_goodbye()
+    stage.turn()
+    [(_, body)] = stage.received()
+    assert isinstance(body, GoAway)
+    assert body.first_unread_id == first_unread_id
+    stage.frame(ALICE, pack_frame(FrameType.REQ, 100, put))
+    assert is_error(session_error(stage), SessionExpired)
+    assert stage.gateway.facts()["pending"] == 0
+
+
 def test_a_learner_refuses_what_needs_the_leader() -> None:
     stage = Stage(has_leader=False)
     stage.become_learner()

@@ -201,11 +201,28 @@ final class Calls {
 
     // --- ends ---------------------------------------------------------------------------------
 
+    /** Lets the requests that the member has not read wait for the next session; 0 = it has not said which. */
+    void takeBack(long firstUnreadId, ZetcdException error) {
+        for (Call<?> call : newestFirst()) {
+            if (firstUnreadId > 0 && call.id >= firstUnreadId) {
+                inflight.remove(call.id);
+                call.lastError = error;
+                call.isSent = false;
+                waiting.addFirst(call);
+            }
+        }
+    }
+
+    private List<Call<?>> newestFirst() {
+        List<Call<?>> unanswered = new ArrayList<>(inflight.values());
+        unanswered.sort(Comparator.comparingLong((Call<?> each) -> each.id).reversed());
+        return unanswered;
+    }
+
     /** Notes that the session has ended: what may be repeated waits for the next one. */
     void lost(ZetcdException error) {
-        List<Call<?>> unanswered = new ArrayList<>(inflight.values());
+        List<Call<?>> unanswered = newestFirst();
         inflight.clear();
-        unanswered.sort(Comparator.comparingLong((Call<?> each) -> each.id).reversed());
         for (Call<?> call : unanswered) {
             call.lastError = error;
             if (call.isRepeatable) {

@@ -199,6 +199,17 @@ final class Loop implements AutoCloseable {
         transport.poll(tasks.isEmpty() ? Math.max(0, Math.min(millis, POLL_MILLIS_MAX)) : 0);
         long now = now();
         // In this order: what arrived before the end of a connection counts.
+        receive(now);
+        session.turn(now);
+        runTasks();
+        if (now >= session.wakeAt()) {
+            session.handleTimer(now);
+        }
+        session.fence.tend(now());
+        flush();
+    }
+
+    private void receive(long now) {
         Session.Connection connection = session.connection;
         for (int i = 0; i < FRAMES_MAX && session.connection == connection; i++) {
             byte[] frame = transport.receive();
@@ -207,13 +218,16 @@ final class Loop implements AutoCloseable {
             }
             session.receive(frame, now);
         }
-        session.turn(now);
-        runTasks();
-        if (now >= session.wakeAt()) {
-            session.handleTimer(now);
-        }
-        session.fence.tend(now());
-        flush();
+    }
+
+    /** Ends a connection, after the frames that came since this turn has read: one may be GOAWAY. */
+    void lose(long number, Loss loss) {
+        execute((session, now) -> {
+            if (session.connection != null && session.connection.number() == number) {
+                receive(now);
+                session.lost(number, loss, now);
+            }
+        });
     }
 
     private void runTasks() {

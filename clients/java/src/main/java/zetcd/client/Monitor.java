@@ -124,6 +124,6 @@ final class Monitor {
 
     private void report(Loss loss) {
         isEnded = true;
-        loop.execute((session, now) -> session.lost(number, loss, now));
+        loop.lose(number, loss);
     }
 }

@@ -206,7 +206,9 @@ final class Session {
         long millis = Math.max(0, Math.min(message.reconnectAfterMs(), PAUSE_MILLIS_MAX));
         route.avoid(now + (long) (TimeUnit.MILLISECONDS.toNanos(millis) * (1 + random.nextDouble())));
         long spread = route.hasOthers() ? (long) (GOAWAY_SPREAD * random.nextDouble()) : 0;
-        end(new NotConnectedException(route.endpoint() + " goes away: " + message.reason()), now, true, spread);
+        ZetcdException error = new NotConnectedException(route.endpoint() + " goes away: " + message.reason());
+        calls.takeBack(message.firstUnreadId(), error);
+        end(error, now, true, spread);
     }
 
     // --- logging in ---------------------------------------------------------------------------
