@@ -1,4 +1,4 @@
-"""A client that nobody has closed."""
+"""The sockets of a client: their end, and the names of endpoints."""
 
 from __future__ import annotations
 
@@ -8,9 +8,11 @@ import sys
 import threading
 
 import pytest
+import zmq
 
 from tests.unit.client.scripted_server import PATIENCE_SECONDS
-from zetcd.client.transport import EndpointNames, has_name
+from zetcd.client.options import ClientOptions
+from zetcd.client.transport import EndpointNames, Transport, has_name
 from zetcd.name_lookup import NameLookups
 
 # In a process of its own: the fault is a collector that never returns.
@@ -60,6 +62,25 @@ def test_a_forgotten_client_warns_and_closes_its_connection(kind, scheme):
     assert said.splitlines() == [
         f"ResourceWarning unclosed zetcd {kind}: call close(), or use it in a with statement"
     ]
+
+
+def test_a_frame_can_be_read_after_its_connection_has_ended():
+    with zmq.Context() as context, context.socket(zmq.ROUTER) as member:
+        member.rcvtimeo = member.linger = int(PATIENCE_SECONDS * 1000)
+        endpoint = f"tcp://127.0.0.1:{member.bind_to_random_port('tcp://127.0.0.1')}"
+        transport = Transport(ClientOptions(endpoints=(endpoint,)), lambda: 0)
+        try:
+            transport.open(1, endpoint)
+            transport.send([b"request"])
+            routing_id, _ = member.recv_multipart()
+            assert transport.receive() == []
+            member.send_multipart([routing_id, b"goaway"])
+            member.close()
+            while not transport.loss():
+                assert zmq.select([transport.sockets[1]], [], [], PATIENCE_SECONDS)[0]
+            assert transport.receive() == [b"goaway"]
+        finally:
+            transport.close()
 
 
 # --- endpoint names -------------------------------------------------------------------------------
