@@ -1,4 +1,4 @@
-"""A rolling restart fails no call of a native client; tests/differential has the same for etcd's client."""
+"""A rolling restart fails no call of the Python client; tests/differential has the same for etcd's client."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ def write_until(is_over: threading.Event, endpoints: list[str], key: bytes) -> i
 
 def test_no_call_fails_while_the_leader_and_then_a_follower_restart(tmp_path):
     is_over = threading.Event()
-    with Cluster(tmp_path) as cluster, ThreadPoolExecutor(3) as pool:
-        writers = [
-            pool.submit(write_until, is_over, cluster.endpoints_from(node), node.name.encode())
-            for node in cluster.nodes
-        ]
+    with Cluster(tmp_path) as cluster, ThreadPoolExecutor(6) as pool:
+        urls = [f"http://127.0.0.1:{node.client_port}" for node in cluster.nodes]
+        orders = [cluster.endpoints_from(node) for node in cluster.nodes]
+        orders += [urls[first:] + urls[:first] for first in range(len(urls))]
+        writers = [pool.submit(write_until, is_over, each, each[0].encode()) for each in orders]
         try:
             former = cluster.leader()
             assert former.stop() == 0

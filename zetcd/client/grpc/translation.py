@@ -12,7 +12,8 @@ answer a frame.
     PING                an HTTP/2 ping; without a call under way PONG at once, for etcd dislikes idle pings
 
 Invariants
-    - Each REQ gets one RES or ERR, unless it was cancelled or the connection ended.
+    - Each REQ gets one RES or ERR, unless it was cancelled or the session ends.
+    - After the server's GOAWAY no request is sent, and the session ends once every mutation has its answer.
     - The header of a watch response never promises more than was sent: etcd names the store's revision
       there even if events below it follow, and the client would resume behind them.
 """
@@ -28,6 +29,7 @@ import msgspec
 
 from zetcd.api.calls import CALLS
 from zetcd.api.protobuf import decode, encode
+from zetcd.client.call import is_repeatable
 from zetcd.client.grpc.connection import Connection, Ended, Event, Leaving, Pong, Received
 from zetcd.client.requests import Request
 from zetcd.errors import (
@@ -102,6 +104,8 @@ _TXN_OPS_MAX: Final = 2**31 - 1
 #: Bytes of a snapshot that one answer holds at most, beside its last message.
 _SNAPSHOT_PART_BYTES: Final = 1024 * 1024
 _DIGEST_BYTES: Final = 32
+#: Ends of a watch after which its events can be had elsewhere, or later.
+_PASSING: Final = (Code.UNAVAILABLE, Code.INTERNAL, Code.OK, Code.CANCELED)
 #: Fields of WatchRequest, and of Authenticate's request.
 _CREATE, _PROGRESS = 1, 3
 _NAME, _PASSWORD = 1, 2
@@ -173,6 +177,7 @@ class _Request:
 
     request_id: int
     kind: type[Message]
+    is_repeatable: bool
     response: bytes | None = None
 
 
@@ -226,6 +231,11 @@ class Translation:
         self._of_frames: dict[int, int] = {}
         self._snapshots: dict[int, _Snapshot] = {}
         self._frames: list[bytes] = []
+        #: Why no more requests are sent; empty: they are.
+        self._farewell = ""
+        #: No request with this id or a higher one was sent. The session's ids rise.
+        self._first_unread_id = 1
+        self._has_left = False
 
     # --- frames of the session ----------------------------------------------------------------------
 
@@ -248,6 +258,7 @@ class Translation:
                     self._connection.ping()
                 else:
                     self._frames.append(pack_frame(FrameType.PONG, 0))
+        self._leave_when_settled()
 
     def _hello(self, token: str) -> None:
         """Begin with the token of an earlier connection: to log in costs the server much."""
@@ -267,6 +278,9 @@ class Translation:
         self._calls[self._connection.call(path, message, self._metadata)] = _Greeting(path)
 
     def _request(self, header: FrameHeader, request: Request) -> None:
+        if self._farewell:
+            return
+        self._first_unread_id = header.request_id + 1
         if isinstance(request, SnapshotReadRequest):
             self._read_snapshot(header.request_id, request)
             return
@@ -288,7 +302,7 @@ class Translation:
         if header.deadline_ms:
             metadata = {**metadata, "grpc-timeout": _timeout(header.deadline_ms)}
         stream_id = self._connection.call(path, encode(request), metadata)
-        self._calls[stream_id] = _Request(header.request_id, kind)
+        self._calls[stream_id] = _Request(header.request_id, kind, is_repeatable(request))
         self._of_frames[header.request_id] = stream_id
 
     def _watch(self, request: WatchRequest) -> None:
@@ -332,6 +346,7 @@ class Translation:
                 self._on_event(event)
             except ValueError as error:
                 self._leave(f"the server's answer is not protobuf: {error}")
+        self._leave_when_settled()
         return self.take_frames()
 
     @property
@@ -348,7 +363,7 @@ class Translation:
         if isinstance(event, Pong):
             self._frames.append(pack_frame(FrameType.PONG, 0))
         elif isinstance(event, Leaving):
-            self._leave(event.reason)
+            self._farewell = event.reason
         elif isinstance(event, Received):
             call = self._calls.get(event.stream_id)
             if isinstance(call, _Watch):
@@ -377,13 +392,11 @@ class Translation:
             self._answer_snapshot(event.stream_id, call)
         elif isinstance(call, _Watch):
             self._of_frames.pop(call.stream_id, None)
-            if call.needs_leader and event.status.message == NoLeader.text:
+            is_passing = event.status.code in _PASSING
+            if not is_passing or (call.needs_leader and event.status.message == NoLeader.text):
                 self._refuse(call.stream_id, error_body(event.status))
-            elif event.status.code in (Code.UNAVAILABLE, Code.INTERNAL, Code.OK, Code.CANCELED):
-                # Its events can be had elsewhere, or later.
+            elif not self._farewell:
                 self._leave(event.status.message or "the server ended a watch")
-            else:
-                self._refuse(call.stream_id, error_body(event.status))
 
     def _on_greeting(self, call: _Greeting, event: Ended) -> None:
         if event.status.code is not Code.OK:
@@ -449,9 +462,18 @@ class Translation:
     def _refuse(self, request_id: int, error: ErrorBody) -> None:
         self._frames.append(pack_frame(FrameType.ERR, request_id, pack_body(error)))
 
+    def _leave_when_settled(self) -> None:
+        """After the server's GOAWAY, end the session unless that would make an outcome unknown."""
+        calls = self._calls.values()
+        if self._farewell and all(each.is_repeatable for each in calls if type(each) is _Request):
+            self._leave(self._farewell)
+
     def _leave(self, reason: str) -> None:
         """End the session; it begins another one, here or elsewhere."""
-        self._frames.append(pack_frame(FrameType.GOAWAY, 0, pack_body(GoAway(reason))))
+        if not self._has_left:
+            self._has_left, self._farewell = True, reason
+            goaway = GoAway(reason, first_unread_id=self._first_unread_id)
+            self._frames.append(pack_frame(FrameType.GOAWAY, 0, pack_body(goaway)))
 
     # --- snapshots --------------------------------------------------------------------------------------
 

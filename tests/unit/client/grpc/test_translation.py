@@ -336,3 +336,18 @@ def test_errors_are_known_by_their_texts(
 ) -> None:
     assert error_body(status) == ErrorBody(number, status.code, text, retry, detail)
     assert error_body(status, is_untouched=True).retry == RetryClass.SAFE
+
+
+def test_a_write_gets_its_answer_from_a_server_that_leaves() -> None:
+    member = greeted()
+    member.say(FrameType.REQ, 5, PutRequest(b"a"))
+    token = member.last_token()
+    member.server.drain(0.0, 60.0)
+    member.exchange()
+    member.say(FrameType.REQ, 6, PutRequest(b"b"))
+    assert (member.frames, member.last_token()) == ([], token)
+
+    member.answer(pb.PutResponse(header=HEADER))
+    answer = member.frames.pop(0)
+    assert (unpack_header(answer).type, unpack_header(answer).request_id) == (FrameType.RES, 5)
+    assert member.heard(GoAway, FrameType.GOAWAY).first_unread_id == 6
