@@ -34,7 +34,10 @@ def can_spare(lost: SimulatedNode, nodes: Sequence[SimulatedNode], reference: Re
         others = [logs[voter] for voter in conf.voters if voter in logs]
         counting = [log for log in others if not log.is_recovering]
         needed = majority(len(conf.voters))
-        if len(conf.voters) == 2:
+        if len(conf.voters) > 3 and reference.has_open_change:
+            # The change may remove one of those that count.
+            needed = majority(len(conf.voters) - 1) + 1
+        elif len(conf.voters) == 2:
             # Each of two has all that was ever committed, but for what a third one took along that was
             # removed meanwhile. It leads alone only if nobody else can have joined.
             if reference.has_open_change:
