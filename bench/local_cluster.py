@@ -17,8 +17,8 @@ from typing import Self
 
 from zetcd.client import Client
 from zetcd.commands.status import local_configs
-from zetcd.supervision.control import ask
 from zetcd.supervision.node_status import NodeStatus
+from zetcd.supervision.status_query import ask
 
 #: Seconds a cluster may take to become ready.
 _START_SECONDS_MAX = 60.0

@@ -13,8 +13,8 @@ from zetcd.client import Client
 from zetcd.commands.local import LocalOptions, node_config
 from zetcd.commands.status import local_configs
 from zetcd.errors import ZetcdError
-from zetcd.supervision.control import NodeReply, ask
 from zetcd.supervision.node_status import NodeStatus
+from zetcd.supervision.status_query import NodeReply, ask
 
 PORTS_PER_MEMBER = 10
 #: Actor, what it reports, and the name under which it is added up.

@@ -21,8 +21,8 @@ from zetcd.client import Client
 from zetcd.config import Config, load_config
 from zetcd.errors import ZetcdError
 from zetcd.runtime.files.runtime_directory import remove_runtime_dir
-from zetcd.supervision.control import ask
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
+from zetcd.supervision.status_query import ask
 
 #: Seconds within which anything a test waits for must have happened.
 PATIENCE_SECONDS = 60.0

@@ -23,7 +23,7 @@ from zetcd.archive.object_names import parse_segment_name
 from zetcd.client import Client
 from zetcd.commands.status import node_table
 from zetcd.config import load_config
-from zetcd.supervision.control import ask
+from zetcd.supervision.status_query import ask
 
 pytestmark = pytest.mark.integration
 

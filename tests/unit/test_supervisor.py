@@ -18,8 +18,8 @@ from tests.logs import json_lines
 from tests.ports import free_ports
 from zetcd.config import Config, load_config
 from zetcd.errors import ExitCode
-from zetcd.supervision.control import ask
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
+from zetcd.supervision.status_query import ask
 
 #: The first start under `python -O` compiles every module, on a machine that may do other things.
 PATIENCE_SECONDS = 60.0

@@ -10,8 +10,8 @@ from zetcd.archive.timestamps import Applied
 from zetcd.backup.member_files import state_at_clean_stop
 from zetcd.config import Config
 from zetcd.scalars import Index
-from zetcd.supervision.control import ask
 from zetcd.supervision.node_status import NodeStatus
+from zetcd.supervision.status_query import ask
 
 
 class Seen(NamedTuple):

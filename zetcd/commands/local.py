@@ -43,7 +43,7 @@ from zetcd.runtime.processes.process import (
     sibling_command,
 )
 from zetcd.runtime.processes.stop_signals import arrived, stop_signals
-from zetcd.supervision.control import NodeReply, ask
+from zetcd.supervision.status_query import NodeReply, ask
 
 #: Node 0 then has the default ports of a single node: 2381 for peers apart, 2382 for clients.
 BASE_PORT_DEFAULT: Final = 2380

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Final, Protocol, Self, TextIO
 
 import click
 
-from zetcd.supervision.control import NodeReply
 from zetcd.supervision.node_status import NodeStatus
+from zetcd.supervision.status_query import NodeReply
 
 if TYPE_CHECKING:
     from rich.live import Live

@@ -19,8 +19,8 @@ from zetcd.errors import ConfigError, ExitCode
 from zetcd.health import Verdict, most_informed, unknown
 from zetcd.health.text import verdict_text
 from zetcd.health.verdict import EXIT_CODES
-from zetcd.supervision.control import NodeReply, ask, ask_running
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
+from zetcd.supervision.status_query import NodeReply, ask, ask_running
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

@@ -1,26 +1,17 @@
-"""Both ends of a node's control socket: the supervisor answers and never waits, commands ask."""
+"""Answers questions about a node on its control socket; never waits."""
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable
 from pathlib import Path
-from typing import Final, NamedTuple
 
 import msgspec
 import zmq
 
-from zetcd.config import Config
-from zetcd.config.loading import spare_runtime_dir
 from zetcd.supervision.node_status import CONTROL_NAME, ControlError, ControlRequest, NodeStatus
 
 #: Bytes of a question; a longer one closes the connection.
 _REQUEST_BYTES_MAX = 4_096
-#: A supervisor answers within a turn of its loop; a longer silence means that it is stuck.
-ANSWER_SECONDS_MAX: Final = 2.0
-#: Column of the path in /proc/net/unix.
-_PATH_COLUMN: Final = 7
-_SUPERVISOR_SOCKET: Final = "supervisor-0"
 
 
 class ControlServer:
@@ -61,66 +52,3 @@ class ControlServer:
         if request.command != "status":
             return ControlError(f"unknown command {request.command!r}, use: status")
         return self._status()
-
-
-# --- asking ---------------------------------------------------------------------------------------
-
-
-class NodeReply(NamedTuple):
-    """What came of asking one node."""
-
-    name: str
-    #: None: it does not answer.
-    status: NodeStatus | None
-    #: Why not.
-    reason: str = ""
-
-
-def ask(config: Config, seconds: float = ANSWER_SECONDS_MAX) -> NodeReply:
-    """Ask the supervisor of the node with ``config``; wait at most ``seconds``."""
-    path = Path(config.runtime_dir) / CONTROL_NAME
-    spare = spare_runtime_dir(config)
-    if spare is not None and not os.path.lexists(path) and os.path.lexists(spare / CONTROL_NAME):
-        path = spare / CONTROL_NAME
-    return _ask_at(config.name, path, seconds)
-
-
-def ask_running() -> list[NodeReply]:
-    """Ask every node that runs on this machine; the kernel lists their sockets."""
-    try:
-        lines = Path("/proc/net/unix").read_bytes().splitlines()
-    except OSError:
-        return []
-    paths = {Path(os.fsdecode(line.split(maxsplit=_PATH_COLUMN)[-1])) for line in lines}
-    # Only a supervisor has both. Sockets of other programs are left alone.
-    controls = [
-        each
-        for each in paths
-        if each.name == CONTROL_NAME and each.with_name(_SUPERVISOR_SOCKET) in paths
-    ]
-    replies = [_ask_at(str(each.parent), each, ANSWER_SECONDS_MAX) for each in controls]
-    return sorted(replies, key=lambda each: each.status.name if each.status else each.name)
-
-
-def _ask_at(name: str, path: Path, seconds: float) -> NodeReply:
-    try:
-        path.stat()
-    except PermissionError:
-        reason = f"no permission to open {path}: run this as root, or as the member's user"
-        return NodeReply(name, None, reason)
-    except OSError:
-        return NodeReply(name, None, f"not running: there is no {path}")
-    import zmq  # noqa: PLC0415 - `zetcd --help` loads this module, and must answer at once
-
-    context: zmq.Context[zmq.Socket[bytes]] = zmq.Context.instance()
-    with context.socket(zmq.REQ) as socket:
-        socket.setsockopt(zmq.LINGER, 0)
-        socket.connect(f"ipc://{path}")
-        socket.send(msgspec.json.encode(ControlRequest("status")))
-        if not socket.poll(int(seconds * 1000)):
-            return NodeReply(name, None, f"not running: no answer on {path}")
-        answer = socket.recv()
-    try:
-        return NodeReply(name, msgspec.json.decode(answer, type=NodeStatus))
-    except msgspec.DecodeError as error:
-        return NodeReply(name, None, f"unexpected answer: {error}")

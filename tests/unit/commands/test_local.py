@@ -25,8 +25,8 @@ from zetcd.commands.local_view import LiveView, PlainView, WriteRates, cluster_t
 from zetcd.commands.status import local_configs
 from zetcd.config import load_config
 from zetcd.errors import ConfigError, ExitCode
-from zetcd.supervision.control import NodeReply, ask
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
+from zetcd.supervision.status_query import NodeReply, ask
 
 PATIENCE_SECONDS = 30.0
 ROOT = Path(__file__).parents[3]

@@ -20,8 +20,8 @@ from zetcd.commands.status import (
     to_json,
 )
 from zetcd.config import Config
-from zetcd.supervision.control import NodeReply, ask
 from zetcd.supervision.node_status import CONTROL_NAME, ActorStatus, NodeStatus
+from zetcd.supervision.status_query import NodeReply, ask
 
 RAFT = ActorStatus(
     "raft-0",
