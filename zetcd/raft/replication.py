@@ -324,7 +324,8 @@ def report_snapshot(r: Raft, peer: NodeID, *, is_ok: bool) -> None:
 def note_snapshot(r: Raft, snapshot: SnapshotMetadata) -> None:
     """Remember the newest snapshot that can be sent."""
     if r.snapshot is None or snapshot.index > r.snapshot.index:
-        assert snapshot.index <= r.log.applying, "a snapshot holds what was applied"
+        # Not "applied": apply may have begun again from an older checkpoint while this one was made.
+        assert snapshot.index <= r.log.committed, "a snapshot holds what is committed"
         r.snapshot = snapshot
 
 

@@ -80,9 +80,11 @@ def _leases(window: Window, _request, response) -> None:
     window.require(any(ids == each.leases for each in window.moments), "not the leases")
 
 
-def _members(window: Window, _request, response) -> None:
+def _members(window: Window, request, response) -> None:
+    """Unless it is linearizable, it is a status: a member answers before it has caught up."""
+    moments = window.moments if request.linearizable else window.reference.moments
     told = tuple((each.id, each.is_learner) for each in response.members)
-    window.require(any(told == each.members for each in window.moments), "not the members")
+    window.require(any(told == each.members for each in moments), "not the members")
 
 
 def _alarms(window: Window, request, response) -> None:

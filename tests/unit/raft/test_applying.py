@@ -4,7 +4,14 @@ import pytest
 
 from tests.unit.raft.nodes import entries, entry, node_of, start_of
 from zetcd.messages.codec import encode
-from zetcd.messages.raft import ConfChange, ConfChangeType, ConfState, EntryType, LogEntry
+from zetcd.messages.raft import (
+    ConfChange,
+    ConfChangeType,
+    ConfState,
+    EntryType,
+    LogEntry,
+    SnapshotMetadata,
+)
 from zetcd.messages.storage import ApplyState, LogReadResp, StorageApply
 from zetcd.raft.options import RaftStart
 from zetcd.raft.raw_node import RawNode
@@ -84,6 +91,16 @@ def test_resume_hands_out_again() -> None:
     node = node_of(start_of(1, 1, 1, commit=3))
     assert handed(node) == [1, 2, 3]
     node.resume_apply(ApplyState(1, 1, ConfState((1, 2, 3))))
+    assert handed(node) == [2, 3]
+    node.check()
+
+
+def test_a_checkpoint_may_be_marked_after_apply_has_begun_again_before_it() -> None:
+    node = node_of(start_of(1, 1, 1, commit=3))
+    assert handed(node) == [1, 2, 3]
+    node.resume_apply(ApplyState(1, 1, ConfState((1, 2, 3))))
+    node.snapshot_available(SnapshotMetadata(3, 1, ConfState((1, 2, 3))))
+    assert node.compact(3) == 1
     assert handed(node) == [2, 3]
     node.check()
 
