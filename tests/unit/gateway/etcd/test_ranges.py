@@ -114,6 +114,7 @@ def overtake(stage):
     stage.finish()
 
 
+@pytest.mark.interpreted
 def test_a_list_that_a_compaction_overtakes_ends_with_a_whole_message_and_etcds_error(large):
     peer = large.peer()
     stream = large.begin(peer, "KV/Range", pb.RangeRequest(**ALL))
@@ -124,6 +125,7 @@ def test_a_list_that_a_compaction_overtakes_ends_with_a_whole_message_and_etcds_
     assert len(pb.RangeResponse.FromString(body[5:]).kvs) < 3_000
 
 
+@pytest.mark.interpreted
 def test_over_http_it_is_whole(large):
     number = large.post("/v3/kv/range", json.dumps(to_json(pb.RangeRequest(**ALL))))
     overtake(large)
@@ -132,6 +134,7 @@ def test_over_http_it_is_whole(large):
     assert json.loads(large.body_of(number)) == to_json(expected)
 
 
+@pytest.mark.interpreted
 def test_over_http_it_is_etcds_error_if_it_names_its_revision(large):
     number = large.post("/v3/kv/range", json.dumps(to_json(pb.RangeRequest(**ALL, revision=3_001))))
     overtake(large)
@@ -139,6 +142,7 @@ def test_over_http_it_is_etcds_error_if_it_names_its_revision(large):
     assert json.loads(large.body_of(number))["message"] == COMPACTED
 
 
+@pytest.mark.interpreted
 def test_over_http_a_list_beyond_the_size_of_a_whole_response_is_sent_in_parts(monkeypatch):
     monkeypatch.setattr(ranges, "KEPT_BYTES_MAX", 10_000)
     limits = {"read_memory_bytes_max": 65_536, "write_response_bytes_max": 65_536}

@@ -99,6 +99,7 @@ def test_a_grpc_client_gets_no_window_while_its_requests_wait():
     assert (updates_count(), len(client.read())) == (1, 1_001)
 
 
+@pytest.mark.interpreted
 def test_too_many_waiting_requests_end_only_the_session_with_the_most(kind, monkeypatch):
     monkeypatch.setattr(watches, "HELD_BYTES_MAX", 100_000)
     stage = kind()
@@ -131,6 +132,7 @@ def test_responses_wait_for_a_native_client_whose_pipe_is_full():
     assert (len(client.read()), client.has_ended) == (MANY, False)
 
 
+@pytest.mark.interpreted
 def test_too_many_waiting_events_end_only_the_native_session_with_the_most(monkeypatch):
     monkeypatch.setattr(watch_frames, "FRAME_BYTES_MAX", 2_000_000)
     stage = NativeStage()
