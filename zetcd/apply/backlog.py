@@ -59,7 +59,7 @@ class Backlog:
         self.cleared: set[LeaseID] = set()
         #: Users or roles change.
         self.changes_permissions = False
-        #: An entry cannot be read: no answer is certain.
+        #: An entry cannot be read, or has a write of an unknown kind: no answer is certain.
         self.is_unreadable = False
         #: Single keys that are written or deleted, and ranges that are deleted.
         self._keys: set[bytes] = set()

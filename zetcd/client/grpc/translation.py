@@ -231,7 +231,7 @@ class Translation:
         self._of_frames: dict[int, int] = {}
         self._snapshots: dict[int, _Snapshot] = {}
         self._frames: list[bytes] = []
-        #: Why no more requests are sent; empty: they are.
+        #: Why the session is ending. Once it is set, no request is sent.
         self._farewell = ""
         #: No request with this id or a higher one was sent. The session's ids rise.
         self._first_unread_id = 1

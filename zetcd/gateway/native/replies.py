@@ -40,7 +40,7 @@ _PARTIAL: Final = int(FrameType.PARTIAL)
 _ERR: Final = int(FrameType.ERR)
 _PING: Final = int(FrameType.PING)
 _GOAWAY: Final = int(FrameType.GOAWAY)
-#: Bytes that are copied in one turn; a smaller response needs nothing of this.
+#: Bytes that are copied in one turn; a smaller response is sent at once.
 TURN_BYTES_MAX: Final = 4 * 1024 * 1024
 
 
