@@ -123,7 +123,10 @@ class Membership:
         learners = [node for node in members if node.node_id in conf.learners]
         if not self._world.is_mild:
             # Nor does a leader promote one that it does not count on yet.
-            learners = [node for node in learners if not durable_log(node).is_recovering]
+            # One that has lost its store may have to give up its disk, when the cluster cannot spare it.
+            learners = [
+                node for node in learners if is_whole(node) and not durable_log(node).is_recovering
+            ]
         if draw < 0.8 and learners:
             return addition(ConfChangeType.ADD_NODE, self._rng.choice(learners))
         if len(conf.voters) > 2 or (conf.voters and self._rng.random() < 0.2):

@@ -322,10 +322,12 @@ def report_snapshot(r: Raft, peer: NodeID, *, is_ok: bool) -> None:
 
 
 def note_snapshot(r: Raft, snapshot: SnapshotMetadata) -> None:
-    """Remember the newest snapshot that can be sent."""
+    """Remember the newest snapshot that can be sent.
+
+    It holds only what is committed, but this core may not know that yet: apply can be ahead of a raft
+    that was restarted. It can also be behind, if it began again from an older checkpoint meanwhile.
+    """
     if r.snapshot is None or snapshot.index > r.snapshot.index:
-        # Not "applied": apply may have begun again from an older checkpoint while this one was made.
-        assert snapshot.index <= r.log.committed, "a snapshot holds what is committed"
         r.snapshot = snapshot
 
 

@@ -105,6 +105,14 @@ def test_a_checkpoint_may_be_marked_after_apply_has_begun_again_before_it() -> N
     node.check()
 
 
+def test_a_checkpoint_may_be_marked_before_a_restarted_raft_knows_that_it_is_committed() -> None:
+    node = node_of(start_of(1, 1, 1, commit=1))
+    node.snapshot_available(SnapshotMetadata(3, 1, ConfState((1, 2, 3))))
+    assert node.compact(3) == 0
+    assert handed(node) == [1]
+    node.check()
+
+
 def test_resume_does_not_take_the_membership_back() -> None:
     """Changes that are handed out again are part of it already, and of what came after them."""
     changes = [
