@@ -7,6 +7,26 @@ from zetcd.messages.cluster import AlarmMember, Member
 from zetcd.scalars import Index, NodeID, Term
 
 
+class WriteFailure(Message, frozen=True):
+    """Why clients of one gateway cannot write."""
+
+    #: For example ``etcd-gateway-0``.
+    gateway: str
+    #: A `zetcd.health.evidence.Cause`; text, so that later versions can add some.
+    cause: str
+    #: For people. The verdict is public, so it names no key, user or path.
+    detail: str = ""
+
+
+class ArchiveCondition(Message, frozen=True):
+    """How the continuous backup of one member is; all 0 = it is current."""
+
+    #: For this time a change has waited for the archive, if that is too long.
+    behind_seconds: int = 0
+    #: For this time the archiver has not polled the member, if that is too long.
+    silent_seconds: int = 0
+
+
 class NodeCondition(Message, frozen=True, tag=253):
     """supervisor → raft, when it changes: what the other actors have reported about this node."""
 
@@ -32,6 +52,9 @@ class NodeCondition(Message, frozen=True, tag=253):
     wants_details: bool = False
     #: A `zetcd.health.overview.MemberDetails` as JSON, while another member wants it.
     details: bytes = b""
+    write_failures: tuple[WriteFailure, ...] = ()
+    #: None = it keeps its log for no archive.
+    archive: ArchiveCondition | None = None
 
 
 class DowngradeProgress(Message, frozen=True, tag=199):
