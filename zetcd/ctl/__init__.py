@@ -16,7 +16,7 @@ Commands
     `keys` has put, get, del and compaction. `txn`, `watch`, `lease`, `lock`, `member`, `endpoint`, `alarm`, `defrag`,
     `snapshot`, `check`, `user`, `role`, `limit`, `auth` and `status` have the commands of their names.
     `replace` has member replace, `mirror` make-mirror, `browse` overview, children and history,
-    `downgrade` the way back to the previous release,
+    `downgrade` the way back to the previous release, `console` the way into the console,
     and `about` version, help and completion.
 
 Files

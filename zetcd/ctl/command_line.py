@@ -22,6 +22,7 @@ _COMMANDS: Final = {
     "children": "browse:children",
     "compaction": "keys:compaction",
     "completion": "about:completion",
+    "console": "console:console",
     "defrag": "defrag:defrag",
     "del": "keys:delete",
     "downgrade": "downgrade:downgrade",

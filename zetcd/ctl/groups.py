@@ -15,6 +15,7 @@ _DISTANCE_MAX: Final = 2
 #: Commands that came later than others with the same beginning, which stays theirs: scripts may use it.
 _LATER: Final = (
     *(("zetcdctl", each) for each in ("status", "children", "history", "overview")),
+    ("zetcdctl", "console"),
     ("member", "replace"),
 )
 
