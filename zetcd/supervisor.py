@@ -152,7 +152,7 @@ class Supervisor:
         self._control = ControlServer(context, Path(config.runtime_dir), self.status)
         self._entry_mark = EntryMark(config.runtime_dir)
         self._entry_mark.clear()
-        self._health = NodeHealth(config)
+        self._health = NodeHealth(config, notifies=bool(notify_socket))
         self._overview = NodeOverview(config.name, self._processes.reported_samples, self.status)
         self._names = NameLookups()
         #: What was said last of each name that could not be looked up.

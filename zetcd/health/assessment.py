@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from zetcd.health.findings import STALLED_SECONDS, findings_of, is_leader_busy
 from zetcd.health.roster import Roster, roster_of
+from zetcd.health.service import fitted
 from zetcd.health.verdict import Finding, Severity, Status, Step, Verdict, Writes
 from zetcd.health.words import counted, label
 from zetcd.messages.health import ClusterView
@@ -45,7 +46,7 @@ def assess(view: ClusterView, now: float) -> Verdict:
         leader=roster.leader.id if roster.leader else "",
         term=view.own.term,
         members=roster.members,
-        findings=findings,
+        findings=fitted(findings, view),
     )
 
 

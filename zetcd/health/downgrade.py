@@ -7,7 +7,7 @@ from typing import Final
 
 from zetcd.health.roster import Roster
 from zetcd.health.verdict import Finding, MemberHealth, Severity, Step
-from zetcd.health.words import label
+from zetcd.health.words import label, listed
 from zetcd.messages.request_text import printable
 from zetcd.version import LOG_VERSION_PREVIOUS, first_release_with, minor_of
 
@@ -22,7 +22,7 @@ def downgrade_findings(roster: Roster) -> Iterator[Finding]:
     own = roster.own.downgrade
     if own is None:
         return
-    steps = (Step("To stay with this release:", "zetcdctl downgrade cancel"),)
+    steps = (_way_to_stay(roster),)
     waits = {each.id: why for each in roster.members if (why := _wait(each, roster, own.index))}
     if waits:
         text = f"The downgrade to {_TARGET} is not ready: {'; '.join(waits.values())}."
@@ -30,6 +30,18 @@ def downgrade_findings(roster: Roster) -> Iterator[Finding]:
     else:
         text = f"All members and their archives are ready for the downgrade to {_TARGET}."
         yield Finding(READY, Severity.NOTE, text, steps)
+
+
+def _way_to_stay(roster: Roster) -> Step:
+    """Return the step; a downgrade cannot be cancelled once a member has gone back."""
+    back = [
+        each
+        for each in roster.members
+        if each.version and minor_of(each.version) == minor_of(_TARGET)
+    ]
+    if back:
+        return Step(f"To stay with this release, upgrade {listed(back)} again.")
+    return Step("To stay with this release:", "zetcdctl downgrade cancel")
 
 
 def _wait(member: MemberHealth, roster: Roster, index: int) -> str:

@@ -8,6 +8,7 @@ from typing import Final
 from zetcd.health.downgrade import downgrade_findings
 from zetcd.health.replacement import refusal_to_replace
 from zetcd.health.roster import Roster, foreign_of, obstacle_of
+from zetcd.health.service import READ_LOG, START
 from zetcd.health.serving import Need
 from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step
 from zetcd.health.words import argument, counted, label, listed, timestamp
@@ -25,8 +26,8 @@ _MANY_RESTARTS: Final = 3
 _CERTIFICATE_NOTE_SECONDS: Final = 30 * 86_400
 _CERTIFICATE_WARNING_SECONDS: Final = 7 * 86_400
 
-_START: Final = "systemctl start zetcd"
-_READ_LOG: Final = "journalctl -u zetcd -n 100"
+_START: Final = START
+_READ_LOG: Final = READ_LOG
 _COMPACT: Final = "zetcdctl compaction --physical current"
 _EXPORT: Final = "zetcdutl export --data-dir DIRECTORY kept.db"
 _OLD_DISK: Final = '"An old disk" in docs/troubleshooting.md'

@@ -27,6 +27,16 @@ class ArchiveCondition(Message, frozen=True):
     silent_seconds: int = 0
 
 
+class Service(Message, frozen=True):
+    """What runs a member; without a unit and a directory, that is not known."""
+
+    #: Its unit of systemd.
+    unit: str = "zetcd"
+    #: The directory of `zetcd local`, and whether the logs are there.
+    directory: str = ""
+    has_log_files: bool = False
+
+
 class NodeCondition(Message, frozen=True, tag=253):
     """supervisor → raft, when it changes: what the other actors have reported about this node."""
 
@@ -55,6 +65,7 @@ class NodeCondition(Message, frozen=True, tag=253):
     write_failures: tuple[WriteFailure, ...] = ()
     #: None = it keeps its log for no archive.
     archive: ArchiveCondition | None = None
+    service: Service = Service()
 
 
 class DowngradeProgress(Message, frozen=True, tag=199):

@@ -15,6 +15,7 @@ from zetcd.messages.health import ClusterView, NodeCondition
 from zetcd.messages.node import Figure
 from zetcd.messages.request_text import printable
 from zetcd.metrics import sample
+from zetcd.supervision.service import service_of
 
 _ALARMS: Final = "etcd_debugging_server_alarms"
 _STORE: Final = "etcd_mvcc_db_total_size_in_use_in_bytes"
@@ -33,9 +34,10 @@ _VIEW_SECONDS_MAX: Final = 3.0
 class NodeHealth:
     """What a supervisor knows about health."""
 
-    def __init__(self, config: Config) -> None:
+    def __init__(self, config: Config, *, notifies: bool = False) -> None:
         """Start without a view."""
         self._name = printable(config.name)
+        self._service = service_of(config, notifies=notifies)
         self._quota_bytes = config.quota_bytes() or 0
         self._requires_encryption = config.encryption_required
         self._view_seconds_max = _VIEW_SECONDS_MAX + config.raft_tick_seconds()
@@ -62,7 +64,9 @@ class NodeHealth:
             details: whether this member wants those of the others, and its own.
         """
         condition = self._condition(samples, restarts, now)
-        condition = replace(condition, wants_details=details[0], details=details[1])
+        condition = replace(
+            condition, wants_details=details[0], details=details[1], service=self._service
+        )
         self._view = (replace(view, own=replace(view.own, condition=condition)), now)
         return None if condition == view.own.condition else condition
 

@@ -29,3 +29,7 @@ def test_the_finding_says_what_is_missing(other: MemberReport | None, text: str)
     (finding,) = downgrade_findings(roster_of(view))
     assert text in finding.text
     assert (finding.code == "downgrade-ready") == (text == "are ready")
+    has_gone_back = other is not None and other.version == "0.3.1"
+    (step,) = finding.steps
+    assert step.command == ("" if has_gone_back else "zetcdctl downgrade cancel")
+    assert ("upgrade b again" in step.text) == has_gone_back

@@ -1,0 +1,32 @@
+"""Finds out how this member is run, for the commands that the verdict advises."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+
+from zetcd.config import Config
+from zetcd.messages.health import Service
+
+
+def service_of(
+    config: Config, *, notifies: bool, cgroups: Path = Path("/proc/self/cgroup")
+) -> Service:
+    """Return what runs this member; ``notifies``: a service manager waits for it to be ready."""
+    unit = ""
+    with suppress(OSError, ValueError):
+        names = [line.rpartition("/")[2] for line in cgroups.read_text().splitlines()]
+        unit = next((each for each in names if each.endswith(".service")), "")
+    # Without `notifies`, the unit may be that of cron or of a terminal.
+    if notifies or unit == "zetcd.service":
+        return Service(unit=unit.removesuffix(".service") or "zetcd")
+    home = Path(config.data_dir).absolute().parent
+    with suppress(OSError):
+        # As `zetcd local` lays its nodes out, also for one that was started again by hand.
+        if (
+            home.name == config.name
+            and str(home).isprintable()
+            and (home / "config.toml").is_file()
+        ):
+            return Service("", str(home.parent), has_log_files=(home / "log").is_file())
+    return Service(unit="")
