@@ -43,6 +43,7 @@ from tests.simulation.lockers import Locker
 from tests.simulation.membership import Membership
 from tests.simulation.network import Network
 from tests.simulation.node import SimulatedNode
+from tests.simulation.priorities import await_preferred_leader, priority_of
 from tests.simulation.rebuilds import Rebuilds
 from tests.simulation.released_node import ReleasedNode
 from tests.simulation.upgrades import Upgrades
@@ -206,6 +207,8 @@ class Cluster:
         self._await_service(healed_at + LIVENESS_SECONDS)
         self._await_calm(healed_at + LIVENESS_SECONDS)
         recovery_seconds = self.world.now - healed_at
+        if await_preferred_leader(self.world, self.membership):
+            self._await_calm(self.world.now + LIVENESS_SECONDS)
         self.invariants.finish(self.membership.members)
         self.fencer.check()
         return Result(
@@ -317,6 +320,7 @@ def config_of(number: int, size: int, world: World) -> Config:
         raft=replace(
             RaftConfig(),
             ticks_per_heartbeat=2,
+            leader_priority=priority_of(number, world),
             append_bytes_max=4096,
             inflight_messages_max=rng.choice((2, 16, 512)),
             inflight_bytes_max=65536,

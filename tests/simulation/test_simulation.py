@@ -145,6 +145,12 @@ def test_histories_that_meet_stay_apart(story: int) -> None:
         assert result.counts.keys() & {"lost disk", "old copy"}
 
 
+@pytest.mark.timeout(600)
+def test_promises_hold_with_priorities() -> None:
+    """Seeds run until one of them has needed a transfer to end with the right leader."""
+    assert any(run(number).get("preferred leads") for number in range(1010, 1110, 10))
+
+
 @pytest.mark.parametrize(("number", "kind"), regressions())
 def test_seeds_that_once_failed_pass(number: int, kind: str) -> None:
     if kind == "upgrade" and not released.is_in_history():

@@ -40,6 +40,9 @@ class RaftConfig:
     unstable_seconds_max: float = setting(
         10.0, "s; twice the slowest fdatasync that is tolerated", low=0.5, high=600
     )
+    #: A leader hands over to a member with a higher priority, once that has kept up for ten election timeouts.
+    #: Elections ignore it, and a member whose disk stalls does not lead whatever its priority.
+    leader_priority: int = setting(0, "the highest leads", low=0, high=100)
     #: Bytes of durable entries in memory, for followers that are a little behind. wal reads older ones.
     log_tail_bytes_max: int = setting(64 * MIB, "bytes", low=0, high=4 * GIB)
     #: Bytes of entries handed to apply at once, so that each of its turns is short.

@@ -338,6 +338,8 @@ class HeartbeatResp(Message, frozen=True, tag=138):
     life: int = 0
     stamp: int = 0
     counts_since: Index = 0
+    #: The sender's ``leader-priority``; 0 while it could not take over quickly.
+    priority: int = 0
 
 
 class InstallSnapshot(Message, frozen=True, tag=139):
@@ -365,6 +367,8 @@ class TimeoutNow(Message, frozen=True, tag=140):
     term: Term
     stamp: int = 0
     counts_since: Index = 0
+    #: An administrator named the transferee, so priorities do not take leadership from it at once.
+    is_chosen: bool = False
 
 
 class ForwardProposal(Message, frozen=True, tag=141):

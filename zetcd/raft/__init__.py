@@ -54,6 +54,7 @@ Where to find what
     `old_logs`     logs that others know to be outdated; `divergence`  committed entries that contradict the leader's
     `lone_member`  what leaves one member alone when the others are lost
     `fitness`      could this member lead, with its disk and its apply; `liveness`  do wal and apply answer
+    `priority`     which of the fit members should lead
 
 Sources
     "Raft" in comments is Ongaro and Ousterhout, *In Search of an Understandable Consensus Algorithm*

@@ -20,6 +20,7 @@ from zetcd.raft import (
     membership,
     old_logs,
     persistence,
+    priority,
     proposal,
     quorum,
     recovery,
@@ -328,7 +329,7 @@ def _hears_quorum(r: Raft) -> bool:
 def request_transfer(r: Raft, target: NodeID) -> None:
     """Hand leadership to ``target``, or pass the request on to the leader."""
     if r.is_leader:
-        _start_transfer(r, target)
+        _start_transfer(r, target, is_chosen=target != 0)
     elif r.leader:
         r.messages.append(ForwardTransfer(r.node_id, r.leader, r.term, target))
 
@@ -336,10 +337,10 @@ def request_transfer(r: Raft, target: NodeID) -> None:
 def handle_forward_transfer(r: Raft, m: ForwardTransfer) -> None:
     """Take a transfer request that another member passes on."""
     if r.is_leader:
-        _start_transfer(r, m.transferee)
+        _start_transfer(r, m.transferee, is_chosen=m.transferee != 0)
 
 
-def _start_transfer(r: Raft, target: NodeID) -> None:
+def _start_transfer(r: Raft, target: NodeID, *, is_chosen: bool = False) -> None:
     """Stop taking proposals, bring ``target`` up to date and make it campaign (thesis §3.10)."""
     target = target or _best_successor(r)
     progress = r.progress.get(target)
@@ -347,37 +348,49 @@ def _start_transfer(r: Raft, target: NodeID) -> None:
         return
     r.say(f"hands over to {target:x}")
     r.transferee = target
+    r.preference.is_transferee_chosen = is_chosen
     # The transfer has one election timeout from now.
     r.election_elapsed = 0
     replication.send_timeout_now_if_ready(r)
 
 
 def _best_successor(r: Raft) -> NodeID:
-    """Return the voter that is there, if possible fit, and has most of the log; 0 if there is none."""
+    """Return the best voter that is there: by fitness, then priority, then its log; 0 if there is none."""
     candidates = [
-        (progress.is_fit, progress.match_index, -peer)
+        (progress.is_fit, priority.of_peer(r, progress), progress.match_index, -peer)
         for peer, progress in r.progress.items()
-        if progress.recent_active and not progress.is_learner
+        # Just after a check of the quorum, the nearest peer is the only active one.
+        if (progress.recent_active or priority.of_peer(r, progress)) and not progress.is_learner
     ]
-    return -max(candidates)[2] if candidates else 0
+    return -max(candidates)[3] if candidates else 0
 
 
-def hand_over_if_unfit(r: Raft) -> None:
-    """Hand over if this leader is not fit to lead, and another voter is; see `fitness`.
+def hand_over_if_due(r: Raft) -> None:
+    """Hand over to a fit voter if this leader is not fit (`fitness`), or that voter outranks it (`priority`).
 
     Not within the first election timeout in office, and not again within two: while a transfer is
     under way proposals are refused.
     """
-    if r.transferee or r.fitness.now < r.fitness.next_try or fitness.is_fit(r):
+    if r.transferee or r.fitness.now < r.fitness.next_try:
         return
     target = _best_successor(r)
-    if target and r.progress[target].is_fit:
-        r.fitness.next_try = r.fitness.now + 2 * r.options.election_ticks
+    if not target or not r.progress[target].is_fit:
+        return
+    progress = r.progress[target]
+    if not fitness.is_fit(r):
         r.say("is not fit to lead")
-        _start_transfer(r, target)
+    elif priority.outranks(r, progress):
+        r.say(f"has priority {r.options.priority}, and {target:x} has {progress.priority}")
+        priority.note_transfer(r, target)
+    else:
+        return
+    r.fitness.next_try = r.fitness.now + 2 * r.options.election_ticks
+    _start_transfer(r, target)
 
 
 def handle_timeout_now(r: Raft, m: TimeoutNow) -> None:
     """Campaign at once, on behalf of the leader (thesis §3.10)."""
     if r.role is Role.FOLLOWER and m.sender != r.node_id and may_campaign(r):
         _ask_for_votes(r, is_transfer=True)
+        if m.is_chosen:
+            priority.note_chosen(r)

@@ -4,11 +4,12 @@ Consensus needs only a quorum of disks: a leader whose own disk, or own state ma
 still commits through the others. But its clients get no answers, its memory fills with what the disk
 has not taken, and it cannot say for how long. So a member that is not fit to lead
 
-* hands over, if it leads and another voter says that it is fit (`election.hand_over_if_unfit`),
+* hands over, if it leads and another voter says that it is fit (`election.hand_over_if_due`),
 * leaves an election to the others for its first timeouts, if it follows, and
 * says so in every answer to a heartbeat, so that nobody hands over to it.
 
 Nobody steps down for want of fitness: if no one is fit, the leader continues as well as it can.
+Among those that are fit, `priority` decides.
 
 Worked example, with ``unstable_ticks_max`` = 500 and a tick of 20 ms: fdatasync takes 1 s. What is handed to
 the wal waits for 2 s at most, 100 ticks: fit. Then it hangs. 500 ticks later the oldest write is too old,
@@ -46,12 +47,14 @@ class Fitness:
     """
 
     __slots__ = (
+        "confirmed_count",
         "held_back",
         "is_able",
         "lagging_ticks",
         "next_try",
         "now",
         "unfit_until",
+        "was_write_slow",
         "writes",
     )
 
@@ -63,6 +66,10 @@ class Fitness:
         self.is_able = True
         #: (number of the write, tick at which it was handed out) of writes under way, at most one a tick.
         self.writes: deque[tuple[int, Ticks]] = deque()
+        #: Writes that the wal had confirmed at the last tick.
+        self.confirmed_count = 0
+        #: The last of them took more than half an election timeout. That is no reason to hand over.
+        self.was_write_slow = False
         #: The disk has stalled, and is not trusted before this tick.
         self.unfit_until: Ticks = 0
         #: The number of ticks for which too many entries have been waiting for apply.
@@ -88,6 +95,9 @@ def tick(r: Raft) -> None:
     writes = fitness.writes
     if disk.handed_count > (writes[-1][0] if writes else disk.confirmed_count):
         writes.append((disk.handed_count, fitness.now))
+    if disk.confirmed_count != fitness.confirmed_count:
+        fitness.confirmed_count = disk.confirmed_count
+        fitness.was_write_slow = unstable_ticks(r) > r.options.election_ticks // 2
     while writes and writes[0][0] <= disk.confirmed_count:
         writes.popleft()
     if is_storage_stalled(r):

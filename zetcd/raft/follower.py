@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from zetcd.messages.node import Role
 from zetcd.messages.raft import AppendResp, HeartbeatResp, SnapshotFailed
-from zetcd.raft import divergence, fitness, membership, old_logs, persistence, recovery
+from zetcd.raft import divergence, fitness, membership, old_logs, persistence, priority, recovery
 
 if TYPE_CHECKING:
     from zetcd.messages.raft import Append, Heartbeat, InstallSnapshot, KnownLogs, SnapshotMetadata
@@ -94,10 +94,17 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
     log_id = 0
     if recovery.is_taken_for_recovering(r, m):
         agreed_index, log_id = recovery.agreed_index(r), r.life.id
-    is_fit = fitness.is_fit(r)
     r.messages.append(
         HeartbeatResp(
-            r.node_id, m.sender, r.term, m.read_context, r.is_awaited, is_fit, agreed_index, log_id
+            r.node_id,
+            m.sender,
+            r.term,
+            m.read_context,
+            r.is_awaited,
+            fitness.is_fit(r),
+            agreed_index,
+            log_id,
+            priority=priority.offered(r),
         )
     )
 

@@ -45,6 +45,8 @@ class RaftOptions:
     #: A leader that hears no quorum for an election timeout steps down; voters that hear a leader
     #: ignore candidates (thesis §6.2 and §4.2.3).
     check_quorum: bool = True
+    #: A leader hands over to a fit voter with a higher one (`priority`).
+    priority: int = 0
     #: Start value of ``election_elapsed``: a restarted member need not wait the whole timeout.
     initial_election_elapsed: Ticks = 0
     #: Start value of the ids of ReadIndex rounds, for example ``incarnation << 32``: an id is never

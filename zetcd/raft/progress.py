@@ -9,7 +9,7 @@ from zetcd.raft.inflights import Inflights
 
 if TYPE_CHECKING:
     from zetcd.messages.raft import SnapshotMetadata
-    from zetcd.scalars import Index
+    from zetcd.scalars import Index, Ticks
 
 #: Election timeouts of silence after which no log is held for a peer any more.
 SILENT_PERIODS_MAX: Final = 10
@@ -50,6 +50,9 @@ class Progress:
     __slots__ = (
         "admission_index",
         "awaited_index",
+        "caught_up_at",
+        "goal_at",
+        "goal_index",
         "held_goal",
         "held_index",
         "inflights",
@@ -66,11 +69,13 @@ class Progress:
         "next_index",
         "offered",
         "pending_snapshot",
+        "priority",
         "recent_active",
         "recovering_log_id",
         "sent_commit",
         "silent_periods",
         "state",
+        "steady_since",
     )
 
     def __init__(self, *, next_index: Index, is_learner: bool, inflights: Inflights) -> None:
@@ -94,6 +99,15 @@ class Progress:
         self.recent_active = False
         #: It says that it could lead (`fitness`).
         self.is_fit = True
+        #: The priority that it names. The next four fields are kept only while that is not 0 (`priority`).
+        self.priority = 0
+        #: It has everything that the leader had at this tick; None = no such tick is known.
+        self.caught_up_at: Ticks | None = None
+        #: The leader's last index at a later tick, and that tick.
+        self.goal_index: Index = 0
+        self.goal_at: Ticks = 0
+        #: It has been fit and kept up since this tick.
+        self.steady_since: Ticks = 0
         self.is_learner = is_learner
         #: Id of the peer's log as long as that is recovering; 0 = it counts. See `zetcd.raft.recovery`.
         self.recovering_log_id = 0

@@ -51,6 +51,7 @@ from zetcd.raft.inflights import Inflights
 from zetcd.raft.log import RaftLog
 from zetcd.raft.old_logs import OldLogs
 from zetcd.raft.persistence import Persistence
+from zetcd.raft.priority import Preference
 from zetcd.raft.progress import Progress
 from zetcd.raft.read_only import ReadOnly
 from zetcd.raft.recovery import Answers
@@ -107,6 +108,7 @@ class Raft:
         "options",
         "pending_conf_index",
         "persistence",
+        "preference",
         "progress",
         "read_only",
         "read_states",
@@ -174,6 +176,7 @@ class Raft:
         self.term_start: TermStart | None = None
         #: Member that leadership is being handed to; 0 = none.
         self.transferee: NodeID = 0
+        self.preference = Preference()
         #: Newest snapshot that can be sent; None = none yet.
         self.snapshot: SnapshotMetadata | None = start.snapshot if start.snapshot.index else None
 
@@ -369,7 +372,7 @@ def tick(r: Raft) -> None:
         if r.is_leader and r.heartbeat_elapsed >= r.options.heartbeat_ticks:
             r.heartbeat_elapsed = 0
             heartbeat.broadcast_heartbeat(r)
-            election.hand_over_if_unfit(r)
+            election.hand_over_if_due(r)
     elif r.election_elapsed >= r.election_timeout + r.deference or r.is_alone:
         if election.awaits_own_vote(r):
             # Keep counting: the voters' disks get one more timeout, see `election`.

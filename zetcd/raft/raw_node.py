@@ -104,7 +104,7 @@ class RawNode:
         read_only.read_index(self._raft, context)
 
     def transfer_leader(self, target: NodeID = 0) -> None:
-        """Hand leadership to ``target`` (0 = the most up-to-date voter), or ask the leader to.
+        """Hand leadership to ``target`` (0 = the best voter, by fitness, priority and log), or ask the leader to.
 
         Ignored if there is no leader, or ``target`` is not a voter or already leads.
         """
@@ -290,6 +290,12 @@ class RawNode:
     def unfit_reason(self) -> str:
         """Return what of the core's own measurements speaks against it; empty = nothing."""
         return fitness.reason(self._raft)
+
+    def take_preferred(self) -> NodeID:
+        """Return, once, the member that leadership was handed to for its higher priority; 0 = none."""
+        preference = self._raft.preference
+        target, preference.yielded_to = preference.yielded_to, 0
+        return target
 
     @property
     def committed(self) -> Index:

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from zetcd.messages.raft import Append, InstallSnapshot, TimeoutNow
 from zetcd.messages.storage import LogRead
-from zetcd.raft import old_logs, quorum, read_only, recovery
+from zetcd.raft import old_logs, priority, quorum, read_only, recovery
 from zetcd.raft.log_tail import entries_bytes, limit_bytes
 from zetcd.raft.progress import ProgressState
 
@@ -252,6 +252,7 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
     progress.recent_active = True
     progress.is_awaited = m.is_awaited
     progress.is_fit = m.is_fit
+    priority.note_answer(r, progress, m.priority)
     progress.is_probe_sent = False
     if progress.state is ProgressState.PROBE and progress.next_index <= m.agreed_index:
         # Its disk takes its time with the answer; if it loses this in a crash, it will refuse.
@@ -344,5 +345,6 @@ def send_timeout_now_if_ready(r: Raft) -> None:
     """Tell the transferee to campaign once its log is complete (thesis §3.10)."""
     progress = r.progress[r.transferee]
     if progress.match_index == r.log.last_index:
-        r.messages.append(TimeoutNow(r.node_id, r.transferee, r.term))
+        is_chosen = r.preference.is_transferee_chosen
+        r.messages.append(TimeoutNow(r.node_id, r.transferee, r.term, is_chosen=is_chosen))
         r.say(f"sends TimeoutNow to {r.transferee:x}")

@@ -196,7 +196,7 @@ def test_transfer_to_a_complete_log() -> None:
     acknowledge(node, 1, 2, 3)
     persist(node)
     node.transfer_leader(3)
-    assert persist(node) == [TimeoutNow(1, 3, node.term)]
+    assert persist(node) == [TimeoutNow(1, 3, node.term, is_chosen=True)]
     assert node.status().transferee == 3
     assert node.propose([(EntryType.NORMAL, b"x")]) is RefusalReason.TRANSFERRING
     node.step(HeartbeatResp(2, 1, node.term))
@@ -211,7 +211,7 @@ def test_transfer_waits_for_the_log() -> None:
     node.transfer_leader(2)
     assert of_type(persist(node), TimeoutNow) == []
     acknowledge(node, 1, 2)
-    assert of_type(persist(node), TimeoutNow) == [TimeoutNow(1, 2, node.term)]
+    assert of_type(persist(node), TimeoutNow) == [TimeoutNow(1, 2, node.term, is_chosen=True)]
 
 
 def test_timeout_now_campaigns_at_once() -> None:

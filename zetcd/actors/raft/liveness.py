@@ -56,6 +56,8 @@ class LivenessCheck:
             self._mailbox.send(APPLY, LivenessQuery())
         reason = self._liveness.unfit_reason(self._is_wal_stopped, self._is_apply_busy)
         core.set_fit(is_fit=not reason)
+        if preferred := core.take_preferred():
+            self._log.info("handing over to a higher leader-priority", to=f"{preferred:016x}")
         if core.is_fit == self._was_fit:
             return
         self._was_fit = core.is_fit

@@ -26,6 +26,7 @@ def raft_options(config: Config, rng: random.Random, started_ms: int = 0) -> Raf
         election_ticks=config.election_ticks(),
         heartbeat_ticks=raft.ticks_per_heartbeat,
         pre_vote=config.pre_vote,
+        priority=raft.leader_priority,
         initial_election_elapsed=config.initial_election_ticks(),
         read_round_seed=rng.getrandbits(_ROUND_SEED_BITS),
         append_bytes_max=raft.append_bytes_max,
