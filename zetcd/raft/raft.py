@@ -132,7 +132,6 @@ class Raft:
         self.options = options
         self.rng = rng
         self.trace = trace
-
         # --- the state of Raft, Figure 2 ---
         #: Latest term seen; durable before any answer that depends on it leaves.
         self.term: Term = start.hard_state.term
