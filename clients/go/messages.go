@@ -293,6 +293,33 @@ func (m *Child) walk(c *coder) {
 	c.bool(&m.IsPartial)
 }
 
+// ChildSize: what a key takes, or all keys with a prefix. Bytes are those of keys and values.
+type ChildSize struct {
+	// The key or the prefix. A name of more than 470 bytes is cut there, and becomes a prefix.
+	Key []byte
+	// It stands for all keys that begin with it.
+	IsPrefix bool
+	// Live keys.
+	Keys int64
+	// Of their newest revisions.
+	LiveBytes int64
+	// Earlier values and deletions that no compaction has removed yet.
+	OldRevisions int64
+	// Of those.
+	HistoryBytes int64
+}
+
+func (*ChildSize) layout() layout { return layout{0, 1, 6} }
+
+func (m *ChildSize) walk(c *coder) {
+	c.bytes(&m.Key)
+	c.bool(&m.IsPrefix)
+	c.int(&m.Keys)
+	c.int(&m.LiveBytes)
+	c.int(&m.OldRevisions)
+	c.int(&m.HistoryBytes)
+}
+
 // ChildrenRequest: asks for one level of the keys below a prefix, as far as the caller may read them. Since zetcd 0.3.0.
 type ChildrenRequest struct {
 	// Empty = all keys.
@@ -579,6 +606,24 @@ func (m *FenceResponse) walk(c *coder) {
 	c.message(&m.Header)
 	c.bool(&m.IsKnown)
 	list(c, &m.Executed, (*coder).uint)
+}
+
+// FoundKey: a key that a search has found.
+type FoundKey struct {
+	// The whole key.
+	Key []byte
+	// Of its last change.
+	Revision int64
+	// That change deleted it.
+	IsDeleted bool
+}
+
+func (*FoundKey) layout() layout { return layout{0, 1, 3} }
+
+func (m *FoundKey) walk(c *coder) {
+	c.bytes(&m.Key)
+	c.int(&m.Revision)
+	c.bool(&m.IsDeleted)
 }
 
 // goAway: ends a session: the member stops, or the client is silent or does not read.
@@ -1661,6 +1706,111 @@ func (m *RoleRevokePermissionResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
+// SearchRequest: asks for the keys that contain a text, as far as the caller may read them. Since zetcd 0.4.0.
+type SearchRequest struct {
+	// Empty = all keys.
+	Prefix []byte
+	// At most 1,024 bytes. Only keys that have this anywhere behind the prefix.
+	Contains []byte
+	// Also keys that are deleted, until a compaction removes them.
+	Deleted bool
+	// `next` of the previous page.
+	Start []byte
+	// At most 500; 0 = 100.
+	Limit int64
+	// 0 = each key as it is when its turn comes.
+	Revision int64
+	// Answer from this member's store, which may be old.
+	Serializable bool
+}
+
+func (*SearchRequest) layout() layout { return layout{58, 0, 7} }
+
+func (m *SearchRequest) walk(c *coder) {
+	c.bytes(&m.Prefix)
+	c.bytes(&m.Contains)
+	c.bool(&m.Deleted)
+	c.bytes(&m.Start)
+	c.int(&m.Limit)
+	c.int(&m.Revision)
+	c.bool(&m.Serializable)
+}
+
+// SearchResponse: answers SearchRequest. A page that is not the last may be empty.
+type SearchResponse struct {
+	// Where the store stood.
+	Header ResponseHeader
+	// In the order of their first 470 bytes.
+	Keys []FoundKey
+	// Keys that this page has looked at.
+	Searched int64
+	// Where the next page starts; it is no key. Empty = this is the last page.
+	Next []byte
+	// An estimate of the live keys on later pages.
+	KeysLeft int64
+}
+
+func (*SearchResponse) layout() layout { return layout{80, 1, 5} }
+
+func (m *SearchResponse) walk(c *coder) {
+	c.message(&m.Header)
+	list(c, &m.Keys, part)
+	c.int(&m.Searched)
+	c.bytes(&m.Next)
+	c.int(&m.KeysLeft)
+}
+
+// SizesRequest: asks how many keys and bytes each child of a prefix has, as far as the caller may read them. Since zetcd 0.4.0.
+type SizesRequest struct {
+	// Empty = all keys.
+	Prefix []byte
+	// At most 8 bytes. Keys that have it behind the prefix count as one longer prefix; empty = every key is a child.
+	Separator []byte
+	// `next` of the previous page.
+	Start []byte
+	// List only children with more bytes than this, live and history together.
+	LargerThan int64
+	// Answer from this member's store, which may be old.
+	Serializable bool
+}
+
+func (*SizesRequest) layout() layout { return layout{57, 0, 5} }
+
+func (m *SizesRequest) walk(c *coder) {
+	c.bytes(&m.Prefix)
+	c.bytes(&m.Separator)
+	c.bytes(&m.Start)
+	c.int(&m.LargerThan)
+	c.bool(&m.Serializable)
+}
+
+// SizesResponse: answers SizesRequest. The pages add up to the whole.
+type SizesResponse struct {
+	// Where the store stood.
+	Header ResponseHeader
+	// Of all children of this page, listed or not.
+	Total ChildSize
+	// In the order of the keys. The first and the last are listed at any size: other pages may have more of them.
+	Children []ChildSize
+	// Children of this page, listed or not.
+	ChildCount int64
+	// Where the next page starts; it is no key. Empty = this is the last page.
+	Next []byte
+	// An estimate of the live keys on later pages.
+	KeysLeft int64
+}
+
+func (*SizesResponse) layout() layout { return layout{79, 2, 6} }
+
+func (m *SizesResponse) walk(c *coder) {
+	c.message(&m.Header)
+	c.message(&m.Total)
+	list(c, &m.Children, part)
+	c.int(&m.ChildCount)
+	c.bytes(&m.Next)
+	c.int(&m.KeysLeft)
+}
+
 // SnapshotReadRequest: reads a part of a snapshot of the serving member. The first request, with id 0, makes the snapshot and is answered when it is whole; each further one names it and the bytes read so far. All go to one session's member. The parts, put together, are a snapshot file of etcd: a bbolt database, and the SHA-256 of it in the last 32 bytes. A snapshot that nobody reads on for 60 s is dropped.
 type SnapshotReadRequest struct {
 	// 0 = begin one.
@@ -2321,6 +2471,12 @@ func (*HistoryRequest) isRepeatable() bool         { return true }
 func (*LeasePageRequest) response() *LeasePageResponse { return &LeasePageResponse{} }
 func (*LeasePageRequest) isRepeatable() bool           { return true }
 
+func (*SizesRequest) response() *SizesResponse { return &SizesResponse{} }
+func (*SizesRequest) isRepeatable() bool       { return true }
+
+func (*SearchRequest) response() *SearchResponse { return &SearchResponse{} }
+func (*SearchRequest) isRepeatable() bool        { return true }
+
 // newMessage returns an empty message with this tag, nil if there is none.
 func newMessage(tag int64) Message {
 	switch tag {
@@ -2482,6 +2638,14 @@ func newMessage(tag int64) Message {
 		return &RoleRevokePermissionRequest{}
 	case 119:
 		return &RoleRevokePermissionResponse{}
+	case 58:
+		return &SearchRequest{}
+	case 80:
+		return &SearchResponse{}
+	case 57:
+		return &SizesRequest{}
+	case 79:
+		return &SizesResponse{}
 	case 47:
 		return &SnapshotReadRequest{}
 	case 111:

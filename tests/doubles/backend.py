@@ -95,6 +95,16 @@ class MemoryTable:
         position = bisect_left(values, value)
         return values[position : position + values_max]
 
+    def pairs_from(
+        self, first: tuple[bytes, bytes], stop: bytes | None, pairs_max: int
+    ) -> list[tuple[bytes, bytes]]:
+        """See `ReadTable.pairs_from`."""
+        pairs: list[tuple[bytes, bytes]] = []
+        for key, _ in self.first_items(first[0], stop, pairs_max + 1):
+            least = first[1] if key == first[0] else b""
+            pairs += [(key, each) for each in self.values_from(key, least, pairs_max - len(pairs))]
+        return pairs
+
     def count(self) -> int:
         """See `ReadTable.count`."""
         return sum(len(values) for values in self._values.values())

@@ -26,6 +26,8 @@ _OWN = {
     "/v3/zetcd/children": {"prefix": b"k", "separator": b"0", "beginning": b"0", "start": b"k0", "revision": 3},
     "/v3/zetcd/history": {"key": b"k000001", "before": 9, "limit": 2},
     "/v3/zetcd/leasepage": {"start": 7, "limit": 2, "keys": 2},
+    "/v3/zetcd/sizes": {"prefix": b"k", "separator": b"0", "start": b"k0" + bytes(29), "larger_than": 3},
+    "/v3/zetcd/search": {"prefix": b"k", "contains": b"1", "deleted": True, "limit": 2, "revision": 3},
     "/v3/zetcd/limitset": {"limit": {"prefix": b"limited", "keys": 2, "write_rate": 1000}},
     "/v3/zetcd/limitlist": {},
 }  # fmt: skip

@@ -57,6 +57,7 @@ ELSEWHERE = {
         cluster.DowngradeRequest,
         cluster.ClusterVersionRequest,
     ),
+    "tests/property/test_sizes.py": (browse.SizesRequest, browse.SearchRequest),
     "tests/console": (browse.OverviewRequest,),
 }
 _LISTED = {each for found in ELSEWHERE.values() for each in found}

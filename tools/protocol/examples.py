@@ -235,6 +235,8 @@ REQUESTS: dict[str, Message] = {
     "overview": browse.OverviewRequest(1_800_000_000),
     "children": browse.ChildrenRequest(b"a/", b"/", b"b", b"a/bc", 50, 7, serializable=True),
     "history": browse.HistoryRequest(b"a", 7, 50, serializable=True),
+    "sizes": browse.SizesRequest(b"a/", b"/", b"a/b" + bytes(29), 900, serializable=True),
+    "search": browse.SearchRequest(b"a/", b"c", True, b"a/b" + bytes(29), 50, 7, serializable=True),
     "page of leases": browse.LeasePageRequest(26, 50, 3, serializable=True),
 }
 
@@ -327,6 +329,17 @@ RESPONSES: dict[str, Message] = {
     ),
     "history": browse.HistoryResponse(
         HEADER, (browse.KeyChange(6), browse.KeyChange(5, 2, 3, 26, 1_000, 1_002)), True, 4
+    ),
+    "sizes": browse.SizesResponse(
+        HEADER,
+        browse.ChildSize(b"a/", True, 3, 90, 2, 50),
+        (browse.ChildSize(b"a/b/", True, 2, 70, 2, 50),),
+        2,
+        b"a/c" + bytes(29),
+        8,
+    ),
+    "search": browse.SearchResponse(
+        HEADER, (browse.FoundKey(b"a/bc", 6, is_deleted=True),), 40, b"a/d" + bytes(29), 8
     ),
     "page of leases": browse.LeasePageResponse(
         HEADER, (browse.ListedLease(26, 60, 100, True, (b"a",)),), 27

@@ -273,6 +273,10 @@ _ROWS: Final = (
     _key_read(browse.HistoryRequest, browse.HistoryResponse, "/zetcdpb.Console/History", ("/v3/zetcd/history",),
         shown=("key",)),
     _read(browse.LeasePageRequest, browse.LeasePageResponse, "/zetcdpb.Console/LeasePage", ("/v3/zetcd/leasepage",)),
+    _key_read(browse.SizesRequest, browse.SizesResponse, "/zetcdpb.Console/Sizes", ("/v3/zetcd/sizes",),
+        key_of=attrgetter("prefix"), shown=("prefix",)),
+    _key_read(browse.SearchRequest, browse.SearchResponse, "/zetcdpb.Console/Search", ("/v3/zetcd/search",),
+        key_of=attrgetter("prefix"), shown=("prefix",)),
 
     # Limits.
     Row(limits.LimitSetRequest, limits.LimitSetResponse, "/zetcdpb.Limits/LimitSet", ("/v3/zetcd/limitset",)),

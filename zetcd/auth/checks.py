@@ -13,7 +13,7 @@ from zetcd.auth.ranges import FROM_KEY
 from zetcd.errors import PermissionDenied
 from zetcd.messages.auth import RoleGetRequest, UserGetRequest
 from zetcd.messages.base import Message
-from zetcd.messages.browse import ChildrenRequest, HistoryRequest
+from zetcd.messages.browse import ChildrenRequest, HistoryRequest, SearchRequest, SizesRequest
 from zetcd.messages.cluster import AlarmAction, AlarmRequest
 from zetcd.messages.kv import (
     DeleteRangeRequest,
@@ -53,7 +53,7 @@ def read_range(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> 
 
 def list_children(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
     """Demand the permission to read any key with the prefix."""
-    prefix = cast(ChildrenRequest, request).prefix
+    prefix = cast(ChildrenRequest | SizesRequest | SearchRequest, request).prefix
     for start, end in grants.readable():
         if start.startswith(prefix) or (start < prefix and (end is None or prefix < end)):
             return

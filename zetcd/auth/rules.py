@@ -33,6 +33,8 @@ RULES: Final[dict[type[Message], checks.Check]] = {
     auth.UserGetRequest: checks.get_user,
     auth.RoleGetRequest: checks.get_role,
     browse.ChildrenRequest: checks.list_children,
+    browse.SizesRequest: checks.list_children,
+    browse.SearchRequest: checks.list_children,
     browse.HistoryRequest: checks.read_history,
     # A watch is authorized when it is created.
     watch.WatchCreateRequest: checks.watch,

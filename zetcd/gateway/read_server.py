@@ -31,11 +31,17 @@ from zetcd.gateway.gate import Gate
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import INSIDE, Pending, Replies, TakesEncodedRanges
 from zetcd.gateway.read_queue import ReadQueue, RunningRead
-from zetcd.gateway.reads import children, ranges, records
+from zetcd.gateway.reads import children, ranges, records, search, sizes
 from zetcd.gateway.reads.turn import Slices, Turn
 from zetcd.health.serving import Need
 from zetcd.messages.auth import Caller
-from zetcd.messages.browse import ChildrenRequest, HistoryRequest, LeasePageRequest
+from zetcd.messages.browse import (
+    ChildrenRequest,
+    HistoryRequest,
+    LeasePageRequest,
+    SearchRequest,
+    SizesRequest,
+)
 from zetcd.messages.cluster import (
     AlarmMember,
     AlarmRequest,
@@ -68,6 +74,13 @@ _BYTES_PER_COST: Final = 1_024
 #: A read whose revision is compacted before it has sent anything begins again, up to this many times in all.
 _STARTS_MAX: Final = 3
 _EVERYTHING: Final = RangeRequest(b"\0", b"\0")
+#: The answers that leave out what the caller may not read.
+_LISTS: Final[dict[type, Callable[..., Slices]]] = {
+    ChildrenRequest: children.list_children,
+    LeasePageRequest: records.list_lease_page,
+    SizesRequest: sizes.measure_children,
+    SearchRequest: search.search_keys,
+}
 
 #: Returns what a read may cost.
 BudgetOf = Callable[[Pending], Budget]
@@ -308,7 +321,7 @@ class ReadServer:
         if self._is_guarded and answer.auth_revision != self._guard.revision:
             answer.auth_revision = self._guard.revision
             self._authorize(pending, now)
-            if type(pending.request) is ChildrenRequest:
+            if type(pending.request) in _LISTS:
                 # It lists what the caller could read when it began.
                 answer.slices = None
         if not self._replies.can_take(pending, now):
@@ -399,14 +412,11 @@ class ReadServer:
             return records.list_alarms(turn, request)
         if isinstance(request, LimitListRequest):
             return records.list_limits(turn)
-        if isinstance(request, ChildrenRequest):
-            readable = self._guard.readable(pending.caller)
-            return children.list_children(turn, request, meter, readable)
         if isinstance(request, HistoryRequest):
             return records.list_changes(turn, request, meter)
-        if isinstance(request, LeasePageRequest):
+        if type(request) in _LISTS:
             readable = self._guard.readable(pending.caller)
-            return records.list_lease_page(turn, request, meter, readable)
+            return _LISTS[type(request)](turn, request, meter, readable)
         return records.answer_about_users(turn, cast(user_answers.Question, request))
 
     def _key_check(self, caller: Caller | None) -> records.KeyCheck | None:

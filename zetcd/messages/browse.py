@@ -1,4 +1,4 @@
-"""The requests of the console: an overview of the cluster, and pages of names, of changes and of leases.
+"""The requests of the console: an overview of the cluster, and pages of names, changes, leases and sizes.
 
 None is proposed. They are also calls of the etcd API: see `protocol/zetcdpb.proto`.
 """
@@ -129,7 +129,104 @@ class LeasePageResponse(Message, frozen=True, tag=88):
     next: LeaseID = 0
 
 
+class SizesRequest(Message, frozen=True, tag=57):
+    """Asks how many keys and bytes each child of a prefix has, as far as the caller may read them."""
+
+    #: Empty = all keys.
+    prefix: bytes = b""
+    #: At most 8 bytes. Keys that have it behind the prefix count as one longer prefix; empty = every key is a child.
+    separator: bytes = b""
+    #: ``next`` of the previous page.
+    start: bytes = b""
+    #: List only children with more bytes than this, live and history together.
+    larger_than: int = 0
+    serializable: bool = False
+
+
+class ChildSize(Message, frozen=True):
+    """What a key takes, or all keys with a prefix. Bytes are those of keys and values."""
+
+    #: The key or the prefix. A name of more than 470 bytes is cut there, and becomes a prefix.
+    key: bytes
+    #: It stands for all keys that begin with it.
+    is_prefix: bool = False
+    #: Live keys.
+    keys: int = 0
+    #: Of their newest revisions.
+    live_bytes: int = 0
+    #: Earlier values and deletions that no compaction has removed yet.
+    old_revisions: int = 0
+    #: Of those.
+    history_bytes: int = 0
+
+
+class SizesResponse(Message, frozen=True, tag=79):
+    """Answers `SizesRequest`. The pages add up to the whole."""
+
+    header: ResponseHeader
+    #: Of all children of this page, listed or not.
+    total: ChildSize
+    #: In the order of the keys. The first and the last are listed at any size: other pages may have more of them.
+    children: tuple[ChildSize, ...] = ()
+    #: Children of this page, listed or not.
+    child_count: int = 0
+    #: Where the next page starts; it is no key. Empty = this is the last page.
+    next: bytes = b""
+    #: An estimate of the live keys on later pages.
+    keys_left: int = 0
+
+
+class SearchRequest(Message, frozen=True, tag=58):
+    """Asks for the keys that contain a text, as far as the caller may read them."""
+
+    #: Empty = all keys.
+    prefix: bytes = b""
+    #: At most 1,024 bytes. Only keys that have this anywhere behind the prefix.
+    contains: bytes = b""
+    #: Also keys that are deleted, until a compaction removes them.
+    deleted: bool = False
+    #: ``next`` of the previous page.
+    start: bytes = b""
+    #: At most 500; 0 = 100.
+    limit: int = 0
+    #: 0 = each key as it is when its turn comes.
+    revision: Revision = 0
+    serializable: bool = False
+
+
+class FoundKey(Message, frozen=True):
+    """A key that a search has found."""
+
+    #: The whole key.
+    key: bytes
+    #: Of its last change.
+    revision: Revision = 0
+    #: That change deleted it.
+    is_deleted: bool = False
+
+
+class SearchResponse(Message, frozen=True, tag=80):
+    """Answers `SearchRequest`. A page that is not the last may be empty."""
+
+    header: ResponseHeader
+    #: In the order of their first 470 bytes.
+    keys: tuple[FoundKey, ...] = ()
+    #: Keys that this page has looked at.
+    searched: int = 0
+    #: Where the next page starts; it is no key. Empty = this is the last page.
+    next: bytes = b""
+    #: An estimate of the live keys on later pages.
+    keys_left: int = 0
+
+
 #: Requests that read one page from the store.
-PageRequest = ChildrenRequest | HistoryRequest | LeasePageRequest
+PageRequest = ChildrenRequest | HistoryRequest | LeasePageRequest | SizesRequest | SearchRequest
 BrowseRequest = OverviewRequest | PageRequest
-BrowseResponse = OverviewResponse | ChildrenResponse | HistoryResponse | LeasePageResponse
+BrowseResponse = (
+    OverviewResponse
+    | ChildrenResponse
+    | HistoryResponse
+    | LeasePageResponse
+    | SizesResponse
+    | SearchResponse
+)

@@ -98,6 +98,11 @@ class ReadTable(Protocol):
     def values_from(self, key: bytes, value: bytes, values_max: int) -> list[bytes]:
         """Return the first ``values_max`` values of ``key`` that are at least ``value`` (multi-value)."""
 
+    def pairs_from(
+        self, first: tuple[bytes, bytes], stop: bytes | None, pairs_max: int
+    ) -> list[tuple[bytes, bytes]]:
+        """Return the first ``pairs_max`` pairs from ``first`` on whose keys are before ``stop`` (multi-value)."""
+
     def count(self) -> int:
         """Return the number of (key, value) pairs."""
 

@@ -51,6 +51,10 @@ enum zetcd_tag {
     ZETCD_CHILDREN_RESPONSE = 86,
     ZETCD_HISTORY_REQUEST = 62,
     ZETCD_HISTORY_RESPONSE = 87,
+    ZETCD_SIZES_REQUEST = 57,
+    ZETCD_SIZES_RESPONSE = 79,
+    ZETCD_SEARCH_REQUEST = 58,
+    ZETCD_SEARCH_RESPONSE = 80,
     ZETCD_LEASE_PAGE_REQUEST = 63,
     ZETCD_LEASE_PAGE_RESPONSE = 88,
     ZETCD_HASH_KV_REQUEST = 32,
@@ -331,6 +335,12 @@ typedef struct zetcd_children_response zetcd_children_response;
 typedef struct zetcd_history_request zetcd_history_request;
 typedef struct zetcd_key_change zetcd_key_change;
 typedef struct zetcd_history_response zetcd_history_response;
+typedef struct zetcd_sizes_request zetcd_sizes_request;
+typedef struct zetcd_child_size zetcd_child_size;
+typedef struct zetcd_sizes_response zetcd_sizes_response;
+typedef struct zetcd_search_request zetcd_search_request;
+typedef struct zetcd_found_key zetcd_found_key;
+typedef struct zetcd_search_response zetcd_search_response;
 typedef struct zetcd_lease_page_request zetcd_lease_page_request;
 typedef struct zetcd_listed_lease zetcd_listed_lease;
 typedef struct zetcd_lease_page_response zetcd_lease_page_response;
@@ -1049,6 +1059,107 @@ struct zetcd_history_response {
 };
 
 /**
+ * Asks how many keys and bytes each child of a prefix has, as far as the caller may read them.
+ * Since zetcd 0.4.0.
+ */
+struct zetcd_sizes_request {
+    /** Empty = all keys. */
+    zetcd_bytes prefix;
+    /**
+     * At most 8 bytes. Keys that have it behind the prefix count as one longer prefix; empty =
+     * every key is a child.
+     */
+    zetcd_bytes separator;
+    /** next of the previous page. */
+    zetcd_bytes start;
+    /** List only children with more bytes than this, live and history together. */
+    int64_t larger_than;
+    /** Answer from this member's store, which may be old. */
+    bool serializable;
+};
+
+/** What a key takes, or all keys with a prefix. Bytes are those of keys and values. */
+struct zetcd_child_size {
+    /** The key or the prefix. A name of more than 470 bytes is cut there, and becomes a prefix. */
+    zetcd_bytes key;
+    /** It stands for all keys that begin with it. */
+    bool is_prefix;
+    /** Live keys. */
+    int64_t keys;
+    /** Of their newest revisions. */
+    int64_t live_bytes;
+    /** Earlier values and deletions that no compaction has removed yet. */
+    int64_t old_revisions;
+    /** Of those. */
+    int64_t history_bytes;
+};
+
+/** Answers SizesRequest. The pages add up to the whole. */
+struct zetcd_sizes_response {
+    /** Where the store stood. */
+    zetcd_response_header header;
+    /** Of all children of this page, listed or not. */
+    zetcd_child_size total;
+    /**
+     * In the order of the keys. The first and the last are listed at any size: other pages may
+     * have more of them.
+     */
+    const zetcd_child_size *children;
+    size_t children_count;
+    /** Children of this page, listed or not. */
+    int64_t child_count;
+    /** Where the next page starts; it is no key. Empty = this is the last page. */
+    zetcd_bytes next;
+    /** An estimate of the live keys on later pages. */
+    int64_t keys_left;
+};
+
+/**
+ * Asks for the keys that contain a text, as far as the caller may read them. Since zetcd 0.4.0.
+ */
+struct zetcd_search_request {
+    /** Empty = all keys. */
+    zetcd_bytes prefix;
+    /** At most 1,024 bytes. Only keys that have this anywhere behind the prefix. */
+    zetcd_bytes contains;
+    /** Also keys that are deleted, until a compaction removes them. */
+    bool deleted;
+    /** next of the previous page. */
+    zetcd_bytes start;
+    /** At most 500; 0 = 100. */
+    int64_t limit;
+    /** 0 = each key as it is when its turn comes. */
+    int64_t revision;
+    /** Answer from this member's store, which may be old. */
+    bool serializable;
+};
+
+/** A key that a search has found. */
+struct zetcd_found_key {
+    /** The whole key. */
+    zetcd_bytes key;
+    /** Of its last change. */
+    int64_t revision;
+    /** That change deleted it. */
+    bool is_deleted;
+};
+
+/** Answers SearchRequest. A page that is not the last may be empty. */
+struct zetcd_search_response {
+    /** Where the store stood. */
+    zetcd_response_header header;
+    /** In the order of their first 470 bytes. */
+    const zetcd_found_key *keys;
+    size_t keys_count;
+    /** Keys that this page has looked at. */
+    int64_t searched;
+    /** Where the next page starts; it is no key. Empty = this is the last page. */
+    zetcd_bytes next;
+    /** An estimate of the live keys on later pages. */
+    int64_t keys_left;
+};
+
+/**
  * Asks for leases in the order of their ids, with the first keys that the caller may read. Since
  * zetcd 0.3.0.
  */
@@ -1666,6 +1777,15 @@ ZETCD_CALL(history, ZETCD_HISTORY_REQUEST)
  * zetcd 0.3.0.
  */
 ZETCD_CALL(lease_page, ZETCD_LEASE_PAGE_REQUEST)
+/**
+ * Asks how many keys and bytes each child of a prefix has, as far as the caller may read them.
+ * Since zetcd 0.4.0.
+ */
+ZETCD_CALL(sizes, ZETCD_SIZES_REQUEST)
+/**
+ * Asks for the keys that contain a text, as far as the caller may read them. Since zetcd 0.4.0.
+ */
+ZETCD_CALL(search, ZETCD_SEARCH_REQUEST)
 
 #undef ZETCD_CALL
 #endif

@@ -461,6 +461,62 @@ static const message_field fields_history_response[] = {
 };
 const message_type type_history_response = {"HistoryResponse", 87, sizeof(zetcd_history_response), fields_history_response, 4};
 
+static const message_field fields_sizes_request[] = {
+    FIELD(zetcd_sizes_request, prefix, OPTIONAL, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_sizes_request, separator, OPTIONAL, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_sizes_request, start, OPTIONAL, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_sizes_request, larger_than, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_sizes_request, serializable, OPTIONAL, KIND_BOOL, SHAPE_ONE, NULL),
+};
+const message_type type_sizes_request = {"SizesRequest", 57, sizeof(zetcd_sizes_request), fields_sizes_request, 5};
+
+static const message_field fields_child_size[] = {
+    FIELD(zetcd_child_size, key, REQUIRED, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_child_size, is_prefix, OPTIONAL, KIND_BOOL, SHAPE_ONE, NULL),
+    FIELD(zetcd_child_size, keys, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_child_size, live_bytes, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_child_size, old_revisions, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_child_size, history_bytes, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+};
+const message_type type_child_size = {"ChildSize", 0, sizeof(zetcd_child_size), fields_child_size, 6};
+
+static const message_field fields_sizes_response[] = {
+    FIELD(zetcd_sizes_response, header, REQUIRED, KIND_MESSAGE, SHAPE_ONE, &type_response_header),
+    FIELD(zetcd_sizes_response, total, REQUIRED, KIND_MESSAGE, SHAPE_ONE, &type_child_size),
+    ARRAY(zetcd_sizes_response, children, OPTIONAL, KIND_MESSAGE, &type_child_size),
+    FIELD(zetcd_sizes_response, child_count, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_sizes_response, next, OPTIONAL, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_sizes_response, keys_left, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+};
+const message_type type_sizes_response = {"SizesResponse", 79, sizeof(zetcd_sizes_response), fields_sizes_response, 6};
+
+static const message_field fields_search_request[] = {
+    FIELD(zetcd_search_request, prefix, OPTIONAL, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_search_request, contains, OPTIONAL, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_search_request, deleted, OPTIONAL, KIND_BOOL, SHAPE_ONE, NULL),
+    FIELD(zetcd_search_request, start, OPTIONAL, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_search_request, limit, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_search_request, revision, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_search_request, serializable, OPTIONAL, KIND_BOOL, SHAPE_ONE, NULL),
+};
+const message_type type_search_request = {"SearchRequest", 58, sizeof(zetcd_search_request), fields_search_request, 7};
+
+static const message_field fields_found_key[] = {
+    FIELD(zetcd_found_key, key, REQUIRED, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_found_key, revision, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_found_key, is_deleted, OPTIONAL, KIND_BOOL, SHAPE_ONE, NULL),
+};
+const message_type type_found_key = {"FoundKey", 0, sizeof(zetcd_found_key), fields_found_key, 3};
+
+static const message_field fields_search_response[] = {
+    FIELD(zetcd_search_response, header, REQUIRED, KIND_MESSAGE, SHAPE_ONE, &type_response_header),
+    ARRAY(zetcd_search_response, keys, OPTIONAL, KIND_MESSAGE, &type_found_key),
+    FIELD(zetcd_search_response, searched, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+    FIELD(zetcd_search_response, next, OPTIONAL, KIND_BIN, SHAPE_ONE, NULL),
+    FIELD(zetcd_search_response, keys_left, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
+};
+const message_type type_search_response = {"SearchResponse", 80, sizeof(zetcd_search_response), fields_search_response, 5};
+
 static const message_field fields_lease_page_request[] = {
     FIELD(zetcd_lease_page_request, start, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
     FIELD(zetcd_lease_page_request, limit, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
@@ -849,6 +905,12 @@ const message_type *const message_types[] = {
     &type_history_request,
     &type_key_change,
     &type_history_response,
+    &type_sizes_request,
+    &type_child_size,
+    &type_sizes_response,
+    &type_search_request,
+    &type_found_key,
+    &type_search_response,
     &type_lease_page_request,
     &type_listed_lease,
     &type_lease_page_response,
@@ -958,6 +1020,8 @@ const request_type request_types[] = {
     {&type_children_request, &type_children_response, REPEAT_ALWAYS},
     {&type_history_request, &type_history_response, REPEAT_ALWAYS},
     {&type_lease_page_request, &type_lease_page_response, REPEAT_ALWAYS},
+    {&type_sizes_request, &type_sizes_response, REPEAT_ALWAYS},
+    {&type_search_request, &type_search_response, REPEAT_ALWAYS},
     {NULL, NULL, REPEAT_NEVER},
 };
 

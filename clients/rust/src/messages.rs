@@ -118,6 +118,22 @@ parts! {
         is_partial: bool = false,
     }
 
+    /// What a key takes, or all keys with a prefix. Bytes are those of keys and values.
+    ChildSize {
+        /// The key or the prefix. A name of more than 470 bytes is cut there, and becomes a prefix.
+        key: Vec<u8>,
+        /// It stands for all keys that begin with it.
+        is_prefix: bool = false,
+        /// Live keys.
+        keys: i64 = 0,
+        /// Of their newest revisions.
+        live_bytes: i64 = 0,
+        /// Earlier values and deletions that no compaction has removed yet.
+        old_revisions: i64 = 0,
+        /// Of those.
+        history_bytes: i64 = 0,
+    }
+
     /// One condition of a transaction.
     Compare {
         /// Relation between the key's field (left) and `operand` (right).
@@ -140,6 +156,16 @@ parts! {
         kv: KeyValue,
         /// The key before it, if asked for and still known.
         prev_kv: Option<KeyValue> = Default::default(),
+    }
+
+    /// A key that a search has found.
+    FoundKey {
+        /// The whole key.
+        key: Vec<u8>,
+        /// Of its last change.
+        revision: i64 = 0,
+        /// That change deleted it.
+        is_deleted: bool = false,
     }
 
     /// A put or a deletion of a key, without the value.
@@ -960,6 +986,68 @@ messages! {
         header: ResponseHeader,
     }
 
+    /// Asks for the keys that contain a text, as far as the caller may read them. Since zetcd 0.4.0.
+    SearchRequest = 58 {
+        /// Empty = all keys.
+        prefix: Vec<u8> = Default::default(),
+        /// At most 1,024 bytes. Only keys that have this anywhere behind the prefix.
+        contains: Vec<u8> = Default::default(),
+        /// Also keys that are deleted, until a compaction removes them.
+        deleted: bool = false,
+        /// `next` of the previous page.
+        start: Vec<u8> = Default::default(),
+        /// At most 500; 0 = 100.
+        limit: i64 = 0,
+        /// 0 = each key as it is when its turn comes.
+        revision: i64 = 0,
+        /// Answer from this member's store, which may be old.
+        serializable: bool = false,
+    }
+
+    /// Answers SearchRequest. A page that is not the last may be empty.
+    SearchResponse = 80 {
+        /// Where the store stood.
+        header: ResponseHeader,
+        /// In the order of their first 470 bytes.
+        keys: Vec<FoundKey> = Default::default(),
+        /// Keys that this page has looked at.
+        searched: i64 = 0,
+        /// Where the next page starts; it is no key. Empty = this is the last page.
+        next: Vec<u8> = Default::default(),
+        /// An estimate of the live keys on later pages.
+        keys_left: i64 = 0,
+    }
+
+    /// Asks how many keys and bytes each child of a prefix has, as far as the caller may read them. Since zetcd 0.4.0.
+    SizesRequest = 57 {
+        /// Empty = all keys.
+        prefix: Vec<u8> = Default::default(),
+        /// At most 8 bytes. Keys that have it behind the prefix count as one longer prefix; empty = every key is a child.
+        separator: Vec<u8> = Default::default(),
+        /// `next` of the previous page.
+        start: Vec<u8> = Default::default(),
+        /// List only children with more bytes than this, live and history together.
+        larger_than: i64 = 0,
+        /// Answer from this member's store, which may be old.
+        serializable: bool = false,
+    }
+
+    /// Answers SizesRequest. The pages add up to the whole.
+    SizesResponse = 79 {
+        /// Where the store stood.
+        header: ResponseHeader,
+        /// Of all children of this page, listed or not.
+        total: ChildSize,
+        /// In the order of the keys. The first and the last are listed at any size: other pages may have more of them.
+        children: Vec<ChildSize> = Default::default(),
+        /// Children of this page, listed or not.
+        child_count: i64 = 0,
+        /// Where the next page starts; it is no key. Empty = this is the last page.
+        next: Vec<u8> = Default::default(),
+        /// An estimate of the live keys on later pages.
+        keys_left: i64 = 0,
+    }
+
     /// Reads a part of a snapshot of the serving member. The first request, with id 0, makes the snapshot and is answered when it is whole; each further one names it and the bytes read so far. All go to one session's member. The parts, put together, are a snapshot file of etcd: a bbolt database, and the SHA-256 of it in the last 32 bytes. A snapshot that nobody reads on for 60 s is dropped.
     SnapshotReadRequest = 47 {
         /// 0 = begin one.
@@ -1290,6 +1378,8 @@ requests! {
     ChildrenRequest => ChildrenResponse, |_| true;
     HistoryRequest => HistoryResponse, |_| true;
     LeasePageRequest => LeasePageResponse, |_| true;
+    SizesRequest => SizesResponse, |_| true;
+    SearchRequest => SearchResponse, |_| true;
 }
 
 catalogue! {

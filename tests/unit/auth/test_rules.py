@@ -125,6 +125,8 @@ SHAPES: Final[list[tuple[_Make, str]]] = [
     (lambda _k, _e: limits.LimitListRequest(), "+"),
     (lambda _k, _e: browse.OverviewRequest(), ""),
     (lambda k, _: browse.ChildrenRequest(k), "R"),
+    (lambda k, _: browse.SizesRequest(k), "R"),
+    (lambda k, _: browse.SearchRequest(k), "R"),
     (lambda k, _: browse.HistoryRequest(k), "R"),
     (lambda _k, _e: browse.LeasePageRequest(), "-"),
 ]

@@ -148,6 +148,10 @@ def test_first_values_are_those_of_a_scan(
             assert following == (expected[keys_max][0] if len(expected) > keys_max else None)
             assert table.first_items(start, stop, keys_max) == expected[:keys_max]
             assert table.last_items(start, stop, keys_max) == expected[::-1][:keys_max]
+            pairs = [(key, value) for key, _ in expected for value in table.values(key)]
+            for first in ((start, b""), (start, entry(1) + b"\0"), (start, entry(99))):
+                following_pairs = [pair for pair in pairs if pair >= first]
+                assert table.pairs_from(first, stop, keys_max) == following_pairs[:keys_max]
         assert table.values_from(b"c", b"", keys_max) == table.values(b"c")[:keys_max]
         assert table.values_from(b"c", entry(2), keys_max) == [entry(9)]
         assert table.values_from(b"c", entry(10), keys_max) == table.values_from(b"x", b"", 1) == []

@@ -6,4 +6,5 @@ Files
     turn          what a step sees and yields      ranges    ranges and read-only transactions
     long_lists    lists that stay encoded          records   hashes, leases, a key's changes, alarms, users and limits
     pages         the limits of a page             children  one level of keys
+    walk          all that a caller may read below a prefix, for `sizes` (keys and bytes of each child) and `search`
 """

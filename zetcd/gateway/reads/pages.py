@@ -1,4 +1,4 @@
-"""The limits of one page of names, changes or leases, and the checks of its request.
+"""The limits of one page of names, changes, leases or sizes, and the checks of its request.
 
 A page ends early instead of exceeding a limit or the caller's budget, and says where the next one starts.
 """
@@ -8,8 +8,16 @@ from __future__ import annotations
 from typing import Final, TypeAlias
 
 from zetcd.errors import EmptyKey, InvalidArgument
-from zetcd.messages.browse import ChildrenRequest, HistoryRequest, PageRequest
+from zetcd.messages.browse import (
+    ChildrenRequest,
+    HistoryRequest,
+    PageRequest,
+    SearchRequest,
+    SizesRequest,
+)
 from zetcd.mvcc.budget import Meter
+from zetcd.mvcc.index_key import LONG_BYTES
+from zetcd.mvcc.revision import ENTRY_BYTES
 from zetcd.mvcc.validation import INT64_MAX, check_lease_id
 
 ITEMS_DEFAULT: Final = 100
@@ -22,6 +30,7 @@ PAGE_WORK_MAX: Final = 4_000
 #: With base64 and the names of its fields, the JSON of a page stays below 50 KB.
 _PAGE_BYTES_MAX: Final = 32_000
 _SEPARATOR_BYTES_MAX: Final = 8
+_CONTAINS_BYTES_MAX: Final = 1_024
 
 #: Start and end of each range that the caller may read, ascending; None = it has no end.
 Readable: TypeAlias = list[tuple[bytes, bytes | None]]
@@ -66,11 +75,20 @@ def check_page(request: PageRequest) -> None:
     """Refuse a request that no store could answer.
 
     Raises:
-        InvalidArgument: a number or the separator is out of range.
+        InvalidArgument: a number or a length is out of range.
         EmptyKey: a history has no key.
     """
+    if isinstance(request, SizesRequest):
+        _check_number("length of separator", len(request.separator), _SEPARATOR_BYTES_MAX)
+        _check_number("larger_than", request.larger_than, INT64_MAX)
+        _check_start(request.start)
+        return
     _check_number("limit", request.limit, ITEMS_MAX)
-    if isinstance(request, ChildrenRequest):
+    if isinstance(request, SearchRequest):
+        _check_number("revision", request.revision, INT64_MAX)
+        _check_number("length of contains", len(request.contains), _CONTAINS_BYTES_MAX)
+        _check_start(request.start)
+    elif isinstance(request, ChildrenRequest):
         _check_number("revision", request.revision, INT64_MAX)
         _check_number("length of separator", len(request.separator), _SEPARATOR_BYTES_MAX)
     elif isinstance(request, HistoryRequest):
@@ -80,6 +98,15 @@ def check_page(request: PageRequest) -> None:
     else:
         check_lease_id(request.start)
         _check_number("keys", request.keys, COUNT_MAX)
+
+
+def _check_start(start: bytes) -> None:
+    """Refuse what is not an index key with an entry, as `walk` writes ``next``."""
+    if start and not 0 < len(start) - ENTRY_BYTES <= LONG_BYTES:
+        limit = (
+            f"0 or in {ENTRY_BYTES + 1}..{ENTRY_BYTES + LONG_BYTES}: pass next of the previous page"
+        )
+        raise InvalidArgument(field="length of start", value=len(start), limit=limit)
 
 
 def _check_number(field: str, value: int, highest: int) -> None:

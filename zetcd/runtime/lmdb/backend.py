@@ -371,6 +371,17 @@ class LmdbReadTable:
             return []
         return list(islice(self._cursor.iternext_dup(), values_max))
 
+    def pairs_from(
+        self, first: tuple[bytes, bytes], stop: bytes | None, pairs_max: int
+    ) -> list[tuple[bytes, bytes]]:
+        """See `ReadTable.pairs_from`."""
+        cursor = self._cursor
+        key, value = first
+        if not (cursor.set_range_dup(key, value or b"\0") or cursor.set_range(key + b"\0")):
+            return []
+        pairs = list(islice(cursor.iternext(True, True), pairs_max))
+        return pairs if stop is None else pairs[: bisect_left(pairs, (stop, b""))]
+
     def count(self) -> int:
         """See `ReadTable.count`."""
         return self.transaction.stat(self.database)["entries"]
@@ -440,6 +451,9 @@ class _MissingTable:
         return []
 
     def values_from(self, key: bytes, value: bytes, values_max: int) -> list[bytes]:
+        return []
+
+    def pairs_from(self, first: Pair, stop: bytes | None, pairs_max: int) -> list[Pair]:
         return []
 
     def count(self) -> int:

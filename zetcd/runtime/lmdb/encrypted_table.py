@@ -102,6 +102,12 @@ class EncryptedReadTable:
         """See `ReadTable.values_from`; no plain table has it."""
         raise NotImplementedError
 
+    def pairs_from(
+        self, first: tuple[bytes, bytes], stop: bytes | None, pairs_max: int
+    ) -> list[tuple[bytes, bytes]]:
+        """See `ReadTable.pairs_from`; no plain table has it."""
+        raise NotImplementedError
+
     def count(self) -> int:
         """See `ReadTable.count`."""
         return self._table.count()

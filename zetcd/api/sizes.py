@@ -1,0 +1,62 @@
+"""Adds up the pages of `SizesRequest`, and keeps only the largest children."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from zetcd.messages.browse import ChildSize, SizesRequest, SizesResponse
+
+
+def size_of(child: ChildSize) -> int:
+    """Return the bytes of a child, live and history together."""
+    return child.live_bytes + child.history_bytes
+
+
+def _added(one: ChildSize, other: ChildSize) -> ChildSize:
+    return replace(
+        one,
+        keys=one.keys + other.keys,
+        live_bytes=one.live_bytes + other.live_bytes,
+        old_revisions=one.old_revisions + other.old_revisions,
+        history_bytes=one.history_bytes + other.history_bytes,
+    )
+
+
+class Largest:
+    """The largest children of a prefix: send `request` and `add` its answer, until `request` is None."""
+
+    def __init__(self, request: SizesRequest, limit: int) -> None:
+        """Begin with the first page; keep ``limit`` children, at least one."""
+        self.request: SizesRequest | None = request
+        #: Of all children, also those that are not kept.
+        self.total = ChildSize(request.prefix, is_prefix=True)
+        self.child_count = 0
+        self._limit = limit
+        self._complete: list[ChildSize] = []
+        #: The last child so far, if there is one. The next page may have more of it.
+        self._last: list[ChildSize] = []
+
+    @property
+    def children(self) -> list[ChildSize]:
+        """The largest first; those of equal size in the order of their keys."""
+        return self._largest(self._complete + self._last)
+
+    def add(self, page: SizesResponse) -> None:
+        """Take the answer to `request`."""
+        assert self.request is not None
+        self.total = _added(self.total, page.total)
+        self.child_count += page.child_count
+        children = [*self._last, *page.children]
+        if self._last and page.children:
+            last, first = children[:2]
+            if (last.key, last.is_prefix) == (first.key, first.is_prefix):
+                children[:2] = [_added(last, first)]
+                self.child_count -= 1
+        self._last = children[-1:]
+        self._complete = self._largest(self._complete + children[:-1])
+        smallest = size_of(self._complete[-1]) if len(self._complete) == self._limit else 0
+        following = replace(self.request, start=page.next, larger_than=smallest)
+        self.request = following if page.next else None
+
+    def _largest(self, children: list[ChildSize]) -> list[ChildSize]:
+        return sorted(children, key=size_of, reverse=True)[: self._limit]

@@ -1,0 +1,68 @@
+"""Finds the keys that contain a text, for one page. It reads the index, and no values."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from zetcd.gateway.reads.pages import Page, Readable
+from zetcd.gateway.reads.turn import Slice, Slices, Turn
+from zetcd.gateway.reads.walk import STEP_WORK, Walk
+from zetcd.messages.browse import FoundKey, SearchRequest, SearchResponse
+from zetcd.mvcc.budget import Meter
+from zetcd.mvcc.index_key import index_key
+from zetcd.mvcc.reading import SCANNED_KEYS_PER_WORK
+from zetcd.mvcc.revision import TOMBSTONE, decode_entry, entry_bound
+from zetcd.mvcc.view import Found
+
+#: What a key that was found counts beside its bytes.
+_FOUND_BYTES: Final = 48
+
+
+def search_keys(turn: Turn, request: SearchRequest, meter: Meter, readable: Readable) -> Slices:
+    """Read one page."""
+    turn.view.resolve_revision(request.revision)
+    walk = Walk(turn, request.prefix, request.start, meter, readable)
+    search = _Search(turn, request, Page(request.limit, meter))
+    yield from walk.steps(search.visit, has_history=False)
+    # A compaction may have overtaken it.
+    turn.view.resolve_revision(request.revision)
+    response = SearchResponse(
+        turn.header(), tuple(search.found), meter.keys, walk.next, walk.keys_left()
+    )
+    yield Slice(STEP_WORK, response, True)
+
+
+class _Search:
+    """One page while it is read."""
+
+    def __init__(self, turn: Turn, request: SearchRequest, page: Page) -> None:
+        self._turn = turn
+        self._request = request
+        self._page = page
+        self.found: list[FoundKey] = []
+
+    def visit(self, entries: list[Found], _is_continued: bool) -> tuple[int, int]:
+        """Take the keys that match, until the page is full."""
+        text, start = self._request.contains, len(self._request.prefix)
+        matches = [at for at, (key, _) in enumerate(entries) if key.find(text, start) >= 0]
+        work = len(entries) // SCANNED_KEYS_PER_WORK + len(matches)
+        for at in matches:
+            if (found := self._listed(*entries[at])) is not None:
+                if not self._page.add(len(found.key) + _FOUND_BYTES):
+                    return at, work
+                self.found.append(found)
+        return len(entries), work
+
+    def _listed(self, key: bytes, newest: bytes) -> FoundKey | None:
+        """Return a key as it is at the request's revision; None = it is not wanted."""
+        request, view = self._request, self._turn.view
+        entry: bytes | None = newest
+        if request.revision and newest < entry_bound(request.revision):
+            entry = view.index.seek_value(index_key(key), entry_bound(request.revision))
+        if entry is None:
+            return None
+        revision, _, _, _, flags = decode_entry(entry)
+        if not flags & TOMBSTONE:
+            return FoundKey(key, revision)
+        is_wanted = request.deleted and revision >= view.state.compact_revision
+        return FoundKey(key, revision, is_deleted=True) if is_wanted else None

@@ -1,0 +1,110 @@
+"""Adds up the keys and bytes of each child of a prefix, for one page.
+
+The keys of a child are adjacent, so only the child that is being counted takes memory.
+`zetcd.api.sizes` adds up the pages.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from zetcd.gateway.reads.children import prefix_of
+from zetcd.gateway.reads.pages import ITEMS_MAX, Page, Readable
+from zetcd.gateway.reads.turn import Slice, Slices, Turn
+from zetcd.gateway.reads.walk import STEP_WORK, Walk
+from zetcd.messages.browse import ChildSize, SizesRequest, SizesResponse
+from zetcd.mvcc.budget import Meter
+from zetcd.mvcc.index_key import PLAIN_BYTES_MAX
+from zetcd.mvcc.reading import BYTES_PER_WORK
+from zetcd.mvcc.record import HEADER_BYTES
+from zetcd.mvcc.revision import ENTRY_FLAGS, TOMBSTONE, record_key_of
+from zetcd.mvcc.view import Found
+
+#: What a child counts beside its key.
+_CHILD_BYTES: Final = 96
+
+
+def measure_children(turn: Turn, request: SizesRequest, meter: Meter, readable: Readable) -> Slices:
+    """Read one page."""
+    walk = Walk(turn, request.prefix, request.start, meter, readable)
+    sums = _Sums(turn, request, Page(ITEMS_MAX, meter))
+    yield from walk.steps(sums.visit, has_history=True)
+    sums.close(is_last=True)
+    total = ChildSize(request.prefix, True, *sums.total)
+    response = SizesResponse(
+        turn.header(), total, tuple(sums.children), sums.child_count, walk.next, walk.keys_left()
+    )
+    yield Slice(STEP_WORK, response, True)
+
+
+class _Sums:
+    """One page while it is read."""
+
+    def __init__(self, turn: Turn, request: SizesRequest, page: Page) -> None:
+        self._turn = turn
+        self._request = request
+        self._page = page
+        self.children: list[ChildSize] = []
+        self.child_count = 0
+        #: Keys, live bytes, old revisions and history bytes: of the page so far, and before the open child.
+        self.total = self._before = (0, 0, 0, 0)
+        #: The child that is being counted; empty = none.
+        self._name = b""
+        self._is_prefix = False
+        self._is_full = False
+
+    def visit(self, entries: list[Found], is_continued: bool) -> tuple[int, int]:
+        """Count entries until a step's work is done, or the page has no room for another child."""
+        record_of = self._turn.view.rev.get
+        keys, live_bytes, old_revisions, history_bytes = self.total
+        previous = entries[0][0] if is_continued else b""
+        taken = work = 0
+        for key, entry in entries:
+            if not (key.startswith(self._name) if self._is_prefix else key == self._name):
+                self.total = keys, live_bytes, old_revisions, history_bytes
+                if not self._open(key):
+                    break
+            size = len(record_of(record_key_of(entry)) or b"") - HEADER_BYTES
+            if key == previous or entry[ENTRY_FLAGS] & TOMBSTONE:
+                old_revisions += 1
+                history_bytes += size
+            else:
+                keys += 1
+                live_bytes += size
+            previous = key
+            taken += 1
+            work += 1 + size // BYTES_PER_WORK
+            if work >= STEP_WORK:
+                break
+        self.total = keys, live_bytes, old_revisions, history_bytes
+        return taken, work
+
+    def _open(self, key: bytes) -> bool:
+        """Begin the child that has this key, unless the page could not list it."""
+        self.close()
+        request = self._request
+        if len(key) <= PLAIN_BYTES_MAX:
+            prefix = prefix_of(key, request.prefix, request.separator)
+        else:
+            # The index has no order behind this head, so it ends every name.
+            head = key[: max(PLAIN_BYTES_MAX, len(request.prefix))]
+            prefix = prefix_of(head, request.prefix, request.separator) or head
+        name = prefix or key
+        if self._is_full or (self.children and len(name) + _CHILD_BYTES > self._page.bytes_left):
+            self._is_full = True
+            return False
+        self._name, self._is_prefix, self._before = name, bool(prefix), self.total
+        self.child_count += 1
+        return True
+
+    def close(self, *, is_last: bool = False) -> None:
+        """End the open child. The first and the last are always listed: other pages may have more of them."""
+        if not self._name:
+            return
+        total, before = self.total, self._before
+        size = total[1] - before[1] + total[3] - before[3]
+        if is_last or not self.children or size > self._request.larger_than:
+            self._page.add(len(self._name) + _CHILD_BYTES)
+            numbers = [now - then for now, then in zip(total, before, strict=True)]
+            self.children.append(ChildSize(self._name, self._is_prefix, *numbers))
+        self._name, self._is_prefix = b"", False

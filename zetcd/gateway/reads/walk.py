@@ -1,0 +1,139 @@
+"""Walks over the index entries that a caller may read below a prefix, for one page of sizes or of a search.
+
+Invariants
+    - A visitor sees whole keys, and only those that the caller may read. So does ``next``: it is the index key and
+      the entry that were visited last.
+    - No revision is held, so a compaction cannot end a walk. Each key is seen as it is when its turn comes.
+    - Keys come in the order of the index: those that share their first 470 bytes are adjacent, in any order.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from typing import Final, TypeAlias
+
+from zetcd.auth.ranges import FROM_KEY, Ranges
+from zetcd.gateway.reads.pages import Readable
+from zetcd.gateway.reads.turn import Slice, Slices, Turn
+from zetcd.mvcc.budget import Meter
+from zetcd.mvcc.index_key import PLAIN_BYTES_MAX, TO_END, scan_bounds
+from zetcd.mvcc.reading import BYTES_PER_WORK
+from zetcd.mvcc.record import key_of
+from zetcd.mvcc.revision import ENTRY_BYTES, record_key_of
+from zetcd.mvcc.view import Found
+from zetcd.watch.interval import prefix_end
+
+#: Work of one step and of a whole page, as `zetcd.mvcc.reading` counts it.
+STEP_WORK: Final = 200
+PAGE_WORK: Final = 50_000
+#: What each step reports: half of a turn. So a turn has two steps, and writes wait for no more.
+_STEP_COST: Final = 2_000
+_BATCH_ENTRIES: Final = 200
+_SEEK_WORK: Final = 4
+#: Ranges, and keys at the edges of each, that are looked at to estimate how many keys are left.
+_ESTIMATED_RANGES: Final = 8
+_ESTIMATED_KEYS: Final = 2_048
+
+#: Takes keys with one entry each, and whether the first key is that of the last entry before.
+#: Returns how many of them it took, and the work. Taking none ends the page.
+Visitor: TypeAlias = Callable[[list[Found], bool], tuple[int, int]]
+
+
+class Walk:
+    """The walk of one page."""
+
+    def __init__(
+        self, turn: Turn, prefix: bytes, start: bytes, meter: Meter, readable: Readable
+    ) -> None:
+        """Begin behind ``start``, which is ``next`` of the previous page."""
+        self._turn = turn
+        self._meter = meter
+        self._prefix = prefix
+        self._allowed = Ranges((low, high or FROM_KEY) for low, high in readable)
+        #: The index key and the entry that were passed last.
+        self._place, self._entry = start[:-ENTRY_BYTES], start[-ENTRY_BYTES:]
+        spans = _index_spans(prefix, readable)
+        self._spans = deque(each for each in spans if each[1] is None or self._place < each[1])
+        self._visited = b""
+        self._wanted = _BATCH_ENTRIES
+        self._work = 0
+        #: Where the next page starts; empty = there is none.
+        self.next = b""
+
+    def steps(self, visit: Visitor, *, has_history: bool) -> Slices:
+        """Visit the newest entry of each key; with ``has_history`` all of them, the newest first."""
+        step_end = STEP_WORK
+        while self._spans and not self.next:
+            if self._work >= step_end:
+                yield Slice(_STEP_COST)
+                step_end = self._work + STEP_WORK
+            self._work += _SEEK_WORK
+            if entries := self._following(has_history=has_history):
+                self._advance(entries, visit)
+            else:
+                self._spans.popleft()
+
+    def keys_left(self) -> int:
+        """Estimate how many live keys follow this page."""
+        total = 0
+        for low, high in list(self._spans)[:_ESTIMATED_RANGES]:
+            # Longer bounds may hold keys that the caller must not count.
+            if max(len(low), len(high or b"")) < PLAIN_BYTES_MAX:
+                first = max(low, self._place + b"\0")
+                total += self._turn.view.count_some(first, high, None, _ESTIMATED_KEYS)[0]
+        return total
+
+    def _following(self, *, has_history: bool) -> list[Found]:
+        index = self._turn.view.index
+        low, high = self._spans[0]
+        if not has_history:
+            return index.first_items(max(low, self._place + b"\0"), high, self._wanted)
+        return index.pairs_from(
+            max((low, b""), (self._place, self._entry + b"\0")), high, self._wanted
+        )
+
+    def _advance(self, entries: list[Found], visit: Visitor) -> None:
+        """Pass the first entries, or end the page before them."""
+        found = self._readable(entries)
+        taken = 1
+        if found:
+            meter = self._meter
+            if meter.budget.keys:
+                found = found[: meter.budget.keys - meter.keys]
+            taken = work = 0
+            if found and not (self._visited and self._work >= PAGE_WORK):
+                taken, work = visit(found, entries[0][0] == self._place)
+            if not taken:
+                self.next = self._visited
+                return
+            meter.visit(taken)
+            self._work += work
+            self._visited = b"".join(entries[taken - 1])
+        self._place, self._entry = entries[taken - 1]
+        self._wanted = min(_BATCH_ENTRIES, 2 * taken)
+
+    def _readable(self, entries: list[Found]) -> list[Found]:
+        """Return the entries before the first long key; or that one alone with its whole key, if it may be read."""
+        lengths = [len(place) for place, _ in entries]
+        if max(lengths) < PLAIN_BYTES_MAX:
+            return entries
+        if lengths[0] < PLAIN_BYTES_MAX:
+            return entries[: [each >= PLAIN_BYTES_MAX for each in lengths].index(True)]
+        entry = entries[0][1]
+        record = self._turn.view.rev.get_many([record_key_of(entry)])[0]
+        self._work += len(record) // BYTES_PER_WORK
+        key = key_of(record)
+        return [(key, entry)] if key.startswith(self._prefix) and self._allowed.covers(key) else []
+
+
+def _index_spans(prefix: bytes, readable: Readable) -> Readable:
+    """Return the parts of the index that hold the readable keys with a prefix."""
+    end = prefix_end(prefix)
+    spans: Readable = []
+    for low, high in readable:
+        first = max(low, prefix)
+        ends = [each for each in (high, end) if each is not None and each != TO_END]
+        if not ends or first < min(ends):
+            spans.append(scan_bounds(first, min(ends, default=TO_END)))
+    return spans
