@@ -11,6 +11,7 @@ One task for each resource repeats three steps. It remembers nothing between the
     decide          the order of the rules        rules/      the rules
     report          the status of the resource    manifests   pods, claims, services and the budget
     member_config   a member's TOML file          names       names, labels and URLs
+    placement       where a pod may run
 
-Not implemented: ephemeral storage and certificates of other issuers, which the chart has.
+Not implemented: ephemeral storage, which the chart has.
 """

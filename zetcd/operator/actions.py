@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from zetcd.messages.cluster import AlarmMember
 from zetcd.operator.spec import Json, Restore, Template
-from zetcd.operator.world import Claim, Pod, Record
+from zetcd.operator.world import Claim, Orphan, Pod, Record
 
 BUMP: Final = 1_000_000_000
 
@@ -30,6 +30,12 @@ class WriteObject(Action, frozen=True):
     kind: str
     name: str
     spec: Json
+
+
+class Adopt(Action, frozen=True):
+    """Make the resource the owner of an object."""
+
+    orphan: Orphan
 
 
 class NewAuthority(Action, frozen=True):

@@ -70,7 +70,7 @@ class Cluster:
         """Join the parts of ``world`` that belong to the incarnation in ``record``."""
         self.world, self.record, self.spec = world, record, record.accepted
         self.now, self.waits = world.now, world.waits
-        self.names = Names(world.name, world.namespace, self.spec.tls.mode != "Disabled")
+        self.names = Names.of(world.name, world.namespace, self.spec.tls)
         keys = self.spec.encryption.keys.name if self.spec.encryption else ""
         self.template = template_of(
             self.spec, world.key_digests.get(keys, record.applied.keys_digest)

@@ -47,6 +47,7 @@ CHORES: Final[tuple[Rule, ...]] = (
     certificates.renew,
     certificates.refresh,
     upkeep.write_objects,
+    upkeep.adopt,
     upkeep.label_pods,
     upkeep.mark_claims,
     upkeep.retain_volumes,

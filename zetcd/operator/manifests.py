@@ -11,15 +11,39 @@ from zetcd.durations import parse_duration
 from zetcd.operator import names as paths
 from zetcd.operator.actions import CreateJob, CreatePod
 from zetcd.operator.member_config import config_of
-from zetcd.operator.names import API_VERSION, CLUSTER_LABEL, ROLE_LABEL, Names, key_of
-from zetcd.operator.spec import Backup, Json, SecretName, Template
+from zetcd.operator.names import (
+    API_VERSION,
+    CLUSTER_LABEL,
+    MANAGED_BY,
+    ROLE_LABEL,
+    TLS_FILES,
+    Names,
+    key_of,
+)
+from zetcd.operator.placement import placement_of
+from zetcd.operator.spec import Backup, Json, SecretName, Spec, Template
 from zetcd.operator.world import Claim
 
 #: The fields of `Claim` that are stored as annotations.
 CLAIM_MARKS: Final = Claim.__struct_fields__[Claim.__struct_fields__.index("owner") :]
 MAIN_CONTAINER: Final = "zetcd"
 
-_USER: Final = 65532
+_SECURITY: Final = {
+    "runAsNonRoot": True,
+    "runAsUser": 65532,
+    "runAsGroup": 65532,
+    "fsGroup": 65532,
+    "fsGroupChangePolicy": "OnRootMismatch",
+    "seccompProfile": {"type": "RuntimeDefault"},
+}
+#: The fields of ``spec.pod`` that a pod's spec has unchanged.
+_COPIED: Final = (
+    "nodeSelector",
+    "tolerations",
+    "priorityClassName",
+    "serviceAccountName",
+    "imagePullSecrets",
+)
 _IDENTITY_PATH: Final = "/etc/zetcd/identity/identity"
 _CLIENT_PATH: Final = "/etc/zetcd/client"
 #: A member keeps its log for an archiver while this file exists.
@@ -50,11 +74,7 @@ class Owner(NamedTuple):
         """Return the metadata of an object that is deleted with the resource."""
         cluster = self.names.cluster
         owner = {"apiVersion": API_VERSION, "kind": "EtcdCluster", "name": cluster, "uid": self.uid}
-        common = {
-            "app.kubernetes.io/name": "zetcd",
-            "app.kubernetes.io/managed-by": "zetcd-operator",
-            CLUSTER_LABEL: cluster,
-        }
+        common = {"app.kubernetes.io/name": "zetcd", **MANAGED_BY, CLUSTER_LABEL: cluster}
         return {
             "name": name,
             "labels": (labels or {}) | common,
@@ -62,7 +82,7 @@ class Owner(NamedTuple):
         }
 
 
-def services(names: Names, *, has_native: bool) -> dict[tuple[str, str], Json]:
+def services(names: Names, spec: Spec) -> dict[tuple[str, str], Json]:
     """Return the specs of the service for clients, and of the one that names the members."""
 
     def ports(**numbers: int) -> list[Json]:
@@ -70,7 +90,8 @@ def services(names: Names, *, has_native: bool) -> dict[tuple[str, str], Json]:
             {"name": k, "port": v, "targetPort": v, "protocol": "TCP"} for k, v in numbers.items()
         ]
 
-    native = ports(native=paths.NATIVE_PORT) if has_native else []
+    native = ports(native=paths.NATIVE_PORT) if spec.native else []
+    families = msgspec.to_builtins(spec.service) or {}
     clients = {
         "type": "ClusterIP",
         "selector": _voters(names),
@@ -82,7 +103,10 @@ def services(names: Names, *, has_native: bool) -> dict[tuple[str, str], Json]:
         "selector": {CLUSTER_LABEL: names.cluster},
         "ports": ports(client=paths.CLIENT_PORT, peer=paths.PEER_PORT, metrics=paths.METRICS_PORT),
     }
-    return {("Service", names.headless): members, ("Service", names.cluster): clients}
+    return {
+        ("Service", names.headless): members | families,
+        ("Service", names.cluster): clients | families,
+    }
 
 
 def budget(names: Names, needed: int) -> dict[tuple[str, str], Json]:
@@ -128,13 +152,13 @@ def member_pod(owner: Owner, order: CreatePod) -> Json:
     pod.mount(
         str(config.parent), {"downwardAPI": {"items": [{"path": config.name, "fieldRef": source}]}}
     )
-    pod.equip_zetcdctl()
+    pod.equip_zetcdctl(name)
     command = ["zetcd", "supervise", paths.CONFIG_PATH]
     if template.backup is None:
         command = ["sh", "-c", _FORGET_ARCHIVE, "sh", *command]
     member = pod.container(MAIN_CONTAINER, command) | _ports_and_probes()
     if names.has_tls:
-        member["volumeMounts"].append(pod.volume(paths.TLS_PATH, _secret(names.member_secret)))
+        member["volumeMounts"].append(pod.volume(paths.TLS_PATH, _certificates(names)))
     if template.native is not None:
         keys = _secret(template.native.keys.name, is_optional=True)
         member["volumeMounts"].append(pod.volume(paths.NATIVE_PATH, keys))
@@ -143,7 +167,7 @@ def member_pod(owner: Owner, order: CreatePod) -> Json:
         "subdomain": names.headless,
         "containers": [member],
         "initContainers": [_sidecar(pod, template.backup)] if template.backup else [],
-        "affinity": {"podAntiAffinity": _anti_affinity(names, template)},
+        **placement_of(names, template),
     }
     marks = {
         "config": config_of(names, name, order.claim.incarnation, template, order.join),
@@ -179,7 +203,11 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
         pod.equip_backup(source.identity, backup)
         command = [*once, "zetcd", "backup", "restore", *given, "--above-archive", *founder]
     job = pod.container(MAIN_CONTAINER, command, source.credentials)
-    spec = {"containers": [job], "restartPolicy": "Never"}
+    spec = {
+        "containers": [job],
+        "restartPolicy": "Never",
+        **placement_of(owner.names, order.template, is_job=True),
+    }
     return pod.manifest(owner.names.job, "job", {"restore": order.restore.id}, spec)
 
 
@@ -209,10 +237,12 @@ class _Pod:
         """Add a volume for all containers that are made from now on."""
         self._mounts.append(self.volume(path, source))
 
-    def equip_zetcdctl(self) -> None:
+    def equip_zetcdctl(self, member: str) -> None:
         """Let ``kubectl exec POD -- zetcdctl`` work without flags."""
         names = self._owner.names
-        self._variables["ETCDCTL_ENDPOINTS"] = f"{names.scheme}://localhost:{paths.CLIENT_PORT}"
+        # Name servers lag behind new pods, but a provided certificate need not be valid for localhost.
+        host = names.host(member) if names.provided else "localhost"
+        self._variables["ETCDCTL_ENDPOINTS"] = f"{names.scheme}://{host}:{paths.CLIENT_PORT}"
         if names.has_tls:
             self.mount(_CLIENT_PATH, _secret(names.client_secret, is_optional=True))
             files = {"CACERT": "ca.crt", "CERT": "tls.crt", "KEY": "tls.key"}
@@ -246,12 +276,15 @@ class _Pod:
             "image": template.image or f"{self._owner.repository}:{template.version}",
             # The kubelet expands $(NAME) in a command.
             "command": [each.replace("$", "$$") for each in command],
-            "env": [{"name": key, "value": value} for key, value in self._variables.items()],
+            "env": [
+                *({"name": k, "value": v} for k, v in self._variables.items()),
+                *template.pod.env,
+            ],
             "envFrom": [{"secretRef": {"name": credentials.name, "optional": True}}]
             if credentials
             else [],
             "resources": template.pod.resources or default,
-            "volumeMounts": list(self._mounts),
+            "volumeMounts": [*self._mounts, *template.pod.volume_mounts],
             "terminationMessagePolicy": "FallbackToLogsOnError",
             "securityContext": {
                 "allowPrivilegeEscalation": False,
@@ -268,24 +301,18 @@ class _Pod:
         annotations = {key_of(key): value for key, value in marks.items() if value}
         annotations["kubectl.kubernetes.io/default-container"] = MAIN_CONTAINER
         metadata = self._owner.metadata(name, _foreign(settings.labels) | labels)
-        placement = msgspec.to_builtins(
-            msgspec.structs.replace(settings, labels={}, annotations={}, resources={})
-        )
+        copied = {k: v for k, v in msgspec.to_builtins(settings).items() if k in _COPIED}
         common = {
-            "volumes": self._volumes,
+            # The first claim is taken for the member's.
+            "volumes": [*self._volumes, *settings.volumes],
+            # The user's sidecars start before the archiver and stop after it, because it may need them.
+            "initContainers": [*settings.init_containers, *spec.get("initContainers", ())],
             "automountServiceAccountToken": False,
             "enableServiceLinks": False,
-            "securityContext": {
-                "runAsNonRoot": True,
-                "runAsUser": _USER,
-                "runAsGroup": _USER,
-                "fsGroup": _USER,
-                "fsGroupChangePolicy": "OnRootMismatch",
-                "seccompProfile": {"type": "RuntimeDefault"},
-            },
+            "securityContext": settings.security_context or _SECURITY,
         }
         metadata["annotations"] = _foreign(settings.annotations) | annotations
-        return {"metadata": metadata, "spec": placement | common | spec}
+        return {"metadata": metadata, "spec": copied | spec | common}
 
 
 def _foreign(marks: dict[str, str]) -> dict[str, str]:
@@ -295,6 +322,20 @@ def _foreign(marks: dict[str, str]) -> dict[str, str]:
 
 def _secret(name: str, *, is_optional: bool = False) -> Json:
     return {"secret": {"secretName": name, "defaultMode": 0o440, "optional": is_optional}}
+
+
+def _certificates(names: Names) -> Json:
+    """Return the volume with a member's certificates. Provided ones get the file names that issued ones have."""
+    if names.provided is None:
+        return _secret(names.member_secret)
+
+    def source(secret: str, *files: str) -> Json:
+        items = [{"key": key, "path": path} for key, path in zip(TLS_FILES, files, strict=True)]
+        return {"secret": {"name": secret, "items": items}}
+
+    peer = source(names.provided.peer, "peer-ca.crt", "peer.crt", "peer.key")
+    sources = [source(names.provided.server, *TLS_FILES), peer]
+    return {"projected": {"sources": sources, "defaultMode": 0o440}}
 
 
 def _sidecar(pod: _Pod, backup: Backup) -> Json:
@@ -311,9 +352,13 @@ def _sidecar(pod: _Pod, backup: Backup) -> Json:
         *(f"--recipient={each}" for each in backup.recipients),
     ]
     pod.equip_backup(backup.identity, backup)
-    resources = {"requests": {"cpu": "50m", "memory": "128Mi"}}
     container = pod.container("backup", command, backup.credentials)
-    return container | {"restartPolicy": "Always", "resources": resources}
+    resources = {"requests": {"cpu": "50m", "memory": "128Mi"}}
+    # A ResourceQuota on limits refuses a pod unless each container has them.
+    limits = container["resources"].get("limits", {})
+    if shared := {each: limits[each] for each in resources["requests"] if each in limits}:
+        resources["limits"] = shared
+    return container | {"restartPolicy": "Always", "resources": backup.resources or resources}
 
 
 def _ports_and_probes() -> Json:
@@ -332,24 +377,4 @@ def _ports_and_probes() -> Json:
         "startupProbe": probe("/livez", 2, 300),
         "livenessProbe": probe("/livez", 10, 12),
         "readinessProbe": probe("/readyz", 3, 5),
-    }
-
-
-def _anti_affinity(names: Names, template: Template) -> Json:
-    members = {
-        "matchLabels": {CLUSTER_LABEL: names.cluster},
-        "matchExpressions": [{"key": ROLE_LABEL, "operator": "NotIn", "values": ["job"]}],
-    }
-    spread = {
-        "kubernetes.io/hostname": template.spread.hosts,
-        "topology.kubernetes.io/zone": template.spread.zones,
-    }
-    terms = [(mode, {"labelSelector": members, "topologyKey": key}) for key, mode in spread.items()]
-    return {
-        "requiredDuringSchedulingIgnoredDuringExecution": [
-            t for mode, t in terms if mode == "Required"
-        ],
-        "preferredDuringSchedulingIgnoredDuringExecution": [
-            {"weight": 100, "podAffinityTerm": term} for mode, term in terms if mode == "Preferred"
-        ],
     }

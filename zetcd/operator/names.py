@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from ipaddress import ip_address
 from typing import Final, NamedTuple
+
+from zetcd.operator.spec import Tls, TlsSecrets
 
 GROUP: Final = "zetcd.dev"
 API_VERSION: Final = f"{GROUP}/v1alpha1"
 CLUSTER_LABEL: Final = f"{GROUP}/cluster"
 #: ``voter``, ``member`` (not known to vote) or ``job``.
 ROLE_LABEL: Final = f"{GROUP}/role"
+MANAGED_BY: Final = {"app.kubernetes.io/managed-by": "zetcd-operator"}
 
 CLIENT_PORT: Final = 2379
 PEER_PORT: Final = 2380
@@ -24,6 +28,8 @@ NATIVE_PATH: Final = "/etc/zetcd/native"
 BACKUP_PATH: Final = "/backup"
 #: The keys of the Secret in ``spec.native``: the members' secret key, and the clients' public ones.
 NATIVE_FILES: Final = ("members.key", "clients.pub")
+#: The keys of a Secret with a certificate.
+TLS_FILES: Final = ("ca.crt", "tls.crt", "tls.key")
 
 
 def key_of(field: str) -> str:
@@ -42,12 +48,31 @@ def number_of(member: str) -> int:
     return int(digits) if digits.isascii() and digits.isdigit() else -1
 
 
+def _as_read_back(host: str) -> str:
+    """Return a host as a certificate shows it. An address of IPv6 has several spellings.
+
+    >>> _as_read_back("fd00:0:0::07"), _as_read_back("example.org")
+    ('fd00::7', 'example.org')
+    """
+    try:
+        return str(ip_address(host))
+    except ValueError:
+        return host
+
+
 class Names(NamedTuple):
     """Derives every name from that of the resource."""
 
     cluster: str
     namespace: str
     has_tls: bool = True
+    #: None = the operator issues the certificates, or there are none.
+    provided: TlsSecrets | None = None
+
+    @classmethod
+    def of(cls, cluster: str, namespace: str, tls: Tls) -> Names:
+        """Return the names of a resource with this ``spec.tls``."""
+        return cls(cluster, namespace, tls.mode != "Disabled", tls.secrets)
 
     @property
     def headless(self) -> str:
@@ -67,7 +92,7 @@ class Names(NamedTuple):
     @property
     def client_secret(self) -> str:
         """The Secret with the certificate of the user root."""
-        return f"{self.cluster}-client"
+        return self.provided.client if self.provided else f"{self.cluster}-client"
 
     @property
     def job(self) -> str:
@@ -99,8 +124,9 @@ class Names(NamedTuple):
     def server_names(self, extra: tuple[str, ...]) -> tuple[str, ...]:
         """Return what the members' certificate is valid for."""
         service = f"{self.cluster}.{self.namespace}"
-        own = (self.cluster, service, f"{service}.svc", self.host("*"), "localhost", "127.0.0.1")
-        return tuple(sorted({*own, *extra}))
+        hosts = (f"{service}.svc", self.host("*"))
+        own = (self.cluster, service, *hosts, *(f"{each}.cluster.local" for each in hosts))
+        return tuple(sorted({*own, "localhost", "127.0.0.1", "::1", *map(_as_read_back, extra)}))
 
     def kubectl(self, arguments: str) -> str:
         """Return a command for this namespace."""

@@ -36,12 +36,22 @@ class Storage(SpecPart, frozen=True):
     keep_old_volumes: str = "24h"
 
 
+class TlsSecrets(SpecPart, frozen=True):
+    """The Secrets of another issuer, each with ``ca.crt``, ``tls.crt`` and ``tls.key``."""
+
+    peer: str
+    server: str
+    client: str
+
+
 class Tls(SpecPart, frozen=True):
     """The certificates."""
 
-    mode: Literal["Managed", "Disabled"] = "Managed"
+    mode: Literal["Managed", "Provided", "Disabled"] = "Managed"
     authority: int = 1
     extra_names: tuple[str, ...] = ()
+    #: With ``Provided``, and only then.
+    secrets: TlsSecrets | None = None
 
 
 class Encryption(SpecPart, frozen=True):
@@ -57,7 +67,7 @@ class Native(SpecPart, frozen=True):
 
 
 class PodSettings(SpecPart, frozen=True):
-    """What is copied into each pod."""
+    """What is copied into each pod. The fields have Kubernetes' own names and types."""
 
     labels: dict[str, str] = field(default_factory=dict)
     annotations: dict[str, str] = field(default_factory=dict)
@@ -67,6 +77,20 @@ class PodSettings(SpecPart, frozen=True):
     priority_class_name: str = ""
     service_account_name: str = ""
     image_pull_secrets: tuple[SecretName, ...] = ()
+    security_context: Json = field(default_factory=dict)
+    affinity: Json = field(default_factory=dict)
+    topology_spread_constraints: tuple[Json, ...] = ()
+    volumes: tuple[Json, ...] = ()
+    init_containers: tuple[Json, ...] = ()
+    #: These two are for each of zetcd's containers.
+    volume_mounts: tuple[Json, ...] = ()
+    env: tuple[Json, ...] = ()
+
+
+class Service(SpecPart, frozen=True):
+    """What is copied into both Services."""
+
+    ip_family_policy: Literal["SingleStack", "PreferDualStack", "RequireDualStack"]
 
 
 class Spread(SpecPart, frozen=True):
@@ -89,6 +113,8 @@ class Backup(SpecPart, frozen=True):
     window: str = "168h"
     base_every: str = "24h"
     prove_every: str = "24h"
+    #: Of the archiver's container.
+    resources: Json = field(default_factory=dict)
 
     @property
     def can_prove(self) -> bool:
@@ -145,6 +171,7 @@ class Spec(SpecPart, frozen=True):
     hibernated: bool = False
     backup: Backup | None = None
     restore: Restore | None = None
+    service: Service | None = None
 
 
 class Template(SpecPart, frozen=True):

@@ -173,6 +173,14 @@ class Bundle(Struct, frozen=True, kw_only=True):
     changed: float = 0
 
 
+class Orphan(Struct, frozen=True):
+    """An object that the operator has made, and that has no owner, as after ``--cascade=orphan``."""
+
+    kind: str
+    name: str
+    uid: str
+
+
 class SpecRefusal(Struct, frozen=True):
     """Why a spec is not applied."""
 
@@ -209,3 +217,4 @@ class World(Struct, frozen=True, kw_only=True):
     #: A linearizable member list. None = there is no leader, or it did not answer.
     members: tuple[Member, ...] | None = None
     alarms: tuple[AlarmMember, ...] = ()
+    orphans: tuple[Orphan, ...] = ()

@@ -117,11 +117,14 @@ spec:
                   description: The certificates.
                   type: object
                   default: {mode: Managed}
+                  x-kubernetes-validations:
+                    - rule: "has(self.secrets) == (self.mode == 'Provided')"
+                      message: write tls.secrets with the mode Provided, and only then
                   properties:
                     mode:
-                      description: With Managed, members and clients need certificates, which the operator issues and renews.
+                      description: With Managed, members and clients need certificates, which the operator issues and renews. With Provided, another issuer does.
                       type: string
-                      enum: [Managed, Disabled]
+                      enum: [Managed, Provided, Disabled]
                       default: Managed
                       x-kubernetes-validations:
                         - rule: self == oldSelf
@@ -133,10 +136,21 @@ spec:
                       maximum: 1000000
                       default: 1
                     extraNames:
-                      description: Further DNS names and IPv4 addresses at which clients reach the members.
+                      description: Further DNS names and IP addresses at which clients reach the members.
                       type: array
                       maxItems: 32
-                      items: {type: string, maxLength: 253, pattern: '^([*][.])?[a-z0-9]([-.a-z0-9]*[a-z0-9])?$'}
+                      items: {type: string, maxLength: 253, pattern: '^(([*][.])?[a-z0-9]([-.a-z0-9]*[a-z0-9])?|[0-9a-f]*:[0-9a-f]*:[:0-9a-f]+)$'}
+                    secrets:
+                      description: Secrets with ca.crt, tls.crt and tls.key, as cert-manager writes them. Members load a change without a restart.
+                      type: object
+                      required: [peer, server, client]
+                      x-kubernetes-validations:
+                        - rule: self == oldSelf
+                          message: "tls.secrets cannot be changed: change the content of the Secrets"
+                      properties:
+                        peer: {description: "For *.NAME-members.NAMESPACE.svc, as server and client. Its authority must sign nothing else.", type: string, maxLength: 253, pattern: *name}
+                        server: {description: "For that name, and NAME.NAMESPACE.svc.", type: string, maxLength: 253, pattern: *name}
+                        client: {description: "Of the user root, by the authority of server. The operator uses it.", type: string, maxLength: 253, pattern: *name}
                 encryption:
                   description: Encrypts the members' disks.
                   type: object
@@ -172,13 +186,36 @@ spec:
                     tolerations:
                       type: array
                       maxItems: 32
-                      items: {type: object, x-kubernetes-preserve-unknown-fields: true}
+                      items: &any {type: object, x-kubernetes-preserve-unknown-fields: true}
                     priorityClassName: {type: string, maxLength: 253}
                     serviceAccountName: {type: string, maxLength: 253}
                     imagePullSecrets:
                       type: array
                       maxItems: 16
                       items: {type: object, required: [name], properties: *secret}
+                    securityContext:
+                      description: A PodSecurityContext, in place of the default with the user, group and fsGroup 65532.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    affinity:
+                      description: An Affinity. It applies together with spec.spread.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      properties:
+                        podAntiAffinity:
+                          type: object
+                          additionalProperties: {type: array, items: *any}
+                    topologySpreadConstraints: {description: Without a labelSelector they count the cluster's members., type: array, maxItems: 8, items: *any}
+                    volumes: {description: Further Volumes., type: array, maxItems: 32, items: *any}
+                    volumeMounts: {description: Further VolumeMounts of zetcd's containers., type: array, maxItems: 32, items: *any}
+                    env: {description: Further EnvVars of zetcd's containers., type: array, maxItems: 64, items: *any}
+                    initContainers: {description: "Further Containers; sidecars have restartPolicy: Always.", type: array, maxItems: 8, items: *any}
+                service:
+                  description: Copied into both Services.
+                  type: object
+                  required: [ipFamilyPolicy]
+                  properties:
+                    ipFamilyPolicy: {type: string, enum: [SingleStack, PreferDualStack, RequireDualStack]}
                 spread:
                   description: Whether each member needs a node, and a zone, of its own.
                   type: object
@@ -238,6 +275,10 @@ spec:
                     window: {description: Every point of this time can be restored., type: string, default: 168h, maxLength: 24, x-kubernetes-validations: *duration}
                     baseEvery: {description: Time between base backups., type: string, default: 24h, maxLength: 24, x-kubernetes-validations: *duration}
                     proveEvery: {description: Time between test restores., type: string, default: 24h, maxLength: 24, x-kubernetes-validations: *duration}
+                    resources:
+                      description: Of the archiver's container. By default it requests 50m and 128Mi, and has the member's limits.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
                 restore:
                   description: Replaces the cluster's data, once for each id.
                   type: object

@@ -54,6 +54,12 @@ class Hands:
                 await kube.patch("EtcdCluster", namespace, self._world.name, patch)
             case a.WriteObject():
                 await self._write_object(action)
+            case a.Adopt(orphan):
+                owned = {
+                    "uid": orphan.uid,
+                    "ownerReferences": owner.metadata("")["ownerReferences"],
+                }
+                await kube.patch(orphan.kind, namespace, orphan.name, {"metadata": owned})
             case a.NewAuthority() | a.WriteBundle():
                 await self._write_certificates(action)
             case a.CreateClaim(claim):

@@ -77,6 +77,8 @@ def pod_of(source: Json) -> Pod:
     main: Json = next((each for each in containers if each["name"] == MAIN_CONTAINER), {})
     ready, ended = conditions.get("Ready", {}), _last_end(main)
     claims = (each.get("persistentVolumeClaim") for each in spec.get("volumes", ()))
+    # The sidecar of a service mesh keeps the pod of a job running for ever.
+    has_ended = spec.get("restartPolicy") == "Never" and "terminated" in main.get("state", {})
     return Pod(
         name=metadata["name"],
         uid=metadata["uid"],
@@ -95,7 +97,7 @@ def pod_of(source: Json) -> Pod:
         is_ready=ready.get("status") == "True",
         since=seconds_of(ready.get("lastTransitionTime") or metadata["creationTimestamp"]),
         is_terminating="deletionTimestamp" in metadata,
-        is_finished=status.get("phase") in ("Succeeded", "Failed"),
+        is_finished=has_ended or status.get("phase") in ("Succeeded", "Failed"),
         obstacle=_shown(_obstacle(conditions.get("PodScheduled", {}), containers)),
         restarts=main.get("restartCount", 0),
         exit_code=ended.get("exitCode"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
 from typing import Final
@@ -29,7 +30,12 @@ KINDS: Final = {
 }
 #: The apiserver is told this limit, too, so that it does not carry out a call long after it was given up.
 CALL_SECONDS: Final = 5
-_WATCH_SECONDS: Final = 600
+#: The limit of writes while admission is slow. A webhook that hangs is ignored after 30 s at most.
+SLOW_CALL_SECONDS: Final = 35
+#: Admission counts as slow for this time after the last write that was.
+_SLOW_SECONDS: Final = 600
+#: A connection that has died in silence looks like a watch without changes, so each watch is short.
+_WATCH_SECONDS: Final = 60
 _CALLS_AT_ONCE: Final = 8
 
 
@@ -77,21 +83,42 @@ class Kube:
         self._http = AsyncClient(config, ConnectionParams(timeout=httpx2.Timeout(CALL_SECONDS + 1)))
         #: Held by whoever makes calls for a resource; the lease does not wait for it.
         self.turns = asyncio.Semaphore(_CALLS_AT_ONCE)
+        #: Until this monotonic time, writes need `SLOW_CALL_SECONDS`.
+        self.slow_until = 0.0
+        #: The longest call that the Lease covers.
+        self.covered_seconds: float = CALL_SECONDS
 
     async def close(self) -> None:
         """Close the connections."""
         await self._http.aclose()
 
+    @contextmanager
+    def _limit(self, method: str, path: str) -> Iterator[float]:
+        """Give the seconds that a call may take, and note a write that needs more than the usual ones."""
+        if method == "GET":
+            yield CALL_SECONDS
+            return
+        began = time.monotonic()
+        # A late write of the Lease fails its precondition, and it is that write which extends the cover.
+        is_lease = path.startswith(f"apis/{KINDS['Lease'][0]}/")
+        longest = SLOW_CALL_SECONDS if is_lease else self.covered_seconds
+        try:
+            yield longest if began < self.slow_until else CALL_SECONDS
+        finally:
+            if (now := time.monotonic()) - began >= 0.9 * CALL_SECONDS:
+                self.slow_until = now + _SLOW_SECONDS
+
     async def _call(self, method: str, path: str, body: object = None, **params: str) -> Json:
         patch_type = "json-patch" if isinstance(body, list) else "merge-patch"
         content_type = f"application/{patch_type}+json" if method == "PATCH" else "application/json"
-        with _translated():
+        with _translated(), self._limit(method, path) as seconds:
             response = await self._http.request(
                 method,
                 path,
-                params={"timeout": f"{CALL_SECONDS}s", **params},
+                params={"timeout": f"{seconds}s", **params},
                 content=None if body is None else msgspec.json.encode(body),
                 headers={"Content-Type": content_type},
+                timeout=httpx2.Timeout(CALL_SECONDS + 1, read=seconds + 1),
             )
             response.raise_for_status()
             return msgspec.json.decode(response.content, type=Json)
@@ -138,7 +165,7 @@ class Kube:
         await self._call("POST", _path("Pod", namespace, f"{name}/eviction"), eviction)
 
     async def watch(self, kind: str, namespace: str, labels: str) -> AsyncIterator[Json]:
-        """Yield the metadata of every object, then of each one that changes, for some minutes."""
+        """Yield the metadata of every object, then of each one that changes, for a minute."""
         params = {"watch": "true", "labelSelector": labels, "timeoutSeconds": str(_WATCH_SECONDS)}
         only_metadata = {"Accept": "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1"}
         timeout = httpx2.Timeout(CALL_SECONDS, read=_WATCH_SECONDS + CALL_SECONDS)

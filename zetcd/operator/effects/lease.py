@@ -1,4 +1,8 @@
-"""Lets one of several operators work, by a Lease. It trusts its own clock, never the times in the Lease."""
+"""Lets one of several operators work, by a Lease. It trusts its own clock, never the times in the Lease.
+
+The Lease lasts four times as long as a call may. The holder begins calls only in the first half, so each has ended
+before another operator takes over. While a webhook hangs, writes need longer, and the holder first extends the Lease.
+"""
 
 from __future__ import annotations
 
@@ -12,14 +16,11 @@ from typing import Final
 
 import structlog
 
-from zetcd.operator.effects.kube import CALL_SECONDS, Kube, KubeError
+from zetcd.operator.effects.kube import CALL_SECONDS, SLOW_CALL_SECONDS, Kube, KubeError
 from zetcd.operator.spec import Json
 
 _NAME: Final = "zetcd-operator"
-#: Another operator takes a Lease that has not changed for this time.
-_DURATION_SECONDS: Final = 20
-#: No call begins later after a renewal, so each has ended before another operator takes over.
-_WORK_SECONDS: Final = _DURATION_SECONDS - 2 * CALL_SECONDS
+_CALLS_PER_DURATION: Final = 4
 _RENEW_SECONDS: Final = 2
 
 
@@ -33,7 +34,8 @@ class Lease:
         self._held_until = 0.0
         #: The resourceVersion that was last read or written, and since when it is known.
         self._seen = ("", 0.0)
-        self._is_taken = False
+        #: Another operator holds it until it has not changed for these seconds; 0 = none does.
+        self._taken_seconds = 0
         #: Counts how often it was acquired. A world that was observed in an earlier term is not acted on.
         self._terms = 0
 
@@ -62,11 +64,16 @@ class Lease:
         # The holder saves the read: its write is refused if the Lease has changed.
         exists = bool(self.term) or await self._read()
         began, now = time.monotonic(), datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
-        if self._is_taken and began - self._seen[1] < _DURATION_SECONDS:
+        if began - self._seen[1] < self._taken_seconds:
             return
+        call = SLOW_CALL_SECONDS if self._may_have_slow_calls() else CALL_SECONDS
+        duration = _CALLS_PER_DURATION * call
+        # Also if the answer to a write that shortens the Lease is lost.
+        self._kube.covered_seconds = min(self._kube.covered_seconds, call)
+        self._held_until = min(self._held_until, began + duration / 2)
         spec = {
             "holderIdentity": self._identity,
-            "leaseDurationSeconds": _DURATION_SECONDS,
+            "leaseDurationSeconds": duration,
             "renewTime": now,
         }
         if exists:
@@ -75,16 +82,25 @@ class Lease:
             written = await self._kube.create(
                 "Lease", self._namespace, {"metadata": {"name": _NAME}, "spec": spec}
             )
-        self._seen, self._is_taken = (written["metadata"]["resourceVersion"], began), False
+        self._seen, self._taken_seconds = (written["metadata"]["resourceVersion"], began), 0
         self._terms += not self.term
-        self._held_until = began + _WORK_SECONDS
+        self._held_until, self._kube.covered_seconds = began + duration / 2, call
+
+    def _may_have_slow_calls(self) -> bool:
+        until = self._kube.slow_until
+        return bool(until) and time.monotonic() < until + SLOW_CALL_SECONDS
 
     async def _read(self) -> bool:
         """Note who holds the Lease; return whether it exists. One that is deleted stays taken for its time."""
         found = await self._kube.get("Lease", self._namespace, _NAME)
         if found is not None and found["metadata"]["resourceVersion"] != self._seen[0]:
             self._seen = (found["metadata"]["resourceVersion"], time.monotonic())
-            self._is_taken = found["spec"].get("holderIdentity") not in (None, "", self._identity)
+            is_taken = found["spec"].get("holderIdentity") not in (None, "", self._identity)
+            is_long = (
+                found["spec"].get("leaseDurationSeconds", 0) > _CALLS_PER_DURATION * CALL_SECONDS
+            )
+            call = SLOW_CALL_SECONDS if is_long else CALL_SECONDS
+            self._taken_seconds = _CALLS_PER_DURATION * call if is_taken else 0
         return found is not None
 
     async def _write(self, spec: Json) -> Json:
@@ -92,8 +108,8 @@ class Lease:
         return await self._kube.patch("Lease", self._namespace, _NAME, patch)
 
     async def release(self) -> None:
-        """Let another operator take over at once."""
-        if self.term:
+        """Let another operator take over at once, unless a slow write may still be carried out."""
+        if self.term and not self._may_have_slow_calls():
             self._held_until = 0
             with suppress(KubeError):
                 await self._write({"holderIdentity": None})

@@ -13,7 +13,7 @@ import structlog
 
 from zetcd import __version__
 from zetcd.errors import ExitCode, ZetcdError
-from zetcd.operator.actions import NewAuthority, State, Step, WriteBundle, WriteObject
+from zetcd.operator.actions import Adopt, NewAuthority, State, Step, WriteBundle, WriteObject
 from zetcd.operator.decide import decide
 from zetcd.operator.effects import pki
 from zetcd.operator.effects.act import Hands, write_event, write_status
@@ -165,7 +165,7 @@ class Keeper:
             owner = Owner(
                 names_of(resource, spec), resource["metadata"]["uid"], operator.repository
             )
-            secrets = await self.observer.cached("Secret")
+            secrets = await self.observer.secrets(owner.names)
             world = await self.observer.objects(resource, spec, owner, secrets, operator.waits)
         with connected(
             owner.names, pki.files_of(secrets.get(owner.names.client_secret))
@@ -196,7 +196,7 @@ class Keeper:
             for action in step.actions:
                 if self._operator.lease.term != term:
                     return None
-                if isinstance(action, (WriteObject, NewAuthority, WriteBundle)):
+                if isinstance(action, (WriteObject, NewAuthority, WriteBundle, Adopt)):
                     self.observer.forget()
                 await hands.perform(action)
         except (KubeError, ZetcdError) as error:

@@ -17,14 +17,13 @@ from zetcd.client import AsyncClient, ClientOptions
 from zetcd.client.web import TlsOptions, WebAddress
 from zetcd.errors import NotConnected, ZetcdError
 from zetcd.operator.effects.pki import Files
-from zetcd.operator.names import CLIENT_PORT, METRICS_PORT, Names
+from zetcd.operator.names import CLIENT_PORT, METRICS_PORT, TLS_FILES, Names
 from zetcd.operator.world import Archive, MemberAnswer, Pod
 
 ASK_SECONDS: Final = 2.0
 _SAMPLE: Final = re.compile(
     r"^(zetcd_(?:archive|backup|certificate)_\w+)(\{.*\})? (\S+)$", re.MULTILINE
 )
-_CLIENT_FILES: Final = ("ca.crt", "tls.crt", "tls.key")
 
 
 class Members:
@@ -84,9 +83,9 @@ def connected(names: Names, files: Files) -> Iterator[Members]:
         tls = TlsOptions()
         if names.has_tls:
             directory = Path(stack.enter_context(TemporaryDirectory(prefix="zetcd-operator-")))
-            for name in _CLIENT_FILES:
+            for name in TLS_FILES:
                 (directory / name).write_bytes(files.get(name, b""))
-            ca, cert, key = (str(directory / name) for name in _CLIENT_FILES)
+            ca, cert, key = (str(directory / name) for name in TLS_FILES)
             tls = TlsOptions(ca_file=ca, cert_file=cert, key_file=key)
         yield Members(names, tls, stack)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 import httpx2
@@ -20,9 +20,19 @@ from zetcd.operator.effects.kube import Kube, KubeError
 from zetcd.operator.effects.members import ASK_SECONDS, Members, with_metrics
 from zetcd.operator.manifests import Owner
 from zetcd.operator.member_config import problems_of
-from zetcd.operator.names import CLUSTER_LABEL, NATIVE_FILES, Names
+from zetcd.operator.names import CLUSTER_LABEL, MANAGED_BY, NATIVE_FILES, TLS_FILES, Names
 from zetcd.operator.spec import Json, SecretName, Spec, digest_of, template_of
-from zetcd.operator.world import Claim, MemberAnswer, Node, Pod, SpecRefusal, Waits, World
+from zetcd.operator.world import (
+    Bundle,
+    Claim,
+    MemberAnswer,
+    Node,
+    Orphan,
+    Pod,
+    SpecRefusal,
+    Waits,
+    World,
+)
 
 #: Read again only after a change. No member is stopped or removed on account of these.
 CACHED_KINDS: Final = ("Service", "PodDisruptionBudget", "Secret")
@@ -57,6 +67,16 @@ class Observer:
             self._cache[kind] = found
         return found
 
+    async def secrets(self, names: Names) -> dict[str, Json]:
+        """Return the Secrets with the cluster's certificates. No watch tells of provided ones."""
+        if names.provided is None:
+            return await self.cached("Secret")
+        wanted = msgspec.structs.astuple(names.provided)
+        found = await asyncio.gather(
+            *(self._kube.get("Secret", self._namespace, each) for each in wanted)
+        )
+        return {name: each for name, each in zip(wanted, found, strict=True) if each is not None}
+
     async def objects(
         self, resource: Json, spec: Spec, owner: Owner, secrets: dict[str, Json], waits: Waits
     ) -> World:
@@ -84,7 +104,7 @@ class Observer:
             spec=spec,
             waits=waits,
             is_deleted="deletionTimestamp" in resource["metadata"],
-            refusal=await self._refusal(spec, owner) if is_new else None,
+            refusal=await self._refusal(spec, owner, secrets) if is_new else None,
             record=record,
             key_digests=await self._key_digests([spec, *([record.accepted] if record else [])]),
             pods=tuple(each for each in pods if each.incarnation),
@@ -92,8 +112,14 @@ class Observer:
             nodes=await self._nodes(spec, pods, claims),
             objects=objects,
             authority=pki.authority_of(secrets.get(names.authority_secret)),
-            member_bundle=pki.bundle_of(secrets.get(names.member_secret), is_of_members=True),
+            member_bundle=_member_bundle(names, secrets),
             client_bundle=pki.bundle_of(secrets.get(names.client_secret), is_of_members=False),
+            orphans=(
+                *_orphans("Pod", listed_pods),
+                *_orphans("Service", services.values()),
+                *_orphans("PodDisruptionBudget", budgets.values()),
+                *_orphans("Secret", () if names.provided else secrets.values()),
+            ),
         )
 
     async def _nodes(
@@ -114,7 +140,9 @@ class Observer:
                 digests[name] = digest_of(keys)
         return digests
 
-    async def _refusal(self, spec: Spec, owner: Owner) -> SpecRefusal | None:
+    async def _refusal(
+        self, spec: Spec, owner: Owner, secrets: dict[str, Json]
+    ) -> SpecRefusal | None:
         """Find out now what would otherwise show only after a member has been stopped."""
         template = template_of(spec)
         if problems := problems_of(owner.names, template):
@@ -124,6 +152,8 @@ class Observer:
             if found is None or (key and key not in found.get("data", {})):
                 what = f"the Secret {secret.name}" + (f" with the key {key}" if key else "")
                 return SpecRefusal("SecretMissing", f"spec.{field} needs {what}: create it")
+        if problem := _problem_of_provided(owner.names, secrets):
+            return SpecRefusal("CertificateInvalid", problem)
         claim = spec.backup.claim if spec.backup else ""
         if claim and await self._kube.get("PersistentVolumeClaim", self._namespace, claim) is None:
             return SpecRefusal(
@@ -142,8 +172,36 @@ class Observer:
         return None
 
 
+def _orphans(kind: str, objects: Iterable[Json]) -> Iterator[Orphan]:
+    """Yield the objects that the operator has made, and that have lost their owner."""
+    for metadata in (each["metadata"] for each in objects):
+        is_own = metadata["labels"].items() >= MANAGED_BY.items()
+        if is_own and not (metadata.get("ownerReferences") or "deletionTimestamp" in metadata):
+            yield Orphan(kind, metadata["name"], metadata["uid"])
+
+
+def _member_bundle(names: Names, secrets: dict[str, Json]) -> Bundle | None:
+    if names.provided is None:
+        return pki.bundle_of(secrets.get(names.member_secret), is_of_members=True)
+    return pki.provided_bundle(secrets.get(names.provided.peer), secrets.get(names.provided.server))
+
+
+def _problem_of_provided(names: Names, secrets: dict[str, Json]) -> str:
+    """Return why members could not reach each other, or the operator them; empty = no reason is known."""
+    if names.provided is None:
+        return ""
+    bundle, pods = _member_bundle(names, secrets), names.host("*")
+    if bundle is not None and pods in bundle.names:
+        return ""
+    both = f"{names.provided.peer} and {names.provided.server}"
+    return f"spec.tls.secrets: tls.crt of both {both} must be a certificate for the name {pods}"
+
+
 def _secrets_of(spec: Spec) -> Iterator[tuple[str, SecretName, str]]:
     """Yield field, Secret and key of what members need to start."""
+    provided = msgspec.structs.asdict(spec.tls.secrets) if spec.tls.secrets else {}
+    for use, name in provided.items():
+        yield from ((f"tls.secrets.{use}", SecretName(name), each) for each in TLS_FILES)
     if spec.encryption:
         yield "encryption.keys", spec.encryption.keys, "keys"
     if spec.native:
@@ -166,7 +224,7 @@ def spec_of(resource: Json) -> Spec:
 def names_of(resource: Json, spec: Spec) -> Names:
     """Return the names of a resource's objects."""
     metadata = resource["metadata"]
-    return Names(metadata["name"], metadata["namespace"], spec.tls.mode != "Disabled")
+    return Names.of(metadata["name"], metadata["namespace"], spec.tls)
 
 
 async def with_answers(world: World, members: Members, http: httpx2.AsyncClient) -> World:

@@ -61,17 +61,32 @@ def bundle_of(secret: Json | None, *, is_of_members: bool) -> Bundle | None:
             _pair(files, "peer")
             x509.load_pem_x509_certificates(files["peer-ca.crt"])
         leaf, trusted = _pair(files, "tls")[0], x509.load_pem_x509_certificates(files["ca.crt"])
-        names = [
-            each.value
-            for each in leaf.extensions
-            if isinstance(each.value, x509.SubjectAlternativeName)
-        ]
         return Bundle(
             trusted=tuple(map(_expiry, trusted)),
             issuer=number(secret or {}, "issuer"),
             expires=_expiry(leaf),
-            names=tuple(sorted(str(name.value) for each in names for name in each)),
+            names=_hosts(leaf),
             changed=number(secret or {}, "changed"),
+        )
+    return None
+
+
+def _hosts(certificate: x509.Certificate) -> tuple[str, ...]:
+    values = (each.value for each in certificate.extensions)
+    lists = (each for each in values if isinstance(each, x509.SubjectAlternativeName))
+    return tuple(sorted(str(name.value) for each in lists for name in each))
+
+
+def provided_bundle(peer: Json | None, server: Json | None) -> Bundle | None:
+    """Return what the members have from another issuer, whose authority is named 0; None = a Secret is unusable."""
+    with suppress(*_UNREADABLE):
+        leaves = [x509.load_pem_x509_certificate(files_of(e)["tls.crt"]) for e in (peer, server)]
+        return Bundle(
+            trusted=(0,),
+            issuer=0,
+            expires=min(map(_expiry, leaves)),
+            names=tuple(each for each in _hosts(leaves[0]) if each in _hosts(leaves[1])),
+            changed=max(each.not_valid_before_utc.timestamp() for each in leaves),
         )
     return None
 
@@ -197,6 +212,6 @@ def _name(common_name: str) -> x509.Name:
 
 def _general_name(host: str) -> x509.GeneralName:
     try:
-        return x509.IPAddress(ipaddress.IPv4Address(host))
+        return x509.IPAddress(ipaddress.ip_address(host))
     except ValueError:
         return x509.DNSName(host)

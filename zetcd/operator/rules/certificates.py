@@ -29,7 +29,7 @@ def is_changing(cluster: Cluster) -> bool:
 
 def renew(cluster: Cluster) -> Step | None:
     """Write the first Secret that is missing or due: the authority, the members', the client's."""
-    if not cluster.names.has_tls:
+    if cluster.spec.tls.mode != "Managed":
         return None
     authority, generation = cluster.world.authority, cluster.spec.tls.authority
     is_due = authority is not None and (

@@ -11,6 +11,7 @@ from zetcd.messages.cluster import AlarmType
 from zetcd.operator import manifests
 from zetcd.operator.actions import (
     Action,
+    Adopt,
     Defragment,
     DeleteClaim,
     Disarm,
@@ -44,7 +45,7 @@ _RETIRED_MAX: Final = 7
 
 def write_objects(cluster: Cluster) -> Step | None:
     """Write the services and the budget if they are missing or were edited."""
-    wanted = manifests.services(cluster.names, has_native=cluster.spec.native is not None)
+    wanted = manifests.services(cluster.names, cluster.spec)
     if cluster.leader:
         voters = cluster.voter_count
         needed = quorum_of(voters) if voters > 1 else 0
@@ -55,6 +56,12 @@ def write_objects(cluster: Cluster) -> Step | None:
         if not spec.items() <= cluster.world.objects.get((kind, name), {}).items()
     ]
     return step(State.UPDATING, "", *writes) if writes else None
+
+
+def adopt(cluster: Cluster) -> Step | None:
+    """Own what an earlier resource has left, so that it ends with this one. Not before this one uses the volumes."""
+    orphans = cluster.world.orphans if cluster.record.founded else ()
+    return step(State.UPDATING, "", *map(Adopt, orphans)) if orphans else None
 
 
 def label_pods(cluster: Cluster) -> Step | None:

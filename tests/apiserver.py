@@ -1,0 +1,137 @@
+"""A small stand-in for the apiserver on loopback: enough for the operator's calls and for Helm's `lookup`."""
+
+import json
+import threading
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import parse_qsl, urlsplit
+
+from zetcd.operator.effects.kube import KINDS
+
+_KINDS = KINDS | {"StatefulSet": ("apps/v1", "statefulsets"), "ConfigMap": ("v1", "configmaps")}
+_KIND_OF = {plural: kind for kind, (_, plural) in _KINDS.items()}
+
+
+def _discovery():
+    """Return the documents by which clients learn the kinds, by path."""
+    found = {"/version": {"major": "1", "minor": "34", "gitVersion": "v1.34.0"}}
+    groups = {}
+    for kind, (version, plural) in _KINDS.items():
+        path = f"/apis/{version}" if "/" in version else f"/api/{version}"
+        listed = {"kind": "APIResourceList", "groupVersion": version, "resources": []}
+        resource = {"name": plural, "kind": kind, "namespaced": True, "verbs": ["get", "list"]}
+        found.setdefault(path, listed)["resources"].append(resource)
+        if "/" in version:
+            group, _, number = version.partition("/")
+            groups[group] = {
+                "name": group,
+                "versions": [{"groupVersion": version, "version": number}],
+            }
+    return found | {"/api": {"versions": ["v1"]}, "/apis": {"groups": list(groups.values())}}
+
+
+class Apiserver:
+    """The objects of one namespace, and a clock that only a hanging webhook or the test moves."""
+
+    def __init__(self, kubeconfig):
+        self.kubeconfig = kubeconfig
+        self.objects = {}
+        self.now = 1000.0
+        #: Each write waits this long for a webhook whose failure is then ignored.
+        self.webhook_seconds = 0
+        self.closing = threading.Event()
+        self._version = 0
+
+    def monotonic(self):
+        return self.now
+
+    def put(self, body):
+        self._version += 1
+        metadata = body["metadata"]
+        metadata.setdefault("uid", f"uid-{self._version}")
+        metadata.setdefault("creationTimestamp", "2023-11-14T22:13:20Z")
+        metadata["resourceVersion"] = str(self._version)
+        self.objects[body["kind"], metadata["name"]] = body
+        return body
+
+    def answer(self, method, path, query, body):
+        """Return status and content."""
+        if path in (discovery := _discovery()):
+            return 200, discovery[path]
+        plural, _, name = path.partition("/namespaces/")[2].partition("/")[2].partition("/")
+        kind = _KIND_OF.get(plural)
+        if method != "GET":
+            limit = float(query["timeout"].removesuffix("s"))
+            self.now += min(limit, self.webhook_seconds)
+            if limit <= self.webhook_seconds:
+                return _failure(504, "Timeout")
+        if method == "POST":
+            return 201, body if "dryRun" in query else self.put(body | {"status": {}})
+        if kind and not name:
+            label = query.get("labelSelector", "").partition("=")[0]
+            items = [
+                each
+                for each in self.objects.values()
+                if each["kind"] == kind
+                and (not label or label in each["metadata"].get("labels", {}))
+            ]
+            return 200, {"apiVersion": _KINDS[kind][0], "kind": f"{kind}List", "items": items}
+        if (found := self.objects.get((kind, name))) is None:
+            return _failure(404, "NotFound")
+        return (200, found) if method == "GET" else self._patch(found, body)
+
+    def _patch(self, found, patch):
+        for key in ("uid", "resourceVersion"):
+            if patch["metadata"].get(key, found["metadata"][key]) != found["metadata"][key]:
+                return _failure(409, "Conflict")
+        return 200, self.put(found | {key: found[key] | part for key, part in patch.items()})
+
+
+def _failure(code, reason):
+    status = {"apiVersion": "v1", "kind": "Status", "status": "Failure"}
+    return code, status | {"code": code, "reason": reason, "message": reason}
+
+
+class _Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        url, apiserver = urlsplit(self.path), self.server.apiserver
+        query = dict(parse_qsl(url.query))
+        if "watch" in query:
+            # A connection that has died in silence.
+            apiserver.closing.wait()
+            return
+        body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "null")
+        code, content = apiserver.answer(self.command, url.path, query, body)
+        self.send_response(code)
+        self.send_header("Content-Type", "application/json")
+        self.end_headers()
+        self.wfile.write(json.dumps(content).encode())
+
+    do_POST = do_PATCH = do_GET  # noqa: N815
+
+    def log_message(self, *_):
+        pass
+
+
+@contextmanager
+def serving(directory):
+    """Give an apiserver; its kubeconfig is in ``directory``."""
+    with ThreadingHTTPServer(("127.0.0.1", 0), _Handler) as server:
+        server.apiserver = apiserver = Apiserver(directory / "kubeconfig")
+        config = {
+            "clusters": [
+                {"name": "a", "cluster": {"server": f"http://127.0.0.1:{server.server_port}"}}
+            ],
+            "users": [{"name": "a", "user": {"token": "test"}}],
+            "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}],
+            "current-context": "a",
+        }
+        apiserver.kubeconfig.write_text(json.dumps(config))
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
+        thread.start()
+        try:
+            yield apiserver
+        finally:
+            apiserver.closing.set()
+            server.shutdown()
+            thread.join()
