@@ -20,7 +20,7 @@ import msgspec
 import zmq
 
 from zetcd import __version__
-from zetcd.actors.actor import APPLY, AUDIT, PASSWORD, RAFT, SUPERVISOR, gateway_addresses
+from zetcd.actors.actor import APPLY, AUDIT, PASSWORD, RAFT, SNAPSHOT, SUPERVISOR, gateway_addresses
 from zetcd.actors.apply.entry_mark import EntryMark
 from zetcd.actors.apply.store_failures import distrust_store, note_death
 from zetcd.config import Config
@@ -260,6 +260,8 @@ class Supervisor:
         condition = self._health.viewed(view, samples, restarts, now, details)
         if condition is not None:
             self._mailbox.send(RAFT, condition)
+        for request in self._health.disarms(now):
+            self._mailbox.send(SNAPSHOT, request)
 
     def _look_up(self, wanted: NamesWanted) -> None:
         """Look names up for raft; one that has just started needs what is known already."""

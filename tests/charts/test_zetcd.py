@@ -113,6 +113,19 @@ def test_it_passes_lint_and_zetcd_accepts_what_it_writes(values):
     assert mounted == {"data", *(each["name"] for each in pod_of(objects)["spec"]["volumes"])}
 
 
+@pytest.mark.parametrize(
+    ("tag", "knows_it"),
+    [("", True), ("v0.10.1-rc1", True), ("0.3.0", False), ("latest", False), ("20261227", False)],
+)
+def test_only_releases_that_know_the_setting_disarm_nospace(tag, knows_it):
+    assert ("auto-disarm-nospace" in json.dumps(pod_of(render(image={"tag": tag})))) == knows_it
+
+
+def test_the_automatic_disarm_can_be_turned_off():
+    assert configs_of(render())[0].auto_disarm_nospace
+    assert not configs_of(render(config={"auto-disarm-nospace": False}))[0].auto_disarm_nospace
+
+
 def test_the_sidecar_and_the_restore_have_options_that_exist():
     containers = containers_of(render(**MATRIX["everything"]))
     assert list(containers) == ["restore", "backup", "zetcd"]

@@ -79,6 +79,24 @@ def test_the_slow_process_and_the_archive_are_shown_and_names_stay_text(page, no
     )
 
 
+@pytest.mark.parametrize(
+    ("words", "colour"),
+    [("store=50", "blue"), ("store=85", "warn"), ("store=100 alarm=NOSPACE", "bad")],
+)
+def test_the_bar_of_the_store_has_the_colour_of_the_verdict(page, node, words, colour):
+    verdict = assess(view_of(described(f"a leader {words}")), NOW)
+    open_with(page, node, [Overview(time=NOW, verdict=verdict)])
+    expected = page.evaluate(
+        """(name) => {
+          const probe = document.head.appendChild(document.createElement("span"));
+          probe.style.color = `var(--${name})`;
+          return getComputedStyle(probe).color;
+        }""",
+        colour,
+    )
+    expect(page.get_by_label("Share of the quota")).to_have_css("color", expected)
+
+
 def zetcdctl(*arguments):
     command = [sys.executable, "-m", "zetcd.ctl.main", "--command-timeout=60s", *arguments]
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout

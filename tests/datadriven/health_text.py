@@ -11,6 +11,7 @@ A line is a name and any of these words:
     unreached   it runs, and the judging member does not reach it
     lag=N  stalled=SECONDS  elections=N  restarts=N  fsync=MS  store=PERCENT  expires=DAYS
     alarm=NAME,NAME  version=V  url=URL  keyless=N  required
+    live=PERCENT  grows=LIVE,HISTORY (percent an hour)  compacts  disarms
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from __future__ import annotations
 import codecs
 
 from zetcd.messages.cluster import AlarmMember, AlarmType, Member
-from zetcd.messages.health import ClusterView, Follower, MemberReport, NodeCondition
+from zetcd.messages.health import ClusterView, Follower, MemberReport, NodeCondition, StoreSpace
 
 #: 2030-01-01.
 NOW = 1_893_456_000
@@ -56,6 +57,17 @@ class Described:
             is_behind=self.has("lag"),
         )
 
+    def space(self):
+        live, history = map(int, self.words.get("grows", "0,0").split(","))
+        return StoreSpace(
+            QUOTA * self.number("live") // 100 if self.has("live") else None,
+            3600 * (100 - self.number("store")) // (live + history) if self.has("grows") else None,
+            QUOTA * live // 100,
+            QUOTA * history // 100,
+            self.has("compacts"),
+            self.has("disarms"),
+        )
+
     def report(self, lines):
         leader = next((each for each in lines if each.has("leader")), None)
         alarms = [
@@ -73,6 +85,7 @@ class Described:
             (("apply-0", self.number("restarts")),),
             self.number("keyless"),
             self.has("required"),
+            space=self.space(),
         )
         followers = [each.follower() for each in lines if each is not self]
         return MemberReport(

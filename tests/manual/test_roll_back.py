@@ -40,6 +40,8 @@ def found_with_the_released_version(members: dict[str, Machine], directory: Path
     send_wheel(members, directory / "sources", directory / "wheel")
     for machine in members.values():
         machine.copy(ROOT / "deploy", f"{HOME}/deploy")
+        # As "Roll back" says, the released version refuses this setting.
+        machine.run(f"sed -i /^auto-disarm-nospace/d {HOME}/deploy/config.toml")
     _, install = CHAPTERS["Install"]
     start, name_endpoints, _ = CHAPTERS["Start"]
     for block in (install, *CHAPTERS["TLS"], start):

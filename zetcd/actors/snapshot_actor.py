@@ -1,6 +1,6 @@
 """A member's bulk work that must hold up nobody: checkpoints, snapshots, comparisons.
 
-Beside these it compacts history as ``auto-compaction-retention`` says.
+Beside these it compacts history as ``auto-compaction-retention`` says, and forecasts when the store is full.
 Reads the store in transactions beside apply, which alone writes it. Whatever it does is done in
 slices: it answers its neighbours in between. It may wait for a disk, though, as wal does.
 """
@@ -25,11 +25,13 @@ from zetcd.actors.snapshot.checkpointer import (
 from zetcd.actors.snapshot.client_snapshots import Backups
 from zetcd.actors.snapshot.divergence_check import DivergenceCheck
 from zetcd.actors.snapshot.replaced_stores import ReplacedStores
+from zetcd.actors.snapshot.space_watch import SpaceWatch
 from zetcd.actors.snapshot.transfer import SnapshotTransfer, listen_url
 from zetcd.config import Config
 from zetcd.errors import NotCapable
 from zetcd.keys.encryption import read_keys
 from zetcd.messages.base import Message
+from zetcd.messages.cluster import AlarmRequest
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.node import (
     ActorGone,
@@ -79,6 +81,7 @@ _Inbox = (
     | SnapshotRead
     | SnapshotFrame
     | StoreReplaced
+    | AlarmRequest
 )
 _GIVEN_UP: Final = "zetcd_copies_given_up_total"
 #: Decodes what this actor may receive.
@@ -141,6 +144,7 @@ class SnapshotActor(Actor):
         self._compaction = AutoCompaction(
             config, incarnation, now=clock.now(), send_to_raft=to_raft
         )
+        self._space = SpaceWatch(config, incarnation, clock=clock, send_to_raft=to_raft)
         self._checkpointer = Checkpointer(
             config,
             files,
@@ -184,6 +188,8 @@ class SnapshotActor(Actor):
             self._check.query(message, now)
         elif isinstance(message, HashAnswer):
             self._check.answer(message, now)
+        elif isinstance(message, AlarmRequest):
+            self._space.disarm(message)
         elif isinstance(message, LogSize):
             self._checkpointer.log_size(message)
         elif isinstance(message, SnapshotFetch):
@@ -212,6 +218,7 @@ class SnapshotActor(Actor):
         backend, source = (None, None) if self._store is None else self._store[:2]
         self._check.advance(backend, now)
         self._compaction.advance(backend, now)
+        self._space.advance(backend, now)
         self._checkpointer.advance(source, now)
         self._backups.advance(now)
         self._transfer.advance(now)
@@ -228,6 +235,7 @@ class SnapshotActor(Actor):
             self._compaction.wake_at(),
             self._removals.wake_at(),
             self._replaced.wake_at(),
+            self._space.wake_at(),
             self._sweep.wake_at(),
             self._transfer.wake_at(),
         )
@@ -241,7 +249,7 @@ class SnapshotActor(Actor):
             self._store = None
 
     def metrics(self) -> tuple[Figure, ...]:
-        """Return checkpoints for /metrics."""
+        """Return checkpoints and the forecast for /metrics."""
         return (
             histogram_sample(
                 "etcd_debugging_snap_save_total_duration_seconds", self._checkpointer.seconds
@@ -249,6 +257,7 @@ class SnapshotActor(Actor):
             sample(_GIVEN_UP, self._checkpointer.failed_count, "checkpoint"),
             sample(_GIVEN_UP, self._backups.failed_count, "client snapshot"),
             sample(_GIVEN_UP, self._transfer.failed_count, "received snapshot"),
+            *self._space.metrics(),
         )
 
     def facts(self) -> tuple[tuple[str, str], ...]:

@@ -135,6 +135,8 @@ class Config:
     snapshot_catchup_entries: int = setting(5000, "entries", low=0, high=100_000_000)
     #: Bytes of keys, values and history at which the alarm NOSPACE is raised; 0 = 2 GiB, negative = no limit.
     quota_backend_bytes: int = setting(0, "bytes", high=1 << 46)
+    #: Turn the alarm NOSPACE off once every member uses less than 80 % of its quota. etcd never does.
+    auto_disarm_nospace: bool = setting(False)
     #: Bytes of one request (etcd: 1.5 MiB); more than 10 MiB makes elections unstable.
     max_request_bytes: int = setting(
         1536 * KIB, "bytes; more than one batch holds", low=1 * KIB, high=32 * MIB

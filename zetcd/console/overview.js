@@ -133,10 +133,16 @@ function chartsView(overview, points) {
   );
 }
 
+/** The bar has the colour of the verdict's finding about space. */
+function spaceClass({ findings }) {
+  const has = (code) => findings.some((each) => each.code === code);
+  return has("alarm-nospace") ? ".bad" : has("space-low") ? ".warn" : "";
+}
+
 function storeView(overview) {
   const { seen_by: id, leader, term } = overview.verdict;
   const { store_bytes: used, quota_bytes: quota } = byId(overview, id) ?? {};
-  const meter = quota && h("progress", { value: used / quota, "aria-label": "Share of the quota" });
+  const meter = quota && h(`progress${spaceClass(overview.verdict)}`, { value: used / quota, "aria-label": "Share of the quota" });
   const compacted = overview.compact_revision;
   return section(
     "Store",

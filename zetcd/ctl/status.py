@@ -13,6 +13,7 @@ import msgspec
 
 from zetcd.ctl.cli import Cli, command, duration, emit
 from zetcd.ctl.exits import Exit
+from zetcd.ctl.largest_prefixes import show_largest_prefixes
 from zetcd.ctl.printer import unsupported
 from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
 from zetcd.health import Finding, Severity, Status, Step, Verdict, most_informed, unknown
@@ -98,6 +99,8 @@ def status(cli: Cli, *, check: bool, wait: float | None) -> int:
         emit(verdict_text(verdict).encode())
     if check or wait is not None:
         return EXIT_CODES[verdict.status]
+    if cli.flags.write_out != "json":
+        show_largest_prefixes(cli, verdict)
     return Exit.SUCCESS if any(each.verdict for each in answers) else Exit.BAD_CONNECTION
 
 

@@ -1,7 +1,8 @@
 """The quota: refuses what would grow a full store, and says when its alarm is due.
 
 Unlike in etcd, used pages are counted and not the size of the file: compaction makes room without a
-defragmentation. The alarm makes every member refuse. It stays until an administrator disarms it, as in etcd.
+defragmentation. The alarm makes every member refuse. It stays until an administrator disarms it, as in etcd,
+or a member does (`zetcd.health.disarm`).
 """
 
 from __future__ import annotations

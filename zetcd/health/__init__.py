@@ -16,6 +16,7 @@ Files
     `verdict` has the result, which is also the JSON. `roster` finds the state of each member, `findings` what
     is wrong and what to do, `assessment` the conclusion. `text` writes a verdict for people, in `words`. `replacement`
     finds the next step of replacing a member. `recent` keeps the last minutes of a counter.
+    `forecast` says when a store will be full, `space` what to do about it, and `disarm` when NOSPACE goes off.
     `downgrade` says whether a downgrade is ready.
     `overview` is what the console shows beside the verdict: `timeline` keeps its last hour and finds the slow process,
     `events` says what happened, and `overview_text` writes it for people.

@@ -10,6 +10,7 @@ from zetcd.health.replacement import refusal_to_replace
 from zetcd.health.roster import Roster, foreign_of, obstacle_of
 from zetcd.health.service import READ_LOG, START
 from zetcd.health.serving import Need
+from zetcd.health.space import space_findings
 from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step
 from zetcd.health.words import argument, counted, label, listed, timestamp
 from zetcd.messages.cluster import AlarmType
@@ -19,7 +20,6 @@ from zetcd.messages.request_text import printable
 #: A leader that has committed nothing for this time, though entries wait, counts as stalled.
 STALLED_SECONDS: Final = 5
 SLOW_FSYNC_MS: Final = 100
-_SPACE_LOW_PERCENT: Final = 80
 #: Within 15 minutes; the same as in deploy/alerts.yml.
 _MANY_ELECTIONS: Final = 4
 _MANY_RESTARTS: Final = 3
@@ -28,7 +28,6 @@ _CERTIFICATE_WARNING_SECONDS: Final = 7 * 86_400
 
 _START: Final = START
 _READ_LOG: Final = READ_LOG
-_COMPACT: Final = "zetcdctl compaction --physical current"
 _EXPORT: Final = "zetcdutl export --data-dir DIRECTORY kept.db"
 _OLD_DISK: Final = '"An old disk" in docs/troubleshooting.md'
 _LOST_QUORUM: Final = '"Lost quorum" in docs/troubleshooting.md'
@@ -41,9 +40,9 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *_contradictions(roster),
         *_leadership(roster),
         *_alarms(roster),
+        *space_findings(roster),
         *(each for member in roster.members for each in _of_member(member, roster)),
         *_long_entries(roster),
-        *_space(roster),
         *_encryption(roster),
         *_disks(roster),
         *_restarts(roster),
@@ -159,16 +158,6 @@ def _alarms(roster: Roster) -> Iterator[Finding]:
         text = f"The alarm CORRUPT is on{f' for {listed(named)}' if named else ''}."
         step = Step('Follow "Damaged data" in docs/troubleshooting.md before you disarm it.')
         yield Finding("alarm-corrupt", Severity.CRITICAL, text, (step,), _ids(named))
-    if any(each.alarm is AlarmType.NOSPACE for each in roster.alarms):
-        text = "The alarm NOSPACE is on: a store has reached its quota."
-        steps = (
-            Step("Delete keys that you do not need, or raise quota-backend-bytes."),
-            Step("Discard the history of all keys; watches that are behind then end:", _COMPACT),
-            Step("Then turn the alarm off:", "zetcdctl alarm disarm"),
-        )
-        # To disarm would turn CORRUPT off, too.
-        is_possible = roster.has_quorum and not corrupt
-        yield Finding("alarm-nospace", Severity.CRITICAL, text, steps if is_possible else ())
 
 
 # --- single members -------------------------------------------------------------------------------
@@ -262,22 +251,6 @@ def _long_entries(roster: Roster) -> Iterator[Finding]:
         step = Step("Wait, and restart no member: it would begin the request again.")
         severity = Severity.CRITICAL if is_leader_busy(roster) else Severity.WARNING
         yield Finding("long-entry", severity, text, (step,), _ids(list(busy)))
-
-
-def _space(roster: Roster) -> Iterator[Finding]:
-    if any(each.alarm is AlarmType.NOSPACE for each in roster.alarms):
-        return
-    shares = [
-        ((each.store_bytes or 0) * 100 // each.quota_bytes, each)
-        for each in roster.members
-        if each.quota_bytes
-    ]
-    full = [each for percent, each in shares if percent >= _SPACE_LOW_PERCENT]
-    if full:
-        percent, fullest = max(shares, key=lambda share: share[0])
-        text = f"The store of {label(fullest)} uses {percent} % of its quota."
-        step = Step("Delete keys, shorten auto-compaction-retention, or raise quota-backend-bytes.")
-        yield Finding("space-low", Severity.WARNING, text, (step,), _ids(full))
 
 
 def _encryption(roster: Roster) -> Iterator[Finding]:

@@ -25,6 +25,7 @@ The map (sender → receiver: messages)
     watch   → gateway     WatchDelivery
     watch   → apply, raft  WatchInterest
     raft   ↔ supervisor   ClusterView; NodeCondition
+    supervisor → snapshot  AlarmRequest
     gateway ↔ supervisor  OverviewQuery; OverviewAnswer
     raft    → everybody   LeaderInfo
     everybody ↔ supervisor  ActorReport, Drained; Shutdown, ActorGone

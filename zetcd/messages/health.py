@@ -37,6 +37,21 @@ class Service(Message, frozen=True):
     has_log_files: bool = False
 
 
+class StoreSpace(Message, frozen=True):
+    """What fills a member's store, and how fast. It names no key: anybody may read a verdict."""
+
+    #: The part of the store that live keys take. None = not measured: there is much room.
+    live_bytes: int | None = None
+    #: When the quota will be reached, and the growth that leads there. None = not within hours.
+    full_seconds: int | None = None
+    live_bytes_per_hour: int = 0
+    history_bytes_per_hour: int = 0
+    #: The member has ``auto-compaction-retention``.
+    compacts: bool = False
+    #: The member has ``auto-disarm-nospace``.
+    disarms: bool = False
+
+
 class NodeCondition(Message, frozen=True, tag=253):
     """supervisor → raft, when it changes: what the other actors have reported about this node."""
 
@@ -66,6 +81,7 @@ class NodeCondition(Message, frozen=True, tag=253):
     #: None = it keeps its log for no archive.
     archive: ArchiveCondition | None = None
     service: Service = Service()
+    space: StoreSpace = StoreSpace()
 
 
 class DowngradeProgress(Message, frozen=True, tag=199):

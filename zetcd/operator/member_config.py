@@ -10,7 +10,7 @@ from zetcd.config.rules import toml_of
 from zetcd.errors import ConfigError
 from zetcd.operator import names as paths
 from zetcd.operator.names import Names
-from zetcd.operator.spec import Json, Template
+from zetcd.operator.spec import Json, Template, release_of
 
 #: The operator depends on these, or derives them from other fields.
 _RESERVED: Final = (
@@ -79,6 +79,9 @@ def _table(
         "initial-cluster-token": incarnation,
         "quota-backend-bytes": template.quota_bytes,
     }
+    # Earlier releases refuse the setting; for them the operator disarms the alarm.
+    if release_of(template.version) >= (0, 4):
+        table.setdefault("auto-disarm-nospace", True)
     if join:
         table["join"] = [names.peer_url(each) for each in join]
     else:

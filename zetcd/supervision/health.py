@@ -8,10 +8,13 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.config import Config
+from zetcd.config.auto_compaction import parse_retention
 from zetcd.health import MemberState, Status, Verdict, Writes, assess, unknown
+from zetcd.health.disarm import AutoDisarm
 from zetcd.health.recent import Recent
-from zetcd.messages.cluster import AlarmMember, AlarmType
-from zetcd.messages.health import ClusterView, NodeCondition
+from zetcd.health.roster import roster_of
+from zetcd.messages.cluster import AlarmAction, AlarmMember, AlarmRequest, AlarmType
+from zetcd.messages.health import ClusterView, NodeCondition, StoreSpace
 from zetcd.messages.node import Figure
 from zetcd.messages.request_text import printable
 from zetcd.metrics import sample
@@ -23,6 +26,9 @@ _FSYNC: Final = "etcd_disk_wal_fsync_duration_seconds"
 _CERTIFICATES: Final = "zetcd_certificate_expiry_time_seconds"
 _LONG_ENTRY: Final = "zetcd_apply_long_entry_seconds"
 _WITHOUT_KEY: Final = "zetcd_encryption_members_without_key"
+_LIVE: Final = "zetcd_store_live_bytes"
+_FULL: Final = "zetcd_store_full_seconds"
+_GROWTH: Final = "zetcd_store_growth_bytes_per_second"
 _FSYNC_SECONDS: Final = 60.0
 #: One slow fdatasync of an idle member makes no slow disk.
 _FSYNCS_MIN: Final = 10
@@ -45,6 +51,9 @@ class NodeHealth:
         self._fsync_seconds = Recent(_FSYNC_SECONDS)
         self._fsync_count = Recent(_FSYNC_SECONDS)
         self._restarts: dict[str, Recent] = {}
+        self._disarm = AutoDisarm() if config.auto_disarm_nospace else None
+        kept = parse_retention(config.auto_compaction_mode, config.auto_compaction_retention)
+        self._compacts = bool(kept)
 
     def viewed(
         self,
@@ -63,12 +72,20 @@ class NodeHealth:
             now: monotonic seconds.
             details: whether this member wants those of the others, and its own.
         """
-        condition = self._condition(samples, restarts, now)
+        samples = tuple(samples)
+        condition = replace(self._condition(samples, restarts, now), space=self._space(samples))
         condition = replace(
             condition, wants_details=details[0], details=details[1], service=self._service
         )
         self._view = (replace(view, own=replace(view.own, condition=condition)), now)
         return None if condition == view.own.condition else condition
+
+    def disarms(self, now: float) -> tuple[AlarmRequest, ...]:
+        """Return the requests that turn NOSPACE off, if they are due; call it after each `viewed`."""
+        if self._disarm is None or self._view is None:
+            return ()
+        due = self._disarm.due(roster_of(self._view[0]), now)
+        return tuple(AlarmRequest(AlarmAction.DEACTIVATE, e.member_id, e.alarm) for e in due)
 
     def verdict(self, now: float, wall_seconds: float) -> Verdict:
         """Return this member's verdict on its cluster."""
@@ -80,6 +97,19 @@ class NodeHealth:
                 f"The raft process of {self._name} has been silent for {now - at:.0f} s."
             )
         return assess(view, wall_seconds)
+
+    def _space(self, samples: Iterable[Figure]) -> StoreSpace:
+        names = (_LIVE, _FULL, _GROWTH)
+        found = {(each.name, *each.labels): each.value for each in samples if each.name in names}
+        live, full = found.get((_LIVE,)), found.get((_FULL,))
+        return StoreSpace(
+            None if live is None else int(live),
+            None if full is None else int(full),
+            int(3600 * found.get((_GROWTH, "live"), 0)),
+            int(3600 * found.get((_GROWTH, "history"), 0)),
+            compacts=self._compacts,
+            disarms=self._disarm is not None,
+        )
 
     def _condition(
         self, samples: Iterable[Figure], restarts: Mapping[str, int], now: float

@@ -45,7 +45,13 @@
   {{- /* A response that is built whole takes up to three times its size: an eighth of the limit, at most the default. */}}
   {{- $_ := set $gateway "write-response-bytes-max" (include "zetcd.memoryMebibytes" $ | mul 131072 | min 1073741824) }}
 {{- end }}
-{{- $settings := mergeOverwrite (dict "gateway" $gateway) (deepCopy $.Values.config) $own }}
+{{- $defaults := dict "gateway" $gateway }}
+{{- /* Releases before 0.4.0 refuse this setting. A tag that is no version may be one of them. */}}
+{{- $release := $.Values.image.tag | default $.Chart.AppVersion | regexFind "^v?(0|[1-9][0-9]{0,2})\\.(0|[1-9][0-9]{0,2})\\b" }}
+{{- if and $release (semverCompare ">=0.4" $release) }}
+  {{- $_ := set $defaults "auto-disarm-nospace" true }}
+{{- end }}
+{{- $settings := mergeOverwrite $defaults (deepCopy $.Values.config) $own }}
 {{- /* Not toToml, which writes the whole numbers of values as floats. */}}
 {{- range $key, $value := $settings }}
   {{- if not (kindIs "map" $value) }}

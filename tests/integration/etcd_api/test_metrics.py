@@ -20,6 +20,9 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
 _SAMPLE = re.compile(r"([a-z_][a-z0-9_]*)(\{[^}]*\})? (\S+)")
 
+#: Only a store that fills has them; `tests/unit/actors/snapshot/test_space_watch.py` looks at them.
+OF_FULL_STORES = {name for name in DEFINITIONS if name.startswith("zetcd_store_")}
+
 #: These are above 0 only when something goes wrong or is under way.
 OF_TROUBLE = {
     # `test_logins.py` looks at it: nobody logs in while authentication is off.
@@ -64,10 +67,12 @@ OF_TROUBLE = {
     *OF_ARCHIVES,
     "zetcd_backup_failing_tasks",
     "zetcd_auth_bcrypt_seconds",
+    *OF_FULL_STORES,
 }
 
 #: Their labels say what went wrong, or nobody counts them here.
 WITHOUT_SERIES = {
+    *OF_FULL_STORES,
     "etcd_debugging_server_alarms",
     "etcd_server_learner_promote_failures",
     "zetcd_archive_lag_seconds",

@@ -116,6 +116,16 @@ def test_a_wrong_config_is_refused_with_what_to_write(config, advice):
     assert advice in found if advice else not found
 
 
+@pytest.mark.parametrize(
+    ("version", "config", "expected"),
+    [("0.3.0", "", None), ("0.4.0", "", True), ("0.4.0", "auto-disarm-nospace = false", False)],
+)
+def test_only_releases_that_know_the_setting_disarm_nospace(version, config, expected):
+    template = replace(TEMPLATE, version=version, config=config)
+    table = tomllib.loads(config_of(NAMES, "main-0", "z1", template, ()))
+    assert table.get("auto-disarm-nospace") is expected
+
+
 def test_the_native_protocol_has_its_keys_in_the_member_s_container_only():
     template = replace(TEMPLATE, native=Native(SecretName("keys")))
     parsed = parse_config(config_of(NAMES, "main-1", "z1", template, ("main-0",)))

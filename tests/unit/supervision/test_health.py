@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.datadriven.health_text import NOW, described, view_of
 from zetcd.config import config_from_table
 from zetcd.health import Status, Writes
-from zetcd.messages.cluster import AlarmMember, AlarmType
+from zetcd.messages.cluster import AlarmAction, AlarmMember, AlarmRequest, AlarmType
 from zetcd.messages.node import Figure
 from zetcd.supervision.health import NodeHealth, verdict_metrics
 
@@ -37,6 +37,25 @@ def test_alarms_and_certificates_come_from_the_actors_metrics():
     assert verdict.writes is Writes.REFUSED
     assert Figure("zetcd_cluster_status", 1, ("unavailable",)) in verdict_metrics(verdict)
     assert Figure("zetcd_cluster_writable", 0) in verdict_metrics(verdict)
+
+
+def test_only_a_member_with_the_setting_disarms_nospace():
+    samples = (
+        Figure("etcd_debugging_server_alarms", 1, ("a2", "NOSPACE")),
+        Figure("etcd_mvcc_db_total_size_in_use_in_bytes", 4096),
+    )
+
+    def requests(node):
+        found = []
+        for now in range(8):
+            node.viewed(VIEW, samples, {}, now)
+            found += node.disarms(now)
+        return found
+
+    assert requests(health()) == []
+    assert requests(NodeHealth(config_from_table({"auto-disarm-nospace": True}))) == [
+        AlarmRequest(AlarmAction.DEACTIVATE, 0xA2, AlarmType.NOSPACE)
+    ]
 
 
 def test_restarts_and_slow_fsyncs_are_forgotten_in_time():

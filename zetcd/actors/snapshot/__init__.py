@@ -5,6 +5,7 @@ How it works
     `client_snapshots` makes the snapshots that clients save,
     `replaced_stores` removes the files that defragmentations have replaced,
     `divergence_check` compares members by the hashes of `hash_jobs`, and `auto_compaction` proposes compactions.
+    `space_watch` forecasts when the store is full, with what `store_measure` finds in it.
 
 Not implemented
     Sending snapshots to a store. Continuous backup is a separate process: `zetcd.backup`.

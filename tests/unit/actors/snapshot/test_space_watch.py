@@ -1,0 +1,49 @@
+"""What the snapshot actor finds in a store reaches the verdict, without the name of any key."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from tests.datadriven.health_text import NOW, described, view_of
+from tests.doubles.backend import MemoryBackend
+from tests.doubles.clock import ManualClock
+from tests.unit.mvcc.small_store import SmallStore
+from zetcd.actors.snapshot.space_watch import SpaceWatch
+from zetcd.config import config_from_table
+from zetcd.messages.node import Figure
+from zetcd.supervision.health import NodeHealth
+
+CONFIG = config_from_table({"quota-backend-bytes": 2**22})
+
+
+def finding_after(minutes, key_of):
+    """Write 20 kB a minute; return the verdict's only finding."""
+    backend, clock = MemoryBackend(), ManualClock()
+    store = SmallStore(backend)
+    watch = SpaceWatch(CONFIG, 1, clock=clock, send_to_raft=[].append)
+    for minute in range(minutes):
+        store.put(key_of(minute), bytes(20_000))
+        watch.advance(backend, 60 * minute)
+        while watch.wake_at() < float("inf"):
+            watch.advance(backend, 60 * minute)
+    used = Figure("etcd_mvcc_db_total_size_in_use_in_bytes", backend.size().used_bytes)
+    node = NodeHealth(CONFIG)
+    node.viewed(view_of(described("a leader")), (used, *watch.metrics()), {}, 0)
+    verdict = node.verdict(0, NOW)
+    assert b"secret" not in msgspec.json.encode(verdict)
+    (finding,) = verdict.findings
+    return finding
+
+
+@pytest.mark.parametrize(
+    ("key_of", "what", "advises_compaction"),
+    [
+        (lambda minute: b"secret/%d" % minute, "Live keys grow", False),
+        (lambda _: b"secret/one", "History grows", True),
+    ],
+)
+def test_the_verdict_says_what_grows_and_when_the_store_is_full(key_of, what, advises_compaction):
+    finding = finding_after(90, key_of)
+    assert f"{what}: at 1.1 MiB an hour, it is full in about " in finding.text
+    assert any("compaction" in each.command for each in finding.steps) == advises_compaction

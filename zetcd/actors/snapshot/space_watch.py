@@ -1,0 +1,139 @@
+"""Connects `zetcd.health.forecast` to a store, and proposes the end of the alarm NOSPACE.
+
+Part of the snapshot actor. Only a store that is nearly full or grows fast is measured, which reads all of it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+import structlog
+
+from zetcd.actors.snapshot.store_measure import StoreMeasure
+from zetcd.apply.alarms import load_alarms
+from zetcd.config import Config
+from zetcd.config.auto_compaction import REVISION, parse_retention
+from zetcd.health.forecast import Forecast, Forecaster, Reading, Retention
+from zetcd.messages.base import Message
+from zetcd.messages.cluster import AlarmRequest
+from zetcd.messages.codec import encode
+from zetcd.messages.node import ActorRole, Figure, Origin, ProposalBatch, Propose
+from zetcd.metrics import sample
+from zetcd.mvcc.backend import Backend
+from zetcd.mvcc.compaction import is_compacting
+from zetcd.mvcc.state import load_state
+from zetcd.runtime.clock import Clock
+
+_READ_SECONDS: Final = 2.0
+#: Between two measurements: at least this time, and this multiple of the CPU time that one takes.
+_REST_SECONDS_MIN: Final = 30.0
+_REST_RATIO: Final = 50
+#: Under an alarm somebody waits for the result, and only deletions and compactions change it.
+_REST_RATIO_IN_ALARM: Final = 2
+#: The pause after a slice, as a multiple of its time.
+_PAUSE_RATIO: Final = 2
+_GROWTH: Final = "zetcd_store_growth_bytes_per_second"
+
+
+class SpaceWatch:
+    """Follows the size of the store. The owner calls `advance` once a turn, and at least every few seconds."""
+
+    def __init__(
+        self,
+        config: Config,
+        incarnation: int,
+        *,
+        clock: Clock,
+        send_to_raft: Callable[[Message], bool],
+    ) -> None:
+        """Start without a past."""
+        self._origin = Origin(
+            config.member_id(), ActorRole.SNAPSHOT, 0, incarnation, config.start_id
+        )
+        self._clock = clock
+        self._send = send_to_raft
+        quota_bytes = config.quota_bytes() or 0
+        self._forecaster = Forecaster(quota_bytes, _retention_of(config), clock.now())
+        self._forecast: Forecast | None = None
+        self._read_at = clock.now() if quota_bytes else float("inf")
+        self._measure: StoreMeasure | None = None
+        self._slice_at = 0.0
+        #: Of the newest measurement: the store when it began, when it ended, and its CPU time.
+        self._measured_store = Reading(0, 0)
+        self._measured_at = float("-inf")
+        self._measure_seconds = 0.0
+        self._last_batch_id = 0
+
+    def disarm(self, request: AlarmRequest) -> None:
+        """Propose what the supervisor has decided; it asks again if this is lost."""
+        self._last_batch_id += 1
+        batch = ProposalBatch(self._origin, self._last_batch_id, (request,), is_internal=True)
+        structlog.get_logger().info("every member has room", disarms=request.alarm.name)
+        self._send(Propose(self._last_batch_id, encode(batch)))
+
+    def advance(self, backend: Backend | None, now: float) -> None:
+        """Read the size if that is due, and do a slice of a measurement."""
+        if backend is None:
+            self._measure, self._measured_store = None, Reading(0, 0)
+            return
+        if now >= self._read_at:
+            self._read_at = now + _READ_SECONDS
+            self._read(backend, now)
+        if self._measure is not None and now >= self._slice_at:
+            self._step(self._measure, backend, now)
+
+    def wake_at(self) -> float:
+        """Return when the next slice is due. Reading the size wakes nobody: the actor's reports do."""
+        return float("inf") if self._measure is None else self._slice_at
+
+    def metrics(self) -> tuple[Figure, ...]:
+        """Return what is known, for /metrics and for the verdict."""
+        live_bytes, forecast = self._forecaster.live_bytes, self._forecast
+        samples = [] if live_bytes is None else [sample("zetcd_store_live_bytes", live_bytes)]
+        if forecast is not None:
+            samples += [
+                sample("zetcd_store_full_seconds", forecast.full_seconds),
+                sample(_GROWTH, forecast.live_bytes_per_second, "live"),
+                sample(_GROWTH, forecast.history_bytes_per_second, "history"),
+            ]
+        return tuple(samples)
+
+    def _read(self, backend: Backend, now: float) -> None:
+        with backend.read() as transaction:
+            state, has_alarm = load_state(transaction), bool(load_alarms(transaction))
+        used_bytes = backend.size().used_bytes
+        reading = Reading(
+            used_bytes, state.current_revision, state.compact_revision, is_compacting(state)
+        )
+        self._forecaster.read(reading, now)
+        self._forecast = self._forecaster.forecast(now)
+        if self._measure is None and self._is_measuring_due(reading, now, has_alarm=has_alarm):
+            self._measure = StoreMeasure()
+            self._measured_store, self._measure_seconds = reading, 0.0
+
+    def _is_measuring_due(self, reading: Reading, now: float, *, has_alarm: bool) -> bool:
+        is_known = reading == self._measured_store and self._forecaster.live_bytes is not None
+        if is_known or not self._forecaster.needs_measuring:
+            return False
+        rest = max(_REST_SECONDS_MIN, _REST_RATIO * self._measure_seconds)
+        if has_alarm:
+            rest = _REST_RATIO_IN_ALARM * self._measure_seconds
+        return now >= self._measured_at + rest
+
+    def _step(self, measure: StoreMeasure, backend: Backend, now: float) -> None:
+        began = self._clock.worked()
+        with backend.read() as transaction:
+            is_done = measure.step(transaction)
+        seconds = self._clock.worked() - began
+        self._measure_seconds += seconds
+        self._slice_at = self._clock.now() + _PAUSE_RATIO * seconds
+        if is_done:
+            self._forecaster.measured(measure.live_bytes, measure.history_bytes, now)
+            self._measure, self._measured_at = None, now
+
+
+def _retention_of(config: Config) -> Retention:
+    kept = parse_retention(config.auto_compaction_mode, config.auto_compaction_retention)
+    is_counted = config.auto_compaction_mode == REVISION
+    return Retention(revisions=int(kept)) if is_counted else Retention(seconds=kept)

@@ -1,0 +1,44 @@
+"""Adds up the live keys and the history of a whole store in slices, as ``zetcdctl du`` does."""
+
+from __future__ import annotations
+
+import sys
+from typing import Final
+
+from zetcd.config.sections import GatewayConfig
+from zetcd.gateway.reads.sizes import measure_children
+from zetcd.gateway.reads.turn import Slices, Turn
+from zetcd.messages.browse import SizesRequest, SizesResponse
+from zetcd.messages.limits import Budget
+from zetcd.mvcc.backend import ReadTransaction
+from zetcd.mvcc.budget import Meter
+from zetcd.mvcc.view import View
+
+#: About what a change takes beside its key and value: headers, and its entry in the index.
+_CHANGE_BYTES: Final = 100
+
+
+class StoreMeasure:
+    """One pass over a store."""
+
+    def __init__(self) -> None:
+        """Start at the first key."""
+        self.live_bytes = 0
+        self.history_bytes = 0
+        self._turn = Turn(GatewayConfig())
+        self._start = b""
+        self._slices: Slices | None = None
+
+    def step(self, transaction: ReadTransaction) -> bool:
+        """Do about a millisecond of work; return whether the sums are complete."""
+        self._turn.transaction, self._turn.view = transaction, View(transaction)
+        if self._slices is None:
+            request = SizesRequest(separator=b"/", start=self._start, larger_than=sys.maxsize)
+            self._slices = measure_children(self._turn, request, Meter(Budget()), [(b"\0", None)])
+        page = next(self._slices).response
+        if not isinstance(page, SizesResponse):
+            return False
+        self.live_bytes += page.total.live_bytes + _CHANGE_BYTES * page.total.keys
+        self.history_bytes += page.total.history_bytes + _CHANGE_BYTES * page.total.old_revisions
+        self._start, self._slices = page.next, None
+        return not page.next
