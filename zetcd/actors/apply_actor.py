@@ -119,9 +119,11 @@ _APPLIED_INTERVAL_SECONDS: Final = 0.02
 _DEFERRED_MAX: Final = 16_384
 #: Messages of raft that are handled in a pause: they do not touch the store.
 _TAKEN_IN_PAUSE: Final = (StorageApply, LivenessQuery, LeaderQuery, LeaderInfo)
-#: The size of the store is measured again after this many times the duration of the last measurement: that walks the
+#: The size of the store is measured again after this many times the CPU time of the last measurement: that walks the
 #: list of free pages, for some milliseconds if a long copy has held them, and a batch may wait.
 _SIZE_PAUSE: Final = 500
+#: The size that people and the verdict see is never older than this.
+_SIZE_SECONDS_MAX: Final = 5.0
 _OS_FILES: Final = OSFileSystem()
 
 
@@ -540,10 +542,10 @@ class ApplyActor(Actor):
     def report(self, now: float) -> None:
         """See `Actor.report`."""
         if now >= self._next_size and not self._long.pauses:
-            began = self.clock.now()
+            began = self.clock.worked()
             self._size = self._backend.size()
-            ended = self.clock.now()
-            self._next_size = ended + _SIZE_PAUSE * (ended - began)
+            pause = _SIZE_PAUSE * (self.clock.worked() - began)
+            self._next_size = now + min(pause, _SIZE_SECONDS_MAX)
         super().report(now)
 
     def metrics(self) -> tuple[Figure, ...]:
