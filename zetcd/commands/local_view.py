@@ -28,10 +28,10 @@ _COLUMNS: Final = (
     "clients",
     "writes/s",
     "CPU %",
-    "RSS MiB",
+    "mem MiB",
     "pid",
 )
-_LEFT_OUT_FIRST: Final = ("RSS MiB", "CPU %", "applied", "term", "clients", "commit", "writes/s")
+_LEFT_OUT_FIRST: Final = ("mem MiB", "CPU %", "applied", "term", "clients", "commit", "writes/s")
 
 
 class LocalView(Protocol):
@@ -222,6 +222,6 @@ def _row(status: NodeStatus, writes_per_second: float) -> tuple[str, ...]:
         str(status.fact_sum("gateway", "sessions")),
         f"{writes_per_second:.0f}",
         f"{sum(actor.cpu_percent for actor in status.actors):.0f}",
-        f"{sum(actor.rss_bytes for actor in status.actors) / _MIB:.0f}",
+        f"{sum(actor.memory_bytes for actor in status.actors) / _MIB:.0f}",
         str(status.pid),
     )

@@ -198,7 +198,7 @@ def node_table(status: NodeStatus, *, is_narrow: bool = False) -> Table:
         table = Table(title=escape(title), title_justify="left")
     table.add_column("actor", no_wrap=is_narrow)
     table.add_column("state", no_wrap=is_narrow)
-    for heading in ("pid", "up", "CPU %", "CPU s", "RSS MiB", "fds", "threads", "restarts"):
+    for heading in ("pid", "up", "CPU %", "CPU s", "mem MiB", "fds", "threads", "restarts"):
         table.add_column(heading, justify="right", no_wrap=is_narrow)
     if not is_narrow:
         table.add_column("facts", overflow="fold")
@@ -245,7 +245,8 @@ def _cells(actor: ActorStatus) -> tuple[str, ...]:
         duration(actor.uptime_seconds),
         f"{actor.cpu_percent:.1f}",
         f"{actor.cpu_seconds:.1f}",
-        f"{actor.rss_bytes / _MIB:.1f}",
+        # A member before 0.3.0 tells only the latter.
+        f"{(actor.memory_bytes or actor.rss_bytes) / _MIB:.1f}",
         str(actor.fds),
         str(actor.threads),
         str(actor.restarts),

@@ -236,8 +236,16 @@ def test_the_demo_shows_the_state_and_commands_that_work_and_no_log(cluster: Loc
 
 def status_of(name: str, *, state: str = "ready", term: int = 3, requests: int = 0) -> NodeStatus:
     apply = ActorStatus("apply-0", facts={"applied": "41", "requests": str(requests)})
-    gateway = ActorStatus("gateway-0", facts={"sessions": "5"}, rss_bytes=3 << 20, cpu_percent=7)
-    raft = ActorStatus("raft-0", facts={"committed": "42"}, rss_bytes=2 << 20, cpu_percent=2)
+    gateway = ActorStatus(
+        "gateway-0",
+        facts={"sessions": "5"},
+        rss_bytes=30 << 20,
+        memory_bytes=3 << 20,
+        cpu_percent=7,
+    )
+    raft = ActorStatus(
+        "raft-0", facts={"committed": "42"}, rss_bytes=30 << 20, memory_bytes=2 << 20, cpu_percent=2
+    )
     return NodeStatus(
         name=name,
         member_id="1",
@@ -311,6 +319,13 @@ def test_the_plain_view_shows_changes_only(capsys: pytest.CaptureFixture[str]) -
     ]
 
 
+def test_the_memory_of_a_member_counts_shared_pages_once() -> None:
+    console = Console(width=120)
+    with console.capture() as capture:
+        console.print(cluster_table([NodeReply("a", status_of("a"))], WriteRates(), 0.0, 120))
+    assert capture.get().split()[-2:] == ["5", "77"]
+
+
 def test_a_narrow_terminal_gets_fewer_columns_and_whole_pids() -> None:
     reply = NodeReply(
         "node0", NodeStatus("node0", "a", "b", "0", 1_234_567, "ready", 1, "leader", "a", 7, "/d")
@@ -321,7 +336,7 @@ def test_a_narrow_terminal_gets_fewer_columns_and_whole_pids() -> None:
             console.print(cluster_table([reply], WriteRates(), 0.0, width))
         head, row = capture.get().splitlines()
         assert row.rstrip().endswith("1234567")
-        assert ("RSS MiB" in head) == has_memory
+        assert ("mem MiB" in head) == has_memory
 
 
 def test_a_resized_terminal_is_cleared_and_drawn_again(
