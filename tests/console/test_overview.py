@@ -97,6 +97,26 @@ def test_the_bar_of_the_store_has_the_colour_of_the_verdict(page, node, words, c
     expect(page.get_by_label("Share of the quota")).to_have_css("color", expected)
 
 
+def test_an_archive_is_listed_once_with_all_of_its_members(page, node):
+    def details(name, lag, archive):
+        return MemberDetails(
+            id=name,
+            uptime_seconds=1,
+            memory_bytes=0,
+            connections=0,
+            fsync_ms=None,
+            processes=(),
+            archive=Archive(lag, NOW, 0, "never proved", False, (), archive),
+        )
+
+    members = (details("x", 300, "one"), details("y", 3, "one"), details("z", 5, "other"))
+    verdict = assess(view_of(described("a leader")), NOW)
+    open_with(page, node, [Overview(time=NOW, verdict=verdict, details=members)])
+    archives = page.locator("section:has(> h2:text-is('Archive')) dl")
+    expect(archives).to_have_count(2)
+    expect(archives.first.locator("dd")).to_contain_text(["x and y", "3 s", "x. Check that"])
+
+
 def zetcdctl(*arguments):
     command = [sys.executable, "-m", "zetcd.ctl.main", "--command-timeout=60s", *arguments]
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout

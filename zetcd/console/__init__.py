@@ -16,6 +16,7 @@ Files
     ``watch.js`` or ``leases.js``. ``api.js`` makes calls, ``session.js`` logs in and knows the permissions.
     ``value.js`` shows a value, ``kubernetes.js`` decodes objects by ``kubernetes.json``, ``diff.js`` compares and
     merges lines, ``editor.js`` edits a value, ``change.js`` writes and undoes, and ``format.js`` writes numbers.
+    ``asof.js`` turns a typed time into a revision.
 
 Not implemented
     Changing members, users and roles; deleting a prefix; revoking leases; searching in values.

@@ -2,7 +2,17 @@
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 // Characters that cannot be seen, or that turn text around.
-const HIDDEN = /(?![\n\t ])[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}]/gu;
+const HIDDEN = /(?![\n\t ])[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}]/u;
+// Those that show in their neighbours: in an emoji, after an Arabic letter that would join, after an Indic virama.
+const EMOJI = /(?=[^\0-\x7f]|.\ufe0f)\p{RGI_Emoji}/v;
+const ARABIC_BREAK = /(?<=(?![آأؤإاةدذرزوژڈڑۀۆۇۈۉۋےۓەء])[\p{L}&&\p{Script=Arabic}]\p{Mn}?)\u200c(?=\p{Script=Arabic})/v;
+const INDIC_JOINER = /(?<=[\u094d\u09cd\u0a4d\u0acd\u0b4d\u0bcd\u0c4d\u0ccd\u0d4d\u0dca])(?:\u200c|\u200d)(?=\p{L})/v;
+const SHOWN_OR_HIDDEN = new RegExp(
+  `${EMOJI.source}|${ARABIC_BREAK.source}|${INDIC_JOINER.source}|(${HIDDEN.source})`,
+  "gv",
+);
+// A longer name is shortened in lists, to about these many characters before and after the gap.
+const [NAME_MAX, HEAD, TAIL] = [100, 48, 24];
 const SEQUENCE = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[\x80-\xff]/g;
 
 export const hex = (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0");
@@ -36,10 +46,25 @@ export function lenient(bytes) {
 
 const codePoint = (character) => `\\u{${character.codePointAt(0).toString(16)}}`;
 
-export const spelled = (text) => text.replace(HIDDEN, (each) => (each === "\r" ? "\\r" : codePoint(each)));
+const spell = (found, hidden) => (!hidden ? found : hidden === "\r" ? "\\r" : codePoint(hidden));
+export const spelled = (text) => (HIDDEN.test(text) ? text.replace(SHOWN_OR_HIDDEN, spell) : text);
 
 /** Returns a key as one unambiguous line, which `parseName` reads back. */
 export const nameOf = (bytes) => spelled(lenient(bytes.replaceAll("\\", "\\\\")).replace(/[\n\t\r]/g, codePoint));
+
+/** Returns a key for a list: the middle of a long one is left out. */
+export function shortName(bytes) {
+  const name = nameOf(bytes);
+  if (name.length <= NAME_MAX) return name;
+  // Neither an escape nor an emoji is cut.
+  const parts = name.matchAll(/\\u\{\w+\}|\\x..|\\\\|(?=[^\0-\x7f])\p{RGI_Emoji}|.\p{M}?\u200c?/gsv);
+  let [head, tail] = ["", ""];
+  for (const { 0: part, index } of parts) {
+    if (index < HEAD) head += part;
+    else if (index >= name.length - TAIL) tail += part;
+  }
+  return `${head}…${tail}`;
+}
 
 export function parseName(text) {
   const escapes = /\\(?:\\|x([0-9a-f]{2})|u\{([0-9a-f]{1,5}|10[0-9a-f]{4})\})/gi;

@@ -1,7 +1,7 @@
 // Changes a key if it is still as the user saw it, and offers to undo that.
 
 import { announce, attempt, call, entryOf, get } from "./api.js";
-import { nameOf, toText } from "./bytes.js";
+import { shortName, toText } from "./bytes.js";
 import { button, command, confirmed, dialog, fill, h } from "./dom.js";
 import { leaseName, number } from "./format.js";
 import { allowChanges, session } from "./session.js";
@@ -15,7 +15,7 @@ export const notice = h("div", { role: "status", tabindex: -1 });
 
 function tell(tone, key, text, ...actions) {
   const close = button("Close", () => fill(notice), "quiet");
-  fill(notice, h(`div.banner.${tone}`, h("p", h("code", nameOf(key)), " ", text), h("div.row", actions, close)));
+  fill(notice, h(`div.banner.${tone}`, h("p", h("code", shortName(key)), " ", text), h("div.row", actions, close)));
   notice.focus();
 }
 
@@ -101,7 +101,7 @@ async function apply(key, seen, value, options) {
 
 export async function deleteKey(key, seen) {
   if (!(await allowChanges())) return;
-  const content = h("p", h("code", nameOf(key)), " will be deleted. You can undo that.");
+  const content = h("p", h("code", shortName(key)), " will be deleted. You can undo that.");
   if (await confirmed("Delete this key?", content, "Delete", "Keep it", "danger")) await apply(key, seen, null);
 }
 
@@ -162,7 +162,7 @@ export async function putBack(key, old) {
   if (session.mode !== "edit") return showCommand(title, key, old.value, seen, { lease, note });
   if (!(await allowChanges())) return;
   const content = [
-    h("p", h("code", nameOf(key)), seen ? " will change like this:" : " will be created again:"),
+    h("p", h("code", shortName(key)), seen ? " will change like this:" : " will be created again:"),
     await changeView(key, seen?.value ?? null, old.value),
     note,
   ];

@@ -1,6 +1,6 @@
 // Makes every element of the page. Strings become text nodes, with hidden characters spelled out.
 
-import { nameOf, spelled } from "./bytes.js";
+import { shortName, spelled } from "./bytes.js";
 
 const SVG = new Set(["svg", "path"]);
 const LOADING_MS = 300;
@@ -96,8 +96,8 @@ export function table(caption, headings, numbersFrom, rows) {
 }
 
 /** Returns a key for people, with line breaks allowed after its first slashes. */
-export function keyName(bytes) {
-  const parts = nameOf(bytes).split(/(?<=\/)/);
+export function keyName(bytes, write = shortName) {
+  const parts = write(bytes).split(/(?<=\/)/);
   return parts.map((part, place) => [part, place < BREAKS_MAX && h("wbr")]);
 }
 

@@ -1,7 +1,7 @@
 // One key: its value, and its history with the differences of each change.
 
 import { announce, get, read } from "./api.js";
-import { address } from "./bytes.js";
+import { address, nameOf } from "./bytes.js";
 import { deleteKey, putBack } from "./change.js";
 import { Region, button, fill, h, keyName, patch } from "./dom.js";
 import { Editor, editors } from "./editor.js";
@@ -138,7 +138,7 @@ export async function keyView(key, revision, signal) {
   const editor = !revision && editors.get(key);
   const gone = history.compacted ? ` What was before revision ${number(history.compacted)} has been compacted.` : "";
   return [
-    h("div.row.between", h("h2.key", { tabindex: -1 }, keyName(key)), actions(key, entry, revision)),
+    h("div.row.between", h("h2.key", { tabindex: -1 }, keyName(key, nameOf)), actions(key, entry, revision)),
     h("p.soft", summary(key, entry, revision)),
     editor ? editor.element : entry && (await valueView(key, entry.value)),
     h("h3", revision ? `History up to revision ${number(revision)}` : "History"),

@@ -1,12 +1,12 @@
 // The page Keys: one level of names on the left, the chosen key on the right.
 
 import { listen, read } from "./api.js";
-import { address, fromBase64, nameOf, parseName } from "./bytes.js";
-import { Region, button, command, dialog, field, fill, form, h, input } from "./dom.js";
+import { askPast, pastBanner } from "./asof.js";
+import { address, fromBase64, nameOf, parseName, shortName } from "./bytes.js";
+import { Region, button, command, fill, form, h, input } from "./dom.js";
 import { editors } from "./editor.js";
-import { clock, counted, number } from "./format.js";
+import { counted } from "./format.js";
 import { keyView, openEditor } from "./key.js";
-import { readOverview } from "./overview.js";
 import { explainer, mayWrite, session } from "./session.js";
 
 const PAGE_NAMES = 100;
@@ -26,11 +26,13 @@ function levelsOf(key, separator) {
 }
 
 /** Returns the place that an address names. A key alone is shown in its level. */
-function placeOf({ key = "", in: within, sep = "/", rev }) {
+function placeOf({ key = "", in: within, sep = "/", rev, at, upto }) {
   const separator = sep === "none" ? "" : (sep[0] ?? "/");
   const prefix = within ?? levelsOf(key, separator).at(-1) ?? "";
   const revision = /^\d{1,15}$/.test(rev) ? Number(rev) : 0;
-  const link = (changes) => address("keys", { in: prefix, sep: sep !== "/" && sep, rev: revision, ...changes });
+  // The typed time belongs to its revision.
+  const past = (changes) => (changes && "rev" in changes ? {} : { rev: revision, at, upto });
+  const link = (changes) => address("keys", { in: prefix, sep: sep !== "/" && sep, ...past(changes), ...changes });
   return { key, prefix, separator, revision, link };
 }
 
@@ -41,14 +43,14 @@ function crumbs({ prefix, separator, link }) {
     h(
       "a",
       { href: link({ in: level }), class: place ? "mono" : "root", "aria-current": level === prefix && "location" },
-      place ? nameOf(level.slice(levels[place - 1].length)) : "All keys",
+      place ? shortName(level.slice(levels[place - 1].length)) : "All keys",
     ),
   );
 }
 
 function childItem({ key: encoded, count, is_partial: isPartial }, { prefix, link }) {
   const key = fromBase64(encoded);
-  const name = h("span.mono", nameOf(key.slice(prefix.length)) || h("em", "the prefix itself"));
+  const name = h("span.mono", shortName(key.slice(prefix.length)) || h("em", "the prefix itself"));
   if (!count) return h("li", h("a.leaf", { href: link({ key }), "data-key": encoded }, name));
   return h(
     "li",
@@ -96,43 +98,12 @@ async function listView(place, beginning, signal) {
   return [list, end.element];
 }
 
-/** Returns links to some moments of the last hour, whose revisions the overview has. */
-async function moments(link, close) {
-  const { points, time, compact_revision: compacted } = await readOverview(0);
-  const kept = points.filter(([, revision]) => revision >= compacted);
-  const ago = (minutes) => kept.findLast(([at]) => at <= time - 60 * minutes) ?? kept[0];
-  const chosen = [...new Set([1, 5, 15, 30, 60].map(ago))].filter(Boolean);
-  const item = ([at, revision]) =>
-    h("li", h("a", { href: link({ rev: revision }), onclick: close }, clock(at)), ` revision ${number(revision)}`);
-  return h("ul.moments", chosen.map(item));
-}
-
-function askRevision(place) {
-  const link = (changes) => place.link({ key: place.key, ...changes });
-  return dialog("Show the keys as they were", (close) => {
-    const box = input({ type: "number", min: 1, required: true, value: place.revision || "" });
-    const times = h("div");
-    moments(link, close).then(
-      (list) => fill(times, list),
-      () => fill(times),
-    );
-    const submit = () => close((location.hash = link({ rev: box.valueAsNumber })));
-    return form(
-      "form.stack",
-      submit,
-      field("Revision", box),
-      times,
-      h("div.row.end", button("Cancel", close), h("button.primary", "Show")),
-    );
-  });
-}
-
 function tools(place) {
   const onchange = ({ target }) => (location.hash = place.link({ in: "", key: place.key, sep: target.value }));
   const options = SEPARATORS.map((each) => h("option", { selected: each === (place.separator || "none") }, each));
   const mayCreate = session.mode === "edit" && !place.revision && mayWrite();
   return [
-    button("As of…", () => askRevision(place)),
+    button("As of…", () => askPast(place)),
     mayCreate && button("New key", () => openEditor("", null, place.prefix)),
     h("label.small.soft.last", "Separator ", h("select", { onchange }, options)),
   ];
@@ -178,11 +149,7 @@ class KeysPage {
       fill(this.crumbs, crumbs(place));
       this.#loadList(focused);
     }
-    const now = h("a", { href: place.link({ key: place.key, rev: 0 }) }, "Back to now");
-    fill(
-      this.past,
-      place.revision > 0 && h("div.banner.past", h("p", `The keys as of revision ${number(place.revision)}.`), now),
-    );
+    fill(this.past, place.revision > 0 && pastBanner(place, parameters));
     fill(this.tools, tools(place));
     this.back.href = place.link();
     this.#markChosen();

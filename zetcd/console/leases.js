@@ -1,7 +1,7 @@
 // The page Leases: a page of leases with their remaining time, or one lease with its keys.
 
 import { attempt, read } from "./api.js";
-import { address, fromBase64, nameOf } from "./bytes.js";
+import { address, fromBase64, shortName } from "./bytes.js";
 import { Region, button, command, fill, h, table } from "./dom.js";
 import { UNKNOWN, counted, duration, leaseName, number, time } from "./format.js";
 import { explainer, session } from "./session.js";
@@ -12,7 +12,7 @@ const CALLS_AT_ONCE = 4;
 
 function keyLink(encoded) {
   const key = fromBase64(encoded);
-  return h("a.mono", { href: address("keys", { key }) }, nameOf(key));
+  return h("a.mono", { href: address("keys", { key }) }, shortName(key));
 }
 
 /** Returns an element for each lease, and fills them with the time that the leader says is left. */

@@ -156,25 +156,37 @@ function storeView(overview) {
   );
 }
 
-const lagView = (seconds) =>
-  seconds > ARCHIVE_LATE_SECONDS
-    ? h("strong.warn", duration(seconds), ". Check that zetcd backup run is running")
-    : known(seconds, duration);
+/** Returns one archive, of which each of these members has reported. */
+function oneArchive(reports) {
+  const all = reports.map((each) => each.archive);
+  // A change is archived as soon as any member has written it.
+  const lags = all.map((each) => each.lag_seconds).filter((each) => each !== null);
+  const lag = lags.length ? Math.min(...lags) : null;
+  const best = all.find((each) => each.lag_seconds === lag);
+  const late = reports.filter((each) => each.archive.lag_seconds > ARCHIVE_LATE_SECONDS).map((each) => each.name);
+  const failed = all.find((each) => each.has_proof_failed);
+  const gaps = Math.max(...all.map((each) => each.gaps));
+  const failing = [...new Set(all.flatMap((each) => each.failing))];
+  return facts([
+    ["Beside", listed(reports.map((each) => each.name))],
+    ["Lag", lag > ARCHIVE_LATE_SECONDS ? h("strong.warn", duration(lag)) : known(lag, duration)],
+    late.length > 0 && ["Behind", h("strong.warn", `${listed(late)}. Check that zetcd backup run is running`)],
+    ["Restorable from", best.window_start ? time(best.window_start) : "unknown"],
+    ["Gaps", gaps ? h("strong.warn", gaps) : "0"],
+    ["Proof", failed ? h("strong.bad", failed.proof) : best.proof],
+    failing.length > 0 && ["Fails", h("strong.bad", failing.join(", "))],
+  ]);
+}
 
 function archiveView(overview) {
-  const nameOf = (details) => label(byId(overview, details.id) ?? details);
-  const archiving = overview.details.filter((each) => each.archive);
-  const one = ({ archive, ...details }) =>
-    facts([
-      ["Beside", nameOf(details)],
-      ["Lag", lagView(archive.lag_seconds)],
-      ["Restorable from", archive.window_start ? time(archive.window_start) : "unknown"],
-      ["Gaps", archive.gaps ? h("strong.warn", archive.gaps) : "0"],
-      ["Proof", archive.has_proof_failed ? h("strong.bad", archive.proof) : archive.proof],
-      archive.failing.length > 0 && ["Fails", h("strong.bad", archive.failing.join(", "))],
-    ]);
-  const none = `No archive is kept beside ${listed(overview.details.map(nameOf).sort())}.`;
-  return section("Archive", archiving.length ? archiving.map(one) : h("p.soft", none, " See docs/backups.md."));
+  const reports = overview.details.map(({ id, archive }) => ({ name: label(byId(overview, id) ?? { id }), archive }));
+  reports.sort((one, other) => one.name.localeCompare(other.name));
+  // Members of 0.3.0 name no id.
+  const idOf = ({ archive, name }) => archive.id || archive.window_start || name;
+  const archiving = reports.filter((each) => each.archive);
+  const archives = [...new Set(archiving.map(idOf))].map((id) => archiving.filter((each) => idOf(each) === id));
+  const none = `No archive is kept beside ${listed(reports.map((each) => each.name))}.`;
+  return section("Archive", archives.length ? archives.map(oneArchive) : h("p.soft", none, " See docs/backups.md."));
 }
 
 function eventsView({ events: all }, view) {

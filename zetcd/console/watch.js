@@ -1,7 +1,7 @@
 // The page Watch: the changes of a key or a prefix as they happen. It keeps no values.
 
 import { CallError, asCallError, credentials, post } from "./api.js";
-import { address, fromBase64, nameOf, parseName, prefixEnd } from "./bytes.js";
+import { address, fromBase64, nameOf, parseName, prefixEnd, shortName } from "./bytes.js";
 import { Region, button, field, fill, form, h, input, keyName, patch } from "./dom.js";
 import { counted, number, size } from "./format.js";
 import { differences, entriesAround } from "./key.js";
@@ -66,7 +66,11 @@ function busiest(changes, prefix) {
     if (end) counts.set(key.slice(0, end), 1 + (counts.get(key.slice(0, end)) ?? 0));
   }
   const item = ([level, count]) =>
-    h("li", h("a.mono", { href: address("watch", { prefix: level }) }, nameOf(level)), ` ${counted(count, "change")}`);
+    h(
+      "li",
+      h("a.mono", { href: address("watch", { prefix: level }) }, shortName(level)),
+      ` ${counted(count, "change")}`,
+    );
   return h(
     "ul.moments",
     [...counts]

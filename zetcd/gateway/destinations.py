@@ -51,11 +51,16 @@ class Overviews:
     """Asks the supervisor for overviews. It answers from memory, so they need no quorum."""
 
     def __init__(
-        self, replies: Replies, guard: Guard, header: Callable[[], ResponseHeader]
+        self,
+        replies: Replies,
+        guard: Guard,
+        reads: ReadServer,
+        header: Callable[[], ResponseHeader],
     ) -> None:
         """Start empty."""
         self._replies = replies
         self._guard = guard
+        self._reads = reads
         self._header = header
         self._waiting: dict[int, Pending] = {}
         self._last_id = 0
@@ -67,7 +72,8 @@ class Overviews:
         self._last_id += 1
         self._waiting[self._last_id] = pending
         since = cast(OverviewRequest, pending.request).since
-        return OverviewQuery(self._last_id, since, needs_user)
+        moment = self._reads.moment_at(since) if since else None
+        return OverviewQuery(self._last_id, since, needs_user, moment)
 
     def answered(self, answer: OverviewAnswer) -> None:
         """Hand out an overview."""
@@ -106,7 +112,7 @@ class Destinations:
         )
         self.quota = Quota(options, self.reads)
         self.maintenance = Maintenance(options, replies, self.reads)
-        self.overviews = Overviews(replies, admission.guard, self.header)
+        self.overviews = Overviews(replies, admission.guard, self.reads, self.header)
         self.changes = MemberChanges(options, replies, gate)
         self.logins = Logins(
             admission.identity,

@@ -54,7 +54,7 @@ from zetcd.messages.kv import (
 )
 from zetcd.messages.lease import LeaseLeasesRequest, LeaseTimeToLiveRequest
 from zetcd.messages.limits import Budget, LimitListRequest
-from zetcd.messages.node import ApplyWait
+from zetcd.messages.node import ApplyWait, Moment
 from zetcd.mvcc.backend import Backend, BackendSize
 from zetcd.mvcc.budget import Meter, response_bytes
 from zetcd.mvcc.encoded_keys import EncodedKeys
@@ -455,6 +455,10 @@ class ReadServer:
         """Remember which revision the store has at this second since 1970."""
         if self._backend is not None:
             self._turn.times.note(self.current_revision(), second, has_leader=has_leader)
+
+    def moment_at(self, second: int) -> Moment | None:
+        """Return where the store stood at this second since 1970."""
+        return self._turn.times.at(second)
 
     def applied_index(self) -> Index:
         """Return the index of the last entry that is in the store; 0: none, or there is no store yet."""

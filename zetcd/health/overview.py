@@ -38,6 +38,8 @@ class Archive(msgspec.Struct, frozen=True):
     has_proof_failed: bool
     #: Tasks whose last attempt failed.
     failing: tuple[str, ...]
+    #: The same at all members that write to one archive; empty = not known.
+    id: str = ""
 
 
 class MemberDetails(msgspec.Struct, frozen=True, kw_only=True):
@@ -73,6 +75,14 @@ class Event(msgspec.Struct, frozen=True):
     text: str
 
 
+class StoreMoment(msgspec.Struct, frozen=True):
+    """Where the serving member's store stood at some time; the fields of `zetcd.messages.node.Moment`, with names."""
+
+    revision: int
+    revision_max: int
+    known_since: int
+
+
 class Overview(msgspec.Struct, frozen=True, kw_only=True):
     """A cluster as one member sees it."""
 
@@ -90,6 +100,8 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     points: tuple[TimelinePoint, ...] = ()
     #: The newest first.
     events: tuple[Event, ...] = ()
+    #: At the time that the request names as ``since``; None = it names none, or no time is known yet.
+    moment: StoreMoment | None = None
 
 
 _DECODER: Final = msgspec.json.Decoder(Overview)

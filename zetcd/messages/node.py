@@ -725,6 +725,17 @@ class NodeFigures(Message, frozen=True, tag=241):
     verdict: bytes = b""
 
 
+class Moment(Message, frozen=True):
+    """Where a member's store stood at some time, as far as its samples tell."""
+
+    #: It had this revision or a later one; 0 = the time is before the first sample.
+    revision: Revision
+    #: It had no later one than this; 0 = not known.
+    revision_max: Revision
+    #: Time of the first sample, in seconds since 1970.
+    known_since: int
+
+
 class OverviewQuery(Message, frozen=True, tag=237):
     """gateway → supervisor: a client asks for an overview."""
 
@@ -732,6 +743,8 @@ class OverviewQuery(Message, frozen=True, tag=237):
     since: int = 0
     #: The client gets only the verdict.
     needs_user: bool = False
+    #: The store at the time ``since``; only gateways have the samples.
+    moment: Moment | None = None
 
 
 class OverviewAnswer(Message, frozen=True, tag=238):

@@ -6,16 +6,18 @@ in its report for some seconds. Every member that sees this adds its own details
 
 from __future__ import annotations
 
+import hashlib
 import time
 from collections.abc import Callable, Iterable
 from typing import Final
 
 import msgspec
+from msgspec.structs import astuple
 
 from zetcd.archive.summary import Summary
 from zetcd.health import Verdict
 from zetcd.health.events import Events
-from zetcd.health.overview import Archive, MemberDetails, Overview, Process
+from zetcd.health.overview import Archive, MemberDetails, Overview, Process, StoreMoment
 from zetcd.health.timeline import POINT_SECONDS, Sample, Timeline, Total, measured
 from zetcd.messages.health import ClusterView
 from zetcd.messages.node import Figure, OverviewAnswer, OverviewQuery
@@ -88,6 +90,7 @@ class NodeOverview:
                 details=tuple(filter(None, map(_decoded, sent))),
                 points=self._timeline.points(max(query.since, wall - 3_600)),
                 events=self._events.newest_first(),
+                moment=StoreMoment(*astuple(query.moment)) if query.moment else None,
             )
         return OverviewAnswer(query.request_id, msgspec.json.encode(overview).decode())
 
@@ -160,5 +163,20 @@ def _archive(status: NodeStatus) -> Archive | None:
     has_failed = bool(found.proof_time) and not found.proved_revision
     lag_seconds = int(lag) if lag.isdecimal() else None
     return Archive(
-        lag_seconds, found.window_start, found.gaps, found.proof_text, has_failed, found.failing
+        lag_seconds,
+        found.window_start,
+        found.gaps,
+        found.proof_text,
+        has_failed,
+        found.failing,
+        archive_id(found),
     )
+
+
+def archive_id(summary: Summary) -> str:
+    """Return what tells archives apart, without showing every user where they are."""
+    if not summary.destination:
+        return ""
+    # The same path may be one shared directory, or a disk of each machine.
+    start = 0 if "://" in summary.destination else summary.window_start
+    return hashlib.sha256(f"{start} {summary.destination}".encode()).hexdigest()[:16]

@@ -21,6 +21,7 @@ from zetcd.errors import (
 )
 from zetcd.gateway.audit.lines import described
 from zetcd.gateway.reads.turn import RevisionTimes
+from zetcd.messages.auth import Permission, PermissionType, RoleGrantPermissionRequest
 from zetcd.messages.browse import (
     Child,
     ChildrenRequest,
@@ -32,7 +33,7 @@ from zetcd.messages.browse import (
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 from zetcd.messages.lease import LeaseGrantRequest
 from zetcd.messages.limits import BudgetLimitSetRequest, Limit, LimitSetRequest
-from zetcd.messages.node import AuthChanged, OverviewAnswer, OverviewQuery
+from zetcd.messages.node import AuthChanged, Moment, OverviewAnswer, OverviewQuery
 
 LEASES = [LeaseGrantRequest(60, number) for number in (7, 8, 9)]
 PUTS = [
@@ -187,3 +188,56 @@ def test_without_a_leader_the_earliest_time_does_not_advance():
     for second, revision, has_leader in ((1, 5, True), (9, 5, True), (90, 5, False), (99, 6, True)):
         times.note(revision, second, has_leader=has_leader)
     assert times.between(6) == (9, 100)
+
+
+def test_a_time_lies_between_the_revisions_that_were_sampled_around_it():
+    times = RevisionTimes()
+    assert times.at(100) is None
+    for second, revision in ((100, 7), (110, 7), (112, 9), (120, 9)):
+        times.note(revision, second, has_leader=True)
+    found = {second: times.at(second) for second in (100, 101, 110, 111, 113, 121)}
+    assert found == {
+        100: Moment(0, 7, 101),
+        101: Moment(7, 7, 101),
+        110: Moment(7, 7, 101),
+        111: Moment(7, 9, 101),
+        113: Moment(9, 9, 101),
+        121: Moment(9, 0, 101),
+    }
+
+
+def test_a_member_that_was_cut_off_does_not_claim_that_nothing_changed():
+    times = RevisionTimes()
+    for second, revision in ((100, 7), (110, 7), (150, 7), (160, 90), (170, 90)):
+        times.note(revision, second, has_leader=second != 150)
+    assert times.at(140) == Moment(7, 90, 101)
+
+
+LONG = b"m" * 500
+
+
+@pytest.mark.parametrize(
+    ("ranges", "count"),
+    [
+        ([], 20),
+        ([(b"k120", b"k125"), (b"k140", b""), (b"z", b"\0")], 27),
+        ([(b"k", b"l")], 100),
+        ([(LONG + b"1", b""), (LONG + b"3", LONG + b"5")], 23),
+    ],
+)
+def test_a_user_finds_a_lease_wherever_its_keys_are_among_the_others(ranges, count):
+    keys = [b"%b%03d" % (name, number) for name in (b"0", b"k") for number in range(150)]
+    keys += (
+        [b"a%d" % number for number in range(20)] + [LONG + b"%d" % n for n in range(9)] + [b"z"]
+    )
+    grants = [
+        RoleGrantPermissionRequest("ra", Permission(PermissionType.READ, *each)) for each in ranges
+    ]
+    stage = guarded(*grants, *(PutRequest(key, lease=9) for key in keys))
+    (lease,) = stage.do(LeasePageRequest(start=9, keys=1)).leases
+    assert (lease.id, lease.keys, lease.count, lease.is_partial) == (
+        9,
+        (b"a0",),
+        count,
+        count == 100,
+    )

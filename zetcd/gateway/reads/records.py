@@ -7,6 +7,7 @@ that existed throughout; what came or went meanwhile may be in it or not.
 from __future__ import annotations
 
 import struct
+from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Callable, Iterator
 from itertools import islice
@@ -41,7 +42,7 @@ from zetcd.messages.limits import LimitListResponse
 from zetcd.mvcc.backend import Table
 from zetcd.mvcc.budget import Meter
 from zetcd.mvcc.hash import HashKV
-from zetcd.mvcc.index_key import PLAIN_BYTES_MAX, index_key
+from zetcd.mvcc.index_key import LONG_BYTES, PLAIN_BYTES_MAX, TO_END, index_key, scan_bounds
 from zetcd.mvcc.key_scan import LONG_KEYS_MAX
 from zetcd.mvcc.lease_key import pack_lease, unpack_lease
 from zetcd.mvcc.reading import BYTES_PER_WORK, Reading
@@ -60,6 +61,8 @@ _ID_BYTES: Final = 9
 
 #: Raises unless the caller may read these keys; None stands for a caller who may read all.
 KeyCheck = Callable[[list[bytes]], None]
+#: Keys of a lease that are read at once for a caller who may not read all: most may be of no use.
+_SEEK_KEYS: Final = 8
 #: What a lease counts beside its keys, and a key beside its bytes.
 _LEASE_BYTES: Final = 80
 _KEY_BYTES: Final = 4
@@ -236,6 +239,9 @@ class _LeaseReading:
         self._page = page
         self._ranges = Ranges((low, high or FROM_KEY) for low, high in readable)
         self._reads_all = self._ranges.covers(b"\0", FROM_KEY)
+        bounds = [scan_bounds(low, high or TO_END) for low, high in readable]
+        self._starts = [start for start, _ in bounds]
+        self._stops = [stop or b"\xff" * (LONG_BYTES + 1) for _, stop in bounds]
         self.work = 0
         self.is_spent = False
 
@@ -261,21 +267,39 @@ class _LeaseReading:
         return True
 
     def _keys_of(self, lease_id: LeaseID) -> tuple[list[bytes], bool]:
-        """Return the readable ones among the first keys of a lease, and whether it has further keys."""
-        table = self._turn.transaction.table(Table.LEASE_KEYS)
-        places = table.values_from(pack_lease(lease_id), b"", COUNT_MAX + 1)
+        """Return the first readable keys of a lease, and whether it may have further ones."""
         keys: list[bytes] = []
         self.work += _LEASE_WORK
-        for place in places[:COUNT_MAX]:
-            if self.work >= PAGE_WORK_MAX or not self._page.visit():
+        for place in self._places(lease_id):
+            if place and len(keys) >= COUNT_MAX:
+                self.is_spent = self.work >= PAGE_WORK_MAX
+                return keys, True
+            if self.work >= PAGE_WORK_MAX or (place and not self._page.visit()):
                 self.is_spent = True
                 return keys, True
             self.work += 1 if len(place) <= PLAIN_BYTES_MAX else _LONG_KEY_WORK
             key = self._turn.view.whole_key(place)
-            if self._reads_all or self._ranges.covers(key):
+            if key and (self._reads_all or self._ranges.covers(key)):
                 keys.append(key)
         self.is_spent = self.work >= PAGE_WORK_MAX
-        return keys, len(places) > COUNT_MAX
+        return keys, False
+
+    def _places(self, lease_id: LeaseID) -> Iterator[bytes]:
+        """Yield the index keys of a lease within the readable ranges, and an empty one for each jump to the next."""
+        table, packed = self._turn.transaction.table(Table.LEASE_KEYS), pack_lease(lease_id)
+        count = COUNT_MAX + 1 if self._reads_all else _SEEK_KEYS
+        start = b""
+        while (at := bisect_right(self._stops, start)) < len(self._stops):
+            places = table.values_from(packed, max(start, self._starts[at]), count)
+            within = bisect_left(places, self._stops[at])
+            yield from places[:within]
+            if within < len(places):
+                start = places[within]
+                yield b""
+            elif len(places) == count:
+                start = places[-1] + b"\0"
+            else:
+                return
 
 
 def list_changes(turn: Turn, request: HistoryRequest, meter: Meter) -> Slices:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from array import array
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from zetcd.config.sections import GatewayConfig
 from zetcd.messages.base import Message
 from zetcd.messages.kv import ResponseHeader
+from zetcd.messages.node import Moment
 from zetcd.mvcc.backend import ReadTransaction
 from zetcd.mvcc.encoded_keys import EncodedKeys
 from zetcd.mvcc.range import ListCounts
@@ -63,6 +64,16 @@ class RevisionTimes:
         place = bisect_left(self._revisions, revision)
         earliest = self._lasts[place - 1] if place else 0
         return earliest, self._firsts[place] if place < len(self._firsts) else 0
+
+    def at(self, second: int) -> Moment | None:
+        """Return between which revisions the store was when this second began; None = there is no sample."""
+        revisions = self._revisions
+        if not revisions:
+            return None
+        low, high = bisect_right(self._firsts, second), bisect_left(self._lasts, second)
+        revision = revisions[low - 1] if low else 0
+        revision_max = max(revision, revisions[high]) if high < len(revisions) else 0
+        return Moment(revision, revision_max, self._firsts[0])
 
 
 class Slice(NamedTuple):

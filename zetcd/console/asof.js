@@ -1,0 +1,88 @@
+// "As of": asks for a time or a revision, and says which past the page shows.
+
+import { button, dialog, field, fill, form, h, input } from "./dom.js";
+import { clock, number, time } from "./format.js";
+import { readOverview } from "./overview.js";
+
+const AGO = /^(\d{1,6}) ?(s|m|min|h|d)(?: ago)?$/i;
+const UNIT_SECONDS = { s: 1, m: 60, min: 60, h: 3600, d: 86400 };
+const MOMENT = /^(?:(\d{4}-\d\d-\d\d)[T ])?(\d\d?):(\d\d)(?::(\d\d)(?:\.\d+)?)? ?(Z|[+-]\d\d:?\d\d)?$/i;
+const FORMS = "14:30, 10m ago or 2026-12-24T14:30:05Z";
+
+const isDay = (day) => new Date(day).toJSON()?.startsWith(day);
+
+/** Returns seconds since 1970, or NaN. A time without a zone is local, and one without a day is the last such. */
+export function parseTime(text, now) {
+  const ago = AGO.exec(text);
+  if (ago) return now - Number(ago[1]) * UNIT_SECONDS[ago[2].toLowerCase()];
+  const [, day, hour, minute, second = "00", zone = ""] = MOMENT.exec(text) ?? [];
+  if (!hour || (day && !isDay(day))) return NaN;
+  const offset = zone.toUpperCase().replace(/(\d\d)(\d\d)/, "$1:$2");
+  const on = (date) => Date.parse(`${date}T${hour.padStart(2, "0")}:${minute}:${second}${offset}`) / 1000;
+  if (day) return on(day);
+  const days = [1, 0, -1, -2].map((shift) => new Date((now + shift * 86400) * 1000).toJSON().slice(0, 10));
+  return days.map(on).find((each) => each <= now) ?? NaN;
+}
+
+/** Returns the parameters of the address for a typed time, or throws why there are none. */
+async function resolve(text) {
+  // The member's clock counts: it has noted the times.
+  const { time: now } = await readOverview(Math.floor(Date.now() / 1000));
+  const at = parseTime(text, now);
+  if (Number.isNaN(at)) throw new Error(`"${text}" is not a time. Write it like ${FORMS}.`);
+  if (at > now) throw new Error(`${clock(at)} is in the future: this member's clock says ${clock(now)}.`);
+  const { moment, compact_revision: compacted, needs_user: needsUser } = await readOverview(Math.max(1, at));
+  if (needsUser) throw new Error("Sign in first.");
+  if (!moment?.revision) {
+    const known = moment ? `times only from ${clock(moment.known_since)} on` : "no times yet";
+    throw new Error(`This member knows ${known}. Give a revision, or ask a member that has run for longer.`);
+  }
+  if (moment.revision < compacted)
+    throw new Error(`${clock(at)} was revision ${number(moment.revision)}. History begins at ${number(compacted)}.`);
+  return { rev: moment.revision, at, upto: moment.revision_max };
+}
+
+/** Returns links to some moments of the last hour, whose revisions the overview has. */
+async function moments(link, close) {
+  const { points, time: now, compact_revision: compacted } = await readOverview(0);
+  const kept = points.filter(([, revision]) => revision >= compacted);
+  const ago = (minutes) => kept.findLast(([at]) => at <= now - 60 * minutes) ?? kept[0];
+  const chosen = [...new Set([1, 5, 15, 30, 60].map(ago))].filter(Boolean);
+  const item = ([at, revision]) =>
+    h("li", h("a", { href: link({ rev: revision }), onclick: close }, clock(at)), ` revision ${number(revision)}`);
+  return h("ul.moments", chosen.map(item));
+}
+
+export function askPast(place) {
+  const link = (changes) => place.link({ key: place.key, ...changes });
+  return dialog("Show the keys as they were", (close) => {
+    const when = input({ placeholder: FORMS, maxlength: 40 });
+    const box = input({ type: "number", min: 1, value: place.revision || "" });
+    const [times, problem] = [h("div"), h("p.bad", { role: "alert" })];
+    when.oninput = () => (box.value = "");
+    box.oninput = () => (when.value = "");
+    moments(link, close).then(
+      (list) => fill(times, list),
+      () => fill(times),
+    );
+    const show = (changes) => when.isConnected && close((location.hash = link(changes)));
+    function submit() {
+      const text = when.value.trim();
+      if (text) resolve(text).then(show, (error) => fill(problem, error.message));
+      else if (box.value) show({ rev: box.valueAsNumber });
+      else fill(problem, "Give a time or a revision.");
+    }
+    const buttons = h("div.row.end", button("Cancel", close), h("button.primary", "Show"));
+    return form("form.stack", submit, field("Time", when), field("Or revision", box), times, problem, buttons);
+  });
+}
+
+/** Says what is shown. Times are sampled, so it names the changes that may be missing. */
+export function pastBanner({ key, revision, link }, parameters) {
+  const [at, upto] = [parameters.at, parameters.upto].map((each) => (/^\d{1,12}$/.test(each) ? Number(each) : 0));
+  const shown = `revision ${number(revision)}`;
+  const last = h("a", { href: link({ key, rev: upto }) }, `revision ${number(upto)}`);
+  const missing = upto ? ["Changes up to ", last, " may be older than that too."] : "The last changes may be missing.";
+  const text = at ? [time(at), `: ${shown}. `, upto !== revision && missing] : `${shown}.`;
+  return h("div.banner.past", h("p", "The keys as of ", text), h("a", { href: link({ key, rev: 0 }) }, "Back to now"));
+}
