@@ -668,6 +668,17 @@ def test_a_list_of_leases_has_those_of_the_keys_at_its_revision() -> None:
     assert wrong_answers(at_revision_2(), LEASED)
 
 
+def test_only_a_long_list_may_lack_a_lease_that_ended_while_it_was_read() -> None:
+    def read_at_2(count: int, *, until: float) -> list[Operation]:
+        response = LeaseLeasesResponse(header(2), tuple(range(100, 100 + count)))
+        listing = done(LeaseLeasesRequest(), response, 1.0, took=until - 1.0)
+        return [listing, a_read(12.0, 2, *[each.kv for each in LEASED[2]]), REVOCATION]
+
+    assert not wrong_answers(read_at_2(1000, until=14.0), LEASED)
+    assert wrong_answers(read_at_2(999, until=14.0), LEASED)
+    assert wrong_answers(read_at_2(1000, until=11.0), LEASED)
+
+
 @pytest.mark.parametrize(
     ("seconds_left", "others", "is_good"),
     [

@@ -25,6 +25,7 @@ from zetcd.errors import (
     RetryClass,
     SnapshotUnavailable,
 )
+from zetcd.gateway.reads.records import STEP_RECORDS
 from zetcd.messages.browse import ChildrenRequest, HistoryRequest, LeasePageRequest
 from zetcd.messages.cluster import HashKVRequest, SnapshotReadRequest
 from zetcd.messages.kv import CompactionRequest, KeyValue
@@ -137,9 +138,16 @@ def listed_leases(operation: Operation) -> set[int]:
 
 
 def _fits_leases(operation: Operation, timeline: Timeline) -> bool:
-    """A whole list has the lease of every key."""
-    attached = {kv.lease for kv in timeline.state_at(operation.revision).values()} - {0}
-    return bool(getattr(operation.response, "next", 0)) or attached <= listed_leases(operation)
+    """A whole list has the lease of every key. One that took several steps may lack what ended meanwhile."""
+    listed = listed_leases(operation)
+    attached = _leases_of_keys(timeline.state_at(operation.revision))
+    if len(listed) >= STEP_RECORDS:
+        attached &= _leases_of_keys(timeline.state_at(timeline.window(operation)[-1]))
+    return bool(getattr(operation.response, "next", 0)) or attached <= listed
+
+
+def _leases_of_keys(state: State) -> set[int]:
+    return {kv.lease for kv in state.values()} - {0}
 
 
 #: Says of each kind of request whether its answer is right at its revision.
