@@ -42,6 +42,7 @@ from zetcd.messages.node import (
     Role,
     Shutdown,
 )
+from zetcd.messages.top import GatewayTraffic, TopQuery
 from zetcd.name_lookup import NameAnswer, NameLookups
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.archive_hold import read_summary
@@ -58,6 +59,7 @@ from zetcd.supervision.overview import NodeOverview
 from zetcd.supervision.processes import ProcessTable
 from zetcd.supervision.restart_policy import ActorKey, RestartPolicy, Stop
 from zetcd.supervision.shutdown_plan import ShutdownPlan
+from zetcd.supervision.traffic import NodeTraffic
 from zetcd.telemetry import etcd_lines
 from zetcd.telemetry import log as telemetry
 
@@ -70,6 +72,8 @@ _Inbox = (
     | NamesWanted
     | ClusterView
     | OverviewQuery
+    | TopQuery
+    | GatewayTraffic
 )
 #: Decodes what the supervisor may receive.
 INBOX: Final = UnionDecoder(_Inbox)
@@ -154,6 +158,7 @@ class Supervisor:
         self._entry_mark.clear()
         self._health = NodeHealth(config, notifies=bool(notify_socket))
         self._overview = NodeOverview(config.name, self._processes.reported_samples, self.status)
+        self._traffic = NodeTraffic(config.name, gateway_addresses(config))
         self._names = NameLookups()
         #: What was said last of each name that could not be looked up.
         self._name_errors: dict[str, str] = {}
@@ -213,8 +218,14 @@ class Supervisor:
             elif isinstance(message, OverviewQuery):
                 verdict = self._health.verdict(now, time.time())
                 self._mailbox.send(sender, self._overview.answer(message, verdict, now))
+            elif isinstance(message, TopQuery):
+                self._traffic.asked(sender, now)
+            elif isinstance(message, GatewayTraffic):
+                self._traffic.reported(sender, message, now)
             elif isinstance(message, NamesWanted):
                 self._look_up(message)
+        for gateway, due in self._traffic.take(now):
+            self._mailbox.send(gateway, due)
         for answer in self._names.answers():
             self._tell_found(answer)
         # Usually nobody: only then is the kernel asked.
@@ -257,7 +268,9 @@ class Supervisor:
         restarts = {str(each): self._policy.restarts(each) for each in self._addresses}
         details = self._overview.viewed(view, now, is_ready=self._is_ready)
         samples = self._processes.reported_samples()
-        condition = self._health.viewed(view, samples, restarts, now, details)
+        condition = self._health.viewed(
+            view, samples, restarts, now, details, traffic=self._traffic.viewed(view, now)
+        )
         if condition is not None:
             self._mailbox.send(RAFT, condition)
         for request in self._health.disarms(now):

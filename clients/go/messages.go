@@ -1904,6 +1904,30 @@ func (m *StatusResponse) walk(c *coder) {
 	c.int(&m.DBSizeQuota)
 }
 
+// TopRequest: asks who has used the cluster in the last minute; for administrators, needs no leader. Since zetcd 0.4.0.
+type TopRequest struct {
+}
+
+func (*TopRequest) layout() layout { return layout{56, 0, 0} }
+
+func (*TopRequest) walk(c *coder) {
+}
+
+// TopResponse: answers TopRequest.
+type TopResponse struct {
+	// Where the store stood.
+	Header ResponseHeader
+	// A JSON object; docs/monitoring.md has its fields.
+	Top string
+}
+
+func (*TopResponse) layout() layout { return layout{83, 2, 2} }
+
+func (m *TopResponse) walk(c *coder) {
+	c.message(&m.Header)
+	c.text(&m.Top)
+}
+
 // TxnRequest: compares, then executes one of two lists of operations atomically.
 type TxnRequest struct {
 	// All must hold for `success`; evaluated before any operation.
@@ -2453,6 +2477,9 @@ func (*LimitSetRequest) isRepeatable() bool          { return false }
 func (*LimitListRequest) response() *LimitListResponse { return &LimitListResponse{} }
 func (*LimitListRequest) isRepeatable() bool           { return false }
 
+func (*TopRequest) response() *TopResponse { return &TopResponse{} }
+func (*TopRequest) isRepeatable() bool     { return true }
+
 func (*HealthRequest) response() *HealthResponse { return &HealthResponse{} }
 func (*HealthRequest) isRepeatable() bool        { return true }
 
@@ -2654,6 +2681,10 @@ func newMessage(tag int64) Message {
 		return &StatusRequest{}
 	case 95:
 		return &StatusResponse{}
+	case 56:
+		return &TopRequest{}
+	case 83:
+		return &TopResponse{}
 	case 4:
 		return &TxnRequest{}
 	case 67:

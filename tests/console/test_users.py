@@ -92,3 +92,14 @@ def test_a_user_who_sees_some_keys_of_a_lease_is_not_offered_to_revoke_it(page, 
     expect(page.get_by_text("1 key that you may read")).to_be_visible()
     expect(page.get_by_text("lease revoke")).to_have_count(0)
     root.lease_revoke(lease)
+
+
+def test_top_is_for_administrators(page, node):
+    page.goto(url_of(node, "top"))
+    sign_in(page, NAME, "pw")
+    expect(page.get_by_text("This page is for users with the role root.")).to_be_visible()
+    with page.expect_navigation():
+        press(page, "Sign out")
+    sign_in(page, "root", "pw")
+    expect(page.get_by_role("table", name="User")).to_be_visible()
+    expect(page.get_by_role("table", name="Address").get_by_text("127.0.0.1")).to_be_visible()

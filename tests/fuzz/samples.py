@@ -30,6 +30,7 @@ _OWN = {
     "/v3/zetcd/search": {"prefix": b"k", "contains": b"1", "deleted": True, "limit": 2, "revision": 3},
     "/v3/zetcd/limitset": {"limit": {"prefix": b"limited", "keys": 2, "write_rate": 1000}},
     "/v3/zetcd/limitlist": {},
+    "/v3/zetcd/top": {},
 }  # fmt: skip
 _BOUND = bindings(etcd_methods())
 

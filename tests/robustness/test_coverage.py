@@ -20,6 +20,7 @@ from zetcd.gateway import checks
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.messages import auth, browse, cluster, kv, lease, limits
 from zetcd.messages.fence import FenceRequest
+from zetcd.messages.top import TopRequest
 from zetcd.messages.watch import WatchCreateRequest
 
 #: The answer to a fence or a defragmentation has only a revision; other checks show a wrong effect.
@@ -58,6 +59,7 @@ ELSEWHERE = {
         cluster.ClusterVersionRequest,
     ),
     "tests/property/test_sizes.py": (browse.SizesRequest, browse.SearchRequest),
+    "tests/integration/test_top.py": (TopRequest,),
     "tests/console": (browse.OverviewRequest,),
 }
 _LISTED = {each for found in ELSEWHERE.values() for each in found}

@@ -11,6 +11,7 @@ from tests.simulation.invariants.answers import MODELS
 from zetcd.client.grpc.translation import METHODS, WATCH
 from zetcd.gateway.etcd.methods import etcd_methods
 from zetcd.messages import auth, browse, client, cluster, limits, watch
+from zetcd.messages.top import TopRequest
 
 pytestmark = pytest.mark.simulation
 
@@ -39,6 +40,7 @@ ELSEWHERE = {
     "integration/etcd_api/test_etcdctl.py": (cluster.DefragmentRequest,),
     # These tell of processes, and promise nothing about data.
     "integration/test_health.py": (cluster.HealthRequest, browse.OverviewRequest),
+    "integration/test_top.py": (TopRequest,),
     "integration/etcd_api/test_services.py": (
         "/grpc.health.v1.Health/Check",
         "/grpc.health.v1.Health/Watch",

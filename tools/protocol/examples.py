@@ -120,6 +120,7 @@ from zetcd.messages.limits import (
     LimitSetResponse,
     LimitUse,
 )
+from zetcd.messages.top import TopRequest, TopResponse
 from zetcd.messages.watch import (
     WatchCancelRequest,
     WatchCloseRequest,
@@ -230,6 +231,7 @@ REQUESTS: dict[str, Message] = {
     "limit of a user": LimitSetRequest(_LIMIT),
     "limit of a prefix, removed": LimitSetRequest(Limit(prefix=b"/a/")),
     "limits": LimitListRequest(),
+    "top": TopRequest(),
     "health": HealthRequest(),
     "fence": FenceRequest(bytes(range(24)), 9, 7, 41),
     "overview": browse.OverviewRequest(1_800_000_000),
@@ -324,6 +326,7 @@ RESPONSES: dict[str, Message] = {
     "limit of a prefix, removed": LimitSetResponse(HEADER, Limit(prefix=b"/a/", keys=9)),
     "fence": FenceResponse(ResponseHeader(42, 3), is_known=True, executed=(7, 9)),
     "overview": browse.OverviewResponse(HEADER, '{"time":1800000000}'),
+    "top": TopResponse(HEADER, '{"seconds":60}'),
     "children": browse.ChildrenResponse(
         HEADER, (browse.Child(b"a/bc"), browse.Child(b"a/bd/", 100, is_partial=True)), b"a/be"
     ),

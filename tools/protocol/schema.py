@@ -10,7 +10,7 @@ from typing import Final, get_args
 
 import msgspec
 
-from zetcd.messages import auth, browse, client, cluster, fence, kv, lease, limits, watch
+from zetcd.messages import auth, browse, client, cluster, fence, kv, lease, limits, top, watch
 from zetcd.messages.base import Message
 
 #: A field's type: a name, or one kind of type made of others.
@@ -19,7 +19,7 @@ Type = str | dict[str, object]
 _SCALARS: Final[dict[object, str]] = {int: "int", bool: "bool", bytes: "bin", str: "str"}
 #: Fields that have no sign, beside every `NodeID`.
 _UNSIGNED: Final = ("cluster_id", "stream_id", "first_id", "last_id", "executed")
-_MODULES: Final = (auth, browse, client, cluster, fence, kv, lease, limits, watch)
+_MODULES: Final = (auth, browse, client, cluster, fence, kv, lease, limits, top, watch)
 CLASSES: Final[dict[str, type]] = {
     name: each
     for module in _MODULES

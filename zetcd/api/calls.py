@@ -19,7 +19,7 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import astuple
 
-from zetcd.messages import auth, browse, cluster, fence, kv, lease, limits
+from zetcd.messages import auth, browse, cluster, fence, kv, lease, limits, top
 from zetcd.messages.base import Message
 
 
@@ -285,6 +285,8 @@ _ROWS: Final = (
     Row(limits.BudgetLimitSetRequest, limits.LimitSetResponse),
     _admin_read(limits.LimitListRequest, limits.LimitListResponse, "/zetcdpb.Limits/LimitList",
         ("/v3/zetcd/limitlist",), repeated=Repeated.NEVER),
+    _status(top.TopRequest, top.TopResponse, "/zetcdpb.Limits/Top", ("/v3/zetcd/top",),
+        permitted=Permitted.ADMIN, counted=Counted.UNLESS_ADMIN, waits_for_fence=False),
 )
 # fmt: on
 

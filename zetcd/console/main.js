@@ -9,6 +9,7 @@ import { keysPage } from "./keys.js";
 import { leasesPage } from "./leases.js";
 import { overviewPage } from "./overview.js";
 import { loadPermissions, session, setEditing, signIn, signOut } from "./session.js";
+import { topPage } from "./top.js";
 import { watchPage } from "./watch.js";
 
 // A page takes the signal that it is left, and returns its element and `show(parameters)`.
@@ -17,6 +18,7 @@ const PAGES = new Map([
   ["keys", { title: "Keys", make: keysPage }],
   ["watch", { title: "Watch", make: watchPage }],
   ["leases", { title: "Leases", make: leasesPage }],
+  ["top", { title: "Top", make: topPage }],
 ]);
 const root = document.documentElement;
 const header = document.querySelector("header");

@@ -43,6 +43,7 @@ _COMMANDS: Final = {
     "role": "role:role",
     "snapshot": "snapshot:snapshot",
     "status": "status:status",
+    "top": "top:top",
     "txn": "txn:txn",
     "user": "user:user",
     "version": "about:version",

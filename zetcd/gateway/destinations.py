@@ -18,6 +18,7 @@ from zetcd.gateway.pending import Pending, Replies
 from zetcd.gateway.quota import Quota
 from zetcd.gateway.read_rounds import ReadRounds
 from zetcd.gateway.read_server import ReadServer
+from zetcd.gateway.top_requests import TopRequests
 from zetcd.messages.browse import OverviewRequest, OverviewResponse
 from zetcd.messages.cluster import StatusRequest
 from zetcd.messages.kv import (
@@ -41,10 +42,13 @@ from zetcd.messages.node import (
     SnapshotRead,
     TransferLeader,
 )
+from zetcd.messages.top import TopQuery
 
 ToRaft = Propose | ReadIndex | LeaderRequest | TransferLeader | RaftStatusRequest | ChangeMember
 #: Questions to apply, and those to snapshot, password and the supervisor.
-ToApply = ApplyWait | Defragment | SnapshotRead | PasswordCheck | PasswordHash | OverviewQuery
+ToApply = (
+    ApplyWait | Defragment | SnapshotRead | PasswordCheck | PasswordHash | OverviewQuery | TopQuery
+)
 
 
 class Overviews:
@@ -113,6 +117,7 @@ class Destinations:
         self.quota = Quota(options, self.reads)
         self.maintenance = Maintenance(options, replies, self.reads)
         self.overviews = Overviews(replies, admission.guard, self.reads, self.header)
+        self.top = TopRequests(replies, admission, self.header)
         self.changes = MemberChanges(options, replies, gate)
         self.logins = Logins(
             admission.identity,

@@ -9,6 +9,7 @@ from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Replies
 from zetcd.gateway.service import Service
+from zetcd.gateway.traffic import Traffic
 from zetcd.gateway.watches.watches import Watches
 from zetcd.messages.base import Message
 from zetcd.messages.node import ActorRole, Figure
@@ -26,6 +27,7 @@ class Gateway:
         options: GatewayOptions,
         replies: Replies,
         slow_requests: SlowRequests,
+        traffic: Traffic,
         *,
         awaits_leader: bool = False,
     ) -> None:
@@ -36,6 +38,7 @@ class Gateway:
             awaits_leader=awaits_leader,
             watches=self._users_and_keys,
             is_connected=self._is_connected,
+            traffic=traffic,
         )
         self.watches: Watches = Watches(self.service, options)
         self.slow_requests = slow_requests

@@ -59,6 +59,7 @@ from zetcd.messages.lease import (
     LeaseLeasesRequest,
 )
 from zetcd.messages.limits import BudgetLimitSetRequest, ExtendedLimitSetRequest, LimitSetRequest
+from zetcd.messages.top import TopRequest
 from zetcd.scalars import LeaseID, NodeID
 
 #: Signs tokens.
@@ -148,6 +149,7 @@ class Routing:
             LimitSetRequest: self._limit_set,
             DowngradeRequest: self._downgrade,
             OverviewRequest: self._overview,
+            TopRequest: self._top,
             **dict.fromkeys(get_args(PageRequest), self._page),
         }
         return {kind: own.get(kind) or routes[row.route] for kind, row in CALLS.items()}
@@ -324,6 +326,9 @@ class Routing:
 
     def _overview(self, pending: Pending) -> None:
         self._to.to_apply.append(self._to.overviews.ask(pending))
+
+    def _top(self, pending: Pending) -> None:
+        self._to.to_apply.append(self._to.top.ask(pending))
 
     def _defragment(self, pending: Pending) -> None:
         self._to.to_apply.append(self._to.maintenance.defragment(pending))

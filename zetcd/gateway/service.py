@@ -44,6 +44,7 @@ from zetcd.gateway.pending import INSIDE, Pending, Replies
 from zetcd.gateway.read_rounds import ReadRounds
 from zetcd.gateway.routing import Routing
 from zetcd.gateway.timeouts import Timeouts
+from zetcd.gateway.traffic import CALL_BYTES, Traffic
 from zetcd.health.serving import Need, Obstacle
 from zetcd.messages.auth import (
     AuthenticateRequest,
@@ -85,6 +86,7 @@ from zetcd.messages.node import (
     SnapshotPart,
     SnapshotRead,
 )
+from zetcd.messages.top import TopAnswer
 from zetcd.metrics import sample
 from zetcd.mvcc.backend import Backend
 from zetcd.version import LOG_VERSION_BUDGETS, LOG_VERSION_FENCES
@@ -110,6 +112,7 @@ class Service:
         awaits_leader: bool = False,
         watches: OpenWatches = tuple,
         is_connected: IsConnected = is_never_open,
+        traffic: Traffic | None = None,
     ) -> None:
         """Start without a leader, members and a store; for ``awaits_leader`` see `ProposalQueue`."""
         self._options = options
@@ -117,6 +120,7 @@ class Service:
         self.audit = options.audit
         self.defects = options.defects
         self.failures = options.failures
+        self.traffic: Traffic = traffic or Traffic(options.failures)
         self.encryption_keys = options.encryption_keys
         rounds = ReadRounds(options.limits.read_retry_interval)
         self.gate = Gate(
@@ -156,6 +160,10 @@ class Service:
         Raises:
             ZetcdError: it is refused, and nothing was done.
         """
+        traffic = self.traffic
+        traffic.left -= pending.body_bytes + CALL_BYTES
+        if traffic.left < 0:
+            traffic.sample_call(pending)
         if pending.body_bytes > self._options.request_bytes_max:
             checks.check_size(pending.body_bytes, self._options.request_bytes_max)
         self._timeouts.note(pending)
@@ -242,6 +250,8 @@ class Service:
             self._to.maintenance.defragmented(message, self._to.info.term)
         elif type(message) is OverviewAnswer:
             self._to.overviews.answered(message)
+        elif type(message) is TopAnswer:
+            self._to.top.answered(message)
         elif type(message) is PasswordChecked:
             self._on_password_checked(message)
         elif type(message) is PasswordHashed:

@@ -66,6 +66,7 @@ class Timeouts:
         self._to.proposals.forget_expired(now)
         self._to.maintenance.forget_expired()
         self._to.overviews.forget_expired()
+        self._to.top.forget_expired()
 
     def is_compacting(self, pending: Pending) -> bool:
         """Whether a physical compaction is applied and waits for the removal, which may take minutes."""

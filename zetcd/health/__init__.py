@@ -20,6 +20,7 @@ Files
     `downgrade` says whether a downgrade is ready.
     `overview` is what the console shows beside the verdict: `timeline` keeps its last hour and finds the slow process,
     `events` says what happened, and `overview_text` writes it for people.
+    `top` says who loads the cluster, from the gateways' `flows`, and `top_advice` which limit would fit.
 
 Worked example
     >>> from zetcd.messages.cluster import Member

@@ -27,6 +27,7 @@ The map (sender → receiver: messages)
     raft   ↔ supervisor   ClusterView; NodeCondition
     supervisor → snapshot  AlarmRequest
     gateway ↔ supervisor  OverviewQuery; OverviewAnswer
+    gateway ↔ supervisor  TopQuery, GatewayTraffic; TopAnswer, TrafficQuery
     raft    → everybody   LeaderInfo
     everybody ↔ supervisor  ActorReport, Drained; Shutdown, ActorGone
 
@@ -34,7 +35,7 @@ The map (sender → receiver: messages)
 
 Files
     A module for each family: `client`, `kv`, `lease`, `watch`, `auth`, `limits`, `cluster`, `raft`, `storage`,
-    `fence`, `snapshot`, `node`, `health`, `browse`.
+    `fence`, `snapshot`, `node`, `health`, `browse`, `top`.
     `base` has the shape that all share, `codec` the registry of tags, and
     `request_text` shows a request in a log without its values.
 

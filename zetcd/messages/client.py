@@ -78,6 +78,7 @@ from zetcd.messages.limits import (
     LimitSetRequest,
     LimitSetResponse,
 )
+from zetcd.messages.top import TopRequest, TopResponse
 from zetcd.messages.watch import (
     WatchCancelRequest,
     WatchCloseRequest,
@@ -255,6 +256,7 @@ UnaryRequest = (
     | AuthQuestion
     | LimitSetRequest
     | LimitListRequest
+    | TopRequest
     | HealthRequest
     | FenceRequest
     | BrowseRequest
@@ -287,6 +289,7 @@ UnaryResponse = (
     | AuthResponse
     | LimitSetResponse
     | LimitListResponse
+    | TopResponse
     | HealthResponse
     | FenceResponse
     | BrowseResponse

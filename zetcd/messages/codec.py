@@ -20,6 +20,7 @@ from zetcd.messages import (
     raft,
     snapshot,
     storage,
+    top,
     watch,
 )
 from zetcd.messages.base import Message
@@ -52,6 +53,7 @@ def _registry() -> dict[int, type[Message]]:
         raft,
         snapshot,
         storage,
+        top,
         watch,
     ):
         for candidate in vars(module).values():

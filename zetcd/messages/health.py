@@ -82,6 +82,10 @@ class NodeCondition(Message, frozen=True, tag=253):
     archive: ArchiveCondition | None = None
     service: Service = Service()
     space: StoreSpace = StoreSpace()
+    #: It was asked for ``top`` in the last seconds.
+    wants_traffic: bool = False
+    #: An encoded `zetcd.messages.top.MemberTraffic`, while another member wants it.
+    traffic: bytes = b""
 
 
 class DowngradeProgress(Message, frozen=True, tag=199):

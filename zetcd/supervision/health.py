@@ -62,6 +62,8 @@ class NodeHealth:
         restarts: Mapping[str, int],
         now: float,
         details: tuple[bool, bytes] = (False, b""),
+        *,
+        traffic: tuple[bool, bytes] = (False, b""),
     ) -> NodeCondition | None:
         """Take raft's view; return the node's condition if raft has another one.
 
@@ -71,12 +73,14 @@ class NodeHealth:
             restarts: of each actor, since the node started.
             now: monotonic seconds.
             details: whether this member wants those of the others, and its own.
+            traffic: the same for ``top``.
         """
         samples = tuple(samples)
         condition = replace(self._condition(samples, restarts, now), space=self._space(samples))
         condition = replace(
             condition, wants_details=details[0], details=details[1], service=self._service
         )
+        condition = replace(condition, wants_traffic=traffic[0], traffic=traffic[1])
         self._view = (replace(view, own=replace(view.own, condition=condition)), now)
         return None if condition == view.own.condition else condition
 

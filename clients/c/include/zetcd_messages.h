@@ -45,6 +45,8 @@ enum zetcd_tag {
     ZETCD_STATUS_RESPONSE = 95,
     ZETCD_HEALTH_REQUEST = 17,
     ZETCD_HEALTH_RESPONSE = 81,
+    ZETCD_TOP_REQUEST = 56,
+    ZETCD_TOP_RESPONSE = 83,
     ZETCD_OVERVIEW_REQUEST = 60,
     ZETCD_OVERVIEW_RESPONSE = 85,
     ZETCD_CHILDREN_REQUEST = 61,
@@ -327,6 +329,8 @@ typedef struct zetcd_status_request zetcd_status_request;
 typedef struct zetcd_status_response zetcd_status_response;
 typedef struct zetcd_health_request zetcd_health_request;
 typedef struct zetcd_health_response zetcd_health_response;
+typedef struct zetcd_top_request zetcd_top_request;
+typedef struct zetcd_top_response zetcd_top_response;
 typedef struct zetcd_overview_request zetcd_overview_request;
 typedef struct zetcd_overview_response zetcd_overview_response;
 typedef struct zetcd_children_request zetcd_children_request;
@@ -945,6 +949,23 @@ struct zetcd_health_response {
      */
     const zetcd_member *removed;
     size_t removed_count;
+};
+
+/**
+ * Asks who has used the cluster in the last minute; for administrators, needs no leader. Since
+ * zetcd 0.4.0.
+ */
+struct zetcd_top_request {
+    /** Nothing: C wants a field. */
+    bool unused;
+};
+
+/** Answers TopRequest. */
+struct zetcd_top_response {
+    /** Where the store stood. */
+    zetcd_response_header header;
+    /** A JSON object; docs/monitoring.md has its fields. */
+    zetcd_bytes top;
 };
 
 /**
@@ -1750,6 +1771,11 @@ ZETCD_CALL(role_list, ZETCD_ROLE_LIST_REQUEST)
 ZETCD_CALL(limit_set, ZETCD_LIMIT_SET_REQUEST)
 /** Asks for all limits. */
 ZETCD_CALL(limit_list, ZETCD_LIMIT_LIST_REQUEST)
+/**
+ * Asks who has used the cluster in the last minute; for administrators, needs no leader. Since
+ * zetcd 0.4.0.
+ */
+ZETCD_CALL(top, ZETCD_TOP_REQUEST)
 /**
  * Asks for the serving member's verdict on the cluster; needs neither a leader nor a user. Since
  * zetcd 0.3.0.

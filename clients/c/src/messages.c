@@ -399,6 +399,14 @@ static const message_field fields_health_response[] = {
 };
 const message_type type_health_response = {"HealthResponse", 81, sizeof(zetcd_health_response), fields_health_response, 3};
 
+const message_type type_top_request = {"TopRequest", 56, sizeof(zetcd_top_request), NULL, 0};
+
+static const message_field fields_top_response[] = {
+    FIELD(zetcd_top_response, header, REQUIRED, KIND_MESSAGE, SHAPE_ONE, &type_response_header),
+    FIELD(zetcd_top_response, top, REQUIRED, KIND_STR, SHAPE_ONE, NULL),
+};
+const message_type type_top_response = {"TopResponse", 83, sizeof(zetcd_top_response), fields_top_response, 2};
+
 static const message_field fields_overview_request[] = {
     FIELD(zetcd_overview_request, since, OPTIONAL, KIND_INT, SHAPE_ONE, NULL),
 };
@@ -897,6 +905,8 @@ const message_type *const message_types[] = {
     &type_status_response,
     &type_health_request,
     &type_health_response,
+    &type_top_request,
+    &type_top_response,
     &type_overview_request,
     &type_overview_response,
     &type_children_request,
@@ -1014,6 +1024,7 @@ const request_type request_types[] = {
     {&type_role_list_request, &type_role_list_response, REPEAT_ALWAYS},
     {&type_limit_set_request, &type_limit_set_response, REPEAT_NEVER},
     {&type_limit_list_request, &type_limit_list_response, REPEAT_NEVER},
+    {&type_top_request, &type_top_response, REPEAT_ALWAYS},
     {&type_health_request, &type_health_response, REPEAT_ALWAYS},
     {&type_fence_request, &type_fence_response, REPEAT_ALWAYS},
     {&type_overview_request, &type_overview_response, REPEAT_ALWAYS},

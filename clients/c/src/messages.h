@@ -211,6 +211,8 @@ extern const message_type type_status_request;
 extern const message_type type_status_response;
 extern const message_type type_health_request;
 extern const message_type type_health_response;
+extern const message_type type_top_request;
+extern const message_type type_top_response;
 extern const message_type type_overview_request;
 extern const message_type type_overview_response;
 extern const message_type type_children_request;

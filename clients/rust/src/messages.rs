@@ -1102,6 +1102,18 @@ messages! {
         db_size_quota: i64 = 0,
     }
 
+    /// Asks who has used the cluster in the last minute; for administrators, needs no leader. Since zetcd 0.4.0.
+    TopRequest = 56 {
+    }
+
+    /// Answers TopRequest.
+    TopResponse = 83 {
+        /// Where the store stood.
+        header: ResponseHeader,
+        /// A JSON object; docs/monitoring.md has its fields.
+        top: String,
+    }
+
     /// Compares, then executes one of two lists of operations atomically.
     TxnRequest = 4 {
         /// All must hold for `success`; evaluated before any operation.
@@ -1372,6 +1384,7 @@ requests! {
     RoleListRequest => RoleListResponse, |_| true;
     LimitSetRequest => LimitSetResponse, |_| false;
     LimitListRequest => LimitListResponse, |_| false;
+    TopRequest => TopResponse, |_| true;
     HealthRequest => HealthResponse, |_| true;
     FenceRequest => FenceResponse, |_| true;
     OverviewRequest => OverviewResponse, |_| true;

@@ -20,6 +20,7 @@ from zetcd.messages.auth import AuthState, Caller, Permission, PermissionType, R
 from zetcd.messages.base import Message
 from zetcd.messages.client import UnaryRequest, WatchRequest
 from zetcd.messages.node import Proposal
+from zetcd.messages.top import TopRequest
 
 #: Requests that no client makes.
 INTERNAL: Final = {
@@ -123,6 +124,7 @@ SHAPES: Final[list[tuple[_Make, str]]] = [
     (lambda _k, _e: limits.ExtendedLimitSetRequest(limits.Limit("both", keys=1)), "+"),
     (lambda _k, _e: limits.BudgetLimitSetRequest(limits.Limit("both", connections=1)), "+"),
     (lambda _k, _e: limits.LimitListRequest(), "+"),
+    (lambda _k, _e: TopRequest(), "+"),
     (lambda _k, _e: browse.OverviewRequest(), ""),
     (lambda k, _: browse.ChildrenRequest(k), "R"),
     (lambda k, _: browse.SizesRequest(k), "R"),

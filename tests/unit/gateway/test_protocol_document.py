@@ -41,6 +41,7 @@ INTERNAL: Final = {
     "LeaseExpireRequest",
     "LeaseCheckpoint",
     "LeaseCheckpointRequest",
+    *("Flow", "GatewayTraffic", "MemberTraffic", "TopAnswer", "TopQuery", "TrafficQuery", "Usage"),
 }
 
 

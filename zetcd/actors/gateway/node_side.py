@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import random
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final, Generic, TypeVar
 
@@ -39,6 +39,7 @@ from zetcd.gateway.destinations import ToApply, ToRaft
 from zetcd.gateway.gateway import Gateway
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials
+from zetcd.gateway.traffic_report import report_of
 from zetcd.gateway.watches.pacing import Pacing
 from zetcd.gateway.watches.watches import ToWatch
 from zetcd.keys.encryption import read_keys
@@ -78,6 +79,7 @@ from zetcd.messages.node import (
     WatchDelivery,
     WatchTaken,
 )
+from zetcd.messages.top import GatewayTraffic, TopAnswer, TopQuery, TrafficQuery
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.mailbox import Address, Mailbox
 
@@ -103,6 +105,8 @@ _Inbox = (
     | MemberChanged
     | NodeFigures
     | OverviewAnswer
+    | TopAnswer
+    | TrafficQuery
     | PasswordChecked
     | PasswordHashed
     | AuditWritten
@@ -211,7 +215,7 @@ def addressee_of(question: ToApply) -> Address:
     """Return who answers a question of the core."""
     if type(question) is SnapshotRead:
         return SNAPSHOT
-    if type(question) is OverviewQuery:
+    if type(question) in (OverviewQuery, TopQuery):
         return SUPERVISOR
     return PASSWORD if type(question) in (PasswordCheck, PasswordHash) else APPLY
 
@@ -251,6 +255,8 @@ class GatewayActor(Actor, Generic[G]):
         self._taken_bytes = 0
         self._taken_bytes_max = config.watch.queue_bytes_max // 8
         self._pacing = Pacing()
+        #: Makes one slice of a report of the traffic with each step; None: none is being made.
+        self._traffic_report: Iterator[GatewayTraffic | None] | None = None
 
     def origin_of(self, request_id: int, credentials: Credentials) -> tuple[str, str]:
         """Return the protocol of an open request and the address of its client; empty = not known."""
@@ -288,6 +294,10 @@ class GatewayActor(Actor, Generic[G]):
             return
         if type(message) is LeaderInfo:
             self._on_leader_info(message, now)
+            return
+        if type(message) is TrafficQuery:
+            if self._traffic_report is None:
+                self._traffic_report = report_of(self._core, message.flows_max, now)
             return
         self._core.step_node(message, now)
         if type(message) is WatchDelivery:
@@ -359,6 +369,8 @@ class GatewayActor(Actor, Generic[G]):
         if now >= self._open_store_at:
             self._open_store(now)
         self.perform(now)
+        if self._traffic_report is not None:
+            self._report_traffic(self._traffic_report)
         if self.is_draining and (self._core.is_idle or now >= self._stop_at):
             self._core.service.drain()
             self._core.say_goodbye()
@@ -366,6 +378,12 @@ class GatewayActor(Actor, Generic[G]):
             if self._audit_feed is not None:
                 self._audit_feed.send(now, is_last=True)
             self.stop()
+
+    def _report_traffic(self, slices: Iterator[GatewayTraffic | None]) -> None:
+        report = next(slices)
+        if report is not None:
+            self._traffic_report = None
+            self.mailbox.send(SUPERVISOR, report)
 
     def perform(self, now: float) -> None:
         """Ask the core for everything to send, and send it: first `send_to_node`."""
@@ -406,6 +424,8 @@ class GatewayActor(Actor, Generic[G]):
 
     def wait_seconds(self, now: float) -> float:
         """Return the seconds until the core or this actor has something to do."""
+        if self._traffic_report is not None:
+            return 0.0
         wake_at = min(self._core.wake_at(), self._open_store_at)
         if self.is_draining:
             wake_at = min(wake_at, self._stop_at, now + _DRAIN_CHECK_SECONDS)
@@ -428,6 +448,7 @@ class GatewayActor(Actor, Generic[G]):
     def report(self, now: float) -> None:
         """Also notice keys of tokens that were withdrawn, even if no client sends a token."""
         self._core.service.guard.follow_keys()
+        self._core.service.traffic.advance(now, has_users=self._core.service.identity.is_enabled)
         if now >= self._note_time_at:
             self._note_time_at = now + _REVISION_SECONDS
             self._core.service.note_time()

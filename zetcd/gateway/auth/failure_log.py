@@ -38,7 +38,11 @@ class FailureLog:
 
     def host_of(self, pending: Pending) -> str:
         """Return the address of a request's client, without the port."""
-        return _host(*self.origin_of(pending.request_id, pending.credentials))
+        return self.host_at(pending.request_id, pending.credentials)
+
+    def host_at(self, call: int, credentials: Credentials) -> str:
+        """Return the address of a call's client, without the port."""
+        return _host(*self.origin_of(call, credentials))
 
     def failed(self, pending: Pending, error: ZetcdError, now: float) -> None:
         """Log a request's error, if it is a failed authentication."""

@@ -99,6 +99,8 @@ class Limits:
         self.is_active = False
         self.written = WrittenBytes()
         self.budgets = budgets
+        #: Every limit that is set, also those that apply enforces.
+        self.stored: list[Limit] = []
         self._users: dict[str, Account] = {}
         self._prefixes: PrefixMap[Account] = PrefixMap({})
         #: A heap: when each leaves, its number, the request and the rate that was used up.
@@ -121,7 +123,7 @@ class Limits:
         if self._backend is None:
             return
         with self._backend.read() as transaction:
-            stored = list(AuthTables(transaction).limits())
+            self.stored = stored = list(AuthTables(transaction).limits())
         self.budgets.of_users = {
             each.user: Budget(each.request_keys, each.response_bytes)
             for each in stored

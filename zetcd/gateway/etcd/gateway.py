@@ -57,6 +57,7 @@ from zetcd.gateway.etcd.watch_calls import WatchCalls
 from zetcd.gateway.gateway import Gateway
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials, Pending, begun_nothing
+from zetcd.gateway.traffic import Traffic
 from zetcd.gateway.transport.grpc import (
     Call,
     Closed,
@@ -175,7 +176,8 @@ class EtcdGateway(Gateway):
             call_of=self.call_of,
             connection_of=self._connection_of,
         )
-        super().__init__(options, self._replies, slow_requests, awaits_leader=True)
+        traffic = Traffic(options.failures)
+        super().__init__(options, self._replies, slow_requests, traffic, awaits_leader=True)
         self._endpoints = Endpoints(
             self.http,
             self._replies,
@@ -189,7 +191,7 @@ class EtcdGateway(Gateway):
             transport, outbox, self._replies, self._responses, self._submit
         )
         self._recipes = Recipes(transport, outbox, self._replies, self.watches, self._submit_step)
-        self._ranges = RangeAsker(transport, outbox, self._responses, self._submit)
+        self._ranges = RangeAsker(transport, outbox, self._responses, self._submit, traffic)
         self._unary = self._unary_by_method(methods)
         self._recipe_starters = {methods[path]: starter for path, starter in RECIPES.items()}
         self._counted_as = {methods[path]: COUNTED_AS[path] for path in RECIPES}
@@ -205,9 +207,12 @@ class EtcdGateway(Gateway):
         self._handlers = self._handlers_of_calls()
 
     def _unary_by_method(self, methods: Mapping[str, Method]) -> dict[Method, Unary]:
-        range_streams = RangeStreamAsker(self._outbox, self._responses)
+        traffic = self.service.traffic
+        range_streams = RangeStreamAsker(self._outbox, self._responses, traffic)
         large = LargeResponses(self._calls, self._outbox, self._responses)
-        by_path = unary_methods(self._calls, self._responses, self._ranges, range_streams, large)
+        by_path = unary_methods(
+            self._calls, self._responses, self._ranges, range_streams, large, traffic=traffic
+        )
         return {methods[path]: unary for path, unary in by_path.items()}
 
     def _connection_of(self, token: int) -> int:

@@ -83,6 +83,11 @@ class Outbox:
         """Whether something of this call waits."""
         return token in self._waiting
 
+    def bytes_of(self, token: int) -> int:
+        """Return the bytes of this call that wait."""
+        waiting = self._waiting.get(token)
+        return 0 if waiting is None else waiting.size
+
     def send(self, token: int, message: bytes) -> None:
         """Send a message, now or later."""
         if token in self._waiting or self.transport.send(token, message) is Sent.FULL:

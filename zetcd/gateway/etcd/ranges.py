@@ -37,6 +37,7 @@ from zetcd.gateway.etcd.replies import Recipient
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import status_of
 from zetcd.gateway.pending import Credentials, Pending, TakesEncodedRanges
+from zetcd.gateway.traffic import Traffic
 from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.gateway.transport.http import HTTP_TOKENS
 from zetcd.messages.base import Message
@@ -81,13 +82,19 @@ class RangeAsker(TakesEncodedRanges):
     """Answers unary ranges."""
 
     def __init__(
-        self, transport: CallTransport, outbox: Outbox, responses: Responses, resubmit: Resubmit
+        self,
+        transport: CallTransport,
+        outbox: Outbox,
+        responses: Responses,
+        resubmit: Resubmit,
+        traffic: Traffic,
     ) -> None:
         """Start without parts."""
         self._transport = transport
         self._outbox = outbox
         self._responses = responses
         self._resubmit = resubmit
+        self._traffic = traffic
         self._collected: dict[int, _Collected] = {}
         self._kept_bytes = 0
         #: Counters for status.
@@ -119,14 +126,17 @@ class RangeAsker(TakesEncodedRanges):
         token = pending.request_id
         collected = self._take_collected(token)
         if collected is None:
-            self._transport.answer(token, self._responses.range(response))
+            message = self._responses.range(response)
+            self._traffic.sent(pending, len(message))
+            self._transport.answer(token, message)
             return
         header = self._responses.header(response.header)
         end = b"".join([*kv_chunks(response), range_end(response)])
+        total = len(header) + collected.size + len(end)
+        self._traffic.sent(pending, total)
         if collected.chunks is not None:
             self._transport.answer(token, b"".join((header, *collected.chunks, end)))
             return
-        total = len(header) + collected.size + len(end)
         if total > MESSAGE_BYTES_MAX:
             self._transport.finish(token, too_large(total))
             return
@@ -247,8 +257,9 @@ class WholeReading:
 class RangeStreamAsker(TakesEncodedRanges):
     """Answers RangeStream: parts without header, then the last keys with it, ``more`` and ``count``."""
 
-    def __init__(self, outbox: Outbox, responses: Responses) -> None:
+    def __init__(self, outbox: Outbox, responses: Responses, traffic: Traffic) -> None:
         """Answer through ``outbox``."""
+        self._traffic = traffic
         self._outbox = outbox
         self._responses = responses
 
@@ -256,20 +267,21 @@ class RangeStreamAsker(TakesEncodedRanges):
         """Send a part, if the client reads."""
         if self._outbox.is_full(pending.request_id):
             return False
-        self._send(pending.request_id, b"".join(kv_chunks(part)))
+        self._send(pending, b"".join(kv_chunks(part)))
         return True
 
     def answered(self, pending: Pending, response: Message) -> None:
         """Send the last part."""
-        self._send(pending.request_id, self._responses.range(cast(RangeResponse, response)))
+        self._send(pending, self._responses.range(cast(RangeResponse, response)))
         self._outbox.finish(pending.request_id)
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
         """End the call."""
         self._outbox.finish(pending.request_id, status_of(error))
 
-    def _send(self, token: int, fields: bytes) -> None:
-        self._outbox.send(token, _RANGE_RESPONSE_TAG + varint(len(fields)) + fields)
+    def _send(self, pending: Pending, fields: bytes) -> None:
+        self._traffic.sent(pending, len(fields))
+        self._outbox.send(pending.request_id, _RANGE_RESPONSE_TAG + varint(len(fields)) + fields)
 
 
 def can_stream(request: RangeRequest) -> bool:

@@ -25,6 +25,7 @@ from zetcd.gateway.etcd.replies import Recipient
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import status_of
 from zetcd.gateway.pending import Pending
+from zetcd.gateway.traffic import Traffic
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import HashKVRequest, StatusRequest
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse
@@ -44,19 +45,27 @@ class UnaryAsker:
     """Answers calls with one message; the request id of its requests is the call's token."""
 
     def __init__(
-        self, transport: CallTransport, encode: Callable[..., bytes], large: LargeResponses
+        self,
+        transport: CallTransport,
+        encode: Callable[..., bytes],
+        large: LargeResponses,
+        traffic: Traffic,
     ) -> None:
         """Answer with what ``encode`` makes of a response, unless it is a large one."""
         self._large = large
+        self._traffic = traffic
         self._transport = transport
         self._encode = encode
 
     def answered(self, pending: Pending, response: Message) -> None:
         """Send the response."""
         if pending.parts_bytes:
+            self._traffic.sent(pending, pending.parts_bytes)
             self._large.send(pending.request_id, response, pending.parts_bytes)
         else:
-            self._transport.answer(pending.request_id, self._encode(response))
+            message = self._encode(response)
+            self._traffic.sent(pending, len(message))
+            self._transport.answer(pending.request_id, message)
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:
         """Never called: only ranges come in parts."""
@@ -88,11 +97,13 @@ def unary_methods(
     ranges: Recipient,
     range_streams: Recipient,
     large: LargeResponses,
+    *,
+    traffic: Traffic,
 ) -> dict[str, Unary]:
     """Return the methods that are one request, by path."""
-    usual = UnaryAsker(transport, responses.encode, large)
-    put = UnaryAsker(transport, responses.put, large)
-    hashes = UnaryAsker(transport, responses.hash, large)
+    usual = UnaryAsker(transport, responses.encode, large, traffic)
+    put = UnaryAsker(transport, responses.put, large, traffic)
+    hashes = UnaryAsker(transport, responses.hash, large, traffic)
     return {path: Unary(read, usual) for path, read in READERS.items()} | {
         "/etcdserverpb.KV/Range": Unary(requests.read_range, ranges),
         "/etcdserverpb.KV/RangeStream": Unary(

@@ -189,6 +189,10 @@ class _Call(WatchSession):
             self._owner.watches.grant(self.stream, self._used_messages, self._used_bytes)
             self._used_messages = self._used_bytes = 0
 
+    def backlog_bytes(self) -> int:
+        """Return the bytes of responses that wait for the client to read them."""
+        return self._owner.outbox.bytes_of(self.call)
+
     def refuse(self, stream: Stream, error: ZetcdError) -> bool:
         """Answer a creation as etcd refuses one. These answers take no credit, so they wait for room."""
         if isinstance(error, NotSupportedForLearner):

@@ -37,6 +37,7 @@ from zetcd.gateway.native.session import Session
 from zetcd.gateway.native.watch_frames import WatchFrames
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, begun_nothing
+from zetcd.gateway.traffic import Traffic
 from zetcd.gateway.watches.watches import ToWatch
 from zetcd.keys.curve import KeyOwner
 from zetcd.messages.base import Message
@@ -123,10 +124,16 @@ class NativeGateway(Gateway):
         self._options = options
         self._sessions: dict[bytes, Session] = {}
         slow_requests = SlowRequests(options.slow_request_seconds)
+        traffic = Traffic(options.failures)
         self._replies = NativeReplies(
-            self._sessions, self._applied_index, slow_requests, options.audit, options.failures
+            self._sessions,
+            self._applied_index,
+            slow_requests,
+            options.audit,
+            options.failures,
+            traffic=traffic,
         )
-        super().__init__(options, self._replies, slow_requests)
+        super().__init__(options, self._replies, slow_requests, traffic)
         self._watch = WatchFrames(self.watches, self._send_away)
         self._session_ids: set[int] = set()
         #: Sessions with frames that their pipe did not take, and when to try again.

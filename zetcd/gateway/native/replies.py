@@ -19,6 +19,7 @@ from zetcd.gateway.fencing import INDEX_PING
 from zetcd.gateway.native.session import Session
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.reads.long_lists import LARGE_BYTES, chunks_of, large_response
+from zetcd.gateway.traffic import Traffic
 from zetcd.messages.auth import AuthenticateResponse
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, FrameType, GoAway, UnaryResponse, pack_frame
@@ -109,12 +110,15 @@ class NativeReplies:
         slow: SlowRequests | None = None,
         audit: Audit | None = None,
         failures: FailureLog | None = None,
+        *,
+        traffic: Traffic,
     ) -> None:
         """Start without frames; ``sessions`` is the gateway's table, by routing id."""
         self._sessions = sessions
         self._slow = slow or SlowRequests()
         self._audit = audit
         self._failures = failures or FailureLog()
+        self._traffic = traffic
         #: Time of the current turn, in monotonic seconds.
         self.now = 0.0
         #: (routing id, frame), in the order in which they must leave.
@@ -182,11 +186,16 @@ class NativeReplies:
         # bytes + Raw copies the body once, straight behind the header.
         frame = pack_frame(_RES, pending.request_id, body)
         self.frames.append((routing_id, frame))
-        if len(frame) >= _COUNTED_BYTES_MIN:
-            self._count(cast(Session, pending.owner), len(frame))
+        size, traffic = len(frame), self._traffic
+        traffic.left -= size
+        if traffic.left < 0:
+            traffic.sample_response(pending, size)
+        if size >= _COUNTED_BYTES_MIN:
+            self._count(cast(Session, pending.owner), size)
 
     def _send_later(self, pending: Pending, chunks: list[memoryview]) -> None:
         self._close(pending)
+        self._traffic.sent(pending, sum([len(chunk) for chunk in chunks]))
         header = memoryview(pack_frame(_RES, pending.request_id))
         self._large.add(cast(Session, pending.owner), [header, *chunks])
 
@@ -226,6 +235,7 @@ class NativeReplies:
         self.frames.append((session.routing_id, frame))
         self._count(session, len(frame))
         pending.parts_bytes += len(frame)
+        self._traffic.sent(pending, len(frame))
         return True
 
     def _count(self, session: Session, size: int) -> None:

@@ -50,6 +50,10 @@ class _Client(WatchSession):
         """Put the response into a frame as it is."""
         self._owner.keep(self, pack_frame(_WATCH, stream.stream_id, encoded))
 
+    def backlog_bytes(self) -> int:
+        """Return the bytes of responses that wait for the client to read them."""
+        return self.frame_bytes + self.session.outbox_bytes
+
     def refuse(self, stream: Stream, error: ZetcdError) -> bool:
         """End the stream."""
         self._owner.end_stream(self.session, stream.stream_id, error)

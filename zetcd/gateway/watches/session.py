@@ -125,6 +125,10 @@ class WatchSession:
     def requests_taken(self, stream: Stream) -> None:
         """Note that fewer requests wait."""
 
+    def backlog_bytes(self) -> int:
+        """Return the bytes of responses that wait for the client to read them."""
+        return 0
+
     def refuse(self, stream: Stream, error: ZetcdError) -> bool:
         """Say that a watcher is not created; False: the client must read first, and `Watches.wake` is called then."""
         raise NotImplementedError

@@ -180,6 +180,10 @@ class Watches:
         stream.session.held_bytes += size
         self._held_bytes += size
 
+    def sessions(self) -> list[WatchSession]:
+        """Return the sessions that are open now."""
+        return list(self._sessions.values())
+
     def users_and_keys(self) -> Iterator[tuple[str, bytes]]:
         """Yield user and first key of each watcher."""
         for session in self._sessions.values():
@@ -277,6 +281,8 @@ class Watches:
 
     def _create(self, stream: Stream, request: WatchCreateRequest) -> None:
         stream.is_undecided = True
+        session = stream.session
+        self._service.traffic.watch_asked(session.call, session.credentials, request.key)
         gate = self._service.gate
         if gate.is_clear:
             self._admit(stream, request)
@@ -366,17 +372,22 @@ class Watches:
             session.fail(self._service.defects.contain("a watch response", error))
 
     def _deliver(self, session: WatchSession, bodies: tuple[tuple[int, bytes], ...]) -> None:
-        size = 0
+        size, traffic = 0, self._service.traffic
         for stream_id, encoded in bodies:
             stream = session.streams.get(stream_id)
             if stream is None:
                 continue
             body = decode_body(encoded)
-            size += len(encoded)
-            watcher = stream.delivered(body, len(encoded))
+            length = len(encoded)
+            size += length
+            watcher = stream.delivered(body, length)
             if watcher is None:
                 session.send(stream, body, encoded)
                 continue
+            traffic.left -= length
+            if traffic.left < 0:
+                user, key = watcher.caller.user, watcher.request.key
+                traffic.sample_events(session.call, session.credentials, user, key, length)
             if body.canceled:
                 self._count_watchers(stream, -1)
             elif watcher.auth_version != self._auth_version and not body.created:

@@ -10,12 +10,14 @@ from tests.unit.gateway.etcd.stage import EtcdStage
 from tests.unit.gateway.stage import options_of
 from tests.unit.gateway.transport.grpc.peer import UNARY, Peer, call
 from zetcd.errors import Code
+from zetcd.gateway.auth.failure_log import FailureLog
 from zetcd.gateway.etcd import ranges
 from zetcd.gateway.etcd.outbox import Outbox
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.gateway.etcd.ranges import RangeAsker
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.pending import Pending
+from zetcd.gateway.traffic import Traffic
 from zetcd.gateway.transport.http.json_messages import to_json
 from zetcd.messages.base import Message
 from zetcd.messages.kv import (
@@ -45,7 +47,7 @@ def test_many_large_answers_at_once_are_not_all_kept() -> None:
         again.append(request_id)
 
     outbox = Outbox(peer.transport)
-    asker = RangeAsker(peer.transport, outbox, Responses(1, 2), read_again)
+    asker = RangeAsker(peer.transport, outbox, Responses(1, 2), read_again, Traffic(FailureLog()))
     readers = ranges.ALL_KEPT_BYTES_MAX // PART_BYTES + 10
     peer.send(*(call(2 * number + 1, path=UNARY.path) for number in range(readers)))
     request = RangeRequest(b"k", b"l")

@@ -1,0 +1,68 @@
+"""A supervisor collects traffic only on demand, and waits for gateways and members for a bounded time."""
+
+from __future__ import annotations
+
+from zetcd.messages.cluster import Member
+from zetcd.messages.codec import encode
+from zetcd.messages.health import ClusterView, MemberReport, NodeCondition
+from zetcd.messages.node import ActorRole
+from zetcd.messages.top import GatewayTraffic, MemberTraffic, TopAnswer, TrafficQuery
+from zetcd.runtime.mailbox import Address
+from zetcd.supervision.traffic import NodeTraffic
+
+NATIVE, ETCD = GATEWAYS = Address(ActorRole.GATEWAY), Address(ActorRole.ETCD_GATEWAY)
+TRAFFIC = GatewayTraffic(60)
+MEMBERS = tuple(Member(number, name) for number, name in enumerate("abcd", 1))
+
+
+def view(**condition):
+    """Return a's view: b reports, c runs the previous release, and d is down."""
+    reports = (
+        MemberReport(2, "b", "0.4.0", condition=NodeCondition(**condition)),
+        MemberReport(3, "c", "0.3.0"),
+    )
+    return ClusterView(1, MemberReport(1, "a", "0.4.0"), MEMBERS, reports, (2, 3))
+
+
+def answers(node, now):
+    return [each.members for _, each in node.take(now) if isinstance(each, TopAnswer)]
+
+
+def test_gateways_are_asked_only_while_a_member_wants_to_know():
+    node = NodeTraffic("a", GATEWAYS)
+    assert (node.viewed(view(), 0), node.take(0)) == ((False, b""), [])
+    assert node.viewed(view(wants_traffic=True), 1) == (False, b"")
+    assert node.take(1) == [(each, TrafficQuery(128)) for each in GATEWAYS]
+    for each in GATEWAYS:
+        node.reported(each, TRAFFIC, 1)
+    own = encode(MemberTraffic("a", (TRAFFIC, TRAFFIC)))
+    assert node.viewed(view(wants_traffic=True), 2) == (False, own)
+    assert (node.viewed(view(), 5), node.take(5)) == ((False, b""), [])
+
+
+def test_the_answer_waits_only_for_members_that_can_answer():
+    node = NodeTraffic("a", GATEWAYS[:1])
+    node.asked(NATIVE, 0)
+    assert node.viewed(view(), 0) == (True, b"")
+    node.reported(NATIVE, TRAFFIC, 0)
+    assert answers(node, 0) == []
+    other = MemberTraffic("b", (TRAFFIC,))
+    node.viewed(view(traffic=encode(other)), 1)
+    assert answers(node, 1) == [
+        (
+            MemberTraffic("a", (TRAFFIC,)),
+            other,
+            MemberTraffic("c", is_older=True),
+            MemberTraffic("d"),
+        )
+    ]
+
+
+def test_a_silent_gateway_and_a_silent_member_are_named_in_the_end():
+    node = NodeTraffic("a", GATEWAYS)
+    node.asked(NATIVE, 0)
+    assert answers(node, 0) == []
+    node.reported(NATIVE, TRAFFIC, 0)
+    node.viewed(view(), 4)
+    ((own, other, *_),) = answers(node, 4)
+    assert (own, other) == (MemberTraffic("a", (TRAFFIC,), (str(ETCD),)), MemberTraffic("b"))

@@ -1,0 +1,139 @@
+"""Samples the calls and bytes of one gateway, for ``top``.
+
+A call costs one subtraction from a countdown. When that runs out the call is sampled, and stands for as many as were
+passed over. The distances are random, so no pattern of calls escapes, and they are in bytes, so a large request or
+response is sampled more often than a small one. In each period the first calls are all counted; then the distance
+grows with the number of samples. So that number is bounded, however many calls, clients and keys there are.
+"""
+
+from __future__ import annotations
+
+import math
+import random
+from collections import deque
+from typing import Final
+
+from zetcd.api.calls import CALLS, Counted, kinds_with
+from zetcd.gateway.auth.failure_log import FailureLog
+from zetcd.gateway.pending import Credentials, Pending
+from zetcd.health.flows import Source, add, prefix_of
+from zetcd.messages.base import Message
+from zetcd.messages.kv import RangeRequest, TxnRequest
+from zetcd.messages.top import TopRequest, Usage
+
+#: What a call takes from the countdown beside its bytes.
+CALL_BYTES: Final = 4096
+_PERIOD_SECONDS: Final = 10.0
+#: A period counts if it began within this time, so they cover a minute on average.
+_KEPT_SECONDS: Final = 65.0
+#: Samples of a period that stand for themselves; then the mean distance in calls, each for as many samples.
+_STEP_SAMPLES: Final = 48
+_DISTANCES: Final = (0, 8, 64, 256, 512)
+#: After those, the distance doubles each time that there are this many more samples.
+_DOUBLING_SAMPLES: Final = 128
+_KEY_OF: Final = {kind: CALLS[kind].key_of for kind in kinds_with(Counted.KEYS)}
+
+
+class Traffic:
+    """The last minute of one gateway. The hottest paths subtract from ``left`` themselves, as `sent` does."""
+
+    def __init__(self, clients: FailureLog) -> None:
+        """Start empty; ``clients`` knows their addresses and the users of their tokens."""
+        self._clients = clients
+        self._random = random.Random(0)  # noqa: S311 - the order of calls is random enough
+        #: Bytes until the next sample.
+        self.left = 0
+        self._distance = 0
+        self._samples_count = 0
+        #: Token, user without one, address, prefix. A new token is verified only after its call was sampled.
+        self._fresh: list[tuple[str, str, str, bytes, Usage]] = []
+        #: When each began, the newest last.
+        self.periods: deque[tuple[float, dict[Source, Usage]]] = deque()
+
+    def sent(self, pending: Pending, size: int) -> None:
+        """Note the bytes of a response."""
+        self.left -= size
+        if self.left < 0:
+            self.sample_response(pending, size)
+
+    def watch_asked(self, call: int, shown: Credentials, key: bytes) -> None:
+        """Note a request for a watcher, which is a call too."""
+        self.left -= CALL_BYTES
+        if self.left < 0:
+            weight = self._weight(CALL_BYTES)
+            usage, address = Usage(weight, is_estimated=weight > 1), self.address_of(call, shown)
+            self._fresh.append((shown.token, shown.common_name, address, prefix_of(key), usage))
+
+    def sample_call(self, pending: Pending) -> None:
+        """Take the call at which the countdown has run out."""
+        size = pending.body_bytes
+        weight = self._weight(size + CALL_BYTES)
+        # Not its client's: the gateway reads a large range twice.
+        if size or type(pending.request) not in (RangeRequest, TxnRequest):
+            self._keep(pending, Usage(weight, weight * size, is_estimated=weight > 1))
+
+    def sample_response(self, pending: Pending, size: int) -> None:
+        """Take the response at which the countdown has run out."""
+        weight = self._weight(size)
+        self._keep(pending, Usage(sent_bytes=weight * size, is_estimated=weight > 1))
+
+    def sample_events(
+        self, call: int, credentials: Credentials, user: str, key: bytes, size: int
+    ) -> None:
+        """Take the response to a watcher at which the countdown has run out."""
+        weight = self._weight(size)
+        usage = Usage(sent_bytes=weight * size, is_estimated=weight > 1)
+        self._fresh.append(("", user, self.address_of(call, credentials), prefix_of(key), usage))
+
+    def address_of(self, call: int, credentials: Credentials) -> str:
+        """Return the address of a client as both protocols write it."""
+        return self._clients.host_at(call, credentials).strip("[]").removeprefix("::ffff:")
+
+    def _keep(self, pending: Pending, usage: Usage) -> None:
+        if type(pending.request) is not TopRequest:
+            shown = pending.credentials
+            address = self.address_of(pending.request_id, shown)
+            prefix = prefix_of(_key_of(pending.request))
+            self._fresh.append((shown.token, shown.common_name, address, prefix, usage))
+
+    def _weight(self, size: int) -> float:
+        """Return for how many of its size a sample stands, and begin the next countdown."""
+        weight = -1 / math.expm1(-size / self._distance) if self._distance else 1.0
+        self._samples_count += 1
+        self._distance = _distance_after(self._samples_count) * CALL_BYTES
+        self.left = int(self._random.expovariate(1.0) * self._distance)
+        return weight
+
+    def advance(self, now: float, *, has_users: bool) -> None:
+        """File the samples since the last call, and begin a new period if it is time."""
+        periods = self.periods
+        if not periods:
+            periods.append((now, {}))
+        for token, name, address, prefix, usage in self._fresh:
+            user = self._clients.user_of(token) if token else name
+            add(periods[-1][1], (user if has_users else "", address, prefix), usage)
+        self._fresh = []
+        if now >= periods[-1][0] + _PERIOD_SECONDS:
+            periods.append((now, {}))
+            self.left = self._distance = self._samples_count = 0
+        while periods[0][0] < now - _KEPT_SECONDS:
+            periods.popleft()
+
+
+def _distance_after(samples_count: int) -> int:
+    step = samples_count // _STEP_SAMPLES
+    if step < len(_DISTANCES):
+        return _DISTANCES[step]
+    further = samples_count - _STEP_SAMPLES * len(_DISTANCES)
+    return _DISTANCES[-1] << further // _DOUBLING_SAMPLES
+
+
+def _key_of(request: Message) -> bytes:
+    """Return the key that a request counts for: of a transaction, the first."""
+    while type(request) is TxnRequest:
+        operations = request.success or request.failure
+        if not operations:
+            return request.compare[0].key if request.compare else b""
+        request = operations[0]
+    key_of = _KEY_OF.get(type(request))
+    return b"" if key_of is None else key_of(request)

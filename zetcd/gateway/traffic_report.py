@@ -1,0 +1,89 @@
+"""Sums up the samples and the watchers of one gateway for its supervisor, in slices."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+from typing import Final
+
+from zetcd.gateway.gateway import Gateway
+from zetcd.gateway.watches.session import WatchSession
+from zetcd.health.flows import Source, add, folded, prefix_of, summed
+from zetcd.messages.top import Flow, GatewayTraffic, Usage
+
+#: About this many watchers are visited; each stands for several if there are more.
+WATCHERS_VISITED: Final = 1_000
+#: Work of one slice, in sessions that are passed over; a visited watcher or stream costs more.
+_SLICE_WORK: Final = 5_000
+_VISIT_WORK: Final = 20
+#: Flows at which they are folded on the way.
+_FLOWS_MAX: Final = 1_000
+
+
+def report_of(gateway: Gateway, flows_max: int, now: float) -> Iterator[GatewayTraffic | None]:
+    """Yield None after each slice, and then the report."""
+    service, traffic = gateway.service, gateway.service.traffic
+    traffic.advance(now, has_users=service.identity.is_enabled)
+    seconds = now - traffic.periods[0][0]
+    table: dict[Source, Usage] = {}
+    for _, period in list(traffic.periods):
+        for source, usage in period.items():
+            add(table, source, usage)
+        table = folded(table, _FLOWS_MAX)
+        yield None
+    for found in _watchers(gateway):
+        for source, usage in found:
+            add(table, source, usage)
+        table = folded(table, _FLOWS_MAX)
+        yield None
+    table = folded(table, flows_max)
+    # A certificate may name a user that does not exist, and such a user can have no limit.
+    names = {user for user, _, _ in table if user}
+    unknown = {each for each in names if (service.identity.look_up(each) or (0, None))[1] is None}
+    table = summed(
+        (("" if user in unknown else user, address, prefix), usage)
+        for (user, address, prefix), usage in table.items()
+    )
+    yield GatewayTraffic(seconds, tuple([Flow(*source, usage) for source, usage in table.items()]))
+
+
+def _watchers(gateway: Gateway) -> Iterator[list[tuple[Source, Usage]]]:
+    """Yield the watchers of each slice. Of the sessions with few watchers and no backlog, only some are visited."""
+    step = gateway.watches.watchers_count // WATCHERS_VISITED + 1
+    found: list[tuple[Source, Usage]] = []
+    work = passed = 0
+    for session in gateway.watches.sessions():
+        count, work = session.watchers_count, work + 1
+        stands_for = count
+        if count < step and not session.backlog_bytes():
+            passed += count
+            stands_for, passed = step * (passed // step), passed % step
+        if stands_for:
+            visited = max(1, count // step)
+            found += _of_session(gateway, session, visited, stands_for)
+            work += visited * _VISIT_WORK
+        if work >= _SLICE_WORK:
+            yield found
+            found, work = [], 0
+    yield found
+
+
+def _of_session(
+    gateway: Gateway, session: WatchSession, visited: int, stands_for: int
+) -> list[tuple[Source, Usage]]:
+    """Return the first watchers of a session, which share its count and its backlog."""
+    streams = islice(session.streams.values(), WATCHERS_VISITED)
+    watchers = list(islice(((s, w) for s in streams for w in s.watchers.values()), visited))
+    address = gateway.service.traffic.address_of(session.call, session.credentials)
+    backlog_bytes, revision = session.backlog_bytes(), gateway.service.header().revision
+    found: list[tuple[Source, Usage]] = []
+    for stream, watcher in watchers:
+        is_stalled = stream.credit_messages <= 0 or stream.credit_bytes <= 0
+        usage = Usage(
+            watchers=stands_for / len(watchers),
+            backlog_bytes=backlog_bytes / len(watchers),
+            revisions_behind=max(0, revision - stream.revision) if is_stalled else 0,
+            is_estimated=stands_for != len(watchers),
+        )
+        found.append(((watcher.caller.user, address, prefix_of(watcher.request.key)), usage))
+    return found

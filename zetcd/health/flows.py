@@ -1,0 +1,113 @@
+"""Adds up flows, and keeps their number bounded without losing anything from the totals."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from heapq import nlargest
+from typing import Final, TypeVar
+
+from zetcd.messages.top import Flow, Usage
+
+K = TypeVar("K")
+#: User, address and prefix of a `Flow`.
+Source = tuple[str | None, str | None, bytes]
+
+#: Of a key, only this many bytes and levels make its prefix.
+PREFIX_BYTES_MAX: Final = 128
+_LEVELS_MAX: Final = 6
+#: These weigh as much as one call. Received bytes are mostly written, on every member.
+_RECEIVED_BYTES_PER_CALL: Final = 1024
+_SENT_BYTES_PER_CALL: Final = 16 * 1024
+
+# No prefix has a NUL or a newline, so that a shell can pass each.
+_LEVELS: Final = re.compile(rb"/?(?:[^/\0\n]+/+){1,%d}" % _LEVELS_MAX)
+_FIRST_WORD: Final = re.compile(rb"/?[^\0\n:_.\d-]*[:_.-]?")
+
+
+def prefix_of(key: bytes) -> bytes:
+    """Return a key up to its last slash; without levels, its first word.
+
+    >>> [prefix_of(key) for key in (b"/a/b/c", b"/a/", b"job-17", b"key17", b"17")]
+    [b'/a/b/', b'/a/', b'job-', b'key', b'']
+    """
+    key = key[:PREFIX_BYTES_MAX]
+    found = _LEVELS.match(key) or _FIRST_WORD.match(key)
+    return found[0] if found else b""
+
+
+def parent_of(prefix: bytes) -> bytes:
+    """Return a prefix without its last level; that of the first level is empty."""
+    found = _LEVELS.match(prefix.rstrip(b"/"))
+    return found[0] if found else b""
+
+
+def load_of(usage: Usage) -> float:
+    """Return one number by which users, addresses and prefixes are ranked, in calls."""
+    sent_bytes = usage.sent_bytes + usage.backlog_bytes
+    weighed = usage.received_bytes / _RECEIVED_BYTES_PER_CALL + sent_bytes / _SENT_BYTES_PER_CALL
+    return usage.calls + usage.watchers + weighed
+
+
+def added(one: Usage, other: Usage) -> Usage:
+    """Return what both have used."""
+    return Usage(
+        one.calls + other.calls,
+        one.received_bytes + other.received_bytes,
+        one.sent_bytes + other.sent_bytes,
+        one.watchers + other.watchers,
+        one.backlog_bytes + other.backlog_bytes,
+        max(one.revisions_behind, other.revisions_behind),
+        one.is_estimated or other.is_estimated,
+    )
+
+
+def add(table: dict[K, Usage], key: K, usage: Usage) -> None:
+    """Add to one row of a table."""
+    known = table.get(key)
+    table[key] = usage if known is None else added(known, usage)
+
+
+def summed(rows: Iterable[tuple[K, Usage]]) -> dict[K, Usage]:
+    """Return the sum for each key."""
+    table: dict[K, Usage] = {}
+    for key, usage in rows:
+        add(table, key, usage)
+    return table
+
+
+def total_of(flows: Iterable[Flow]) -> Usage:
+    """Return what all have used."""
+    return summed((0, each.usage) for each in flows).get(0, Usage())
+
+
+def folded(table: dict[Source, Usage], flows_max: int) -> dict[Source, Usage]:
+    """Return at most ``flows_max`` flows with the same totals.
+
+    The heaviest stay as they are. The others lose the levels of their prefixes one by one, then their address, then
+    their user. So a client that spreads its load over many prefixes becomes one heavy flow.
+    """
+    while len(table) > flows_max:
+        kept = set(nlargest(flows_max // 2, table, key=lambda each: load_of(table[each])))
+        light = [each for each in table if each not in kept]
+        depth = max(map(_depth, light))
+        table = summed(
+            (key if key in kept or _depth(key) < depth else _wider(key), usage)
+            for key, usage in table.items()
+        )
+    return table
+
+
+def _depth(source: Source) -> int:
+    """Return how narrow a source is; the narrowest are folded first."""
+    user, address, prefix = source
+    if prefix:
+        return 3 + min(prefix.count(b"/"), _LEVELS_MAX + 1)
+    return (user is not None) + (address is not None)
+
+
+def _wider(source: Source) -> Source:
+    user, address, prefix = source
+    if prefix:
+        return user, address, parent_of(prefix)
+    return (None if address is None else user), None, b""

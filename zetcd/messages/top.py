@@ -1,0 +1,79 @@
+"""The call ``top``, and the traffic that gateways count for it."""
+
+from __future__ import annotations
+
+from zetcd.messages.base import Message
+from zetcd.messages.kv import ResponseHeader
+
+
+class TopRequest(Message, frozen=True, tag=56):
+    """Asks who has used the cluster in the last minute; needs no leader."""
+
+
+class TopResponse(Message, frozen=True, tag=83):
+    """Answers `TopRequest`."""
+
+    header: ResponseHeader
+    #: A `zetcd.health.top.Top`, as JSON.
+    top: str
+
+
+class Usage(Message, frozen=True):
+    """What some clients have used in the last minute, and the watchers that they have now."""
+
+    calls: float = 0.0
+    #: Of requests; of responses and events.
+    received_bytes: float = 0.0
+    sent_bytes: float = 0.0
+    watchers: float = 0.0
+    #: Bytes of events that wait in the gateway for their client.
+    backlog_bytes: float = 0.0
+    #: Of the watch stream that is furthest behind because its client does not read.
+    revisions_behind: int = 0
+    #: It rests on a sample.
+    is_estimated: bool = False
+
+
+class Flow(Message, frozen=True):
+    """What one user at one address has used below one prefix."""
+
+    #: Empty = none is known; None = several, which did not fit.
+    user: str | None
+    address: str | None
+    prefix: bytes
+    usage: Usage
+
+
+class GatewayTraffic(Message, frozen=True, tag=187):
+    """gateway → supervisor: answers `TrafficQuery`."""
+
+    #: How far back the flows reach.
+    seconds: float
+    flows: tuple[Flow, ...] = ()
+
+
+class TrafficQuery(Message, frozen=True, tag=186):
+    """supervisor → gateway, at intervals while a member of the cluster is asked for ``top``."""
+
+    flows_max: int
+
+
+class MemberTraffic(Message, frozen=True):
+    """The traffic of one member, or why there is none."""
+
+    name: str
+    gateways: tuple[GatewayTraffic, ...] = ()
+    #: The gateways that did not answer.
+    silent_gateways: tuple[str, ...] = ()
+    #: It runs a release that counts nothing. Without this and without gateways, it did not answer.
+    is_older: bool = False
+
+
+class TopQuery(Message, frozen=True, tag=188):
+    """gateway → supervisor: a client asks for ``top``."""
+
+
+class TopAnswer(Message, frozen=True, tag=189):
+    """supervisor → gateway: answers all its queries so far."""
+
+    members: tuple[MemberTraffic, ...]

@@ -1,0 +1,128 @@
+"""The supervisor's part of the call ``top``: it collects the traffic of its gateways, and that of the other members.
+
+Traffic travels in the health reports, and only on demand, as the details of an overview do. It needs no quorum and
+no room in the store.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from zetcd.messages.cluster import Member
+from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
+from zetcd.messages.health import ClusterView
+from zetcd.messages.top import GatewayTraffic, MemberTraffic, TopAnswer, TrafficQuery
+from zetcd.runtime.mailbox import Address
+from zetcd.version import minor_of
+
+#: The console asks every 5 s.
+_WANTED_SECONDS: Final = 12.0
+#: Gateways are asked this often, and their answers are used for this time.
+_ROUND_SECONDS: Final = 2.0
+_FRESH_SECONDS: Final = 6.0
+#: A client waits this long for the members that report. It takes four reports until the first traffic is back.
+_PATIENCE_SECONDS: Final = 4.0
+#: Reports of other members are no older than this while raft sends its views.
+_VIEW_SECONDS: Final = 3.0
+#: Flows of a member, and of each gateway at least.
+_FLOWS_MAX: Final = 256
+_GATEWAY_FLOWS_MIN: Final = 16
+_FIRST_RELEASE: Final = (0, 4)
+_decode: Final = decoder_of(MemberTraffic).decode
+
+
+class NodeTraffic:
+    """What a supervisor keeps for ``top``."""
+
+    def __init__(self, name: str, gateways: Sequence[Address]) -> None:
+        """Start without anybody who wants to know."""
+        self._name = name
+        self._gateways = gateways
+        self._query = TrafficQuery(max(_GATEWAY_FLOWS_MIN, _FLOWS_MAX // max(1, len(gateways))))
+        self._reports: dict[Address, tuple[GatewayTraffic, float]] = {}
+        self._view: ClusterView | None = None
+        self._viewed_at = self._asked_at = self._round_at = float("-inf")
+        #: Since when the gateways are asked; None: they are not.
+        self._began: float | None = None
+        #: The gateways that wait for an answer, and until when.
+        self._waiting: dict[Address, float] = {}
+
+    def asked(self, gateway: Address, now: float) -> None:
+        """Note that a client of a gateway asks."""
+        self._asked_at = now
+        self._waiting.setdefault(gateway, now + _PATIENCE_SECONDS)
+
+    def reported(self, gateway: Address, traffic: GatewayTraffic, now: float) -> None:
+        """Take the answer of a gateway."""
+        self._reports[gateway] = (traffic, now)
+
+    def viewed(self, view: ClusterView, now: float) -> tuple[bool, bytes]:
+        """Take raft's view; return whether this member wants traffic, and its own if another member does."""
+        self._view, self._viewed_at = view, now
+        own = self._own(now) if self._is_wanted_elsewhere(now) else None
+        return now < self._asked_at + _WANTED_SECONDS, b"" if own is None else encode(own)
+
+    def take(self, now: float) -> list[tuple[Address, TrafficQuery | TopAnswer]]:
+        """Return the questions and the answers that are due."""
+        if now >= self._asked_at + _WANTED_SECONDS and not self._is_wanted_elsewhere(now):
+            self._began, self._round_at, self._reports = None, float("-inf"), {}
+            return []
+        due: list[tuple[Address, TrafficQuery | TopAnswer]] = []
+        if self._began is None:
+            self._began = now
+        if now >= self._round_at + _ROUND_SECONDS:
+            self._round_at = now
+            due += [(each, self._query) for each in self._gateways]
+        if self._waiting:
+            members, is_complete = self._members(now)
+            for gateway, until in list(self._waiting.items()):
+                if is_complete or now >= until:
+                    del self._waiting[gateway]
+                    due.append((gateway, TopAnswer(members)))
+        return due
+
+    def _is_wanted_elsewhere(self, now: float) -> bool:
+        if self._view is None or now >= self._viewed_at + _VIEW_SECONDS:
+            return False
+        return any(each.condition.wants_traffic for each in self._view.reports)
+
+    def _own(self, now: float) -> MemberTraffic | None:
+        """Return the traffic of this member; None: its gateways still have time to answer."""
+        fresh = {
+            key: each for key, (each, at) in self._reports.items() if now < at + _FRESH_SECONDS
+        }
+        silent = tuple(str(each) for each in self._gateways if each not in fresh)
+        if silent and (self._began is None or now < self._began + _ROUND_SECONDS):
+            return None
+        return MemberTraffic(self._name, tuple(fresh.values()), silent)
+
+    def _members(self, now: float) -> tuple[tuple[MemberTraffic, ...], bool]:
+        """Return every member, and whether there is nothing more to wait for."""
+        found = [(self._name, self._own(now))]
+        if self._view is not None:
+            is_fresh = now < self._viewed_at + _VIEW_SECONDS
+            for member in self._view.members:
+                if member.id != self._view.own.id:
+                    name = member.name or f"{member.id:x}"
+                    traffic = _traffic_of(member, self._view) if is_fresh else MemberTraffic(name)
+                    found.append((name, traffic))
+        members = sorted(
+            (each or MemberTraffic(name) for name, each in found), key=lambda each: each.name
+        )
+        return tuple(members), self._view is not None and all(each for _, each in found)
+
+
+def _traffic_of(member: Member, view: ClusterView) -> MemberTraffic | None:
+    """Return what another member has sent, or why it will send nothing; None: it may still do so."""
+    name = member.name or f"{member.id:x}"
+    report = next((each for each in view.reports if each.id == member.id), None)
+    release = dict(view.versions).get(member.id, "") if report is None else report.version
+    is_older = (minor_of(release) or _FIRST_RELEASE) < _FIRST_RELEASE or not release
+    if report is None or is_older:
+        is_running = report is not None or member.id in view.reached
+        return MemberTraffic(name, is_older=is_older and is_running)
+    try:
+        return _decode(report.condition.traffic) if report.condition.traffic else None
+    except DECODE_ERRORS:
+        return MemberTraffic(name)
