@@ -38,6 +38,8 @@ class Summary(msgspec.Struct, frozen=True):
     destination: str = ""
     #: Entry of the newest base backup; 0 = there is none, or an earlier version wrote this.
     base_index: Index = 0
+    #: The archiver's ``--every``; 0 = it runs with ``--once``, None = an earlier version wrote this.
+    every_seconds: float | None = None
 
     @property
     def proof_text(self) -> str:

@@ -40,6 +40,7 @@ from zetcd.backup.continuity import (
 from zetcd.backup.join import Joiner
 from zetcd.backup.listing import Listed, listed
 from zetcd.backup.member_state import Seen
+from zetcd.backup.polls import Polls
 from zetcd.backup.repository import StoredArchive
 from zetcd.errors import (
     ArchiveMismatch,
@@ -72,7 +73,7 @@ class Archiver:
         self,
         paths: MemberPaths,
         archive: StoredArchive,
-        poll: Callable[[], Seen],
+        poll: Polls | Callable[[], Seen],
         *,
         seconds_max: float,
         segments_kept: int = SEGMENTS_KEPT,
@@ -85,7 +86,7 @@ class Archiver:
         Args:
             paths: of the member.
             archive: the folder of its cluster id. A later history gets another one.
-            poll: asks the member how far it is.
+            poll: asks the member how far it is. What `Polls` has seen between two steps gives changes their times, too.
             seconds_max: longest time that an entry waits to be written.
             segments_kept: newest segments that are not joined yet.
             waits_for_bases: False = a step returns while a base backup is being uploaded.
@@ -99,7 +100,10 @@ class Archiver:
             OSError: log or archive cannot be reached, or it is too early (`NotYet`).
         """
         self.paths = paths
-        self._poll = poll
+        self._polls = poll if isinstance(poll, Polls) else None
+        self._poll = poll.poll if isinstance(poll, Polls) else poll
+        #: The last of the polls that the timestamps have.
+        self._noted_poll = 0
         self._is_extra = is_extra
         self._seconds_max = seconds_max
         self._waits_for_bases = waits_for_bases
@@ -249,6 +253,7 @@ class Archiver:
     ) -> None:
         self.index, self._digest = index, digest
         self._timestamps = PendingTimestamps(None if last is None else replace(last, index=index))
+        self._noted_poll = 0
         self.revision = 0 if last is None else last.revision
         self._release(Hold(held_from, index))
         self._log.info("archiving", folder=self.archive.name, from_entry=index + 1)
@@ -275,6 +280,7 @@ class Archiver:
         seen = self._poll()
         self._follow()
         self._note(seen)
+        self._note_earlier_polls()
         if wall_ms is None:
             # After the poll, which may be slow: a timestamp must not be older than its entries.
             wall_ms = time.time_ns() // 1_000_000
@@ -289,6 +295,21 @@ class Archiver:
         self.bases.step(now, self.index, seen, waits=self._waits_for_bases)
         if not is_last:
             self.join()
+
+    def _note_earlier_polls(self) -> None:
+        """Make timestamps of what the member reported while this archiver waited, or before it was made."""
+        polls = [] if self._polls is None else self._polls.after(self._noted_poll)
+        # The last one is that of this step.
+        for each in polls[:-1]:
+            seen, committed = each.seen, min(each.committed, self.committed)
+            if seen.history == self._history:
+                is_current = seen.has_leader and committed == each.committed
+                self._timestamps.note(each.wall_ms, committed, seen.applied, has_leader=is_current)
+            elif self.index:
+                # The member was down or starting, perhaps with another log.
+                self._timestamps.note(each.wall_ms, 0, has_leader=False)
+        if polls:
+            self._noted_poll = polls[-1].number
 
     def review(self) -> Listed:
         """List the archive, and repair it if files have gone; raises as `step`."""
@@ -422,6 +443,8 @@ class Archiver:
         self.bases.grown(segment, size)
         timestamps = self._timestamps.up_to(segment.last)
         self._timestamps.forget(segment.last)
+        if self._polls is not None:
+            self._polls.forget(segment.last)
         self.index, self._digest = segment.last, digest
         self.revision = max(self.revision, *(each.revision for each in timestamps))
         # The newest segment stays in the log, too: it shows later that both have the same history.

@@ -53,12 +53,14 @@ class ArchiveMaintenance:
         retention: Retention | None,
         scratch: Path | None,
         destination: str = "",
+        every_seconds: float | None = None,
     ) -> None:
         """Prove every ``proof_seconds`` (0 = never), and prune unless ``retention`` is None."""
         self._proof_seconds = staggered(proof_seconds)
         self._retention = retention
         self._scratch = scratch
         self._destination = destination
+        self._every_seconds = every_seconds
         self._thread = ThreadPoolExecutor(1)
         self._stop = Event()
         self._running: tuple[str, Future[None]] | None = None
@@ -205,6 +207,7 @@ class ArchiveMaintenance:
         summary = replace(
             self._summary or read_summary(directory) or Summary(),
             destination=self._destination,
+            every_seconds=self._every_seconds,
             failing=tuple(sorted(failing)),
             checkpoint_wanted=max(archiver.bases.wanted, self._proof_index),
             base_index=archiver.bases.newest_index,

@@ -24,6 +24,8 @@ class Seen(NamedTuple):
     disk_key: str | None = None
     #: The previous release needs a base backup at this entry or a later one; 0 = there is no downgrade.
     downgrade_index: Index = 0
+    #: Id of its history; empty = unknown.
+    history: str = ""
 
     @property
     def is_running(self) -> bool:
@@ -48,12 +50,13 @@ def seen_of(status: NodeStatus | None) -> Seen:
         has_leader=bool(status.fact("raft", "leader").strip("0")),
         disk_key=key.removeprefix("none") if is_key_final else None,
         downgrade_index=int(status.fact("wal", "downgrade_index") or 0),
+        history=status.verdict.history if status.verdict else "",
     )
 
 
-def poll(config: Config) -> Seen:
-    """Return how far the member with ``config`` is."""
-    status = ask(config).status
+def poll(config: Config, every: float = 0.0) -> Seen:
+    """Return how far the member with ``config`` is; an archiver that keeps running tells it its ``every``."""
+    status = ask(config, archives_every=every).status
     if status is not None:
         return seen_of(status)
     stopped = state_at_clean_stop(Path(config.store_dir()))

@@ -18,6 +18,7 @@ from zetcd.backup.base_schedule import NO_CHECKPOINT, is_checkpointing
 from zetcd.backup.continuity import ArchiveAhead, NotYet
 from zetcd.backup.maintenance import ArchiveMaintenance
 from zetcd.backup.member_state import poll
+from zetcd.backup.polls import POLL_SECONDS, Polls
 from zetcd.backup.repository import Keys, StoredArchive
 from zetcd.backup.stores.object_store import ObjectStore
 from zetcd.config import Config
@@ -28,8 +29,6 @@ from zetcd.runtime.processes.stop_signals import stop_signals
 from zetcd.scalars import Index, Revision
 from zetcd.supervision.identity import log_identity
 
-#: Between two polls of the log: as exactly a time can be restored.
-POLL_SECONDS: Final = 1.0
 #: Part of ``--every`` that is needed to notice a change and to upload it.
 _RESERVE_SECONDS: Final = 3.0
 #: Longest pause after failures, which doubles from one to the next.
@@ -73,9 +72,11 @@ class RunOptions(NamedTuple):
             return self.base_every
         return max(1.0, min(86_400.0, self.retention.seconds))
 
-    def maintenance(self) -> ArchiveMaintenance:
-        """Return what proves and prunes."""
-        return ArchiveMaintenance(self.prove_every, self.retention, self.scratch, self.destination)
+    def maintenance(self, every_seconds: float | None) -> ArchiveMaintenance:
+        """Return what proves and prunes; the member is told ``every_seconds``, as in `Summary`."""
+        return ArchiveMaintenance(
+            self.prove_every, self.retention, self.scratch, self.destination, every_seconds
+        )
 
 
 class Archived(NamedTuple):
@@ -95,6 +96,7 @@ def opened_archiver(  # noqa: PLR0913 - as `Archiver`
     waits_for_bases: bool = True,
     base_seconds: float = 0.0,
     is_extra: bool = False,
+    polls: Polls | None = None,
 ) -> Archiver:
     """Begin to follow the log of a member.
 
@@ -116,7 +118,7 @@ def opened_archiver(  # noqa: PLR0913 - as `Archiver`
     return Archiver(
         MemberPaths.of_config(config),
         StoredArchive(store, identity.cluster_id, keys),
-        lambda: poll(config),
+        polls or (lambda: poll(config)),
         seconds_max=seconds_max,
         waits_for_bases=waits_for_bases,
         base_seconds=base_seconds,
@@ -147,7 +149,10 @@ def archive_once(
             raise
         structlog.get_logger().warning("nothing to archive", reason=str(ahead))
         return Archived(ahead.committed, 0)
-    with closing(archiver), closing(options.maintenance()) as maintenance:
+    # An extra copy says nothing of how the member's own archive is kept.
+    summary = read_summary(Path(config.wal_dir))
+    every = summary.every_seconds if other and summary else 0.0
+    with closing(archiver), closing(options.maintenance(every)) as maintenance:
         _finish(archiver)
         while archiver.join():
             pass
@@ -240,11 +245,12 @@ def follow(config: Config, store: ObjectStore, keys: Keys | None, options: RunOp
         DataDirMismatch, ArchiveMismatch, WalCorruption: a person must decide.
         OSError: the last changes could not be written.
     """
+    polls = Polls(lambda: poll(config, options.every))
 
     def begin() -> Archiver:
         seconds, bases = waiting_seconds(options.every), options.base_seconds
         return opened_archiver(
-            config, store, seconds, keys, waits_for_bases=False, base_seconds=bases
+            config, store, seconds, keys, waits_for_bases=False, base_seconds=bases, polls=polls
         )
 
     if other := _other_destination(config, options):
@@ -254,7 +260,11 @@ def follow(config: Config, store: ObjectStore, keys: Keys | None, options: RunOp
         )
     # On busy cores the member runs first.
     os.nice(_NICE)
-    with stop_signals() as signals, closing(Following(begin, options)) as following:
+    with (
+        stop_signals() as signals,
+        polls.every_second(),
+        closing(Following(begin, options)) as following,
+    ):
         with suppress(OSError):
             store.remove_leftovers()
         while not select.select([signals], [], [], following.turn(is_last=False))[0]:
@@ -271,12 +281,15 @@ class Following:
         self._options = options or RunOptions()
         self._archiver: Archiver | None = None
         self._has_followed = False
-        self._maintenance = self._options.maintenance()
+        self._maintenance = self._new_maintenance()
         self._pause = POLL_SECONDS
         self._reported = ""
         #: When the member last answered, or all of its log was known to be committed.
         self._confirmed_at = time.monotonic()
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
+
+    def _new_maintenance(self) -> ArchiveMaintenance:
+        return self._options.maintenance(self._options.every)
 
     def turn(self, *, is_last: bool) -> float:
         """Do a step; return how long to wait for the next one."""
@@ -286,7 +299,7 @@ class Following:
             except LogReplaced as error:
                 self._log.warning("following a new log", reason=str(error))
                 self.close()
-                self._maintenance = self._options.maintenance()
+                self._maintenance = self._new_maintenance()
                 self._step(is_last=is_last)
         except (NoLogYet, NothingToRestore, OSError, UnreadableLog) as error:
             # Later on, root has restored the directory and is about to give it back to the member's user.

@@ -21,6 +21,8 @@ class ControlRequest(msgspec.Struct, frozen=True):
     """A question to a supervisor."""
 
     command: str
+    #: From ``zetcd backup run``, which so shows that it runs: its ``--every``.
+    archives_every: float = 0.0
 
 
 class ControlError(msgspec.Struct, frozen=True):

@@ -29,13 +29,15 @@ class NodeReply(NamedTuple):
     reason: str = ""
 
 
-def ask(config: Config, seconds: float = ANSWER_SECONDS_MAX) -> NodeReply:
+def ask(
+    config: Config, seconds: float = ANSWER_SECONDS_MAX, archives_every: float = 0.0
+) -> NodeReply:
     """Ask the supervisor of the node with ``config``; wait at most ``seconds``."""
     path = Path(config.runtime_dir) / CONTROL_NAME
     spare = spare_runtime_dir(config)
     if spare is not None and not os.path.lexists(path) and os.path.lexists(spare / CONTROL_NAME):
         path = spare / CONTROL_NAME
-    return _ask_at(config.name, path, seconds)
+    return _ask_at(config.name, path, seconds, archives_every)
 
 
 def ask_running() -> list[NodeReply]:
@@ -55,7 +57,7 @@ def ask_running() -> list[NodeReply]:
     return sorted(replies, key=lambda each: each.status.name if each.status else each.name)
 
 
-def _ask_at(name: str, path: Path, seconds: float) -> NodeReply:
+def _ask_at(name: str, path: Path, seconds: float, archives_every: float = 0.0) -> NodeReply:
     try:
         path.stat()
     except PermissionError:
@@ -69,7 +71,7 @@ def _ask_at(name: str, path: Path, seconds: float) -> NodeReply:
     with context.socket(zmq.REQ) as socket:
         socket.setsockopt(zmq.LINGER, 0)
         socket.connect(f"ipc://{path}")
-        socket.send(msgspec.json.encode(ControlRequest("status")))
+        socket.send(msgspec.json.encode(ControlRequest("status", archives_every)))
         if not socket.poll(int(seconds * 1000)):
             return NodeReply(name, None, f"not running: no answer on {path}")
         answer = socket.recv()

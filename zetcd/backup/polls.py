@@ -1,0 +1,111 @@
+"""Polls the member every second, also while the archiver waits for its store or pauses after a failure.
+
+The polls give the changes their times, and tell the member that its archiver runs.
+"""
+
+from __future__ import annotations
+
+import time
+from bisect import bisect_right
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from threading import Event, Lock, Thread
+from typing import Final, NamedTuple
+
+from zetcd.backup.member_state import Seen
+from zetcd.scalars import Index
+
+#: Between two polls of the log: as exactly a time can be restored.
+POLL_SECONDS: Final = 1.0
+#: The archiver's own poll may be this late before the thread makes one.
+_LATE_SECONDS: Final = 0.2
+#: Polls that are kept: five hours of constant writes. Beyond it, the older half loses every second one.
+POLLS_MAX: Final = 18_000
+
+
+class Poll(NamedTuple):
+    """What the member said at one time."""
+
+    #: Ascends, whatever the clock does.
+    number: int
+    wall_ms: int
+    seen: Seen
+
+    @property
+    def committed(self) -> Index:
+        """The last entry that was reported as committed or applied."""
+        said, applied = self.seen.said, self.seen.applied
+        return max(said.committed if said else 0, applied.index if applied else 0)
+
+
+def _wall_ms() -> int:
+    return time.time_ns() // 1_000_000
+
+
+class Polls:
+    """The polls whose entries are not archived yet; several threads may use it."""
+
+    def __init__(self, ask: Callable[[], Seen], wall_ms: Callable[[], int] = _wall_ms) -> None:
+        """Poll with ``ask``."""
+        self._ask = ask
+        self._wall_ms = wall_ms
+        self._lock = Lock()
+        self._kept: list[Poll] = []
+        self._count = 0
+        self._history = ""
+        self._polled_at = float("-inf")
+
+    def poll(self) -> Seen:
+        """Ask the member, and keep the answer with its time."""
+        with self._lock:
+            self._polled_at = time.monotonic()
+            seen, kept = self._ask(), self._kept
+            if seen.history and seen.history != self._history:
+                if self._history:
+                    kept.clear()
+                self._history = seen.history
+            # Of equal answers, the first and the last say everything.
+            if [each.seen for each in kept[-2:]] == [seen, seen]:
+                kept.pop()
+            if len(kept) >= POLLS_MAX:
+                del kept[1 : POLLS_MAX // 2 : 2]
+            self._count += 1
+            kept.append(Poll(self._count, self._wall_ms(), seen))
+            return seen
+
+    def after(self, number: int) -> list[Poll]:
+        """Return the polls that came after the one with this number."""
+        with self._lock:
+            return self._kept[bisect_right(self._kept, number, key=lambda each: each.number) :]
+
+    def forget(self, archived: Index) -> None:
+        """Drop the polls of what is archived, but for the last one: the next change came after it."""
+        with self._lock:
+            kept = self._kept
+            newer = (at for at, each in enumerate(kept) if each.committed > archived)
+            del kept[: max(0, next(newer, len(kept)) - 1)]
+
+    @contextmanager
+    def every_second(self) -> Iterator[None]:
+        """Meanwhile, let a thread make each poll that nobody else has made in time."""
+        stop = Event()
+        thread = Thread(target=self._fill_in, args=(stop,), name="polls")
+        thread.start()
+        try:
+            yield
+        finally:
+            stop.set()
+            thread.join()
+
+    def _fill_in(self, stop: Event) -> None:
+        own_at = float("inf")
+        while not stop.is_set():
+            late = 0.0 if self._polled_at == own_at else _LATE_SECONDS
+            left = self._polled_at + POLL_SECONDS + late - time.monotonic()
+            if left > 0:
+                stop.wait(left)
+                continue
+            # The archiver's own poll meets the same error, and reports it.
+            with suppress(Exception):
+                self.poll()
+            own_at = self._polled_at
