@@ -54,7 +54,7 @@ from zetcd.runtime.processes.stop_signals import arrived
 from zetcd.supervision.control import ControlServer
 from zetcd.supervision.health import NodeHealth, verdict_metrics
 from zetcd.supervision.metrics import archive_metrics, node_metrics
-from zetcd.supervision.node_status import NodeStatus
+from zetcd.supervision.node_status import ControlRequest, NodeStatus
 from zetcd.supervision.overview import NodeOverview
 from zetcd.supervision.processes import ProcessTable
 from zetcd.supervision.restart_policy import ActorKey, RestartPolicy, Stop
@@ -153,7 +153,7 @@ class Supervisor:
             decoder=INBOX,
             context=context,
         )
-        self._control = ControlServer(context, Path(config.runtime_dir), self.status)
+        self._control = ControlServer(context, Path(config.runtime_dir), self._asked)
         self._entry_mark = EntryMark(config.runtime_dir)
         self._entry_mark.clear()
         self._health = NodeHealth(config, notifies=bool(notify_socket))
@@ -268,6 +268,10 @@ class Supervisor:
         restarts = {str(each): self._policy.restarts(each) for each in self._addresses}
         details = self._overview.viewed(view, now, is_ready=self._is_ready)
         samples = self._processes.reported_samples()
+        gateways = {
+            str(each): self._facts_if_ready(each) for each in gateway_addresses(self._config)
+        }
+        self._health.note_gateways(gateways, now)
         condition = self._health.viewed(
             view, samples, restarts, now, details, traffic=self._traffic.viewed(view, now)
         )
@@ -275,6 +279,10 @@ class Supervisor:
             self._mailbox.send(RAFT, condition)
         for request in self._health.disarms(now):
             self._mailbox.send(SNAPSHOT, request)
+
+    def _facts_if_ready(self, address: Address) -> dict[str, str] | None:
+        process = self._processes.get(address)
+        return dict(process.facts) if process and self._policy.is_actor_ready(address) else None
 
     def _look_up(self, wanted: NamesWanted) -> None:
         """Look names up for raft; one that has just started needs what is known already."""
@@ -428,6 +436,11 @@ class Supervisor:
         own += verdict_metrics(status.verdict)
         samples = (*own, *archive_metrics(status), *self._processes.reported_samples())
         return NodeFigures(request_id, samples, msgspec.json.encode(status.verdict))
+
+    def _asked(self, request: ControlRequest) -> NodeStatus:
+        if request.archives_every > 0:
+            self._health.archiver.polled(request.archives_every, self._clock.now())
+        return self.status()
 
     def status(self) -> NodeStatus:
         """Return what `zetcd status` shows."""

@@ -12,6 +12,7 @@ A line is a name and any of these words:
     lag=N  stalled=SECONDS  elections=N  restarts=N  fsync=MS  store=PERCENT  expires=DAYS
     alarm=NAME,NAME  version=V  url=URL  keyless=N  required
     live=PERCENT  grows=LIVE,HISTORY (percent an hour)  compacts  disarms
+    fails=CAUSE,CAUSE  archived  waited=SECONDS  silent=SECONDS
 """
 
 from __future__ import annotations
@@ -19,7 +20,15 @@ from __future__ import annotations
 import codecs
 
 from zetcd.messages.cluster import AlarmMember, AlarmType, Member
-from zetcd.messages.health import ClusterView, Follower, MemberReport, NodeCondition, StoreSpace
+from zetcd.messages.health import (
+    ArchiveCondition,
+    ClusterView,
+    Follower,
+    MemberReport,
+    NodeCondition,
+    StoreSpace,
+    WriteFailure,
+)
 
 #: 2030-01-01.
 NOW = 1_893_456_000
@@ -86,6 +95,13 @@ class Described:
             self.number("keyless"),
             self.has("required"),
             space=self.space(),
+            write_failures=tuple(
+                WriteFailure("etcd-gateway-0", cause, "what it saw")
+                for cause in filter(None, self.words.get("fails", "").split(","))
+            ),
+            archive=ArchiveCondition(self.number("waited"), self.number("silent"))
+            if self.has("archived")
+            else None,
         )
         followers = [each.follower() for each in lines if each is not self]
         return MemberReport(

@@ -85,6 +85,10 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
             return "http", self._http_server.remote_of(core.http.connection_of(token))
         return "grpc", self._server.remote_of(connection_of(token))
 
+    def listener_problem(self) -> str:
+        """Return why a client cannot connect to the sockets; empty = no reason is seen."""
+        return self._listening.problem()
+
     def metrics(self) -> tuple[Figure, ...]:
         """Add the metrics of the certificates, in one gateway only: metrics of the same name are summed."""
         certificates = () if self.mailbox.address.instance else self._listening.samples

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import ssl
+import time
 from collections.abc import Sequence
 from functools import partial
 from typing import Final, NamedTuple
@@ -19,7 +20,8 @@ from zetcd.gateway.transport.http_server import HttpServer
 from zetcd.messages.node import Figure
 from zetcd.name_lookup import shown_address
 from zetcd.runtime.client_listeners import Listener, bind_listeners
-from zetcd.runtime.tls.certificate_files import certificate_metrics
+from zetcd.runtime.listener_check import descriptor_problem, listener_problem
+from zetcd.runtime.tls.certificate_files import certificate_metrics, expiry_of
 from zetcd.runtime.tls.contexts import (
     HTTP_PROTOCOLS,
     Admission,
@@ -93,13 +95,27 @@ class EtcdListening:
         self._http_tls: ServerSide | None = None
         #: Which certificates are in use, and when they expire.
         self.samples: tuple[Figure, ...] = ()
+        self._expires_at = float("inf")
         self._files = WatchedFiles(files_of(self._security))
         if any(listener.is_secure for listener in listeners.all):
             self._tls, self._http_tls = _read_certificates(config)
-            self.samples = certificate_metrics(self._security, "client")
+            self._note_certificates()
             server.admits = http.admits = self._admits
             if self._security.client_cert_auth:
                 server.user_of = http.user_of = _user_of
+
+    def _note_certificates(self) -> None:
+        self.samples = certificate_metrics(self._security, "client")
+        self._expires_at = expiry_of(self._security)
+
+    def problem(self) -> str:
+        """Return why a client cannot connect; empty = no reason is seen."""
+        for listener in (*self._listeners.clients, *self._listeners.http):
+            if problem := listener_problem(listener.socket):
+                return problem
+            if listener.is_secure and time.time() > self._expires_at:
+                return "its certificate has expired"
+        return descriptor_problem()
 
     async def open(self) -> None:
         """Serve monitoring, and clients if they are served already."""
@@ -127,7 +143,7 @@ class EtcdListening:
         read = partial(_read_certificates, self._config)
         async for tls in renewals(self._files, read):
             self._tls, self._http_tls = tls
-            self.samples = certificate_metrics(self._security, "client")
+            self._note_certificates()
             old = [*self._server.release_listeners(), *self._http.release_listeners()]
             await self.open()
             for listener in old:

@@ -52,6 +52,11 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
         """Return the protocol, and the address of a session's client."""
         return "native", credentials.address if isinstance(credentials, Session) else ""
 
+    def listener_problem(self) -> str:
+        """Return why a client cannot connect to the socket; empty = no reason is seen."""
+        socket = self._socket
+        return socket.problem() if isinstance(socket, ZmqClientSocket) else ""
+
     def run(self, sources: Sequence[Pollable]) -> None:
         """Do turns until the actor stops; clients connect at once, and wake it only when they are served."""
         mailbox, _, *doors = sources

@@ -165,6 +165,9 @@ class ProposalQueue:
         self.batches_count = 0
         self.requests_count = 0
         self.failed_count = 0
+        #: Batches that apply has answered, and those among them in which a write that is waited for has succeeded.
+        self.results_count = 0
+        self.written_count = 0
 
     def add(self, pending: Pending) -> None:
         """Queue a checked mutation.
@@ -282,9 +285,7 @@ class ProposalQueue:
             write_ids=write_ids,
             fences=fences,
         )
-        data = encode(batch)
-        if self._encryption_keys is not None:
-            data = self._encryption_keys.encrypt(data, LOG)
+        data = self._entry_of(batch)
         expires = max([pending.deadline for pending in pendings])
         holds_slot = not is_physical_compaction(pendings[0])
         self._batches[batch_id] = _Batch(pendings, self._term, now, expires, holds_slot)
@@ -292,6 +293,16 @@ class ProposalQueue:
         self.batches_count += 1
         self.requests_count += len(pendings)
         return Propose(batch_id, data)
+
+    def _entry_of(self, batch: ProposalBatch) -> bytes:
+        data = encode(batch)
+        return data if self._encryption_keys is None else self._encryption_keys.encrypt(data, LOG)
+
+    def probe(self) -> Propose:
+        """Return a batch without requests: it holds no slot, and only `results_count` shows its answer."""
+        self._last_batch_id += 1
+        batch = ProposalBatch(self._origin, self._last_batch_id, ())
+        return Propose(self._last_batch_id, self._entry_of(batch))
 
     def propose_alone(self, request: Proposal) -> Propose:
         """Return a proposal of the gateway itself: nobody waits for its result, and it holds no slot."""
@@ -315,9 +326,12 @@ class ProposalQueue:
 
     def results(self, results: ApplyResults, now: float) -> None:
         """Hand the results of a batch to those who wait for them."""
+        self.results_count += 1
         pendings = self._remove(results.batch_id)
         if not pendings:
             return
+        if pendings[-1].is_open and len(results.errors) < len(pendings):
+            self.written_count += 1
         self._wait.answered(len(pendings), now - pendings[-1].started)
         assert len(pendings) == len(results.bodies), "a batch has one result for each request"
         if not results.errors:

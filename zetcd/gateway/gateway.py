@@ -90,6 +90,10 @@ class Gateway:
         """Return how often each limit has ended a call or a connection."""
         return Counter(requests=self.service.failures.overload_count) + self.watches.refusals
 
+    def limit_reached(self) -> str:
+        """Return the limit that refuses every new client; empty = there is none."""
+        raise NotImplementedError
+
     def facts(self) -> dict[str, int]:
         """Return the numbers for status."""
         raise NotImplementedError

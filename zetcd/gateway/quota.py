@@ -11,6 +11,7 @@ import sys
 from typing import Final
 
 from zetcd.errors import NoSpace
+from zetcd.gateway.checks import PUT_COST_BYTES
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending
 from zetcd.gateway.read_server import ReadServer
@@ -68,6 +69,10 @@ class Quota:
             self._refused_bytes = cost_bytes
             self.alarm_at = self._next_alarm_at
         raise NoSpace(refusal)
+
+    def refusal_of_any_put(self) -> str:
+        """Return why even the smallest put would be refused, by the last measurement; empty = it would not."""
+        return self._size.refusal(PUT_COST_BYTES, self._quota_bytes)
 
     def store_advanced(self) -> None:
         """Have the size looked up before the next refusal: apply has reached a confirmed index."""

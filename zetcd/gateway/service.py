@@ -45,6 +45,7 @@ from zetcd.gateway.read_rounds import ReadRounds
 from zetcd.gateway.routing import Routing
 from zetcd.gateway.timeouts import Timeouts
 from zetcd.gateway.traffic import CALL_BYTES, Traffic
+from zetcd.gateway.write_check import WriteCheck
 from zetcd.health.serving import Need, Obstacle
 from zetcd.messages.auth import (
     AuthenticateRequest,
@@ -146,6 +147,8 @@ class Service:
         self._to = Destinations(options, replies, self.admission, rounds, self.gate)
         self._routing = Routing(options, replies, self._to)
         self._timeouts = Timeouts(replies, self._to)
+        self.write_check = WriteCheck(options, self._to)
+        self.failures.listener = self.write_check.failed
         self.leader_absence = LeaderAbsence(options.election_timeout_seconds)
         #: apply works on a long entry.
         self.is_apply_busy = False

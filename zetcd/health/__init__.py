@@ -17,6 +17,7 @@ Files
     is wrong and what to do, `assessment` the conclusion. `text` writes a verdict for people, in `words`. `replacement`
     finds the next step of replacing a member. `recent` keeps the last minutes of a counter.
     `forecast` says when a store will be full, `space` what to do about it, and `disarm` when NOSPACE goes off.
+    `evidence` has the findings from what gateways and the supervisor have observed of writes and of the backup.
     `downgrade` says whether a downgrade is ready.
     `overview` is what the console shows beside the verdict: `timeline` keeps its last hour and finds the slow process,
     `events` says what happened, and `overview_text` writes it for people.
@@ -30,7 +31,7 @@ Worked example
     'Writes through node1 are stopped. It reaches 1 of 3 voting members; 2 are needed.'
 
 Not implemented
-    The state of the archive and the free space of disks are not assessed: they have alerts of their own.
+    The free space of disks is not assessed, nor whatever lies between a client and a member's listener.
 """
 
 from zetcd.health.assessment import assess, most_informed, unknown

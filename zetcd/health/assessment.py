@@ -6,7 +6,8 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from zetcd.health.findings import STALLED_SECONDS, findings_of, is_leader_busy
+from zetcd.health.evidence import failures_of, reason_of
+from zetcd.health.findings import findings_of, is_leader_busy
 from zetcd.health.roster import Roster, roster_of
 from zetcd.health.service import fitted
 from zetcd.health.verdict import Finding, Severity, Status, Step, Verdict, Writes
@@ -61,7 +62,10 @@ def unknown(reason: str, findings: Sequence[Finding] = ()) -> Verdict:
 
 
 def most_informed(verdicts: Sequence[Verdict]) -> Verdict:
-    """Return the verdict of the newest leader, else that of the member that reaches the most others."""
+    """Return the verdict of the newest leader, or of a follower of it that refuses writes.
+
+    Without a leader, it is that of the member that reaches the most others.
+    """
     best = _best(verdicts)
     clusters = sorted({each.cluster_id for each in verdicts if each.cluster_id})
     histories = sorted({each.history for each in verdicts if each.history})
@@ -91,6 +95,8 @@ def _best(verdicts: Sequence[Verdict]) -> Verdict:
         key=lambda each: (
             each.writes in (Writes.WORK, Writes.REFUSED),
             each.term if each.leader else 0,
+            # A client of these endpoints may come to that member.
+            each.writes is Writes.REFUSED,
             bool(each.leader) and each.leader == each.seen_by,
             sum(member.answers for member in each.members),
         ),
@@ -119,9 +125,10 @@ def _writes(roster: Roster) -> Writes:
     if not roster.has_quorum:
         # A leader that has not reported may hear members that the assessing one does not.
         return Writes.UNKNOWN if lead is None else Writes.STOPPED
-    if is_leader_busy(roster) or (lead is not None and lead.stalled_seconds >= STALLED_SECONDS):
+    if roster.is_stalled:
         return Writes.STOPPED
-    return Writes.REFUSED if roster.alarms or roster.waits_for_keys else Writes.WORK
+    is_refused = roster.alarms or roster.waits_for_keys or failures_of(roster, roster.own)
+    return Writes.REFUSED if is_refused else Writes.WORK
 
 
 def _working(roster: Roster, status: Status, tolerated: int) -> str:
@@ -149,13 +156,20 @@ def _working(roster: Roster, status: Status, tolerated: int) -> str:
     return " ".join(filter(None, (head, state, spare)))
 
 
-def _failing(roster: Roster, writes: Writes) -> str:
-    name, voters = printable(roster.own.name), len(roster.voters)
-    if writes is Writes.REFUSED and not roster.alarms:
-        return f"Writes through {name} are refused: they could not be encrypted."
-    if writes is Writes.REFUSED:
+def _refused(roster: Roster) -> str:
+    name = printable(roster.own.name)
+    if roster.alarms:
         alarms = " and ".join(sorted({each.alarm.name for each in roster.alarms}))
         return f"Writes are refused because of an alarm: {alarms}."
+    if roster.waits_for_keys:
+        return f"Writes through {name} are refused: they could not be encrypted."
+    return f"Writes through {name} fail: {reason_of(failures_of(roster, roster.own)[0])}."
+
+
+def _failing(roster: Roster, writes: Writes) -> str:
+    name, voters = printable(roster.own.name), len(roster.voters)
+    if writes is Writes.REFUSED:
+        return _refused(roster)
     answering = sum(each.answers for each in roster.voters)
     reach = f"reaches {answering} of {counted(voters, 'voting member', 'voting members')}"
     if roster.voting_count < answering:

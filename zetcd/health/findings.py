@@ -6,8 +6,9 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from zetcd.health.downgrade import downgrade_findings
+from zetcd.health.evidence import backup_findings, failure_findings
 from zetcd.health.replacement import refusal_to_replace
-from zetcd.health.roster import Roster, foreign_of, obstacle_of
+from zetcd.health.roster import STALLED_SECONDS, Roster, foreign_of, obstacle_of
 from zetcd.health.service import READ_LOG, START
 from zetcd.health.serving import Need
 from zetcd.health.space import space_findings
@@ -17,8 +18,6 @@ from zetcd.messages.cluster import AlarmType
 from zetcd.messages.health import MemberReport
 from zetcd.messages.request_text import printable
 
-#: A leader that has committed nothing for this time, though entries wait, counts as stalled.
-STALLED_SECONDS: Final = 5
 SLOW_FSYNC_MS: Final = 100
 #: Within 15 minutes; the same as in deploy/alerts.yml.
 _MANY_ELECTIONS: Final = 4
@@ -41,10 +40,12 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *_leadership(roster),
         *_alarms(roster),
         *space_findings(roster),
+        *failure_findings(roster),
         *(each for member in roster.members for each in _of_member(member, roster)),
         *_long_entries(roster),
         *_encryption(roster),
         *_disks(roster),
+        *backup_findings(roster),
         *_restarts(roster),
         *_certificates(roster, now),
         *_versions(roster),

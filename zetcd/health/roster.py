@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from zetcd.health.serving import Need, Obstacle, ServingState
 from zetcd.health.verdict import Certificate, MemberHealth, MemberState, quorum_of
 from zetcd.health.words import timestamp
 from zetcd.messages.cluster import AlarmMember
 from zetcd.messages.health import ClusterView, Follower, MemberReport
+
+#: A leader that has committed nothing for this time, though entries wait, counts as stalled.
+STALLED_SECONDS: Final = 5
 
 
 class Roster(NamedTuple):
@@ -44,6 +47,13 @@ class Roster(NamedTuple):
     def has_quorum(self) -> bool:
         """Whether there is a leader, and enough members vote."""
         return self.leader is not None and self.voting_count >= self.quorum
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether the leader commits nothing, or executes one entry, long enough that writes time out."""
+        lead = self.leader_report
+        waited = max(lead.stalled_seconds, lead.condition.long_entry_seconds) if lead else 0
+        return waited >= STALLED_SECONDS
 
     @property
     def alarms(self) -> tuple[AlarmMember, ...]:

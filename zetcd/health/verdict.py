@@ -37,7 +37,7 @@ class Writes(StrEnum):
     """What becomes of a write."""
 
     WORK = "work"
-    #: An alarm is on.
+    #: There is a quorum, and writes fail all the same: an alarm is on, or the assessing member has seen it.
     REFUSED = "refused"
     #: There is no leader, or it cannot commit.
     STOPPED = "stopped"

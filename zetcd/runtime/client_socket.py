@@ -25,6 +25,7 @@ from zetcd.keys.curve import KeyOwner
 from zetcd.messages.client import FrameType
 from zetcd.name_lookup import plain_address
 from zetcd.runtime.flood_gate import FloodGate
+from zetcd.runtime.listener_check import descriptor_problem, file_problem
 from zetcd.runtime.listening import UNREAD_FRAMES_MAX, listening_endpoint
 from zetcd.runtime.native_connections import Connections
 from zetcd.runtime.native_keys import Doorkeeper, NativeKeys
@@ -165,6 +166,17 @@ class ZmqClientSocket:
     def inbox(self) -> zmq.Socket[bytes]:
         """The socket to poll for input."""
         return self._socket
+
+    def problem(self) -> str:
+        """Return why a client cannot connect; empty = no reason is seen."""
+        if self._gate.is_closed:
+            return "unread frames take too much memory"
+        paths = [
+            each.removeprefix("ipc://") for each in self.endpoints if each.startswith("ipc://")
+        ]
+        # A name that begins with @ has no file.
+        files = [each for each in paths if not each.startswith("@")]
+        return file_problem(files) or descriptor_problem()
 
     def receive(self, limit: int) -> list[ClientFrame]:
         """Return at most ``limit`` messages without waiting; decide who may connect."""

@@ -21,7 +21,7 @@ class ControlServer:
         self,
         context: zmq.Context[zmq.Socket[bytes]],
         runtime_dir: Path,
-        status: Callable[[], NodeStatus],
+        status: Callable[[ControlRequest], NodeStatus],
     ) -> None:
         """Bind the socket; ``status`` is called for each question about it."""
         self._status = status
@@ -51,4 +51,4 @@ class ControlServer:
             return ControlError(f"not a request: {error}")
         if request.command != "status":
             return ControlError(f"unknown command {request.command!r}, use: status")
-        return self._status()
+        return self._status(request)

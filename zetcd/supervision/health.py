@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
 from typing import Final
 
 from msgspec.structs import replace
@@ -14,10 +16,12 @@ from zetcd.health.disarm import AutoDisarm
 from zetcd.health.recent import Recent
 from zetcd.health.roster import roster_of
 from zetcd.messages.cluster import AlarmAction, AlarmMember, AlarmRequest, AlarmType
-from zetcd.messages.health import ClusterView, NodeCondition, StoreSpace
+from zetcd.messages.health import ClusterView, NodeCondition, StoreSpace, WriteFailure
 from zetcd.messages.node import Figure
 from zetcd.messages.request_text import printable
 from zetcd.metrics import sample
+from zetcd.runtime.files.archive_hold import read_summary
+from zetcd.supervision.evidence import ArchiverWatch, GatewayFailures
 from zetcd.supervision.service import service_of
 
 _ALARMS: Final = "etcd_debugging_server_alarms"
@@ -29,6 +33,7 @@ _WITHOUT_KEY: Final = "zetcd_encryption_members_without_key"
 _LIVE: Final = "zetcd_store_live_bytes"
 _FULL: Final = "zetcd_store_full_seconds"
 _GROWTH: Final = "zetcd_store_growth_bytes_per_second"
+_ARCHIVE_LAG: Final = "zetcd_archive_lag_seconds"
 _FSYNC_SECONDS: Final = 60.0
 #: One slow fdatasync of an idle member makes no slow disk.
 _FSYNCS_MIN: Final = 10
@@ -54,11 +59,18 @@ class NodeHealth:
         self._disarm = AutoDisarm() if config.auto_disarm_nospace else None
         kept = parse_retention(config.auto_compaction_mode, config.auto_compaction_retention)
         self._compacts = bool(kept)
+        self._gateway_failures = GatewayFailures()
+        self._write_failures: tuple[WriteFailure, ...] = ()
+        self.archiver = ArchiverWatch(partial(read_summary, Path(config.wal_dir)))
+
+    def note_gateways(self, gateways: Mapping[str, Mapping[str, str] | None], now: float) -> None:
+        """Take the facts of each gateway; None = it is not ready."""
+        self._write_failures = self._gateway_failures.of(gateways, now)
 
     def viewed(
         self,
         view: ClusterView,
-        samples: Iterable[Figure],
+        samples: Sequence[Figure],
         restarts: Mapping[str, int],
         now: float,
         details: tuple[bool, bytes] = (False, b""),
@@ -75,10 +87,15 @@ class NodeHealth:
             details: whether this member wants those of the others, and its own.
             traffic: the same for ``top``.
         """
-        samples = tuple(samples)
-        condition = replace(self._condition(samples, restarts, now), space=self._space(samples))
+        lag = next((each.value for each in samples if each.name == _ARCHIVE_LAG), None)
         condition = replace(
-            condition, wants_details=details[0], details=details[1], service=self._service
+            self._condition(samples, restarts, now),
+            wants_details=details[0],
+            details=details[1],
+            write_failures=self._write_failures,
+            archive=self.archiver.condition(lag, now),
+            service=self._service,
+            space=self._space(samples),
         )
         condition = replace(condition, wants_traffic=traffic[0], traffic=traffic[1])
         self._view = (replace(view, own=replace(view.own, condition=condition)), now)

@@ -103,6 +103,13 @@ def test_the_word_of_a_leader_counts_more_than_that_of_a_member_that_is_cut_off(
     assert most_informed([alone, follower]) is follower
 
 
+def test_an_endpoint_that_refuses_writes_is_not_hidden_by_the_leader():
+    lines = described("a leader\nb fails=audit-blocked\nc")
+    leader, refusing, other = (assess(view_of(lines, at), NOW) for at in range(3))
+    assert most_informed([leader, refusing, other]).status is Status.UNAVAILABLE
+    assert most_informed([leader, other]).status is Status.WARNING
+
+
 @pytest.mark.parametrize("field", ["cluster_id", "history"])
 def test_members_of_two_clusters_give_no_common_verdict(field):
     one = assess(view_of(described("a leader")), NOW)

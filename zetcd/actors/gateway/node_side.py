@@ -42,6 +42,7 @@ from zetcd.gateway.pending import Credentials
 from zetcd.gateway.traffic_report import report_of
 from zetcd.gateway.watches.pacing import Pacing
 from zetcd.gateway.watches.watches import ToWatch
+from zetcd.health.evidence import CAUSE_FACT, DETAIL_FACT
 from zetcd.keys.encryption import read_keys
 from zetcd.membership import is_started
 from zetcd.messages.base import Message
@@ -257,6 +258,8 @@ class GatewayActor(Actor, Generic[G]):
         self._pacing = Pacing()
         #: Makes one slice of a report of the traffic with each step; None: none is being made.
         self._traffic_report: Iterator[GatewayTraffic | None] | None = None
+        #: Facts that say why clients cannot write; none = they can.
+        self._write_failure: dict[str, str] = {}
 
     def origin_of(self, request_id: int, credentials: Credentials) -> tuple[str, str]:
         """Return the protocol of an open request and the address of its client; empty = not known."""
@@ -352,6 +355,10 @@ class GatewayActor(Actor, Generic[G]):
     def admit_clients(self) -> None:
         """Begin to serve clients; a subclass may need longer than this turn until `clients_admitted`."""
         self.clients_admitted()
+
+    def listener_problem(self) -> str:
+        """Return why a client cannot connect to the sockets; empty = no reason is seen."""
+        return ""
 
     def clients_admitted(self) -> None:
         """Note that clients are served from now on."""
@@ -453,7 +460,21 @@ class GatewayActor(Actor, Generic[G]):
             self._note_time_at = now + _REVISION_SECONDS
             self._core.service.note_time()
         self._refusal_log.write(self._core.refusals(), now)
+        self._check_writes(now)
         super().report(now)
+
+    def _check_writes(self, now: float) -> None:
+        """Find out whether a client that connects now can write; a probe leaves with the next turn."""
+        found = None
+        if self.is_ready and not self.is_draining:
+            listeners = self._core.limit_reached() or self.listener_problem()
+            found = self._core.service.write_check.check(now, listeners)
+        before, self._write_failure = self._write_failure.get(CAUSE_FACT), {}
+        if found is not None:
+            cause, detail = found[0].value, found[1]
+            self._write_failure = {CAUSE_FACT: cause, DETAIL_FACT: detail}
+            if cause != before:
+                structlog.get_logger().warning("clients cannot write", cause=cause, detail=detail)
 
     def metrics(self) -> tuple[Figure, ...]:
         """Return requests, reads and proposals for /metrics."""
@@ -461,7 +482,8 @@ class GatewayActor(Actor, Generic[G]):
 
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return clients, requests and batches for `zetcd status`."""
-        return tuple(sorted((key, str(value)) for key, value in self._core.facts().items()))
+        numbers = {key: str(value) for key, value in self._core.facts().items()}
+        return tuple(sorted((numbers | self._write_failure).items()))
 
     def close(self) -> None:
         """Close the store; the process ends."""

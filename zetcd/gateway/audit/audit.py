@@ -22,7 +22,7 @@ from zetcd.gateway.pending import INSIDE, NOTHING, Credentials, Pending
 from zetcd.messages.auth import AuthenticateRequest, Caller
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody, UnaryResponse
-from zetcd.messages.cluster import StatusRequest
+from zetcd.messages.cluster import HealthRequest, StatusRequest
 from zetcd.messages.codec import UnionDecoder, decoder_of
 from zetcd.messages.lease import LeaseKeepAliveRequest
 from zetcd.messages.node import AuditLines
@@ -32,8 +32,8 @@ from zetcd.messages.watch import WatchCreateRequest
 _OMITTED_SECONDS: Final = 10.0
 #: After these, a proposed request may still have been executed.
 _UNKNOWN_OUTCOMES: Final = (Code.CANCELED, Code.DEADLINE_EXCEEDED, Code.UNAVAILABLE, Code.UNKNOWN)
-#: Served while required lines cannot be written: leases must not expire for that, and the operator needs the status.
-_NEVER_REFUSED: Final = frozenset({LeaseKeepAliveRequest, StatusRequest})
+#: Served while required lines cannot be written: leases must not expire for that, and administrators need the status.
+_NEVER_REFUSED: Final = frozenset({LeaseKeepAliveRequest, StatusRequest, HealthRequest})
 _BLOCKED: Final = "audit.required is set, and audit.file cannot be written, or not fast enough"
 
 _WRITES: Final = kinds_with(Audited.WRITE)

@@ -72,6 +72,10 @@ class Backlog:
         #: Refusals above their rate.
         self.omitted_count = 0
 
+    def probe(self) -> None:
+        """Find out with the next batch, be it empty, whether required lines can be written."""
+        self._must_probe = self._is_required
+
     def reserve(self, kind: LineClass) -> bool:
         """Return whether a line may be added; if not, count it."""
         is_refusal = kind in _REFUSALS

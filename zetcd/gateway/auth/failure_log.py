@@ -21,6 +21,10 @@ def no_user(_token: str) -> str:
     return ""
 
 
+def _nobody(_pending: Pending, _error: ZetcdError, _now: float) -> None:
+    """Take no notice of an error."""
+
+
 class FailureLog:
     """The failed authentications of one gateway."""
 
@@ -30,6 +34,8 @@ class FailureLog:
         self.origin_of: Callable[[int, Credentials], tuple[str, str]] = no_origin
         #: Returns whose token it was, if it was ever valid here.
         self.user_of: Callable[[str], str] = no_user
+        #: Hears of the error of every request.
+        self.listener: Callable[[Pending, ZetcdError, float], None] = _nobody
         # Separate, so that tokens that expire together do not hide wrong passwords.
         self._passwords = RateLimitedLog()
         self._tokens = RateLimitedLog()
@@ -46,6 +52,7 @@ class FailureLog:
 
     def failed(self, pending: Pending, error: ZetcdError, now: float) -> None:
         """Log a request's error, if it is a failed authentication."""
+        self.listener(pending, error, now)
         request = pending.request
         self.overload_count += type(error) is RequestTooManyRequests
         if type(error) is AuthFailed and type(request) is AuthenticateRequest:

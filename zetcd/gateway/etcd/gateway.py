@@ -619,6 +619,12 @@ class EtcdGateway(Gateway):
         """Return how often each limit has ended a call or a connection."""
         return super().refusals() + self.transport.refusals + Counter(self.http.refusals)
 
+    def limit_reached(self) -> str:
+        """Return the limit that refuses every new client; empty = there is none."""
+        count = max(self.transport.connection_count, self.http.connection_count)
+        is_full = count >= self.transport.options.connections_max
+        return "gateway.connections-max is reached" if is_full else ""
+
     def facts(self) -> dict[str, int]:
         """Return the numbers for status."""
         return self.service.facts() | {

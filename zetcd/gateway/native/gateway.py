@@ -549,6 +549,11 @@ class NativeGateway(Gateway):
         """Return how often each limit has ended a call or a connection."""
         return super().refusals() + self._refusals
 
+    def limit_reached(self) -> str:
+        """Return the limit that refuses every new client; empty = there is none."""
+        is_full = len(self._sessions) >= self._options.limits.sessions_max
+        return "gateway.sessions-max is reached" if is_full else ""
+
     def facts(self) -> dict[str, int]:
         """Return the numbers for status."""
         return self.service.facts() | {

@@ -73,6 +73,12 @@ def certificate_metrics(security: TransportSecurity, listener: str) -> tuple[Fig
     return tuple(samples)
 
 
+def expiry_of(security: TransportSecurity) -> float:
+    """Return when the certificate that clients are shown expires, in Unix seconds; infinity = not known."""
+    shown = (found[0] for setting, _, found in _files(security) if setting == "cert-file" and found)
+    return min((each.expires_at for each in shown), default=float("inf"))
+
+
 def warn_of_weak_keys(security: TransportSecurity) -> None:
     """Log the files with short RSA keys, which are accepted as in etcd."""
     for _, path, found in _files(security):

@@ -1,0 +1,61 @@
+"""The supervisor notices gateways that are down, and an archiver that is dead or behind."""
+
+from __future__ import annotations
+
+import pytest
+
+from zetcd.archive.summary import Summary
+from zetcd.health.evidence import CAUSE_FACT, Cause
+from zetcd.messages.health import ArchiveCondition, WriteFailure
+from zetcd.supervision.evidence import ArchiverWatch, GatewayFailures
+
+CURRENT = ArchiveCondition()
+
+
+def test_a_gateway_counts_as_down_only_if_it_has_served_and_does_not_return():
+    failures = GatewayFailures()
+    for now, facts in ((0, None), (60, None), (61, {}), (63, None)):
+        assert failures.of({"gateway-0": facts}, now) == ()
+    assert [each.cause for each in failures.of({"gateway-0": None}, 66)] == [Cause.LISTENER]
+    found = failures.of({"gateway-0": {CAUSE_FACT: Cause.AUDIT}}, 67)
+    assert found == (WriteFailure("gateway-0", Cause.AUDIT),)
+
+
+def after(watch, seconds, lag=0.0, every=0.0):
+    for now in range(seconds + 1):
+        if every:
+            watch.polled(every, now)
+        found = watch.condition(lag, now)
+    return found
+
+
+def test_a_member_without_an_archive_has_no_condition():
+    assert after(ArchiverWatch(lambda: None), 60, lag=None) is None
+
+
+def test_a_dead_archiver_is_noticed_without_writes_and_after_a_restart():
+    watch = ArchiverWatch(lambda: Summary(every_seconds=10))
+    assert after(watch, 19) == CURRENT
+    assert watch.condition(0, 20) == ArchiveCondition(silent_seconds=20)
+    watch.polled(10, 21)
+    assert watch.condition(0, 21) == CURRENT
+
+
+def test_a_pause_of_the_member_is_not_taken_for_one_of_the_archiver():
+    watch = ArchiverWatch(lambda: None)
+    assert after(watch, 3, every=10) == watch.condition(0, 100) == CURRENT
+
+
+@pytest.mark.parametrize(
+    ("summary", "every", "in_time", "late"),
+    [
+        (None, 10, 29, 30),
+        (Summary(every_seconds=10), 600, 600, 700),
+        (Summary(every_seconds=0), 0, 25 * 3600, 27 * 3600),
+        (Summary(), 0, 300, 400),
+    ],
+    ids=["never written", "slow by choice", "once a day", "earlier version"],
+)
+def test_how_long_a_change_may_wait_follows_the_archiver(summary, every, in_time, late):
+    assert after(ArchiverWatch(lambda: summary), 60, in_time, every) == CURRENT
+    assert after(ArchiverWatch(lambda: summary), 60, late, every) == ArchiveCondition(late)

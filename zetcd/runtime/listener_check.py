@@ -1,0 +1,51 @@
+"""Asks the kernel whether a process can take new clients. It makes no connection, so nothing is counted or logged."""
+
+from __future__ import annotations
+
+import errno
+import os
+import socket
+import struct
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+#: In the ``tcp_info`` of a listener: the connections that wait to be accepted, and how many may.
+_QUEUE: Final = struct.Struct("24xII")
+
+
+def descriptor_problem() -> str:
+    """Return why this process cannot open one more socket; empty = it can."""
+    try:
+        os.close(os.eventfd(0, os.EFD_CLOEXEC))
+    except OSError as error:
+        if error.errno in (errno.EMFILE, errno.ENFILE):
+            return "it has no file descriptor left"
+    return ""
+
+
+def file_problem(paths: Iterable[str]) -> str:
+    """Return why a unix socket that was bound to one of ``paths`` cannot be reached; empty = all can."""
+    try:
+        is_there = all(Path(each).is_socket() for each in paths)
+    except OSError:
+        is_there = False
+    return "" if is_there else "the file of its unix socket is gone"
+
+
+def listener_problem(listener: socket.socket) -> str:
+    """Return why nobody can connect to a socket that should listen; empty = no reason is seen."""
+    if listener.family == socket.AF_UNIX:
+        name = listener.getsockname()
+        # An abstract name is bytes, and has no file.
+        return file_problem([name] if isinstance(name, str) else [])
+    # A sandbox may not tell.
+    with suppress(OSError, struct.error):
+        if not listener.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
+            return "its socket does not listen"
+        info = listener.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _QUEUE.size)
+        waiting, waiting_max = _QUEUE.unpack(info)
+        if 0 < waiting_max < waiting:
+            return "its queue of connections is full"
+    return ""

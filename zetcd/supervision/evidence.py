@@ -1,0 +1,76 @@
+"""What a supervisor observes for the verdict: gateways through which writes fail, and the archiver."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Final
+
+from zetcd.archive.summary import Summary
+from zetcd.health.evidence import CAUSE_FACT, DETAIL_FACT, Cause
+from zetcd.messages.health import ArchiveCondition, WriteFailure
+
+#: A gateway that restarts is back sooner.
+_DOWN_SECONDS: Final = 5.0
+#: An archiver polls every second, and one that restarts is back sooner.
+_SILENT_SECONDS: Final = 20.0
+#: A change may wait this much longer than ``--every`` says.
+_LATE_SECONDS: Final = 20.0
+#: What stands for ``--every`` with ``--once``, which may run daily, and with an archiver of an earlier version.
+_ONCE_SECONDS: Final = 26 * 3600.0
+_UNKNOWN_SECONDS: Final = 300.0
+#: After a longer time without a check, it was the supervisor that did not run.
+_PAUSE_SECONDS: Final = 5.0
+
+
+class GatewayFailures:
+    """Collects what the gateways say, and speaks for those that are down."""
+
+    def __init__(self) -> None:
+        """Start before any gateway has served."""
+        self._served_at: dict[str, float] = {}
+
+    def of(
+        self, gateways: Mapping[str, Mapping[str, str] | None], now: float
+    ) -> tuple[WriteFailure, ...]:
+        """Return the failures, by the facts of each gateway; None = it is not ready."""
+        found = []
+        for name, facts in gateways.items():
+            if facts is not None:
+                self._served_at[name] = now
+                if CAUSE_FACT in facts:
+                    found.append(WriteFailure(name, facts[CAUSE_FACT], facts.get(DETAIL_FACT, "")))
+            elif now - self._served_at.get(name, now) >= _DOWN_SECONDS:
+                found.append(WriteFailure(name, Cause.LISTENER.value, "its process is not ready"))
+        return tuple(found)
+
+
+class ArchiverWatch:
+    """Tells whether the member's archiver runs and keeps up."""
+
+    def __init__(self, summary: Callable[[], Summary | None]) -> None:
+        """Start without having heard one; ``summary`` reads what it left beside the log."""
+        self._summary = summary
+        #: Its ``--every``; None = it has not polled this supervisor.
+        self._every: float | None = None
+        self._heard_at = self._checked_at = float("-inf")
+
+    def polled(self, every_seconds: float, now: float) -> None:
+        """Note that the archiver has asked for the status."""
+        self._every, self._heard_at = every_seconds, now
+
+    def condition(self, lag_seconds: float | None, now: float) -> ArchiveCondition | None:
+        """Return how the archive is; ``lag_seconds`` is the log's, and None if that waits for no archive."""
+        if lag_seconds is None:
+            return None
+        if now - self._checked_at > _PAUSE_SECONDS:
+            self._heard_at = now
+        self._checked_at, silent, every = now, now - self._heard_at, self._every
+        if every is None or silent >= _SILENT_SECONDS:
+            summary = self._summary()
+            if summary is not None and summary.every_seconds is not None:
+                every = summary.every_seconds
+        allowed = _UNKNOWN_SECONDS if every is None else every or _ONCE_SECONDS
+        return ArchiveCondition(
+            int(lag_seconds) if lag_seconds >= allowed + _LATE_SECONDS else 0,
+            int(silent) if every and silent >= _SILENT_SECONDS else 0,
+        )
