@@ -13,6 +13,7 @@ from zetcd import __version__
 from zetcd.client import Client
 from zetcd.errors import LimitReached, UserEmpty, ZetcdError
 from zetcd.health import Verdict, Writes
+from zetcd.health.evidence import Cause
 
 #: Has a limit of one key, and that key.
 FULL = b"full/"
@@ -54,18 +55,27 @@ def check_verdict(world: World, writers: Writers) -> None:
     judges = [each for each in world.up if not each.is_rolled_back]
     for member in judges:
         world.wait(lambda member=member: _is_true(world, member), f"{member.name} judges right")
-    if has_quorum:
-        writers.wait_writes(1)
-    elif judges:
-        with contextlib.suppress(ZetcdError), world.client(judges, "app", timeout=1) as client:
-            writers.put(client)
-            raise AssertionError("a write was acknowledged without a quorum")
+    working = [each for each in world.up if has_quorum and not each.trouble]
+    for member in working:
+        world.wait(
+            lambda member=member: _put(world, writers, [member], 10), f"{member.name} writes"
+        )
+    if failing := [each for each in judges if each not in working]:
+        with contextlib.suppress(ZetcdError):
+            _put(world, writers, failing, 1)
+            raise AssertionError("a write was acknowledged where the verdict says that it fails")
+
+
+def _put(world: World, writers: Writers, members: list[Member], timeout: float) -> bool:
+    """Write as a client that connects now."""
+    with world.client(members, "app", timeout) as client:
+        return writers.put(client) > 0
 
 
 def _is_true(world: World, member: Member) -> bool:
     with Client(member.endpoint, timeout=5.0) as client:
         verdict = client.health()
-    said, truth = _said(verdict), _truth(world)
+    said, truth = _said(verdict), _truth(world, member)
     if said != truth:
         raise NotYet(f"{member.name} reports {said}, true is {truth}: {verdict.summary}")
     return True
@@ -74,16 +84,19 @@ def _is_true(world: World, member: Member) -> bool:
 def _said(verdict: Verdict) -> dict[str, object]:
     return {
         "writes": verdict.writes,
+        "troubles": sorted(each.code for each in verdict.findings if each.code in tuple(Cause)),
         "tolerated": verdict.failures_tolerated,
         "voters": verdict.voters,
         "up": {each.name: each.version for each in verdict.members if each.answers},
     }
 
 
-def _truth(world: World) -> dict[str, object]:
+def _truth(world: World, member: Member) -> dict[str, object]:
     spare = len(world.up) - (len(world.members) // 2 + 1)
+    writes = Writes.REFUSED if member.trouble else Writes.WORK
     return {
-        "writes": Writes.WORK if spare >= 0 else Writes.STOPPED,
+        "writes": writes if spare >= 0 else Writes.STOPPED,
+        "troubles": sorted(each.trouble for each in world.up if each.trouble),
         "tolerated": max(spare, 0),
         "voters": len(world.members),
         "up": {

@@ -11,6 +11,7 @@ from typing import Final
 from tests.lifecycle import checks
 from tests.lifecycle.record import PREFIX, Writers
 from tests.lifecycle.steps import STEPS
+from tests.lifecycle.troubles import TROUBLES, draw_trouble
 from tests.lifecycle.world import PASSWORDS, World
 from zetcd.client import Client
 from zetcd.errors import UserEmpty
@@ -28,8 +29,13 @@ def run_lifecycle(
     tell: Callable[[str], None],
     count: int = STEP_COUNT,
     first: Sequence[str] = (),
+    *,
+    trouble: str = "",
 ) -> None:
-    """Run a lifecycle of ``count`` steps, which begins with those named in ``first``; raises if a promise is broken."""
+    """Run a lifecycle of ``count`` steps, which begins with those named in ``first``; raises if a promise is broken.
+
+    Its ``trouble`` is drawn unless one is named.
+    """
     world = World(directory, Random(seed))
     writers = Writers(world)
     with contextlib.closing(world), contextlib.ExitStack() as stack:
@@ -37,8 +43,17 @@ def run_lifecycle(
         writers.start()
         stack.callback(writers.stop)
         done: list[str] = []
-        for number in range(max(count, len(first))):
+        count = max(count, len(first))
+        # Drawn apart, so that a seed has the same steps with any trouble.
+        trouble_at, drawn = draw_trouble(seed, count)
+        trouble = trouble or drawn
+        for number in range(count):
             _check(world, writers)
+            # The previous release observes none of them.
+            if trouble and number >= trouble_at and not world.is_mixed:
+                tell(trouble)
+                TROUBLES[trouble](world, writers)
+                trouble = ""
             done.append(first[number] if number < len(first) else _draw(world, done))
             tell(done[-1])
             STEPS[done[-1]].run(world, writers)

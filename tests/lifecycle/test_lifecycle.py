@@ -12,9 +12,9 @@ from tests.lifecycle.run import run_lifecycle
 
 @pytest.mark.integration
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("number", [6, 7])
-def test_a_lifecycle_keeps_every_promise(number: int, tmp_path: Path) -> None:
-    run_lifecycle(number, tmp_path, print)
+@pytest.mark.parametrize(("number", "trouble"), [(6, "break_audit_log"), (7, "use_up_connections")])
+def test_a_lifecycle_keeps_every_promise(number: int, trouble: str, tmp_path: Path) -> None:
+    run_lifecycle(number, tmp_path, print, trouble=trouble)
 
 
 def test_the_record_notices_lost_moved_and_undone_writes() -> None:

@@ -59,6 +59,8 @@ class Member(Node):
         self.peer_scheme = "https"
         self.client_url = f"https://127.0.0.1:{self.client_port}"
         self.is_paused = False
+        #: The code of the finding that says why no client can write through it; empty = they can.
+        self.trouble = ""
 
     @property
     def is_up(self) -> bool:

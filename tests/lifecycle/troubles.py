@@ -1,0 +1,127 @@
+"""Troubles that leave every member running. The verdict must name each, and take it back when it is over."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from random import Random
+from typing import Final
+
+from tests.lifecycle.checks import check_verdict
+from tests.lifecycle.record import Writers
+from tests.lifecycle.world import Member, NotYet, World
+from zetcd.client import Client
+from zetcd.errors import ZetcdError
+from zetcd.health import Severity, Writes
+from zetcd.health.evidence import Cause
+
+_CONNECTIONS_MAX: Final = 8
+
+
+def break_audit_log(world: World, writers: Writers) -> None:
+    """The directory of a required audit log goes away, while no client writes."""
+    logs, away = world.directory / "audit", world.directory / "audit-away"
+    logs.mkdir()
+    setting = f'[audit]\nfile = "{logs / "log"}"\nrequired = true\n[gateway]'
+    with writers.stopped(), _reconfigured(world, setting) as member:
+        logs.rename(away)
+        member.trouble = Cause.AUDIT
+        check_verdict(world, writers)
+        away.rename(logs)
+        member.trouble = ""
+        check_verdict(world, writers)
+
+
+def use_up_connections(world: World, writers: Writers) -> None:
+    setting = f"[gateway]\nconnections-max = {_CONNECTIONS_MAX}"
+    with writers.stopped(), _reconfigured(world, setting) as member:
+        with contextlib.ExitStack() as clients:
+
+            def is_full() -> bool:
+                with contextlib.suppress(ZetcdError):
+                    clients.enter_context(world.client([member], "app", 2)).get(b"app/")
+                    return False
+                return member.actor("etcd-gateway-0").facts["connections"] == str(_CONNECTIONS_MAX)
+
+            world.wait(is_full, "clients have all connections")
+            member.trouble = Cause.LISTENER
+            check_verdict(world, writers)
+        member.trouble = ""
+        check_verdict(world, writers)
+
+
+def stop_archiver(world: World, writers: Writers) -> None:
+    member = _archiving(world)
+    world.stop_archiver()
+    _wait_for_backup(world, member, "backup-stopped")
+    check_verdict(world, writers)
+    world.archiving = member
+    world.keep_archiving()
+    _wait_for_backup(world, member, None)
+
+
+def take_archive_away(world: World, writers: Writers) -> None:
+    member, away = _archiving(world), world.directory / "archive-away"
+    world.archive.rename(away)
+    _wait_for_backup(world, member, "backup-behind")
+    check_verdict(world, writers)
+    away.rename(world.archive)
+    _wait_for_backup(world, member, None)
+
+
+@contextlib.contextmanager
+def _reconfigured(world: World, gateway_section: str) -> Iterator[Member]:
+    """Let one member run with other settings meanwhile."""
+    member = world.members[-1]
+    settings = member.config_path.read_text()
+    member.config_path.write_text(settings.replace("[gateway]", gateway_section))
+    world.restart(member)
+    yield member
+    member.config_path.write_text(settings)
+    world.restart(member)
+
+
+def _archiving(world: World) -> Member:
+    """Return the member that is archived, once its archiver has begun."""
+    member = world.archiving
+    assert member is not None
+
+    def has_begun() -> bool:
+        world.keep_archiving()
+        status = member.status()
+        return status is not None and status.archive is not None
+
+    world.wait(has_begun, "the archiver has begun")
+    return member
+
+
+def _wait_for_backup(world: World, member: Member, code: str | None) -> None:
+    """Return when the member's verdict has this finding about its backup, or none."""
+
+    def says_it() -> bool:
+        with Client(member.endpoint, timeout=5.0) as client:
+            verdict = client.health()
+        found = [
+            (each.code, each.severity)
+            for each in verdict.findings
+            if each.code.startswith("backup") and verdict.seen_by in each.members
+        ]
+        if verdict.writes is not Writes.WORK or found != (
+            [(code, Severity.WARNING)] if code else []
+        ):
+            raise NotYet(f"{member.name} reports {found}: {verdict.summary}")
+        return True
+
+    world.wait(says_it, f"{member.name} reports {code}")
+
+
+TROUBLES: Final = {
+    each.__name__: each
+    for each in (break_audit_log, use_up_connections, stop_archiver, take_archive_away)
+}
+
+
+def draw_trouble(seed: int, steps: int) -> tuple[int, str]:
+    """Return before which step a trouble comes, and its name."""
+    rng = Random(f"trouble {seed}")
+    return rng.randrange(max(steps, 1)), rng.choice(list(TROUBLES))
