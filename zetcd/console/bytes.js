@@ -54,7 +54,7 @@ export const nameOf = (bytes) => spelled(lenient(bytes.replaceAll("\\", "\\\\"))
 
 /** Returns a key for a list: the middle of a long one is left out. */
 export function shortName(bytes) {
-  const name = nameOf(bytes);
+  const name = nameOf(bytes.length > 2000 ? bytes.slice(0, 1000) + bytes.slice(-1000) : bytes);
   if (name.length <= NAME_MAX) return name;
   // Neither an escape nor an emoji is cut.
   const parts = name.matchAll(/\\u\{\w+\}|\\x..|\\\\|(?=[^\0-\x7f])\p{RGI_Emoji}|.\p{M}?\u200c?/gsv);
