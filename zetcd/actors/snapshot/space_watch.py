@@ -29,7 +29,7 @@ _READ_SECONDS: Final = 2.0
 #: Between two measurements: at least this time, and this multiple of the CPU time that one takes.
 _REST_SECONDS_MIN: Final = 30.0
 _REST_RATIO: Final = 50
-#: Under an alarm somebody waits for the result, and only deletions and compactions change it.
+#: Under an alarm an administrator waits for the result, and only deletions and compactions change it.
 _REST_RATIO_IN_ALARM: Final = 2
 #: The pause after a slice, as a multiple of its time.
 _PAUSE_RATIO: Final = 2
