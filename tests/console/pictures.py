@@ -106,6 +106,8 @@ def shoot_keys(page, node, client):
     page.locator("summary").first.click()
     visit(page, page.url, "Open the key", "watch")
     visit(page, url_of(node, "leases"), "2 h", "leases")
+    visit(page, url_of(node, "sizes"), "old revision", "sizes")
+    visit(page, url_of(node, "keys?find=limits&deleted=1"), "Found", "search")
 
 
 def main(seconds="180"):

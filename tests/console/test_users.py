@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 from tests.console.browser import press, sign_in, url_of
 from zetcd.client import Client
 from zetcd.messages.auth import PermissionType
+from zetcd.messages.limits import Limit, LimitSetRequest, LimitSetResponse
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -63,6 +64,19 @@ def test_a_user_sees_what_its_roles_allow(page, node):
         expect(page.get_by_text("There is no lease of a key that you may read.")).to_be_visible()
         page.goto(url_of(node, place))
         expect(page.get_by_text(refusal)).to_be_visible()
+
+
+def test_sizes_add_up_over_pages_within_the_roles_and_the_budget_of_a_user(page, node, root):
+    root.call(LimitSetRequest(Limit(NAME, request_keys=1)), LimitSetResponse)
+    try:
+        page.goto(url_of(node, "sizes"))
+        sign_in(page, NAME, "pw")
+        cells = page.locator("tbody td")
+        expect(cells).to_have_count(7)
+        expect(cells.first).to_have_text("team/")
+        expect(cells.nth(3)).to_have_text("2")
+    finally:
+        root.call(LimitSetRequest(Limit(NAME)), LimitSetResponse)
 
 
 def test_an_expired_token_keeps_what_was_typed(page, node, root):

@@ -7,6 +7,7 @@ import { Region, button, command, fill, form, h, input } from "./dom.js";
 import { editors } from "./editor.js";
 import { counted } from "./format.js";
 import { keyView, openEditor } from "./key.js";
+import { askSearch, searchView } from "./search.js";
 import { explainer, mayWrite, session } from "./session.js";
 
 const PAGE_NAMES = 100;
@@ -14,7 +15,7 @@ const NAMES_MAX = 2000;
 // A page is empty where all keys are deleted. This many are read before the user is asked.
 const EMPTY_PAGES_MAX = 20;
 const TYPING_MS = 150;
-const SEPARATORS = ["/", ":", ".", "none"];
+export const SEPARATORS = ["/", ":", ".", "none"];
 
 /** Returns the prefixes that lead to a key or prefix. Leading separators belong to the first name. */
 function levelsOf(key, separator) {
@@ -26,17 +27,20 @@ function levelsOf(key, separator) {
 }
 
 /** Returns the place that an address names. A key alone is shown in its level. */
-function placeOf({ key = "", in: within, sep = "/", rev, at, upto }) {
+function placeOf({ key = "", in: within, sep = "/", rev, at, upto, find = "", deleted }) {
   const separator = sep === "none" ? "" : (sep[0] ?? "/");
-  const prefix = within ?? levelsOf(key, separator).at(-1) ?? "";
+  const withDeleted = deleted === "1";
+  const isSearch = Boolean(find) || withDeleted;
+  const prefix = within ?? (isSearch ? "" : levelsOf(key, separator).at(-1)) ?? "";
   const revision = /^\d{1,15}$/.test(rev) ? Number(rev) : 0;
   // The typed time belongs to its revision.
   const past = (changes) => (changes && "rev" in changes ? {} : { rev: revision, at, upto });
-  const link = (changes) => address("keys", { in: prefix, sep: sep !== "/" && sep, ...past(changes), ...changes });
-  return { key, prefix, separator, revision, link };
+  const kept = { in: prefix, sep: sep !== "/" && sep, find, deleted: +withDeleted };
+  const link = (changes) => address("keys", { ...kept, ...past(changes), ...changes });
+  return { key, prefix, separator, revision, find, withDeleted, isSearch, link };
 }
 
-function crumbs({ prefix, separator, link }) {
+export function crumbs({ prefix, separator, link }) {
   const levels = ["", ...levelsOf(prefix, separator)];
   if (levels.at(-1) !== prefix) levels.push(prefix);
   return levels.map((level, place) =>
@@ -98,11 +102,12 @@ async function listView(place, beginning, signal) {
   return [list, end.element];
 }
 
-function tools(place) {
+function tools(place, box) {
   const onchange = ({ target }) => (location.hash = place.link({ in: "", key: place.key, sep: target.value }));
   const options = SEPARATORS.map((each) => h("option", { selected: each === (place.separator || "none") }, each));
   const mayCreate = session.mode === "edit" && !place.revision && mayWrite();
   return [
+    button("Search…", () => askSearch(place, box.value)),
     button("As of…", () => askPast(place)),
     mayCreate && button("New key", () => openEditor("", null, place.prefix)),
     h("label.small.soft.last", "Separator ", h("select", { onchange }, options)),
@@ -135,7 +140,7 @@ class KeysPage {
       if (key && key !== this.place.key) location.hash = this.place.link({ in: "", key });
       else this.#loadDetail().then(() => key || this.#focusKey());
     });
-    on("session", () => this.place && fill(this.tools, tools(this.place)));
+    on("session", () => this.place && fill(this.tools, tools(this.place, this.search)));
     left.onabort = () => [this.list.stop(), this.detail.stop()];
   }
 
@@ -150,7 +155,8 @@ class KeysPage {
       this.#loadList(focused);
     }
     fill(this.past, place.revision > 0 && pastBanner(place, parameters));
-    fill(this.tools, tools(place));
+    fill(this.tools, tools(place, this.search));
+    this.search.hidden = place.isSearch;
     this.back.href = place.link();
     this.#markChosen();
     this.#loadDetail().then(() => before && place.key && this.#focusKey());
@@ -173,7 +179,9 @@ class KeysPage {
   }
 
   async #loadList(focused) {
-    await this.list.load((signal) => listView(this.place, parseName(this.search.value), signal));
+    await this.list.load(async (signal) =>
+      this.place.isSearch ? searchView(this.place, signal) : listView(this.place, parseName(this.search.value), signal),
+    );
     this.#markChosen();
     // The link that led here is gone.
     if (focused && !focused.isConnected) this.crumbs.lastChild.focus();

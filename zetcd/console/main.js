@@ -9,6 +9,7 @@ import { keysPage } from "./keys.js";
 import { leasesPage } from "./leases.js";
 import { overviewPage } from "./overview.js";
 import { loadPermissions, session, setEditing, signIn, signOut } from "./session.js";
+import { sizesPage } from "./sizes.js";
 import { topPage } from "./top.js";
 import { watchPage } from "./watch.js";
 
@@ -16,6 +17,7 @@ import { watchPage } from "./watch.js";
 const PAGES = new Map([
   ["", { title: "Overview", make: overviewPage }],
   ["keys", { title: "Keys", make: keysPage }],
+  ["sizes", { title: "Sizes", make: sizesPage }],
   ["watch", { title: "Watch", make: watchPage }],
   ["leases", { title: "Leases", make: leasesPage }],
   ["top", { title: "Top", make: topPage }],

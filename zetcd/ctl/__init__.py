@@ -15,7 +15,7 @@ How it works
 Commands
     `keys` has put, get, del and compaction. `txn`, `watch`, `lease`, `lock`, `member`, `endpoint`, `alarm`, `defrag`,
     `snapshot`, `check`, `user`, `role`, `limit`, `auth` and `status` have the commands of their names.
-    `replace` has member replace, `mirror` make-mirror, `browse` overview, children and history,
+    `replace` has member replace, `mirror` make-mirror, `browse` overview, children, history and du (with `du_text`),
     `downgrade` the way back to the previous release, `console` the way into the console,
     and `about` version, help and completion.
 

@@ -1,7 +1,8 @@
-"""The commands ``overview``, ``children`` and ``history``: what the console shows, for a terminal."""
+"""The commands ``overview``, ``children``, ``history`` and ``du``: what the console shows, for a terminal."""
 
 from __future__ import annotations
 
+import sys
 import time
 from collections.abc import Iterator
 from typing import Final, TypeVar
@@ -10,16 +11,18 @@ import click
 import msgspec
 from msgspec.structs import asdict, replace
 
+from zetcd.api.sizes import Largest
 from zetcd.ctl.cli import Cli, command, emit, raw_bytes
+from zetcd.ctl.du_text import du_lines, key_text, progress_text
 from zetcd.ctl.printer import unsupported
 from zetcd.ctl.status import POLL_SECONDS
+from zetcd.ctl.top import repeated_flags
 from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
 from zetcd.health.overview import Overview, from_json
 from zetcd.health.overview_text import overview_text
 from zetcd.health.text import table
 from zetcd.health.words import timestamp
 from zetcd.messages import browse
-from zetcd.messages.request_text import printable
 
 R = TypeVar("R", bound=browse.BrowseResponse)
 
@@ -31,6 +34,9 @@ _CONSISTENCY: Final = click.option(
     type=click.Choice(["l", "s"]),
     default="l",
     help="Linearizable(l) or Serializable(s)",
+)
+_SEPARATOR: Final = click.option(
+    "--separator", type=raw_bytes, default="/", help='what ends a level (default "/")'
 )
 _LIMIT: Final = click.option(
     "--limit", type=click.IntRange(min=0), default=0, help="Maximum number of results"
@@ -44,12 +50,12 @@ def _is_json(cli: Cli) -> bool:
     return cli.flags.write_out == "json"
 
 
-def _call(cli: Cli, request: browse.BrowseRequest, kind: type[R]) -> R:
+def _call(cli: Cli, request: browse.BrowseRequest, kind: type[R], since: str = "0.3.0") -> R:
     try:
         return cli.client.call(request, kind)
     except ZetcdError as error:
         if isinstance(error, UnknownMessage) or error.code is Code.UNIMPLEMENTED:
-            raise NotCapable("this command needs a member of zetcd 0.3.0 or later") from None
+            raise NotCapable(f"this command needs a member of zetcd {since} or later") from None
         raise
 
 
@@ -86,7 +92,7 @@ def _is_complete(found: Overview) -> bool:
 
 @command("children", short_help="Lists one level of the keys below a prefix")
 @click.argument("prefix", type=raw_bytes, default="")
-@click.option("--separator", type=raw_bytes, default="/", help='what ends a level (default "/")')
+@_SEPARATOR
 @click.option("--rev", type=click.IntRange(min=0), default=0, help="Specify the kv revision")
 @_LIMIT
 @_CONSISTENCY
@@ -121,7 +127,7 @@ def _children(
 
 
 def _child_line(child: browse.Child) -> str:
-    key = printable(child.key.replace(b"\\", b"\\\\").decode("utf-8", "backslashreplace"))
+    key = key_text(child.key)
     if not child.count:
         return key
     unit = "key" if child.count == 1 and not child.is_partial else "keys"
@@ -165,3 +171,44 @@ def _change_row(change: browse.KeyChange) -> tuple[str, ...]:
         f"{change.lease:x}" if change.lease else "-",
         ", ".join(f"{word} {timestamp(second)}" for word, second in times if second) or "-",
     )
+
+
+@command("du", short_help="Shows which keys and prefixes fill the store")
+@click.argument("prefix", type=raw_bytes, default="")
+@_SEPARATOR
+@click.option(
+    "--limit",
+    type=click.IntRange(min=1, max=10_000),
+    default=20,
+    help="how many of the largest are listed (default 20)",
+)
+@_CONSISTENCY
+@click.pass_obj
+def du(cli: Cli, *, prefix: bytes, separator: bytes, limit: int, consistency: str) -> None:
+    """Show keys and bytes for each child of PREFIX that you may read, live and history apart, the largest first."""
+    is_json = _is_json(cli)
+    request = browse.SizesRequest(prefix, separator, serializable=consistency == "s")
+    largest = Largest(request, limit)
+    try:
+        while largest.request is not None:
+            page = _call(cli, largest.request, browse.SizesResponse, "0.4.0")
+            largest.add(page)
+            _show_progress(progress_text(largest.total, page.keys_left) if page.next else "")
+    finally:
+        _show_progress("")
+    if is_json:
+        found = {
+            "total": asdict(largest.total),
+            "child_count": largest.child_count,
+            "children": [asdict(each) for each in largest.children],
+        }
+        emit(msgspec.json.encode(found) + b"\n")
+    else:
+        emit(_lines(du_lines(largest, separator, list(repeated_flags(cli)))))
+
+
+def _show_progress(text: str) -> None:
+    """Replace the current line of a terminal; elsewhere there is nobody to see it."""
+    if sys.stderr.isatty():
+        sys.stderr.write(f"\r{text}\x1b[K")
+        sys.stderr.flush()

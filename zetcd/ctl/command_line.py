@@ -26,6 +26,7 @@ _COMMANDS: Final = {
     "defrag": "defrag:defrag",
     "del": "keys:delete",
     "downgrade": "downgrade:downgrade",
+    "du": "browse:du",
     "elect": "lock:elect",
     "endpoint": "endpoint:endpoint",
     "get": "keys:get",

@@ -85,7 +85,9 @@ def _ask(cli: Cli) -> Top:
                 found = _ask_client(client)
     if found is None:
         raise NotCapable("this command needs a member of zetcd 0.4.0 or later")
-    typed = found.advice.command.replace("zetcdctl", " ".join(["zetcdctl", *_flags(cli)]), 1)
+    typed = found.advice.command.replace(
+        "zetcdctl", " ".join(["zetcdctl", *repeated_flags(cli)]), 1
+    )
     return replace(found, advice=replace(found.advice, command=typed))
 
 
@@ -99,7 +101,7 @@ def _ask_client(client: Client) -> Top | None:
         raise
 
 
-def _flags(cli: Cli) -> Iterator[str]:
+def repeated_flags(cli: Cli) -> Iterator[str]:
     """Yield the flags of this command line that reach the cluster."""
     for name in _REPEATED_FLAGS:
         value = getattr(cli.flags, name)
