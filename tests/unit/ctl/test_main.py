@@ -284,7 +284,7 @@ def test_the_store_of_the_scripted_server_is_what_put_wrote() -> None:
             ["comp"],
             (
                 'Error: unknown command "comp" for "zetcdctl"\n\nDid you mean this?\n\tcompaction\n'
-                "\tcompletion\n\nRun 'zetcdctl --help' for usage.\n"
+                "\tcompletion\n\ttop\n\nRun 'zetcdctl --help' for usage.\n"
             ),
         ),
         (["gte", "k"], "\tget\n"),
