@@ -100,7 +100,7 @@ class Authority:
         subject: str = "",
         extensions: tuple[x509.ExtensionType, ...] = (),
         rsa_bits: int = 0,
-        days: int = 1,
+        days: float = 1,
     ) -> Issued:
         """Make a certificate for ``name``; it may serve and connect, unless ``uses`` says otherwise."""
         if rsa_bits:

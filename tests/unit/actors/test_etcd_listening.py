@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import shutil
 from collections.abc import Sequence
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -112,3 +113,20 @@ def test_a_refused_client_hears_why_and_the_log_says_who_it_was(
     assert str(told["remote_addr"]).startswith("127.0.0.1:")
     expected = "failed to verify certificate" if is_stranger else "didn't provide a certificate"
     assert expected in told["error"]
+
+
+@pytest.mark.parametrize(("days", "problem"), [(1, ""), (-0.5, "its certificate has expired")])
+def test_a_listener_with_an_expired_certificate_takes_no_clients(
+    authority: Authority, days: float, problem: str
+) -> None:
+    server = authority.issue("server", addresses=("127.0.0.1",), days=days)
+    config = parse_config(
+        f'listen-client-urls = "https://127.0.0.1:{free_ports(1)[0]}"\n'
+        "[client-transport-security]\n"
+        f'cert-file = "{server.certificate}"\nkey-file = "{server.key}"\n'
+    )
+    core, listeners = EtcdGateway(options_of()), bound_listeners(config)
+    with closing(listeners), closing(asyncio.new_event_loop()) as loop:
+        grpc = GrpcServer(core.transport, Application(core), loop=loop)
+        http = HttpServer(core.http, Application(core), loop=loop)
+        assert EtcdListening(config, listeners, grpc, http).problem() == problem
