@@ -114,7 +114,6 @@ def test_events_that_a_client_does_not_read_are_its_backlog():
     assert flow.usage.revisions_behind > 0
 
 
-@pytest.mark.interpreted
 def test_of_many_watchers_some_stand_for_all(monkeypatch):
     monkeypatch.setattr(traffic_report, "WATCHERS_VISITED", 4)
     stage = NativeStage()
