@@ -41,6 +41,7 @@ ELSEWHERE = {
     # These tell of processes, and promise nothing about data.
     "integration/test_health.py": (cluster.HealthRequest, browse.OverviewRequest),
     "integration/test_top.py": (TopRequest,),
+    "property/test_sizes.py": (browse.SizesRequest, browse.SearchRequest),
     "integration/etcd_api/test_services.py": (
         "/grpc.health.v1.Health/Check",
         "/grpc.health.v1.Health/Watch",
