@@ -32,12 +32,12 @@ def put_objects(client):
 
 
 @contextlib.contextmanager
-def chromium():
+def chromium(program=CHROMIUM):
     expect.set_options(timeout=PATIENCE_MS)
     # Chromium's own requests would leave the machine.
     arguments = ["--disable-gpu", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=CHROMIUM, args=arguments)
+        browser = playwright.chromium.launch(executable_path=program, args=arguments)
         yield browser
         browser.close()
 

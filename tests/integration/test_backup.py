@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import shutil
 import signal
 import subprocess
@@ -15,9 +14,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from tests.bounded import run_bounded
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
-from tests.manual.blocks import other_chapters
 from tests.ports import free_ports
 from zetcd.archive.object_names import parse_segment_name
 from zetcd.client import Client
@@ -26,11 +23,6 @@ from zetcd.config import load_config
 from zetcd.supervision.status_query import ask
 
 pytestmark = pytest.mark.integration
-
-_UNTIL_ARCHIVED = """
-revision=$(zetcdctl get x -w fields | sed -n 's/^"Revision" : //p')
-until zetcd backup list backups --json | grep -q "last_revision\\": $revision,"; do sleep 0.2; done
-"""
 
 Keys = dict[bytes, bytes]
 
@@ -123,23 +115,15 @@ def keys_at(client: Client, revision: int) -> Keys:
     return {each.key: each.value for each in found}
 
 
-@pytest.mark.timeout(400)
-def test_the_commands_of_the_manual_work(tmp_path: Path) -> None:
-    """They are typed into one shell; before each block, what was written so far gets into the archive."""
-    blocks = [each.script for found in other_chapters("backups.md").values() for each in found]
-    assert len(blocks) >= 5
+def test_the_member_shows_a_proof(tmp_path: Path) -> None:
     with Cluster(tmp_path, size=1) as cluster:
         node = cluster.nodes[0]
-        environment = {
-            "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
-            "ETCDCTL_ENDPOINTS": f"http://127.0.0.1:{node.client_port}",
-        }
-        typed = _UNTIL_ARCHIVED.join(blocks).replace("backup run", "backup run --every 1")
-        script = f"trap 'kill $(jobs -p); wait' EXIT\n{typed}"
-        code, said = run_bounded(["bash", "-euc", script], node.directory, 300, environment)
-        assert code == 0, said
         with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
-            assert client.get(b"greeting").kvs[0].value == b"hello"
+            client.put(b"greeting", b"hello")
+        backups = node.directory / "backups"
+        backups.mkdir()
+        backup("run", node.config_path, "--to", backups, "--once")
+        backup("prove", backups, "--endpoints", f"http://127.0.0.1:{node.client_port}")
         check_that_the_member_shows_the_proof(node)
 
 

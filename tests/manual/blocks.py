@@ -14,12 +14,13 @@ from typing import NamedTuple
 
 DOCS = Path(__file__).parents[2] / "docs"
 #: Page and chapter, in the order of typing. ``None`` stands for the page's chapters that are not named here.
-#: tests/integration/test_backup.py types the chapters of backups.md.
 ORDER = (
     ("operations.md", "Install"),
     ("security.md", "TLS"),
     ("operations.md", "Start"),
     ("security.md", None),
+    ("backups.md", None),
+    ("backups.md", "Restore everything"),
     ("monitoring.md", None),
     ("snapshots.md", None),
     ("operations.md", None),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import tempfile
 from collections.abc import Iterator
+from importlib.metadata import version
 from pathlib import Path
 
 import pytest
@@ -29,6 +30,10 @@ def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
         str(directory),
     ]
     code, said = run_bounded([*pip, "--requirement", "requirements.lock"], ROOT, 300)
+    if code == 0:
+        # The extra `backup`. It has no hashes here, so pip takes it only by itself.
+        extra = [f"{name}=={version(name)}" for name in ("obstore", "pyrage")]
+        code, said = run_bounded([*pip, *extra], ROOT, 300)
     if code != 0:
         pytest.skip(f"packages cannot be had here: {said.strip()[-300:]}")
     return directory

@@ -9,7 +9,9 @@ from __future__ import annotations
 
 import os
 import shutil
+import signal
 import subprocess
+import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -20,7 +22,7 @@ from tests.bounded import run_bounded
 BLOCK_SECONDS = 300
 #: Where the administrator is, with no settings but those that the manual makes.
 HOME = "/srv/administrator"
-_NAMESPACES = ("--mount", "--net", "--uts", "--ipc", "--pid")
+_NAMESPACES = ("--mount", "--net", "--uts", "--ipc", "--pid", "--cgroup")
 _STAND_INS = {"systemctl": "systemctl.py", "journalctl": "systemctl.py", "scp": "scp.sh"}
 
 #: Run in new namespaces: the machine's root becomes the overlay. The last process collects orphans, as init does.
@@ -47,7 +49,7 @@ while True: time.sleep(3600)'
 
 
 class Machine:
-    """One machine: runs scripts as its root."""
+    """One machine: runs scripts, as its root unless a user is named."""
 
     def __init__(self, name: str, directory: Path) -> None:
         """Boot it; its files are below ``directory``."""
@@ -68,24 +70,57 @@ class Machine:
         #: The first process of the machine, as seen from outside.
         self.pid = int(children)
 
-    def type(self, script: str, seconds: float = BLOCK_SECONDS) -> tuple[int | None, str]:
-        """Return the exit code and the output of ``script``, typed into a login shell of root."""
+    def _shell(self, script: str, user: str) -> list[str]:
+        """Return the command that types ``script`` into a login shell of ``user``."""
         entering = ["nsenter", f"--target={self.pid}", "--all", "--root", "--wd"]
+        if user != "root":
+            entering += ["setpriv", f"--reuid={user}", f"--regid={user}", "--init-groups"]
         shell = [
             "env",
             "-i",
-            f"HOME={HOME}",
+            f"HOME={HOME if user == 'root' else f'/home/{user}'}",
             "TERM=dumb",
             "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
         ]
-        shell += ["bash", "--login", "-c", f"set -eu -o pipefail; cd\n{script}"]
-        return run_bounded(entering + shell, Path("/"), seconds)
+        return [*entering, *shell, "bash", "--login", "-c", f"set -eu -o pipefail; cd\n{script}"]
 
-    def run(self, script: str) -> str:
+    def type(
+        self, script: str, seconds: float = BLOCK_SECONDS, user: str = "root"
+    ) -> tuple[int | None, str]:
+        """Return the exit code and the output of ``script``."""
+        return run_bounded(self._shell(script, user), Path("/"), seconds)
+
+    def run(self, script: str, user: str = "root") -> str:
         """Return the output of ``script``, which must succeed."""
-        code, said = self.type(script)
+        code, said = self.type(script, user=user)
         assert code == 0, f"on {self.name}: exit code {code}\n{script}\n--- said:\n{said[-8000:]}"
         return said
+
+    @contextmanager
+    def running(self, script: str, user: str) -> Iterator[str]:
+        """Yield the first line that ``script`` prints, and kill it afterwards."""
+        with subprocess.Popen(
+            self._shell(script, user),
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            start_new_session=True,
+        ) as process:
+            assert process.stdout is not None
+            try:
+                yield process.stdout.readline()
+            finally:
+                os.killpg(process.pid, signal.SIGKILL)
+
+    @contextmanager
+    def program(self, path: str) -> Iterator[Path]:
+        """Yield a program that runs the one at ``path`` of the outside in this machine's network."""
+        with tempfile.TemporaryDirectory() as directory:
+            wrapper = Path(directory, "program")
+            wrapper.write_text(f'#!/bin/sh\nexec nsenter --target={self.pid} --net {path} "$@"\n')
+            wrapper.chmod(0o755)
+            yield wrapper
 
     def path(self, inside: str) -> Path:
         """Return where the machine's file ``inside`` is seen from outside."""
@@ -112,7 +147,7 @@ def why_not() -> str | None:
     """Return why this machine cannot hold others; None: it can."""
     if os.getuid() != 0:
         return "namespaces and mounts need root"
-    for program in ("unshare", "nsenter", "ip", "pivot_root"):
+    for program in ("unshare", "nsenter", "ip", "pivot_root", "setpriv"):
         if shutil.which(program) is None:
             return f"{program} is not installed"
     probe = """

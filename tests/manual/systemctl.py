@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What the manual asks of systemd, on machines that have none: starts services as their units say.
 
-Understands start, stop, restart, reload, enable, daemon-reload and is-active of one service, and `journalctl -u`.
+Understands start, stop, restart, reload, enable, daemon-reload, is-enabled and is-active, and `journalctl -u`.
 The service is run with the unit's user, directories and limits, and `start` returns when it has said READY=1.
 """
 
@@ -118,6 +118,7 @@ def main() -> int:
         "restart": [stop, start],
         "is-active": [lambda n: 0 if is_active(n) else 3],
     }
+    verbs["is-enabled"] = [lambda name: 0 if (UNITS / f"{name}.service").exists() else 1]
     verbs["reload"] = [lambda name: os.kill(main_pid(name), signal.SIGHUP) or 0]
     verbs["enable"] = [start] if "--now" in sys.argv else []
     return max((act(name) for act in verbs.get(verb, []) for name in services), default=0)

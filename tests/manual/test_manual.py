@@ -1,16 +1,24 @@
-"""Every command of the operator's pages is typed, in the order of `blocks.ORDER`, on machines like theirs."""
+"""Every command of the operator's pages is typed, in the order of `blocks.ORDER`, on machines like theirs.
+
+The first chapters make the production set-up, which all later ones meet: members of the system user zetcd, client
+certificates, users with passwords, encrypted disks and an archive.
+"""
 
 from __future__ import annotations
 
+import json
 import os
+import re
 import shutil
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+from playwright.sync_api import expect
 
 from tests.bounded import run_bounded
+from tests.console.browser import CHROMIUM, PATIENCE_MS, chromium, sign_in
 from tests.manual.blocks import Block, operators_chapters
 from tests.manual.machines import Machine, deliver
 
@@ -48,15 +56,39 @@ def type_in_checkout(cluster: dict[str, Machine], script: str) -> None:
         deliver(cluster, folder)
 
 
+def advice(machine: Machine, code: str) -> list[str]:
+    """Wait for a finding of the verdict, and return its commands."""
+    said = machine.run(f"""
+until zetcdctl status -w json >/tmp/verdict && grep -q '"{code}"' /tmp/verdict; do sleep 0.2; done
+cat /tmp/verdict""")
+    finding = next(each for each in json.loads(said)["findings"] if each["code"] == code)
+    return [step["command"] for step in finding["steps"] if step["command"]]
+
+
+def archive_each_second(cluster: dict[str, Machine]) -> None:
+    """Spare the chapters about backups their waits of ten seconds."""
+    cluster["node1"].run("sed -i '/^ExecStart/s/$/ --every 1/' deploy/zetcd-archive.service")
+
+
+def wait_for_the_archive(cluster: dict[str, Machine]) -> None:
+    """Return once something can be restored."""
+    cluster["node1"].run("until zetcd backup get $ARCHIVE greeting; do sleep 0.2; done")
+
+
 def lose_the_fourth_member(cluster: dict[str, Machine]) -> None:
-    """Stop the member that was added."""
+    """Stop the member that was added, and read its log as the verdict advises."""
     cluster["node4"].run("systemctl stop zetcd")
+    start, read_log, replace = advice(cluster["node1"], "member-missing")
+    assert (start, replace) == ("systemctl start zetcd", "zetcdctl member replace node4")
+    assert "node4" in cluster["node4"].run(read_log)
 
 
 def lose_two_machines(cluster: dict[str, Machine]) -> None:
-    """Leave one member of three."""
+    """Leave one member of three, in the middle of a replacement."""
+    cluster["node1"].run("zetcdctl member replace node3 --even-if-running --no-wait")
     for name in MEMBERS[1:]:
         cluster[name].run("systemctl stop zetcd; rm -r /var/lib/zetcd/data")
+    assert advice(cluster["node1"], "no-quorum") == ["systemctl start zetcd"]
 
 
 def fill_the_store(cluster: dict[str, Machine]) -> None:
@@ -73,8 +105,56 @@ exit 1
 """)
 
 
-#: What has gone wrong before a chapter speaks of it.
+def be_on_call(cluster: dict[str, Machine]) -> None:
+    """Type the commands that no block has."""
+    script = Path(__file__).with_name("on_call.sh").read_text()
+    cluster["node1"].run("useradd --create-home --groups zetcd oncall")
+    cluster["node1"].run(script, user="oncall")
+
+
+def be_on_call_as_root(cluster: dict[str, Machine]) -> None:
+    """Type those that need a member's files."""
+    cluster["node1"].run(Path(__file__).with_name("on_call_root.sh").read_text())
+
+
+def open_the_console(cluster: dict[str, Machine]) -> None:
+    """Sign in as an ordinary user, in a browser that has no certificate, and read and watch keys."""
+    if CHROMIUM is None:
+        pytest.skip("needs Chromium: apt-get install chromium")
+    machine = cluster["node1"]
+    with (
+        machine.running("zetcdctl console", "oncall") as line,
+        machine.program(CHROMIUM) as path,
+        chromium(path) as browser,
+    ):
+        page = browser.new_page()
+        page.set_default_timeout(PATIENCE_MS)
+        address = re.search(r"http\S+", line)[0]
+        page.goto(address)
+        expect(page.locator("main")).to_contain_text("voting members")
+        page.locator("main").get_by_role("button", name="Sign in").click()
+        sign_in(page, "alice", "change-me")
+        expect(page.get_by_role("heading", name="Events")).to_be_visible()
+        page.goto(f"{address}#/keys?key=greeting")
+        expect(page.locator(".value")).to_have_text("hello")
+        page.goto(f"{address}#/keys?key=after")
+        expect(page.get_by_text("Your roles do not allow this.").first).to_be_visible()
+        written = json.loads(machine.run("zetcdctl put greeting/1 first -w json"))
+        page.goto(f"{address}#/watch?prefix=greeting&from={written['header']['revision']}")
+        expect(page.locator("main")).to_contain_text("greeting/1")
+        machine.run("zetcdctl put greeting/2 second")
+        expect(page.locator("main")).to_contain_text("greeting/2")
+
+
+#: What is done besides the chapters, while the cluster has three healthy members.
+TASKS = {"On call": be_on_call, "On call as root": be_on_call_as_root, "Console": open_the_console}
+_TITLES = list(CHAPTERS)
+_AT = _TITLES.index("Add a member")
+STEPS = [*_TITLES[:_AT], *TASKS, *_TITLES[_AT:]]
+#: What has happened before a chapter speaks of it.
 MISHAPS = {
+    "Archive": archive_each_second,
+    "See what there is": wait_for_the_archive,
     "Replace a member": lose_the_fourth_member,
     "Lost quorum": lose_two_machines,
     "A full store": fill_the_store,
@@ -84,12 +164,14 @@ MISHAPS = {
 @pytest.mark.integration
 @pytest.mark.slow
 @pytest.mark.timeout(2400)
-@pytest.mark.parametrize("chapter", CHAPTERS)
+@pytest.mark.parametrize("chapter", STEPS)
 def test_the_commands_work(cluster: dict[str, Machine], chapter: str) -> None:
     if chapter in MISHAPS:
         MISHAPS[chapter](cluster)
-    for block in CHAPTERS[chapter]:
+    if chapter in TASKS:
+        TASKS[chapter](cluster)
+    for block in CHAPTERS.get(chapter, ()):
         type_block(cluster, block)
-    if list(CHAPTERS).index(chapter) >= list(CHAPTERS).index("Start"):
+    if STEPS.index(chapter) >= STEPS.index("Start"):
         assert cluster["node1"].run("zetcdctl get greeting --print-value-only") == "hello\n"
         cluster["node1"].run("zetcdctl put after 'the chapter'")

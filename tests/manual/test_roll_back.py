@@ -1,4 +1,4 @@
-"""The manual's way from the previous release to today's and back, with the wheels of both."""
+"""The manual's way from the previous release to today's and back, with the wheels of both, on the production set-up."""
 
 from __future__ import annotations
 
@@ -13,7 +13,14 @@ from tests.compatibility import released
 from tests.compatibility.record import PREVIOUS_RELEASE, RELEASES
 from tests.manual.blocks import Block
 from tests.manual.machines import HOME, Machine
-from tests.manual.test_manual import CHAPTERS, MEMBERS, ROLL_BACK, ROOT, type_block
+from tests.manual.test_manual import (
+    CHAPTERS,
+    MEMBERS,
+    ROLL_BACK,
+    ROOT,
+    archive_each_second,
+    type_block,
+)
 from zetcd import __version__
 
 pytestmark = [
@@ -44,10 +51,16 @@ def found_with_the_released_version(members: dict[str, Machine], directory: Path
         machine.run(f"sed -i /^auto-disarm-nospace/d {HOME}/deploy/config.toml")
     _, install = CHAPTERS["Install"]
     start, name_endpoints, _ = CHAPTERS["Start"]
-    for block in (install, *CHAPTERS["TLS"], start):
+    make_key, use_key = CHAPTERS["Encrypted disks"]
+    # The key is there from the first start, which saves a rolling restart.
+    configure = start.script.partition("systemctl")[0]
+    start = Block("every", configure + use_key.script)
+    for block in (install, *CHAPTERS["TLS"], name_endpoints, make_key, start):
         type_block(members, block)
     members["node1"].run("zetcdctl put /1 founded")
-    type_block(members, name_endpoints)
+    archive_each_second(members)
+    for block in (*CHAPTERS["Users"], *CHAPTERS["Archive"]):
+        type_block(members, block)
 
 
 def upgrade(members: dict[str, Machine], directory: Path) -> None:
@@ -87,3 +100,4 @@ def test_an_upgraded_cluster_goes_back_with_all_its_keys(
     first.run("zetcdctl put /4 back")
     assert_serving(members, PREVIOUS_RELEASE, ["founded", "upgraded", "mixed", "back"])
     type_block(members, CHAPTERS["Save snapshots"][0])
+    type_block(members, CHAPTERS["Prove it"][0])

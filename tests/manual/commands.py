@@ -1,0 +1,68 @@
+"""Finds zetcd's commands in messages, pages and scripts, by the command lines of the programs themselves."""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import click
+
+from zetcd.commands.main import main as zetcd
+from zetcd.ctl.cli import global_options
+from zetcd.ctl.main import root as zetcdctl
+from zetcd.utl.main import root as zetcdutl
+
+_PROGRAMS = {"zetcd": zetcd, "zetcdctl": zetcdctl, "zetcdutl": zetcdutl}
+#: A program, and its line up to the next program or to what ends a command or a sentence.
+_LINE = re.compile(
+    r"(?<![\w.-])(zetcd(?:ctl|utl)?) (?=((?:(?!zetcd(?:ctl|utl)? |[.,:] )[^`;|&\n])*))"
+)
+_GLOBAL = {name: each for each in global_options(with_environment=False) for name in each.opts}
+
+
+def commands_in(text: str) -> set[str]:
+    """Return each command of ``text``, alone and with each of its flags; not zetcdctl's global flags."""
+    found = set()
+    for program, line in _LINE.findall(text.replace("\\\n", " ")):
+        words = [each.strip("\"'().,") for each in line.split()]
+        path, command = _resolve(program, words)
+        if not isinstance(command, click.Group):
+            flags = {each.partition("=")[0] for each in words if re.match(r"--\w", each)}
+            found |= {path, *(f"{path} {each}" for each in flags - _GLOBAL.keys() - {"--help"})}
+    return found
+
+
+def _resolve(program: str, words: list[str]) -> tuple[str, click.Command]:
+    path, command, rest = program, _PROGRAMS[program], iter(words)
+    for word in rest:
+        if not isinstance(command, click.Group):
+            break
+        if word.startswith("-"):
+            if word in _GLOBAL and not _GLOBAL[word].is_flag:
+                next(rest, None)
+        elif below := command.get_command(click.Context(command), word):
+            path, command = f"{path} {word}", below
+        else:
+            break
+    return path, command
+
+
+def texts_of(source: Path) -> Iterator[str]:
+    """Yield what a file can print: of Python its strings without docstrings, of others everything."""
+    text = source.read_text()
+    if source.suffix != ".py":
+        yield text
+    elif re.search(r"zetcd(ctl|utl)? [a-z]", text):
+        yield from _strings(ast.parse(text))
+
+
+def _strings(node: ast.AST) -> Iterator[str]:
+    if isinstance(node, ast.JoinedStr):
+        yield "".join(each.value if isinstance(each, ast.Constant) else "X" for each in node.values)
+    elif isinstance(node, ast.Constant) and isinstance(node.value, str):
+        yield node.value
+    elif not (isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)):
+        for child in ast.iter_child_nodes(node):
+            yield from _strings(child)

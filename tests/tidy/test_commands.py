@@ -1,0 +1,53 @@
+"""Each command that a message, the console or a page names is run by a test on the manual's production set-up."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from tests.manual.blocks import DOCS, operators_chapters
+from tests.manual.commands import commands_in, texts_of
+
+ROOT = Path(__file__).parents[2]
+#: What has no place on that set-up, with its flags, and the test that runs it.
+ELSEWHERE = {
+    "zetcd local": "tests/manual/test_tutorial.py",
+    "zetcd status --dir": "tests/unit/commands/test_local.py",
+    "zetcd operator": "tests/kubernetes/operator/managed.py",
+    "zetcd etcd --config-file": "tests/integration/launcher/test_one_member.py",
+    "zetcdutl import": "tests/unit/utl/test_import.py",
+    "zetcdutl dismiss-history": "tests/integration/test_histories.py",
+}
+
+
+def typed():
+    """Return the commands of the manual's blocks, of its units, and of what tests/manual types besides."""
+    texts = [block.script for blocks in operators_chapters().values() for block in blocks]
+    scripts = [*ROOT.glob("tests/manual/on_call*.sh"), ROOT / "deploy/zetcd-backup"]
+    texts += [each.read_text() for each in (*scripts, *ROOT.glob("deploy/*.service"))]
+    texts += texts_of(ROOT / "tests/manual/test_manual.py")
+    return commands_in(re.sub(r"(?m)(^| )#.*", "", "\n".join(texts)))
+
+
+def test_a_command_is_found_with_its_own_flags():
+    text = "zetcd is down. Type `zetcdctl --user root member add a --learner`, not --peer-urls."
+    assert commands_in(text) == {"zetcdctl member add", "zetcdctl member add --learner"}
+
+
+def test_every_command_that_is_named_is_run():
+    sources = [each for end in ("py", "js", "html") for each in ROOT.glob(f"zetcd/**/*.{end}")]
+    sources += [*ROOT.glob("charts/*/templates/NOTES.txt"), ROOT / "README.md", *DOCS.glob("*.md")]
+    run = typed()
+    missing = {
+        command: str(source.relative_to(ROOT))
+        for source in sources
+        for text in texts_of(source)
+        for command in commands_in(text) - run
+        if not command.startswith(tuple(ELSEWHERE))
+    }
+    assert not missing, f"add these to tests/manual/on_call.sh: {missing}"
+
+
+def test_the_other_tests_run_their_commands():
+    for command, test in ELSEWHERE.items():
+        assert command.split()[-1] in (ROOT / test).read_text(), command
