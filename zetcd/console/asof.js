@@ -82,7 +82,9 @@ export function pastBanner({ key, revision, link }, parameters) {
   const [at, upto] = [parameters.at, parameters.upto].map((each) => (/^\d{1,12}$/.test(each) ? Number(each) : 0));
   const shown = `revision ${number(revision)}`;
   const last = h("a", { href: link({ key, rev: upto }) }, `revision ${number(upto)}`);
-  const missing = upto ? ["Changes up to ", last, " came around then, and are left out."] : "The last changes may be missing.";
+  const missing = upto
+    ? ["Changes up to ", last, " came around then, and are left out."]
+    : "The last changes may be missing.";
   const text = at ? [time(at), `: ${shown}. `, upto !== revision && missing] : `${shown}.`;
   return h("div.banner.past", h("p", "The keys as of ", text), h("a", { href: link({ key, rev: 0 }) }, "Back to now"));
 }

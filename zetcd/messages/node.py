@@ -725,26 +725,13 @@ class NodeFigures(Message, frozen=True, tag=241):
     verdict: bytes = b""
 
 
-class Moment(Message, frozen=True):
-    """Where a member's store stood at some time, as far as its samples tell."""
-
-    #: It had this revision or a later one; 0 = the time is before the first sample.
-    revision: Revision
-    #: It had no later one than this; 0 = not known.
-    revision_max: Revision
-    #: Time of the first sample, in seconds since 1970.
-    known_since: int
-
-
 class OverviewQuery(Message, frozen=True, tag=237):
-    """gateway → supervisor: a client asks for an overview."""
+    """gateway → supervisor: a client asks for an overview, and gets only the verdict if it ``needs_user``."""
 
     request_id: RequestID
     since: int = 0
-    #: The client gets only the verdict.
     needs_user: bool = False
-    #: The store at the time ``since``; only gateways have the samples.
-    moment: Moment | None = None
+    moment: tuple[int, int, int] | None = None  # A `StoreMoment` at the time ``since``.
 
 
 class OverviewAnswer(Message, frozen=True, tag=238):

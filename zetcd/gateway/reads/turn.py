@@ -10,7 +10,6 @@ from typing import Final, NamedTuple
 from zetcd.config.sections import GatewayConfig
 from zetcd.messages.base import Message
 from zetcd.messages.kv import ResponseHeader
-from zetcd.messages.node import Moment
 from zetcd.mvcc.backend import ReadTransaction
 from zetcd.mvcc.encoded_keys import EncodedKeys
 from zetcd.mvcc.range import ListCounts
@@ -21,6 +20,17 @@ from zetcd.scalars import Revision, Term
 _SAMPLES_MAX: Final = 4_096
 #: A member that has just found a leader may still be catching up.
 _SETTLE_SECONDS: Final = 5
+
+
+class Moment(NamedTuple):
+    """Where a member's store stood at some time, as far as its samples tell."""
+
+    #: It had this revision or a later one; 0 = the time is before the first sample.
+    revision: Revision
+    #: It had no later one than this; 0 = not known.
+    revision_max: Revision
+    #: Time of the first sample, in seconds since 1970.
+    known_since: int
 
 
 class RevisionTimes:
