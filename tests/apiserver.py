@@ -3,6 +3,8 @@
 import json
 import threading
 from contextlib import contextmanager
+from copy import deepcopy
+from functools import reduce
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, urlsplit
 
@@ -39,6 +41,8 @@ class Apiserver:
         self.now = 1000.0
         #: Each write waits this long for a webhook whose failure is then ignored.
         self.webhook_seconds = 0
+        #: Those that an older definition lacks. They are dropped.
+        self.unknown_status_fields = ()
         self.closing = threading.Event()
         self._version = 0
 
@@ -76,15 +80,33 @@ class Apiserver:
                 and (not label or label in each["metadata"].get("labels", {}))
             ]
             return 200, {"apiVersion": _KINDS[kind][0], "kind": f"{kind}List", "items": items}
-        if (found := self.objects.get((kind, name))) is None:
+        if (found := self.objects.get((kind, name.removesuffix("/status")))) is None:
             return _failure(404, "NotFound")
         return (200, found) if method == "GET" else self._patch(found, body)
 
+    def _json_patch(self, found, operations):
+        found = deepcopy(found)
+        for each in operations:
+            *path, key = each["path"].split("/")[1:]
+            parent = reduce(dict.get, path, found)
+            if each["op"] == "add":
+                parent[key] = each["value"]
+            elif each["op"] == "remove" and key in parent:
+                del parent[key]
+            elif each["op"] == "remove" or parent[key] != each["value"]:
+                return _failure(422, "Invalid")
+        return 200, self.put(found)
+
     def _patch(self, found, patch):
+        if isinstance(patch, list):
+            return self._json_patch(found, patch)
         for key in ("uid", "resourceVersion"):
             if patch["metadata"].get(key, found["metadata"][key]) != found["metadata"][key]:
                 return _failure(409, "Conflict")
-        return 200, self.put(found | {key: found[key] | part for key, part in patch.items()})
+        changed = found | {key: found.get(key, {}) | part for key, part in patch.items()}
+        for key in self.unknown_status_fields:
+            changed.get("status", {}).pop(key, None)
+        return 200, self.put(changed)
 
 
 def _failure(code, reason):

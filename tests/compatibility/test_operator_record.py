@@ -8,11 +8,21 @@ import msgspec
 
 from tests.compatibility.operator_record import RECORD
 from tests.compatibility.record import recorded
-from zetcd.operator.world import Record
+from zetcd.operator.actions import DropAnnotation, Save
+from zetcd.operator.decide import decide
+from zetcd.operator.effects import facts
+from zetcd.operator.world import World
 
 
-def test_the_record_of_a_released_operator_is_read_whole() -> None:
+def test_the_record_of_a_released_operator_is_read_whole_and_moved_to_the_status() -> None:
     released = json.loads(recorded("0.3.0", "operator_record").read_text())
-    record = msgspec.json.decode(released["annotation"], type=Record)
+    annotations = {"zetcd.dev/record": released["annotation"]}
+    record = facts.annotated_record_of({"metadata": {"uid": "uid", "annotations": annotations}})
     assert record == RECORD
     assert record.applied.digest == released["digest"]
+    world = World(
+        now=1, name="main", namespace="prod", uid="uid", spec=record.accepted, annotation=record
+    )
+    assert [each.actions for each in decide(world).steps] == [(Save(RECORD),)]
+    moved = msgspec.structs.replace(world, record=record)
+    assert decide(moved).steps[0].actions == (DropAnnotation(),)

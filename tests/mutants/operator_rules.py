@@ -70,6 +70,27 @@ OPERATOR: Final = (
         '"trust the new authority, too", (*bundle.trusted, newest), issues=True',
     ),
     _bug(
+        "an old restore runs again",
+        "The claims do not list the restores, so a resource that is created again repeats its order.",
+        "rules/volumes.py",
+        '"restores": ",".join(record.restores),',
+        '"restores": "",',
+    ),
+    _bug(
+        "founded beside the archive",
+        "After a disaster, an empty cluster takes the place of the one in the archive.",
+        "decide.py",
+        "    founding.check_archive,\n",
+        "",
+    ),
+    _bug(
+        "copies pass for originals",
+        "Members start on claims that were restored from a backup, and serve old data.",
+        "world.py",
+        'return self.known_uid not in ("", self.uid)',
+        "return False",
+    ),
+    _bug(
         "a pause is ignored",
         "A paused cluster is changed.",
         "decide.py",

@@ -24,6 +24,10 @@ class Save(Action, frozen=True):
     record: Record
 
 
+class DropAnnotation(Action, frozen=True):
+    """Remove the record that the operator of 0.3.0 kept on the resource."""
+
+
 class WriteObject(Action, frozen=True):
     """Create a service or the budget, or correct these fields of its spec."""
 
@@ -105,6 +109,13 @@ class CreateJob(Action, frozen=True):
     restore: Restore
     #: Added to the restored revision: clients must not see one twice.
     bump: int = BUMP
+
+
+class CreateCheck(Action, frozen=True):
+    """List the clusters in the archive."""
+
+    template: Template
+    incarnation: str
 
 
 class ForbidFounding(Action, frozen=True):

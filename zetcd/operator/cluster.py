@@ -7,13 +7,14 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from zetcd.config.membership_id import member_id_of
 from zetcd.health.assessment import most_informed
 from zetcd.health.verdict import MemberHealth, Verdict, Writes, quorum_of
 from zetcd.messages.cluster import Member
 from zetcd.operator.actions import CreateClaim, MarkClaim, Save, State
 from zetcd.operator.names import Names, number_of
 from zetcd.operator.spec import Restore, Template, bytes_of, template_of
-from zetcd.operator.world import Claim, MemberAnswer, Node, Pod, Record, World
+from zetcd.operator.world import ARCHIVE_CHECK, Claim, MemberAnswer, Node, Pod, Record, World
 
 
 class Replica(NamedTuple):
@@ -75,7 +76,8 @@ class Cluster:
         self.template = template_of(
             self.spec, world.key_digests.get(keys, record.applied.keys_digest)
         )
-        self.job = next((each for each in world.pods if each.restore), None)
+        self.job = next((e for e in world.pods if e.restore not in ("", ARCHIVE_CHECK)), None)
+        self.check = next((each for each in world.pods if each.restore == ARCHIVE_CHECK), None)
         self.verdict = verdict_of(world.answers.values())
         self.health = {each.id: each for each in self.verdict.members} if self.verdict else {}
         # List and verdict are read one after the other, and the members may have changed in between.
@@ -96,6 +98,7 @@ class Cluster:
             each.member: each
             for each in world.claims
             if each.incarnation == incarnation and not each.retired
+            if not self.is_copy(each)
         }
         pods = {
             each.name: each
@@ -112,6 +115,14 @@ class Cluster:
             answer = world.answers.get(name, MemberAnswer())
             found.append(Replica(name, claim, pod, row, health, answer, node))
         return found
+
+    def is_copy(self, claim: Claim) -> bool:
+        """Return whether a claim is a copy that no order has chosen."""
+        return claim.is_copy and claim.uid not in self.record.copies
+
+    def founder_id(self, member: str, incarnation: str) -> str:
+        """Return the id of the first member of an incarnation."""
+        return f"{member_id_of([self.names.peer_url(member)], incarnation):x}"
 
     def _name_of(self, member: Member) -> str:
         """Return the name of a member that has one of the operator's URLs; empty = it was added by hand."""
@@ -215,6 +226,7 @@ class Cluster:
             class_name=self.spec.storage.class_name,
             owner=self.world.uid,
             member_id=member_id,
+            peer_url=self.names.peer_url(member),
             template=self.record.applied.digest,
         )
         return CreateClaim(claim)

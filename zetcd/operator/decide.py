@@ -10,7 +10,17 @@ from msgspec.structs import replace
 from zetcd.operator.actions import Save, State, Step, step
 from zetcd.operator.cluster import Cluster
 from zetcd.operator.report import bare_status, status_of
-from zetcd.operator.rules import certificates, members, pods, record, restore, troubles, upkeep
+from zetcd.operator.rules import (
+    certificates,
+    founding,
+    members,
+    pods,
+    record,
+    restore,
+    troubles,
+    upkeep,
+    volumes,
+)
 from zetcd.operator.spec import Json
 from zetcd.operator.world import World
 
@@ -20,7 +30,10 @@ Rule = Callable[[Cluster], Step | None]
 RULES: Final[tuple[Rule, ...]] = (
     record.remember,
     pods.stop_strays,
+    volumes.write_marks,
     pods.hibernate,
+    founding.earlier_volumes,
+    founding.check_archive,
     restore.restore,
     restore.force_survivor,
     pods.await_former_pods,
@@ -39,11 +52,13 @@ RULES: Final[tuple[Rule, ...]] = (
     members.update,
     troubles.unknown_members,
     upkeep.disarm,
+    record.skipped_restore,
     upkeep.expire_volumes,
     upkeep.defragment,
 )
 #: These change no member, and all of them run in each pass, before the rule that wins.
 CHORES: Final[tuple[Rule, ...]] = (
+    record.drop_annotation,
     certificates.renew,
     certificates.refresh,
     upkeep.write_objects,
@@ -53,7 +68,12 @@ CHORES: Final[tuple[Rule, ...]] = (
     upkeep.retain_volumes,
     upkeep.grow_volumes,
 )
-_WHILE_PAUSED: Final = (certificates.renew, certificates.refresh, upkeep.retain_volumes)
+_WHILE_PAUSED: Final = (
+    record.drop_annotation,
+    certificates.renew,
+    certificates.refresh,
+    upkeep.retain_volumes,
+)
 #: Seconds until the next pass while a change is under way, and while only time or a person can help.
 _BUSY_SECONDS: Final = 1.0
 _STUCK_SECONDS: Final = 5.0
@@ -77,16 +97,15 @@ def decide(world: World) -> Decision:
     accepted = record.accepted(world, refusal)
     if accepted is None:
         return Decision((), bare_status(State.STUCK, "", refusal), _STUCK_SECONDS)
+    if accepted != world.record:
+        saving = Step(State.UPDATING, "accept the spec", (Save(accepted),), rule="accept")
+        return Decision((saving,), {}, _BUSY_SECONDS)
+    cluster = Cluster(world, accepted)
     if world.spec.paused:
-        cluster = Cluster(world, world.record or accepted)
         shown = step(
             State.PAUSED, "only certificates are renewed: set spec.paused to false to resume"
         )
         return Decision(_chores(cluster, _WHILE_PAUSED), status_of(cluster, shown, refusal), idle)
-    cluster = Cluster(world, accepted)
-    if accepted != world.record:
-        saving = Step(State.UPDATING, "accept the spec", (Save(accepted),), rule="accept")
-        return Decision((saving,), {}, _BUSY_SECONDS)
     shown, chores = _first(cluster), _chores(cluster, CHORES)
     steps = (*chores, shown) if shown.actions else chores
     if shown.state in (State.READY, State.HIBERNATED):

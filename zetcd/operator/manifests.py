@@ -9,7 +9,7 @@ import msgspec
 
 from zetcd.durations import parse_duration
 from zetcd.operator import names as paths
-from zetcd.operator.actions import CreateJob, CreatePod
+from zetcd.operator.actions import CreateCheck, CreateJob, CreatePod
 from zetcd.operator.member_config import config_of
 from zetcd.operator.names import (
     API_VERSION,
@@ -22,7 +22,7 @@ from zetcd.operator.names import (
 )
 from zetcd.operator.placement import placement_of
 from zetcd.operator.spec import Backup, Json, SecretName, Spec, Template
-from zetcd.operator.world import Claim
+from zetcd.operator.world import ARCHIVE_CHECK, Claim
 
 #: The fields of `Claim` that are stored as annotations.
 CLAIM_MARKS: Final = Claim.__struct_fields__[Claim.__struct_fields__.index("owner") :]
@@ -46,6 +46,10 @@ _COPIED: Final = (
 )
 _IDENTITY_PATH: Final = "/etc/zetcd/identity/identity"
 _CLIENT_PATH: Final = "/etc/zetcd/client"
+#: A copy of a pod has the ids, keys and peers of the original, and starts without the operator.
+_IN_OWN_NAMESPACE: Final = """\
+test "$POD_NAMESPACE" = "$1" || { echo "Error: this is a copy of a pod in the namespace $1" >&2; exit 3; }
+shift; exec "$@\""""
 #: A member keeps its log for an archiver while this file exists.
 _FORGET_ARCHIVE: Final = f'rm -f {paths.DATA_PATH}/wal/archived; exec "$@"'
 #: A container that exits makes its pod unready, and trouble with the archive must not take a member out of service.
@@ -60,6 +64,24 @@ _RESTORE_ONCE: Final = (
     f"cd {paths.VOLUME_PATH} && test -e restored || "
     f'{{ rm -rf {paths.DATA_PATH} && "$@" && sync && touch restored; }}'
 )
+#: Writes the name and last time of the clusters that were changed last, as many as fit into a termination message.
+#: It uses only a command that the members of 0.3.0 have, too. The arguments are that file, and the archive.
+LIST_ARCHIVE: Final = """\
+import json, os, subprocess, sys
+_, result, place = sys.argv
+if "://" not in place:
+    os.makedirs(place, exist_ok=True)
+listed = subprocess.run(["zetcd", "backup", "list", "--json", place], stdout=subprocess.PIPE)
+if listed.returncode:
+    sys.exit(listed.returncode)
+found = [
+    (max([part["last_time"] for part in each["restorable"]], default=""), each["name"])
+    for each in json.loads(listed.stdout)
+    if each["bases"] or each["pieces"]
+]
+with open(result, "w") as file:
+    json.dump({name: time for time, name in sorted(found)[-60:]}, file)
+"""
 
 
 class Owner(NamedTuple):
@@ -203,12 +225,19 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
         pod.equip_backup(source.identity, backup)
         command = [*once, "zetcd", "backup", "restore", *given, "--above-archive", *founder]
     job = pod.container(MAIN_CONTAINER, command, source.credentials)
-    spec = {
-        "containers": [job],
-        "restartPolicy": "Never",
-        **placement_of(owner.names, order.template, is_job=True),
-    }
-    return pod.manifest(owner.names.job, "job", {"restore": order.restore.id}, spec)
+    return pod.job(owner.names.job, order.restore.id, job)
+
+
+def check_pod(owner: Owner, order: CreateCheck) -> Json:
+    """Return the pod that lists the clusters in the archive."""
+    backup = order.template.backup
+    assert backup is not None
+    pod = _Pod(owner, order.template, Claim(name="", member="", incarnation=order.incarnation))
+    place = pod.located(backup.to, backup.claim)
+    pod.equip_backup(None, backup)
+    command = ["python3", "-c", LIST_ARCHIVE, "/dev/termination-log", place]
+    job = pod.container(MAIN_CONTAINER, command, backup.credentials)
+    return pod.job(owner.names.check, ARCHIVE_CHECK, job)
 
 
 class _Pod:
@@ -219,7 +248,8 @@ class _Pod:
         self._volumes: list[Json] = []
         self._mounts: list[Json] = []
         self._variables: dict[str, str] = {}
-        self.mount(paths.VOLUME_PATH, {"persistentVolumeClaim": {"claimName": volume.name}})
+        if volume.name:
+            self.mount(paths.VOLUME_PATH, {"persistentVolumeClaim": {"claimName": volume.name}})
         self.mount("/tmp", {"emptyDir": {}})  # noqa: S108 - the pod's own
         if template.encryption is not None:
             self._variables["ZETCD_ENCRYPTION_KEY_FILE"] = paths.DISK_KEYS_PATH
@@ -271,12 +301,17 @@ class _Pod:
         """Return a container with the mounts so far."""
         template = self._template
         default = {"requests": {"cpu": "250m", "memory": "512Mi"}}
+        command = ["sh", "-c", _IN_OWN_NAMESPACE, "sh", self._owner.names.namespace, *command]
         return {
             "name": name,
             "image": template.image or f"{self._owner.repository}:{template.version}",
             # The kubelet expands $(NAME) in a command.
             "command": [each.replace("$", "$$") for each in command],
             "env": [
+                {
+                    "name": "POD_NAMESPACE",
+                    "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}},
+                },
                 *({"name": k, "value": v} for k, v in self._variables.items()),
                 *template.pod.env,
             ],
@@ -292,6 +327,12 @@ class _Pod:
                 "capabilities": {"drop": ["ALL"]},
             },
         }
+
+    def job(self, name: str, order: str, container: Json) -> Json:
+        """Return a whole pod that runs once."""
+        placement = placement_of(self._owner.names, self._template, is_job=True)
+        spec = {"containers": [container], "restartPolicy": "Never", **placement}
+        return self.manifest(name, "job", {"restore": order}, spec)
 
     def manifest(self, name: str, role: str, marks: Json, spec: Json) -> Json:
         """Return the whole pod."""

@@ -100,6 +100,11 @@ class Names(NamedTuple):
         return f"{self.cluster}-restore"
 
     @property
+    def check(self) -> str:
+        """The pod that lists the archive before a cluster is founded."""
+        return f"{self.cluster}-archive"
+
+    @property
     def scheme(self) -> str:
         """The scheme of client and peer URLs."""
         return "https" if self.has_tls else "http"

@@ -18,6 +18,7 @@ from zetcd.operator.rules.advice import restore_command
 from zetcd.operator.rules.certificates import URGENT_SECONDS, is_changing
 from zetcd.operator.rules.troubles import recovery_choices
 from zetcd.operator.rules.upkeep import is_nearly_full
+from zetcd.operator.rules.volumes import usable_volumes
 from zetcd.operator.spec import Json
 from zetcd.operator.world import Archive, SpecRefusal
 
@@ -199,18 +200,18 @@ def _member(cluster: Cluster, replica: Replica) -> Json:
 def _kept_volumes(cluster: Cluster) -> list[Json]:
     """Return the incarnations that a restore can go back to, the most recently used first."""
     keep = parse_duration(cluster.spec.storage.keep_old_volumes)
-    kept = {
-        each.incarnation: each.superseded
-        for each in cluster.world.claims
-        if each.superseded and each.member_id and not (each.retired or each.is_lost)
-        if each.incarnation != cluster.record.incarnation
-    }
+    kept = [
+        (name, max(each.superseded for each in claims), claims[0].owner == cluster.world.uid)
+        for name, claims in usable_volumes(cluster).items()
+        if name != cluster.record.incarnation and not claims[0].is_copy
+    ]
     return [
         {
             "volumes": name,
             "lastUsed": timestamp(int(since)),
-            "until": timestamp(int(since + keep)),
+            "until": timestamp(int(since + keep)) if is_own else "you delete them",
             "command": restore_command(cluster, {"volumes": name}),
         }
-        for name, since in sorted(kept.items(), key=lambda each: (-each[1], each[0]))
+        for name, since, is_own in sorted(kept, key=lambda each: (-each[1], each[0]))
+        if since
     ]

@@ -171,6 +171,7 @@ class Spec(SpecPart, frozen=True):
     hibernated: bool = False
     backup: Backup | None = None
     restore: Restore | None = None
+    found_beside: tuple[str, ...] = ()
     service: Service | None = None
 
 

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Final, Literal
 
 from msgspec import Struct, field
 
 from zetcd.health import Verdict
 from zetcd.messages.cluster import AlarmMember, Member
+from zetcd.operator.names import Names
 from zetcd.operator.spec import Json, Spec, SpecPart, Template
+
+#: No restore can have this id.
+ARCHIVE_CHECK: Final = "Check"
 
 
 class Waits(Struct, frozen=True):
@@ -25,7 +29,7 @@ class Waits(Struct, frozen=True):
 
 
 class Record(SpecPart, frozen=True):
-    """What must survive the operator. It is an annotation of the resource."""
+    """What must survive the operator. It is in the status of the resource, where users' tools do not write."""
 
     #: Of the resource. A record that was copied from another one is ignored.
     uid: str
@@ -49,6 +53,10 @@ class Record(SpecPart, frozen=True):
     upgrade_revision: int = 0
     #: The state to report until all members are there.
     activity: Literal["", "Creating", "Restoring", "Replacing"] = ""
+    #: The one of ``restores`` that came with the resource, and may or may not have been carried out before.
+    skipped: str = ""
+    #: The uids of the copied claims that the last restore has chosen.
+    copies: tuple[str, ...] = ()
 
 
 class Claim(Struct, frozen=True, kw_only=True):
@@ -81,10 +89,39 @@ class Claim(Struct, frozen=True, kw_only=True):
     grown: float = 0
     grown_to: int = 0
     defragmented: float = 0
+    #: Its own uid, which a copy does not keep. Set before a pod mounts it.
+    known_uid: str = ""
+    #: Of its member. The data on it has the same. Empty = the claim is from the operator of 0.3.0.
+    peer_url: str = ""
+    #: Set before its incarnation serves.
+    served: str = ""
+    #: `Record.restores` when it was last in use, with commas.
+    restores: str = ""
+    #: Set while its member is being made the only one.
+    survivor: str = ""
+
+    @property
+    def has_data(self) -> bool:
+        """Whether a member can start on it."""
+        return bool(self.member_id) and not (self.retired or self.is_lost)
+
+    @property
+    def is_copy(self) -> bool:
+        """Whether a tool has made it from another claim. Its data may be older, or missing."""
+        return self.known_uid not in ("", self.uid)
+
+    @property
+    def orders(self) -> list[str]:
+        """The ids in ``restores``."""
+        return self.restores.split(",") if self.restores else []
+
+    def is_moved(self, names: Names) -> bool:
+        """Return whether its data is that of a member at another URL, whose peers it would connect to."""
+        return self.peer_url not in ("", names.peer_url(self.member))
 
 
 class Pod(Struct, frozen=True, kw_only=True):
-    """The pod of a member, or the job of a restore."""
+    """The pod of a member, or a job: a restore, or the check of the archive."""
 
     name: str
     uid: str = ""
@@ -93,8 +130,10 @@ class Pod(Struct, frozen=True, kw_only=True):
     #: Digest of its template.
     template: str = ""
     version: str = ""
-    #: For a job: the id of its restore.
+    #: For a job: the id of its restore, or `ARCHIVE_CHECK`.
     restore: str = ""
+    #: What the check has found: the archive's clusters, with the time of their last change if that is known.
+    archived: dict[str, str] | None = None
     #: Its configuration lets it found a cluster.
     founds: bool = False
     is_voter: bool = False
@@ -201,6 +240,8 @@ class World(Struct, frozen=True, kw_only=True):
     #: What zetcd's configuration check or the apiserver has against a new spec.
     refusal: SpecRefusal | None = None
     record: Record | None = None
+    #: The record as the operator of 0.3.0 kept it. Users' tools drop it, or bring back an old one.
+    annotation: Record | None = None
     #: Digests of the Secrets with disk keys that exist, by name.
     key_digests: dict[str, str] = field(default_factory=dict)
     pods: tuple[Pod, ...] = ()

@@ -317,9 +317,15 @@ spec:
                         time: {description: "Such as 2026-12-18T14:03:21Z.", type: string, format: date-time}
                         revision: {type: integer, format: int64, minimum: 1}
                         mark: {description: A name from zetcd backup mark., type: string, minLength: 1, maxLength: 128}
+                foundBeside:
+                  description: Clusters in the archive, as zetcd backup list names them. Unless it names them all, a new cluster begins only with the archive's newest data.
+                  type: array
+                  maxItems: 64
+                  items: {type: string, pattern: '^[-0-9a-f]{1,33}$'}
             status:
               type: object
               properties:
+                record: {description: What the operator remembers. It is derived from the volumes if it is missing., type: string}
                 observedGeneration: {type: integer, format: int64}
                 state: {type: string}
                 next: {description: "What the operator does or waits for, or what to type.", type: string}

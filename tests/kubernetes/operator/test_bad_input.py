@@ -100,7 +100,8 @@ def test_refused_specs_a_broken_version_edits_by_hand_and_a_pause(main, namespac
 
     main.kubectl("delete", "service/main-members", "pdb/main", "secret/main-client")
     main.kubectl("patch", "service", "main", "--patch", '{"spec":{"selector":{"app":"other"}}}')
-    main.kubectl("annotate", "zetcd", "main", "zetcd.dev/record-")
+    forget = ("--subresource=status", "--type=merge", '--patch={"status":{"record":null}}')
+    main.kubectl("patch", "zetcd", "main", *forget)
     until(lambda: "app" not in namespace.get("service", "main")["spec"]["selector"], "the selector")
     until(
         lambda: namespace.get("pdb", "main") and namespace.get("secret", "main-client"),
@@ -156,7 +157,9 @@ def test_all_pods_at_once_a_missing_disk_key_an_unreachable_archive_and_a_dead_s
         }
     )
     backup = {"to": "s3://bucket/prod", "every": BACKUP["every"], "credentials": {"name": "s3"}}
-    client = started(main, writer, encryption={"keys": {"name": "disk"}}, backup=backup)
+    # No cluster is founded while its archive cannot be read.
+    client = started(main, writer, encryption={"keys": {"name": "disk"}})
+    main.survive(client, "backup added", lambda: main.edit(backup=backup))
     (backed_up,) = (each for each in main.status["conditions"] if each["type"] == "BackedUp")
     assert (backed_up["status"], backed_up["reason"]) == ("False", "NotArchived")
     print(main.kubectl("get", "zetcd"))

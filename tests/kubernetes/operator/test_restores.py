@@ -91,8 +91,7 @@ def test_a_lost_quorum_a_deleted_resource_and_a_lost_namespace(
         main.kubectl("delete", "zetcd", "main")
         until(lambda: not main.pods(), "the pods to end")
     main.create(backup=BACKUP)
-    advice = main.await_state("Stuck", "volumes of an earlier main exist")["next"]
-    restored(main, lambda: main.type(advice))
+    main.await_ready()
     client.tls = main.tls()
     client.check(main.endpoints)
 

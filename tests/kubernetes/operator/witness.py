@@ -97,7 +97,7 @@ class Witness:
                     f"3: {name} is deleted"
                 )
                 continue
-            claim = source["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"]
+            claim = source["spec"]["volumes"][0].get("persistentVolumeClaim", {}).get("claimName")
             assert uid in seen or claim not in retired, f"3: {name} mounts {claim}"
             seen.add(uid)
             others = [each for key, each in pods.items() if key != name and is_voter(each)]

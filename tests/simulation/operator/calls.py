@@ -10,7 +10,7 @@ from zetcd.health.verdict import quorum_of
 from zetcd.messages.cluster import Member
 from zetcd.operator import actions as a
 from zetcd.operator.rules.certificates import AUTHORITY_SECONDS, LEAF_SECONDS
-from zetcd.operator.world import Authority, Bundle, Pod, World
+from zetcd.operator.world import ARCHIVE_CHECK, Authority, Bundle, Pod, World
 
 
 def require(condition, why: str) -> None:
@@ -24,6 +24,11 @@ def perform(model: Model, action: a.Action, seen: World) -> None:
         _on_members(model, action)
     elif isinstance(action, (a.CreatePod, a.CreateJob)):
         _create_pod(model, action)
+    elif isinstance(action, a.CreateCheck):
+        _create_check(model, action)
+    elif isinstance(action, a.DropAnnotation):
+        require(model.uid == seen.uid, "another uid")
+        model.annotation = None
     elif hasattr(action, "pod"):
         _on_pod(model, action)
     elif hasattr(action, "claim"):
@@ -102,6 +107,16 @@ def _create_pod(model: Model, action) -> None:
     )
     require(pod.name not in model.pods, "it exists")
     model.pods[pod.name], model.orders[pod.uid] = pod, action
+
+
+def _create_check(model: Model, action: a.CreateCheck) -> None:
+    name, uid = model.names.check, f"pod-{next(model.serial)}"
+    require(name not in model.pods, "it exists")
+    marks = {"incarnation": action.incarnation, "template": action.template.digest}
+    model.pods[name] = Pod(
+        name=name, uid=uid, claim="", restore=ARCHIVE_CHECK, since=model.now, **marks
+    )
+    model.orders[uid] = action
 
 
 def _on_pod(model: Model, action) -> None:

@@ -6,11 +6,11 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
+from tests.simulation.operator import gitops
 from tests.simulation.operator.calls import add_member, evict, require
-from tests.simulation.operator.model import BAD_CONFIG, BAD_IMAGE, BAD_MARK
+from tests.simulation.operator.model import BAD_CONFIG, BAD_IMAGE
 from tests.simulation.operator.store import Refused, voting
 from zetcd.messages.cluster import AlarmMember, AlarmType
-from zetcd.operator.spec import Point, Restore
 
 
 def delete_pod(run, name):
@@ -131,10 +131,7 @@ def delete_objects(run):
     run.model.secrets.pop(run.random.choice(["main-ca", "main-client"]), None)
 
 
-def remove_annotation(run):
-    require(
-        run.model.record and not run.model.record.survivor and not run.model.spec.restore, "not now"
-    )
+def remove_record(run):
     require(run.model.spec.config != BAD_CONFIG and run.model.spec.image != BAD_IMAGE, "not now")
     require(
         any(e.member_id and not (e.is_lost or e.retired) for e in run.model.claims.values()),
@@ -143,23 +140,8 @@ def remove_annotation(run):
     run.model.record = None
 
 
-def create_again(run):
-    """Delete the resource, wait for its pods to end, and create it with the same spec."""
-    model = run.model
-    require(model.record and model.record.founded and not model.record.survivor, "not now")
-    require(
-        any(e.member_id and not (e.is_lost or e.retired) for e in model.claims.values()),
-        "nothing is left",
-    )
-    for name in list(model.pods):
-        model.remove_pod(name)
-    model.uid, model.record, model.objects, model.secrets = (
-        f"resource-{next(model.serial)}",
-        None,
-        {},
-        {},
-    )
-    run.edit(restore=None)
+def restore(run):
+    run.order_restore()
 
 
 def edit_spec(run):
@@ -175,11 +157,7 @@ def edit_spec(run):
             {"hibernated": not spec.hibernated},
             {"storage": replace(spec.storage, class_name=choose(["fast", "slow"]))},
             {"tls": replace(spec.tls, authority=spec.tls.authority + 1)},
-            {
-                "restore": Restore(
-                    f"order-{next(run.model.serial)}", at=Point(mark=choose(["", BAD_MARK]))
-                )
-            },
+            {"storage": replace(spec.storage, when_deleted=choose(["Retain", "Delete"]))},
         ]
     )
     run.say(f"> {change}")
@@ -200,17 +178,18 @@ _OF_A_POD = (
     *(corrupt, cut_node, delete_node, annotate, remove_by_hand, remove_claim_by_force),
 )
 _OTHERS = (
-    *(add_by_hand, nodes_return, restart_all, delete_objects, remove_annotation, create_again),
-    *(undo, undo, days_pass, *[edit_spec] * 9),
+    *(add_by_hand, nodes_return, restart_all, delete_objects, remove_record),
+    *(restore, restore, undo, undo, days_pass, *[edit_spec] * 9),
 )
 
 
-def one(run):
+def one(run, share_of_tools=0.0):
     """Let one thing happen, if it is possible now."""
-    fault = run.random.choice([*_OF_A_POD, *_OTHERS])
+    is_tool = run.random.random() < share_of_tools
+    fault = run.random.choice(gitops.FAULTS if is_tool else [*_OF_A_POD, *_OTHERS])
     members = [each.name for each in run.model.pods.values() if not each.restore]
     with suppress(Refused):
-        require(members or fault in _OTHERS, "there is no pod")
+        require(members or fault not in _OF_A_POD, "there is no pod")
         arguments = [run.random.choice(members)] if fault in _OF_A_POD else []
         fault(run, *arguments)
         run.say(f"> {fault.__name__} {' '.join(arguments)}")

@@ -1,4 +1,4 @@
-"""The six invariants of the operator, judged by what is true in the model and not by what the operator believes."""
+"""The invariants of the operator, judged by what is true in the model and not by what the operator believes."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ VOLUMES = "3 no needed volume is deleted, and no former one serves again"
 CONVERGES = "4 the spec is reached"
 WRITES = "5 acknowledged writes survive"
 PAUSED = "6 paused and refused specs change nothing"
-#: Beyond the six: a change of authority never separates members.
 TRUST = "7 members trust each other"
+SAME_DATA = "8 no older or other data is served without a new order"
 
-_CERTIFICATES = (a.NewAuthority, a.WriteBundle, a.RefreshPod)
+_WHILE_PAUSED = (a.NewAuthority, a.WriteBundle, a.RefreshPod, a.DropAnnotation)
 
 
 class Violation(AssertionError):
@@ -65,13 +65,33 @@ def _is_replaced(model: Model, record: Record) -> bool:
     return bool(record.restores) and all(each.incarnation != record.incarnation for each in claims)
 
 
+def _check_start(model: Model, action: a.CreatePod, seen: World) -> None:
+    """No cluster is founded beside data of an earlier one, and no member of another namespace runs."""
+    disk = model.disks[action.claim.uid]
+    own = disk.history.members.get(disk.member_id) if disk.history else None
+    url = model.names.peer_url(action.claim.member)
+    check(own is None or own.peer_urls == (url,), SAME_DATA, f"{url} starts as {own}")
+    if action.join:
+        return
+    disks = (model.disks[each.uid] for each in model.claims.values() if not each.is_lost)
+    check(not any(e.history and e.history.is_served for e in disks), SAME_DATA, "beside volumes")
+    archived = {model.name_in_archive(each) for each in model.archived if each.is_served}
+    check(archived <= set(seen.record.accepted.found_beside), SAME_DATA, "beside the archive")
+
+
 def check_action(model: Model, action: a.Action, seen: World, before: Before) -> None:
     """Judge an action that has just been carried out."""
     retains = isinstance(action, a.OwnClaim) and action.claim.is_dependent
-    check(not seen.spec.paused or retains or isinstance(action, _CERTIFICATES), PAUSED, action)
+    is_first = isinstance(action, a.Save) and seen.record is None
+    check(
+        not seen.spec.paused or retains or is_first or isinstance(action, _WHILE_PAUSED),
+        PAUSED,
+        action,
+    )
     if isinstance(action, a.CreatePod):
         check(action.template.config != BAD_CONFIG, PAUSED, action)
-        check(action.join or not (seen.record.founded or model.served), FOUNDS_ONCE, action)
+        check(action.join or not seen.record.founded, FOUNDS_ONCE, action)
+        _check_start(model, action, seen)
     if isinstance(action, a.DeleteClaim):
         claim = before.claims[action.claim.name]
         check(
@@ -101,7 +121,15 @@ class Watcher:
     def __init__(self, model: Model) -> None:
         self._model = model
         self._started: set[str] = set()
-        self._served = (None, ())
+        #: The orders that users have written, and the ids of those whose data has been served.
+        self._orders, self.spent = {}, set()
+
+    def note_order(self) -> None:
+        if order := self._model.spec.restore:
+            self._orders[order.id] = order
+
+    def check_retained(self) -> None:
+        check(not any(e.is_dependent for e in self._model.claims.values()), VOLUMES, "not retained")
 
     def check(self) -> None:
         model = self._model
@@ -117,7 +145,11 @@ class Watcher:
             (e.disk.history, e.disk.member_id) for e in model.processes.values() if e.disk.history
         ]
         check(len(ids) == len(set(ids)), VOLUMES, "two processes are the same member")
-        labelled = (model.processes.get(e.uid) for e in model.pods.values() if e.is_voter)
+        labelled = (
+            model.processes.get(e.uid)
+            for e in model.pods.values()
+            if e.is_voter and e.uid not in model.copied_pods
+        )
         check(
             len({e.disk.history for e in labelled if e and e.disk.history}) <= 1,
             WRITES,
@@ -128,17 +160,18 @@ class Watcher:
         self._check_history()
 
     def _check_history(self) -> None:
-        """Clients meet another history only after a restore that was ordered since."""
-        model, (history, orders) = self._model, self._served
-        if model.write() is None:
+        """Clients meet another history only by an order that has not had its effect yet."""
+        model, before = self._model, self._model.served
+        history = model.write()
+        if history is None or history is before:
             return
-        done = (model.uid, *model.record.restores) if model.record else orders
-        if history is None or model.served is not history:
-            check(
-                history is None or (done != orders and len(done) > 1),
-                WRITES,
-                "the history has changed",
-            )
-            # The old members serve until they are stopped, which is after the restore is recorded.
-            is_ending = model.record and _is_replaced(model, model.record)
-            self._served = (model.served, done[:-1] if is_ending else done)
+        volumes = {
+            e.incarnation for e in model.claims.values() if model.disks[e.uid].history is history
+        }
+        orders = (e for e in self._orders.values() if e.source.volumes.partition("-")[0] in volumes)
+        ids = [history.order, *(each.id for each in orders)]
+        new = next((each for each in ids if each and each not in self.spent), None)
+        is_harmless = history.is_newest and not history.is_served
+        check(new or is_harmless, SAME_DATA, f"the history has changed; used orders: {ids}")
+        self.spent.add(new)
+        history.is_served = True

@@ -11,11 +11,21 @@ from msgspec.structs import replace
 
 from tests.simulation.operator import store
 from tests.simulation.operator.store import Disk, History, Process
-from zetcd.config.membership_id import member_id_of
+from zetcd.config.membership_id import cluster_id_of, member_id_of
+from zetcd.health.words import timestamp
 from zetcd.messages.cluster import Member
 from zetcd.operator.names import Names
-from zetcd.operator.spec import Spec
-from zetcd.operator.world import Archive, Claim, MemberAnswer, Node, Pod, SpecRefusal, World
+from zetcd.operator.spec import Point, Spec
+from zetcd.operator.world import (
+    ARCHIVE_CHECK,
+    Archive,
+    Claim,
+    MemberAnswer,
+    Node,
+    Pod,
+    SpecRefusal,
+    World,
+)
 
 START = 1_800_000_000
 #: An image that cannot be pulled, a configuration that is refused, and a mark that no archive has.
@@ -25,6 +35,8 @@ BAD_IMAGE, BAD_CONFIG, BAD_MARK = "missing", "nonsense", "missing"
 class Model:
     def __init__(self, spec: Spec, nodes: int = 9) -> None:
         self.now, self.spec, self.record, self.uid = START, spec, None, "resource-1"
+        #: Where the operator of 0.3.0 kept its record.
+        self.annotation = None
         self.names = Names("main", "prod", spec.tls.mode != "Disabled")
         self.nodes = {f"node{number}": Node(zone=f"zone{number % 3}") for number in range(nodes)}
         self.pods: dict[str, Pod] = {}
@@ -37,6 +49,10 @@ class Model:
         self.histories: list[History] = []
         #: The last history that a client has written to.
         self.served: History | None = None
+        #: The histories in the archive, with the time of the last change.
+        self.archived: dict[History, float] = {}
+        #: The uids of pods that a tool has restored. Nothing keeps these from running until they are stopped.
+        self.copied_pods: set[str] = set()
         self.can_grow, self.free_bytes, self.key_digests = True, 0, {}
         self.archive = Archive(proved=START, window_start=START)
         self.serial = count(1)
@@ -61,13 +77,16 @@ class Model:
         return World(
             now=self.now,
             name="main",
-            namespace="prod",
+            namespace=self.names.namespace,
             uid=self.uid,
             spec=self.spec,
             refusal=SpecRefusal("ConfigInvalid", "not TOML")
             if self.spec.config == BAD_CONFIG
             else None,
             record=self.record,
+            annotation=self.annotation
+            if self.annotation and self.annotation.uid == self.uid
+            else None,
             key_digests=self.key_digests,
             pods=tuple(self.pods.values()),
             claims=tuple(self.claims.values()),
@@ -109,6 +128,8 @@ class Model:
             disk = self.processes[pod.uid].disk if pod.uid in self.processes else Disk()
             is_ready = self.is_up(pod.node) and bool(disk.history and disk.history.leader)
             is_ready = is_ready and disk.member_id in disk.history.voters and not disk.is_recovering
+            if is_ready and self.spec.backup and pod.uid not in self.copied_pods:
+                self.archived[disk.history] = self.now
             if is_ready != pod.is_ready:
                 self.change(pod.name, is_ready=is_ready, since=self.now)
 
@@ -121,12 +142,41 @@ class Model:
         """Write through the service; return the history that acknowledged it."""
         for each in self.connected():
             pod, history = self.pods[each.name], each.disk.history
-            if pod.is_voter and pod.is_ready and history and history.leader and not history.alarms:
+            is_endpoint = pod.is_voter and pod.is_ready and pod.uid not in self.copied_pods
+            if is_endpoint and history and history.leader and not history.alarms:
                 history.writes += 1
                 self.served = history
                 self.elect()
                 return history
         return None
+
+    def has_served_data(self, claim: Claim) -> bool:
+        """Return whether a volume has the history that clients last wrote to."""
+        history = self.disks[claim.uid].history
+        return history is not None and history is self.served and not claim.is_lost
+
+    def name_in_archive(self, history: History) -> str:
+        is_alone = [each.cluster_id for each in self.archived].count(history.cluster_id) == 1
+        return f"{history.cluster_id:016x}" + ("" if is_alone else f"-{history.id:x}")
+
+    @property
+    def changed_last(self) -> History | None:
+        return max(self.archived, key=self.archived.get, default=None)
+
+    def add_copy(self, claim: Claim, disk: Disk | None) -> None:
+        """Restore a claim. A copy of a history is another history, because it lacks later writes."""
+        uid, disk = f"claim-{next(self.serial)}", disk or Disk()
+        self.claims[claim.name] = replace(claim, uid=uid, created=self.now, is_dependent=False)
+        self.disks[uid], disk.node = disk, ""
+        if (history := disk.history) and history not in self.histories:
+            history.id, history.order, history.is_newest = next(self.serial), "", False
+            self.histories.append(history)
+
+    def add_copied_pod(self, pod: Pod, order) -> None:
+        uid, state = f"pod-{next(self.serial)}", {"is_running": False, "is_ready": False}
+        self.pods[pod.name] = replace(pod, uid=uid, node="", since=self.now, **state)
+        self.orders[uid] = order
+        self.copied_pods.add(uid)
 
     def change(self, name: str, **fields) -> None:
         self.pods[name] = replace(self.pods[name], **fields)
@@ -146,6 +196,9 @@ class Model:
             self.remove_pod(pod.name)
         elif order.template.image == BAD_IMAGE:
             self.change(pod.name, obstacle="ErrImagePull: not found")
+        elif pod.restore == ARCHIVE_CHECK:
+            found = {self.name_in_archive(e): timestamp(int(t)) for e, t in self.archived.items()}
+            self.change(pod.name, is_finished=True, exit_code=0, archived=found)
         elif pod.restore:
             self._run_job(pod, order, self.disk_of(pod))
         else:
@@ -155,6 +208,9 @@ class Model:
         return self.mounts[pod.uid]
 
     def _schedule(self, pod: Pod) -> None:
+        if pod.restore == ARCHIVE_CHECK:
+            self.change(pod.name, node=next(filter(self.is_up, self.nodes)))
+            return
         if pod.claim not in self.claims or self.claims[pod.claim].is_lost:
             self.change(pod.name, obstacle="the claim is not found")
             return
@@ -168,7 +224,7 @@ class Model:
 
     def _run_member(self, pod: Pod, order, disk: Disk) -> None:
         if disk.history is None and pod.founds:
-            self.found(disk, pod.name, pod.incarnation)
+            self.found(disk, pod.name, pod.incarnation).is_newest = True
         elif disk.history is None:
             self._join(pod, order, disk)
         is_removed = disk.history and disk.member_id not in disk.history.members
@@ -184,12 +240,14 @@ class Model:
         process.bundle = self.secrets.get("main-members", process.bundle)
         self.change(pod.name, is_running=True, address="10.0.0.1")
 
-    def found(self, disk: Disk, name: str, token: str, writes: int = 0) -> None:
+    def found(self, disk: Disk, name: str, token: str, writes: int = 0) -> History:
         url = self.names.peer_url(name)
         number = member_id_of([url], token)
-        history = History(next(self.serial), number, {number: Member(number, name, (url,))}, writes)
+        members = {number: Member(number, name, (url,))}
+        history = History(next(self.serial), cluster_id_of([number]), members, writes)
         self.histories.append(history)
         disk.history, disk.member_id, disk.writes = history, number, writes
+        return history
 
     def _join(self, pod: Pod, order, disk: Disk) -> None:
         asked = (
@@ -202,19 +260,42 @@ class Model:
                     disk.is_recovering, disk.writes = True, -1
 
     def _run_job(self, pod: Pod, order, disk: Disk) -> None:
-        code, old = 0, disk.history
-        is_member = old is not None and disk.member_id in old.members
-        if order.restore.source.survivor and (not is_member or disk.is_recovering or disk.failure):
-            code = 7
-        elif order.restore.source.survivor:
-            own = old.members[disk.member_id]
-            members = {own.id: Member(own.id, own.name, own.peer_urls)}
-            disk.history = History(next(self.serial), old.cluster_id, members, disk.writes)
-            self.histories.append(disk.history)
-        elif order.restore.at.mark == BAD_MARK:
-            code = 1
-        elif old is None:
-            self.found(
-                disk, order.claim.member, pod.incarnation, self.served.writes if self.served else 0
+        if order.restore.source.survivor:
+            code, error = self._force(disk, order.restore.id)
+        else:
+            code, error = self._restore(disk, order.claim, order.restore)
+        self.change(pod.name, is_finished=True, exit_code=code, error=error)
+
+    def _force(self, disk: Disk, order: str) -> tuple[int, str]:
+        old = disk.history
+        if old is None or disk.member_id not in old.members or disk.is_recovering or disk.failure:
+            return 7, "it fails."
+        own = old.members[disk.member_id]
+        members = {own.id: Member(own.id, own.name, own.peer_urls)}
+        disk.history = History(next(self.serial), old.cluster_id, members, disk.writes, order=order)
+        self.histories.append(disk.history)
+        return 0, ""
+
+    def _restore(self, disk: Disk, claim: Claim, order) -> tuple[int, str]:
+        named, source = order.source.cluster.lstrip("0"), None
+        if order.source.archive:
+            found = [
+                each
+                for each in self.archived
+                if named in ("", f"{each.cluster_id:x}", self.name_in_archive(each).lstrip("0"))
+            ]
+            if len({each.cluster_id for each in found}) != 1:
+                return 1, "name one with --cluster." if found else "there is no archive."
+            source = max(found, key=self.archived.get)
+        if order.at.mark == BAD_MARK:
+            return 1, "it fails."
+        if disk.history is None:
+            history = self.found(
+                disk, claim.member, claim.incarnation, source.writes if source else 0
             )
-        self.change(pod.name, is_finished=True, exit_code=code, error="it fails." if code else "")
+            is_end = source is self.changed_last and order.at == Point()
+            history.order = order.id
+            history.is_newest = not any(map(self.has_served_data, self.claims.values())) and (
+                is_end or self.served not in self.archived
+            )
+        return 0, ""

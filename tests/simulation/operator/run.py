@@ -16,7 +16,7 @@ from tests.simulation.operator.invariants import CONVERGES, Before, Watcher, che
 from tests.simulation.operator.model import BAD_MARK, Model
 from tests.simulation.operator.store import Refused
 from zetcd.operator.decide import Decision, decide
-from zetcd.operator.spec import Backup, Restore, Spec, Spread, Storage, template_of
+from zetcd.operator.spec import Backup, Point, Restore, Source, Spec, Spread, Storage, template_of
 
 SPEC = Spec("0.3.0", Storage("8Gi"), backup=Backup("s3://bucket/prod"))
 #: Passes with an action in which the spec must be reached, and more for each member that the spec asks for.
@@ -32,16 +32,29 @@ class Run:
         self.performed = []
         #: The chance that a call is lost or late, and that a kubelet does nothing for a tick.
         self.unrest = 0.0
-        self._watcher, self._late = Watcher(self.model), []
+        self.watcher, self.late = Watcher(self.model), []
+        #: What the user's tools have saved.
+        self.exports, self.namespace_backup = [], None
 
     def edit(self, **fields) -> None:
         self.model.spec = replace(self.model.spec, **fields)
+
+    def order_restore(self, mark: str | None = None, cluster: str = "") -> None:
+        """Order a restore from the archive, or from a snapshot if there is none."""
+        name = f"order-{next(self.model.serial)}"
+        mark = self.random.choice(["", "good", BAD_MARK]) if mark is None else mark
+        order = Restore(name, Source(cluster=cluster), Point(mark=mark))
+        if self.model.spec.backup is None or not self.model.archived:
+            order = Restore(name, Source(snapshot="etcd.db", claim="files"))
+        self.say(f"> restore {msgspec.json.encode(order).decode()}")
+        self.edit(restore=order)
 
     def say(self, line: str) -> None:
         if self.lines[-1:] != [line]:
             self.lines.append(line)
 
     def one_pass(self, seconds: float = 2) -> Decision:
+        self.watcher.note_order()
         seen = self.model.observe()
         decision = decide(seen)
         self.status = decision.status or self.status
@@ -52,13 +65,13 @@ class Run:
             rule = decision.status.get("rule")
             said = f"{rule}: " * bool(rule) + decision.status.get("next", "")
             self.say(f"{decision.status['state']:12}{said}".rstrip())
-        late, self._late = self._late, []
+        late, self.late = self.late, []
         for action, world in late:
             with suppress(Refused):
                 self._perform(action, world)
         self._act(decision, seen)
         self.model.tick(seconds, lambda: self.random.random() < self.unrest)
-        self._watcher.check()
+        self.watcher.check()
         return decision
 
     def _act(self, decision: Decision, seen) -> None:
@@ -67,7 +80,7 @@ class Run:
                 for action in step.actions:
                     if self.random.random() < self.unrest / 2:
                         # The operator dies, or gives up on a call that arrives after its next observation.
-                        self._late += [(action, seen)] * self.random.randrange(2)
+                        self.late += [(action, seen)] * self.random.randrange(2)
                         return
                     self._perform(action, seen)
 
@@ -100,21 +113,26 @@ class Run:
         patch = json.loads(shlex.split(text.partition(" -p ")[2])[0])
         self.say(f"> restore {json.dumps(patch[0]['value'])}")
         self.edit(restore=msgspec.convert(patch[0]["value"], Restore))
+        # It is a new order, also if an earlier resource has had one with this id.
+        self.watcher.spent.discard(self.model.spec.restore.id)
 
     def follow_advice(self) -> None:
         """Do what the status tells a person to do, if anything."""
         text, choices = self.status.get("next", ""), self.status.get("recoveryChoices", ())
-        if commands := [each["command"] for each in choices if "command" in each]:
+        if commands := [each["command"] for each in choices if " -p " in each.get("command", "")]:
             self.type_command(self.random.choice(commands))
-        elif "volumes of an earlier" in text:
-            self.type_command(text)
+        elif "delete the resource" in str(choices):
+            self.order_restore()
+        elif " of an earlier " in text and " To " in text:
+            self.choose(self.random.choice(text.split(" To ")[1:]))
         elif "--force" in text:
             self.say(f"> {text.rpartition(': ')[2]}")
             for name in sorted(set(text.rpartition(": ")[2].split()) & set(self.model.pods)):
                 self.model.remove_pod(name)
+        elif "is skipped" in text:
+            self.edit(restore=None)
         elif text.startswith("restore") and self.status["state"] == "Stuck":
-            self.say("> restore the archive instead")
-            self.edit(restore=Restore(f"archive-{next(self.model.serial)}"))
+            self._restore_the_newest()
         elif "no node is available" in text:
             self.edit(spread=Spread(hosts="Preferred"))
         elif "take it back" in text and self.model.record:
@@ -122,6 +140,24 @@ class Run:
             self.edit(version=old.version, image=old.image, config=old.config)
         elif "version" in text and "is refused" in text and self.model.record:
             self.edit(version=self.model.record.accepted.version)
+
+    def choose(self, way: str) -> None:
+        """Take one of the ways that are offered beside the data of an earlier cluster."""
+        if " -p " in way:
+            self.type_command(way)
+        elif "foundBeside" in way:
+            self.say(f"> {way}")
+            # That confirms an order which was held back.
+            self.watcher.spent -= {self.model.spec.restore and self.model.spec.restore.id}
+            self.edit(found_beside=tuple(json.loads(way.partition("foundBeside: ")[2])))
+        else:
+            self.say("> delete the claims")
+            claims = self.model.claims
+            self.model.claims = {name: replace(e, is_lost=True) for name, e in claims.items()}
+
+    def _restore_the_newest(self) -> None:
+        last = self.model.changed_last
+        self.order_restore("", self.model.name_in_archive(last) if last else "")
 
 
 def check_reached(run: Run) -> None:
@@ -142,10 +178,13 @@ def live(run: Run, rounds: int = 8) -> int:
     """Hurt a cluster at random, then stop; return the passes with actions that it took to reach the spec."""
     run.unrest = run.random.choice([0, 0.1, 0.3])
     run.edit(replicas=run.random.choice([1, 3, 3, 3, 5]))
+    run.edit(backup=run.random.choice([SPEC.backup] * 4 + [None]))
+    run.edit(storage=Storage("8Gi", when_deleted=run.random.choice(["Retain"] * 3 + ["Delete"])))
+    share_of_tools = run.random.choice([0, 0.3, 0.7])
     for _ in range(rounds):
-        for _ in range(run.random.choice([1, 2, 5, 15, 40])):
+        for _ in range(run.random.choice([1, 2, 5, 15, 15, 40])):
             run.one_pass(run.random.choice([1, 2, 10, 30, 120]))
-        faults.one(run)
+        faults.one(run, share_of_tools)
         if run.random.random() < 0.3:
             run.follow_advice()
     run.say("> the faults end")
@@ -157,4 +196,8 @@ def live(run: Run, rounds: int = 8) -> int:
     run.passes(10)
     acted = run.settle(follows_advice=True)
     check_reached(run)
+    order = run.model.spec.restore
+    if order and not (order.source.volumes or order.source.survivor):
+        ran = order.id in {each.order for each in run.model.histories}
+        check(ran, CONVERGES, f"restore {order.id} has not run")
     return acted

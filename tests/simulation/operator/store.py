@@ -29,6 +29,12 @@ class History:
     leader: int = 0
     alarms: list[AlarmMember] = field(default_factory=list)
     store_bytes: int = 1 << 20
+    #: The id of the restore that made it; empty = it was founded, or is a copy.
+    order: str = ""
+    #: It began with the newest data that was left, or empty when none was.
+    is_newest: bool = False
+    #: A client has written to it, or to the history that it is a copy of.
+    is_served: bool = False
 
     @property
     def voters(self) -> list[int]:

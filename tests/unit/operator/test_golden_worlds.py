@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.simulation.operator import faults
+from tests.simulation.operator import faults, gitops
 from tests.simulation.operator.model import BAD_IMAGE
 from tests.simulation.operator.run import Run, check_reached
 from zetcd.operator.spec import Point, Restore
@@ -56,7 +56,20 @@ def lost_quorum(run):
 
 
 def resource_deleted(run):
-    faults.create_again(run)
+    gitops.create_again(run, cascade="foreground")
+
+
+def namespace_lost(run):
+    gitops.lose_namespace(run)
+    run.settle("Stuck")
+    run.type_command(run.status["next"])
+
+
+def namespace_restored(run):
+    gitops.back_up_namespace(run)
+    gitops.restore_namespace(run, "data")
+    run.settle("Stuck")
+    run.type_command(run.status["next"])
 
 
 STORIES = (
@@ -68,6 +81,8 @@ STORIES = (
     restore_and_undo,
     lost_quorum,
     resource_deleted,
+    namespace_lost,
+    namespace_restored,
 )
 
 

@@ -78,7 +78,7 @@ def test_the_definition_has_exactly_the_fields_and_defaults_that_the_operator_re
 def test_the_definition_has_every_field_of_the_status():
     run = Run()
     run.settle()
-    assert set(run.status) | {"keptVolumes", "recoveryChoices", "next", "rule"} <= set(
+    assert set(run.status) | {"keptVolumes", "recoveryChoices", "next", "rule", "record"} <= set(
         schema("status")["properties"]
     )
 
@@ -161,7 +161,11 @@ def test_a_restore_job_passes_text_as_text_starts_over_and_never_repeats_what_it
     (tmp_path / "sync").symlink_to("/bin/true")
 
     def run(code):
-        variables = {"PATH": f"{tmp_path}:/usr/bin:/bin", "CODE": str(code)}
+        variables = {
+            "PATH": f"{tmp_path}:/usr/bin:/bin",
+            "CODE": str(code),
+            "POD_NAMESPACE": "prod",
+        }
         return subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
 
     failed, passed, repeated = run(4), run(0), run(0)
@@ -181,11 +185,22 @@ def test_the_sidecar_outlives_a_failing_archiver_and_lets_a_working_one_finish(t
     (tmp_path / "zetcd").write_text(f"#!/bin/sh\n{fails_once}\n{works}")
     (tmp_path / "zetcd").chmod(0o755)
     (tmp_path / "sleep").symlink_to("/bin/true")
-    variables = {"PATH": f"{tmp_path}:/usr/bin:/bin"}
+    variables = {"PATH": f"{tmp_path}:/usr/bin:/bin", "POD_NAMESPACE": "prod"}
     with subprocess.Popen(command, env=variables, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout.readline() == "started\n"
         process.terminate()
         assert (process.stdout.read(), process.wait()) == ("finished\n", 0)
+
+
+def test_a_pod_that_was_copied_to_another_namespace_starts_nothing():
+    pod = manifests.member_pod(OWNER, CreatePod(CLAIM, TEMPLATE, ("main-1",)))["spec"]
+    for container in (*pod["initContainers"], *pod["containers"]):
+        assert container["env"][0]["valueFrom"]["fieldRef"]["fieldPath"] == "metadata.namespace"
+        command = ["/bin/sh", *as_the_kubelet_runs_it(container)[1:]]
+        variables = {container["env"][0]["name"]: "copy", "PATH": "/nonexistent"}
+        ended = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
+        assert ended.returncode == 3
+        assert ended.stderr == "Error: this is a copy of a pod in the namespace prod\n"
 
 
 def test_labels_and_annotations_of_the_spec_do_not_replace_the_operator_s():

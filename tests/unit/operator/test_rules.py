@@ -155,22 +155,6 @@ def test_all_missing_pods_are_made_in_one_pass(run):
     ]
 
 
-def test_a_lost_record_is_rebuilt_and_repeats_no_restore():
-    run = ready(restore=Restore("once"))
-    before, run.model.record = run.model.record, None
-    assert {type(each) for each in actions_until(run)} == {a.Save}
-    assert run.model.record == before
-
-
-def test_the_volumes_of_a_deleted_resource_are_taken_only_on_request(run):
-    history = run.model.served
-    faults.create_again(run)
-    assert actions_until(run, "Stuck", (a.CreatePod, a.CreateClaim, a.DeleteClaim)) == []
-    run.type_command(run.status["next"])
-    run.settle()
-    assert run.model.write() is history
-
-
 # --- lost members -----------------------------------------------------------------------------------
 
 
@@ -455,7 +439,7 @@ def test_a_member_that_was_removed_is_no_survivor(run):
 
 def test_a_survivor_is_not_forced_if_the_quorum_is_back_nor_later(run):
     run.edit(restore=Restore("late", Source(survivor="main-0")))
-    assert {type(each) for each in actions_until(run)} == {a.Save}
+    assert {type(each) for each in actions_until(run)} == {a.Save, a.MarkClaim}
     assert lose_quorum(run) == []
 
 

@@ -11,7 +11,7 @@ from zetcd.health.words import timestamp
 from zetcd.operator import actions as a
 from zetcd.operator import manifests
 from zetcd.operator.effects import pki
-from zetcd.operator.effects.kube import Kube
+from zetcd.operator.effects.kube import Kube, KubeError
 from zetcd.operator.effects.members import Members
 from zetcd.operator.manifests import Owner, annotations_of
 from zetcd.operator.member_config import config_of
@@ -49,9 +49,10 @@ class Hands:
         kube, namespace, owner = self._kube, self._namespace, self._owner
         match action:
             case a.Save(record):
-                marks = annotations_of({"record": msgspec.json.encode(record).decode()})
-                patch = {"metadata": {"resourceVersion": self._version, "annotations": marks}}
-                await kube.patch("EtcdCluster", namespace, self._world.name, patch)
+                await self._save(msgspec.json.encode(record).decode())
+            case a.DropAnnotation():
+                metadata = {"uid": owner.uid, "annotations": annotations_of({"record": ""})}
+                await kube.patch("EtcdCluster", namespace, self._world.name, {"metadata": metadata})
             case a.WriteObject():
                 await self._write_object(action)
             case a.Adopt(orphan):
@@ -79,6 +80,8 @@ class Hands:
                 await kube.create("Pod", namespace, manifests.member_pod(owner, action))
             case a.CreateJob():
                 await kube.create("Pod", namespace, manifests.job_pod(owner, action))
+            case a.CreateCheck():
+                await kube.create("Pod", namespace, manifests.check_pod(owner, action))
             case a.ForbidFounding(pod, template):
                 config = config_of(owner.names, pod.name, pod.incarnation, template, (pod.name,))
                 await self._patch(
@@ -96,6 +99,16 @@ class Hands:
                 await kube.evict(namespace, pod.name, pod.uid)
             case _:
                 await self._call_member(action)
+
+    async def _save(self, record: str) -> None:
+        patch = {"metadata": {"resourceVersion": self._version}, "status": {"record": record}}
+        name = f"{self._world.name}/status"
+        saved = await self._kube.patch("EtcdCluster", self._namespace, name, patch)
+        # The apiserver silently drops a field that the definition lacks.
+        if saved.get("status", {}).get("record") != record:
+            raise KubeError(
+                "status.record is unknown: install the operator's version of zetcd-crds", 422
+            )
 
     async def _call_member(self, action: a.Action) -> None:
         client = self._members.client
@@ -164,12 +177,30 @@ async def write_status(kube: Kube, resource: Json, status: Json) -> None:
         for each in status["conditions"]
     ]
     status = status | generation | {"conditions": conditions}
-    if status != before:
-        patch = [
-            {"op": "test", "path": "/metadata/uid", "value": metadata["uid"]},
-            {"op": "add", "path": "/status", "value": status},
-        ]
-        await kube.patch("EtcdCluster", metadata["namespace"], f"{metadata['name']}/status", patch)
+    if changes := status_patch(resource, status):
+        await kube.patch(
+            "EtcdCluster", metadata["namespace"], f"{metadata['name']}/status", changes
+        )
+
+
+def status_patch(resource: Json, status: Json) -> list[Json]:
+    """Return the JSON patch that leads to a status. It leaves the record, which may have been saved since."""
+    metadata, before = resource["metadata"], resource.get("status")
+    if before is None:
+        unchanged = {
+            "op": "test",
+            "path": "/metadata/resourceVersion",
+            "value": metadata["resourceVersion"],
+        }
+        return [unchanged, {"op": "add", "path": "/status", "value": status}]
+    changes = [
+        {"op": "add", "path": f"/status/{key}", "value": status[key]}
+        if key in status
+        else {"op": "remove", "path": f"/status/{key}"}
+        for key in sorted({*before, *status} - {"record"})
+        if before.get(key) != status.get(key)
+    ]
+    return changes and [{"op": "test", "path": "/metadata/uid", "value": metadata["uid"]}, *changes]
 
 
 async def write_event(

@@ -41,8 +41,17 @@ def number(source: Json, field: str) -> float:
 
 def record_of(resource: Json) -> Record | None:
     """Return the record; None = it is missing, damaged, or copied from another resource."""
+    return _own_record(resource, resource.get("status", {}).get("record", ""))
+
+
+def annotated_record_of(resource: Json) -> Record | None:
+    """Return the same for the record of the operator of 0.3.0."""
+    return _own_record(resource, annotation(resource, "record"))
+
+
+def _own_record(resource: Json, text: str) -> Record | None:
     with suppress(msgspec.DecodeError):
-        record = msgspec.json.decode(annotation(resource, "record"), type=Record)
+        record = msgspec.json.decode(text, type=Record)
         if record.uid == resource["metadata"]["uid"]:
             return record
     return None
@@ -87,6 +96,7 @@ def pod_of(source: Json) -> Pod:
         template=annotation(source, "template"),
         version=annotation(source, "version"),
         restore=annotation(source, "restore"),
+        archived=_archived(ended),
         founds=bool(annotation(source, "founds")),
         is_voter=metadata["labels"].get(ROLE_LABEL) == "voter",
         is_to_replace=annotation(source, "replace") == "true",
@@ -103,6 +113,14 @@ def pod_of(source: Json) -> Pod:
         exit_code=ended.get("exitCode"),
         error=_error_of(ended) or _shown(status.get("message", "")),
     )
+
+
+def _archived(ended: Json) -> dict[str, str] | None:
+    """Return what the check of the archive has left as its termination message."""
+    with suppress(msgspec.DecodeError):
+        if ended.get("exitCode") == 0:
+            return msgspec.json.decode(ended.get("message", ""), type=dict[str, str])
+    return None
 
 
 def _last_end(container: Json) -> Json:

@@ -106,6 +106,7 @@ class Observer:
             is_deleted="deletionTimestamp" in resource["metadata"],
             refusal=await self._refusal(spec, owner, secrets) if is_new else None,
             record=record,
+            annotation=facts.annotated_record_of(resource),
             key_digests=await self._key_digests([spec, *([record.accepted] if record else [])]),
             pods=tuple(each for each in pods if each.incarnation),
             claims=tuple(each for each in claims if each.member and each.incarnation),

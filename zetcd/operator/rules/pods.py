@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from zetcd.config.membership_id import member_id_of
 from zetcd.operator.actions import CreatePod, DeletePod, State, Step, step
 from zetcd.operator.cluster import Cluster
-from zetcd.operator.rules.advice import if_unreachable, restore_command, trouble_of
+from zetcd.operator.rules.advice import if_unreachable, trouble_of
 from zetcd.operator.rules.diagnosis import damage_of, never_comes_up
+from zetcd.operator.rules.founding import earlier_claims
 from zetcd.operator.world import Pod
 
 
@@ -16,12 +16,17 @@ def stop_strays(cluster: Cluster) -> Step | None:
     """Delete pods that have ended for good, or that have a volume that is not in use."""
     in_use = {each.claim.name for each in cluster.replicas if each.claim}
     members = [each for each in cluster.world.pods if not (each.restore or each.is_terminating)]
+    copies = {each.name for each in cluster.world.claims if cluster.is_copy(each)}
+    # The members of an earlier resource may serve until a person has decided about its volumes.
+    in_use |= {each.name for each in earlier_claims(cluster)}
     strays = [
         each
         for each in members
-        if each.is_finished or not (each.claim in in_use or _may_vote(cluster, each))
+        if each.is_finished
+        or each.claim in copies
+        or not (each.claim in in_use or _may_vote(cluster, each))
     ]
-    if not strays or _is_held_by_earlier_resource(cluster):
+    if not strays:
         return None
     is_restore = any(each.incarnation != cluster.record.incarnation for each in strays)
     return stop_all(cluster, State.RESTORING if is_restore else State.REPLACING, strays)
@@ -47,7 +52,7 @@ def hibernate(cluster: Cluster) -> Step | None:
 
 def await_former_pods(cluster: Cluster) -> Step | None:
     """Start nothing while a member of another incarnation may run: clients would write to two histories."""
-    if _is_held_by_earlier_resource(cluster):
+    if earlier_claims(cluster):
         return None
     incarnation = cluster.record.incarnation
     former = [e for e in cluster.world.pods if e.incarnation != incarnation and not e.restore]
@@ -71,7 +76,7 @@ def seed(cluster: Cluster) -> Step | None:
     if cluster.restore is not None:
         return step(State.RESTORING, "wait for the restore")
     if not cluster.replicas:
-        return _earlier_volumes(cluster) or _seed_volume(cluster)
+        return _seed_volume(cluster)
     first = cluster.replicas[0]
     if cluster.leader:
         return step(
@@ -92,34 +97,10 @@ def seed(cluster: Cluster) -> Step | None:
     return trouble_of(cluster, first) or step(State.CREATING, f"wait for {first.name} to lead")
 
 
-def founder_id(cluster: Cluster, member: str, incarnation: str) -> str:
-    """Return the id of the first member of an incarnation."""
-    return f"{member_id_of([cluster.names.peer_url(member)], incarnation):x}"
-
-
 def _seed_volume(cluster: Cluster) -> Step:
     name = f"{cluster.world.name}-{cluster.next_number}"
-    create = cluster.new_claim(name, founder_id(cluster, name, cluster.record.incarnation))
+    create = cluster.new_claim(name, cluster.founder_id(name, cluster.record.incarnation))
     return step(State.CREATING, f"create the volume of {name}", create)
-
-
-def _is_held_by_earlier_resource(cluster: Cluster) -> bool:
-    return not cluster.record.founded and _earlier_volumes(cluster) is not None
-
-
-def _earlier_volumes(cluster: Cluster) -> Step | None:
-    """Refuse to found an empty cluster beside the volumes of a deleted resource with this name."""
-    world = cluster.world
-    earlier = [e for e in world.claims if e.owner != world.uid and not (e.retired or e.is_lost)]
-    if not earlier:
-        return None
-    newest = max(
-        earlier, key=lambda each: (not each.superseded, bool(each.member_id), each.created)
-    )
-    take = restore_command(cluster, {"volumes": newest.incarnation})
-    drop = cluster.names.kubectl(f"delete pvc -l zetcd.dev/cluster={world.name}")
-    text = f"volumes of an earlier {world.name} exist. To use them: {take} To start empty: {drop}"
-    return step(State.STUCK, text)
 
 
 def start_pods(cluster: Cluster) -> Step | None:

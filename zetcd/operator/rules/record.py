@@ -1,4 +1,4 @@
-"""Decides which spec counts, and keeps the record current."""
+"""Decides which spec counts, derives a missing record, and keeps the record current."""
 
 from __future__ import annotations
 
@@ -6,9 +6,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from zetcd.operator.actions import State, Step, step
+from zetcd.operator.actions import DropAnnotation, State, Step, notice, step
 from zetcd.operator.cluster import Cluster
-from zetcd.operator.spec import digest_of, release_of, template_of
+from zetcd.operator.rules.volumes import claim_in_use, incarnation_of, survivor_in, used_ids
+from zetcd.operator.spec import Restore, digest_of, release_of, template_of
 from zetcd.operator.world import Record, SpecRefusal, World
 
 #: Earlier members give no health verdict.
@@ -17,7 +18,7 @@ _OLDEST_RELEASE: Final = (0, 3)
 
 def refusal_of(world: World) -> SpecRefusal | None:
     """Return why the spec is not applied; None = it is."""
-    version, record = world.spec.version, world.record
+    version, record = world.spec.version, recalled(world)
     if record is not None and world.spec == record.accepted:
         return None
     major, minor = release_of(version)
@@ -39,39 +40,102 @@ def refusal_of(world: World) -> SpecRefusal | None:
 
 def accepted(world: World, refusal: SpecRefusal | None) -> Record | None:
     """Return the record with the spec that counts; None = no spec has ever been accepted."""
-    if refusal is not None:
+    record = recalled(world)
+    if refusal is not None or (record is not None and world.spec.paused):
+        return record
+    return replace(record or _first_record(world), accepted=world.spec)
+
+
+def recalled(world: World) -> Record | None:
+    """Return the record, or else that of the operator of 0.3.0 unless the volumes say that it is an old one."""
+    found = world.annotation
+    if world.record is not None or found is None:
         return world.record
-    return replace(world.record or _first_record(world), accepted=world.spec)
-
-
-def _first_record(world: World) -> Record:
-    """Return the record of a new resource, or of one whose annotation was removed."""
-    keys = world.spec.encryption.keys.name if world.spec.encryption else ""
-    template = template_of(world.spec, world.key_digests.get(keys, ""))
-    record = Record(world.uid, digest_of(world.uid.encode()), world.spec, template)
-    own = [each for each in world.claims if each.owner == world.uid and each.member_id]
-    if not own:
-        # Only a founded cluster has a pod in its service, or a volume that waits for a member id.
-        served = {each.incarnation for each in world.pods if each.is_voter}
-        grown = {each.incarnation for each in world.claims}
-        return replace(record, founded=record.incarnation in served | grown)
-    mounted = {each.claim for each in world.pods if not (each.restore or each.is_terminating)}
-    in_use = max(own, key=lambda e: (e.name in mounted, not (e.retired or e.superseded), e.created))
+    claims = [each for each in world.claims if each.member_id]
+    if claims and all(e.superseded for e in claims if e.incarnation == found.incarnation):
+        return None
+    derived, used = _from_volumes(world), used_ids(claims)
+    is_known = bool(found.restores) and found.restores[-1] in used
     return replace(
-        record,
-        incarnation=in_use.incarnation,
-        founded=len(own) > 1 or not any(each.founds and not each.is_voter for each in world.pods),
-        # It may have been carried out, and a second time would undo all writes since.
-        restores=(world.spec.restore.id,) if world.spec.restore else (),
+        found,
+        founded=found.founded or derived.founded,
+        restores=used_ids(claims, *found.restores),
+        survivor=survivor_in(world, found.incarnation) or ("" if is_known else found.survivor),
     )
 
 
+def _from_volumes(world: World) -> Record:
+    """Return the record that follows from the claims and pods."""
+    keys = world.spec.encryption.keys.name if world.spec.encryption else ""
+    template = template_of(world.spec, world.key_digests.get(keys, ""))
+    first = digest_of(world.uid.encode())
+    record = Record(world.uid, first, world.spec, template, restores=used_ids(world.claims))
+    if (in_use := claim_in_use(world)) is not None:
+        survivor = survivor_in(world, in_use.incarnation)
+        return replace(record, incarnation=in_use.incarnation, founded=True, survivor=survivor)
+    own = [each for each in world.claims if each.owner == world.uid]
+    # Only a founded cluster has a pod in its service, or a volume that waits for a member id.
+    grown = {e.incarnation for e in own if not e.member_id} | {
+        e.incarnation for e in world.pods if e.is_voter
+    }
+    if first in grown or any(each.served for each in own):
+        # Its volumes are lost. A name that no volume has keeps former ones from being started.
+        lost = digest_of(" ".join([world.uid, *sorted(each.uid for each in own)]).encode())
+        is_former = any(each.superseded for each in own)
+        return replace(record, incarnation=lost if is_former else first, founded=True)
+    return record
+
+
+def _first_record(world: World) -> Record:
+    """Return the record of a new resource, or of one that has lost it."""
+    record, order = _from_volumes(world), world.spec.restore
+    if order is None or order.id in record.restores or _is_new(world, order):
+        return record
+    # A second time would undo all writes since.
+    has_run = any(
+        e.member_id and e.incarnation == incarnation_of(e.owner, order) for e in world.claims
+    )
+    is_done = has_run and not order.source.volumes
+    return replace(
+        record, restores=(order.id, *record.restores), skipped="" if is_done else order.id
+    )
+
+
+def _is_new(world: World, order: Restore) -> bool:
+    """Return whether to carry out an order that came with the resource, and that no claim lists."""
+    if order.source.survivor:
+        return False  # No member has started yet, so nothing shows that the quorum is lost.
+    claims = [each for each in world.claims if each.has_data and not each.superseded]
+    if order.source.volumes in {each.incarnation for each in claims}:
+        return True
+    # The operator of 0.3.0 has listed no restores on its claims.
+    return any(each.served for each in claims) or all(each.peer_url for each in claims)
+
+
+def skipped_restore(cluster: Cluster) -> Step | None:
+    """Say that the order in the spec is not carried out."""
+    order = cluster.spec.restore
+    if order is None or order.id != cluster.record.skipped:
+        return None
+    text = f"restore {order.id} is skipped: it came with the resource, and may be an old order"
+    return notice(State.STUCK, f"{text}. Remove spec.restore, or write it with a new id")
+
+
+def drop_annotation(cluster: Cluster) -> Step | None:
+    """Remove an old record, which the operator of 0.3.0 would believe after a roll-back."""
+    if cluster.world.annotation is None:
+        return None
+    text = "remove the annotation zetcd.dev/record; remove it from your manifest, too"
+    return step(State.UPDATING, text, DropAnnotation())
+
+
 def remember(cluster: Cluster) -> Step | None:
-    """Record the numbers that were used, the id under which the cluster is archived, and the end of an activity."""
+    """Remove an old record, which the operator of 0.3.0 would believe after a roll-back."""
     record, verdict = cluster.record, cluster.verdict
     is_complete = cluster.is_whole and len(cluster.voters) == cluster.spec.replicas
     save = cluster.save(
         next_number=cluster.next_number,
+        restores=used_ids(cluster.world.claims, *record.restores),
         cluster_id=verdict.cluster_id if verdict and cluster.leader else record.cluster_id,
         activity="" if is_complete else record.activity,
     )

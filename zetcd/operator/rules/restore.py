@@ -24,9 +24,10 @@ from zetcd.operator.actions import (
 )
 from zetcd.operator.cluster import Cluster, leader_of
 from zetcd.operator.rules.advice import if_unreachable
-from zetcd.operator.rules.pods import founder_id, stop_all
+from zetcd.operator.rules.pods import stop_all
 from zetcd.operator.rules.troubles import usable_survivors
-from zetcd.operator.spec import Restore, Source, digest_of
+from zetcd.operator.rules.volumes import incarnation_of, survivor_in, usable_volumes
+from zetcd.operator.spec import Restore, Source
 from zetcd.operator.world import Pod
 
 _FIELDS: Final = {
@@ -37,11 +38,6 @@ _FIELDS: Final = {
     "--to-revision": "at.revision",
     "--to-time": "at.time",
 }
-
-
-def incarnation_of(cluster: Cluster, order: Restore) -> str:
-    """Return the incarnation that an order leads to."""
-    return order.source.volumes or digest_of(f"{cluster.world.uid}/{order.id}".encode())
 
 
 def restore(cluster: Cluster) -> Step | None:
@@ -63,15 +59,17 @@ def _done(cluster: Cluster, order: Restore, **changes: object) -> Save:
     return cluster.save(restores=(*cluster.record.restores, order.id), **changes)
 
 
-def _switch(cluster: Cluster, order: Restore, text: str) -> Step:
+def _switch(cluster: Cluster, order: Restore, text: str, copies: tuple[str, ...] = ()) -> Step:
+    incarnation = incarnation_of(cluster.world.uid, order)
     switch = _done(
         cluster,
         order,
-        incarnation=incarnation_of(cluster, order),
+        incarnation=incarnation,
         founded=True,
         applied=cluster.template,
         cluster_id="",
-        survivor="",
+        survivor=survivor_in(cluster.world, incarnation),
+        copies=copies,
         activity="Restoring",
     )
     if cluster.record.founded and cluster.replicas:
@@ -82,20 +80,18 @@ def _switch(cluster: Cluster, order: Restore, text: str) -> Step:
 
 
 def _take_volumes(cluster: Cluster, order: Restore) -> Step:
-    usable = (e for e in cluster.world.claims if e.member_id and not (e.retired or e.is_lost))
-    kept = sorted({each.incarnation for each in usable})
+    kept = usable_volumes(cluster)
     if order.source.volumes not in kept:
-        text = (
-            f"there are no volumes {order.source.volumes}; there are: {', '.join(kept) or 'none'}"
-        )
+        text = f"there are no volumes {order.source.volumes}; there are: {', '.join(sorted(kept)) or 'none'}"
         return notice(State.STUCK, f"restore {order.id}: {text}")
-    return _switch(cluster, order, f"continue with the volumes {order.source.volumes}")
+    copies = tuple(each.uid for each in kept[order.source.volumes] if each.is_copy)
+    return _switch(cluster, order, f"continue with the volumes {order.source.volumes}", copies)
 
 
 def _restore_into_new_volume(cluster: Cluster, order: Restore) -> Step:
-    incarnation, job = incarnation_of(cluster, order), cluster.job
+    incarnation, job = incarnation_of(cluster.world.uid, order), cluster.job
     claims = (e for e in cluster.world.claims if e.incarnation == incarnation and not e.is_lost)
-    claim = next(claims, None)
+    claim = next((each for each in claims if not each.is_copy), None)
     if job is not None and (claim is None or job.claim != claim.name) and not job.is_terminating:
         return step(State.RESTORING, "", DeletePod(job))
     if claim is None:
@@ -110,7 +106,7 @@ def _restore_into_new_volume(cluster: Cluster, order: Restore) -> Step:
         return step(State.RESTORING, f"restore {order.id} into {claim.name}", start)
     if job.is_terminating or not job.is_finished or job.exit_code != 0:
         return _of_job(cluster, job)
-    mark = MarkClaim(claim, {"member_id": founder_id(cluster, claim.member, incarnation)})
+    mark = MarkClaim(claim, {"member_id": cluster.founder_id(claim.member, incarnation)})
     return step(State.RESTORING, job.error or f"restore {order.id} is prepared", mark)
 
 

@@ -13,6 +13,7 @@ from zetcd.operator.cluster import Cluster, Replica, leader_of
 from zetcd.operator.names import place_in_pod
 from zetcd.operator.rules.advice import restore_command, trouble_of
 from zetcd.operator.rules.diagnosis import never_comes_up
+from zetcd.operator.rules.volumes import usable_volumes
 from zetcd.operator.spec import Backup, Json
 
 #: The exit codes of members that are damaged or removed.
@@ -35,8 +36,13 @@ def survivors(cluster: Cluster) -> list[Replica]:
 
 
 def usable_survivors(cluster: Cluster) -> list[Replica]:
-    """Return the survivors that the cluster can continue from: their claims are not being deleted."""
-    return [each for each in survivors(cluster) if each.claim and not each.claim.is_lost]
+    """Return the survivors that the cluster can continue from: their volumes are neither empty nor being deleted."""
+    return [
+        each
+        for each in survivors(cluster)
+        if each.claim and not each.claim.is_lost
+        if each.answers or not (each.pod and each.pod.exit_code == ExitCode.JOIN)
+    ]
 
 
 def _running_count(cluster: Cluster) -> int:
@@ -75,6 +81,15 @@ def recovery_choices(cluster: Cluster) -> list[Json]:
     if cluster.spec.backup:
         choices.append(_from_archive(cluster, cluster.spec.backup, usable))
     choices += [_from_survivor(cluster, each) for each in usable]
+    choices += [
+        {
+            "way": f"continue from the copies {', '.join(each.name for each in claims)}",
+            "loses": "writes since they were made. Revisions go back: restart all clients that watch or cache",
+            "command": restore_command(cluster, {"volumes": name}),
+        }
+        for name, claims in usable_volumes(cluster).items()
+        if cluster.is_copy(claims[0])
+    ]
     if not choices:
         command = cluster.names.kubectl(f"delete zetcd {cluster.world.name}")
         way = "delete the resource and create it again, with a restore if there is a snapshot"

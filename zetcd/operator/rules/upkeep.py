@@ -28,7 +28,6 @@ from zetcd.operator.actions import (
 )
 from zetcd.operator.cluster import Cluster, Replica
 from zetcd.operator.rules.diagnosis import is_disk_full
-from zetcd.operator.rules.restore import incarnation_of
 from zetcd.operator.spec import bytes_of
 from zetcd.operator.world import Claim
 
@@ -68,7 +67,7 @@ def label_pods(cluster: Cluster) -> Step | None:
     """Let the service lead to voters only, and to the seed only once it can no longer found a cluster."""
     actions: list[Action] = []
     for each in cluster.replicas:
-        if not (cluster.record.founded and each.pod and each.claim) or each.pod.is_terminating:
+        if not (each.pod and each.claim and each.claim.served) or each.pod.is_terminating:
             continue
         if each.pod.founds:
             actions.append(ForbidFounding(each.pod, cluster.template_for(each.claim)))
@@ -78,25 +77,17 @@ def label_pods(cluster: Cluster) -> Step | None:
 
 
 def mark_claims(cluster: Cluster) -> Step | None:
-    """Note on each claim what must be known when its pod or the resource is gone."""
+    """Note on each claim where its member runs, and whether it is deleted with the resource."""
     actions = [each for claim in cluster.world.claims for each in _marks(cluster, claim)]
     return step(State.UPDATING, "", *actions) if actions else None
 
 
 def _marks(cluster: Cluster, claim: Claim) -> Iterator[Action]:
-    is_current = claim.incarnation == cluster.record.incarnation
-    if claim.is_lost or not (is_current or claim.owner == cluster.world.uid):
+    if claim.is_lost or claim.is_copy or claim.owner != cluster.world.uid:
         return
-    wanted: dict[str, str | float] = {"owner": cluster.world.uid}
     for pod in cluster.world.pods:
-        if pod.claim == claim.name and pod.node:
-            wanted["node"] = pod.node
-    if is_current:
-        wanted["superseded"] = 0
-    elif not claim.superseded and not _is_being_restored(cluster, claim):
-        wanted["superseded"] = cluster.now
-    if changes := {key: value for key, value in wanted.items() if getattr(claim, key) != value}:
-        yield MarkClaim(claim, changes)
+        if pod.claim == claim.name and pod.node not in ("", claim.node):
+            yield MarkClaim(claim, {"node": pod.node})
     if not claim.is_dependent and not _retains(cluster):
         yield OwnClaim(claim, True)
 
@@ -110,11 +101,6 @@ def retain_volumes(cluster: Cluster) -> Step | None:
     """Keep Kubernetes from deleting the claims together with the resource."""
     actions = [OwnClaim(each, False) for each in cluster.world.claims if each.is_dependent]
     return step(State.UPDATING, "", *actions) if actions and _retains(cluster) else None
-
-
-def _is_being_restored(cluster: Cluster, claim: Claim) -> bool:
-    order = cluster.restore
-    return order is not None and claim.incarnation == incarnation_of(cluster, order)
 
 
 def is_nearly_full(replica: Replica) -> bool:
@@ -168,7 +154,7 @@ def expire_volumes(cluster: Cluster) -> Step | None:
     if not cluster.is_whole or len(cluster.voters) < cluster.spec.replicas or cluster.restore:
         return None
     keep, uid = parse_duration(cluster.spec.storage.keep_old_volumes), cluster.world.uid
-    own = [each for each in cluster.world.claims if each.owner == uid and not each.is_lost]
+    own = [e for e in cluster.world.claims if e.owner == uid and not (e.is_lost or e.is_copy)]
     retired = sorted((each for each in own if each.retired), key=lambda each: each.retired)
     former = [
         e

@@ -1,0 +1,217 @@
+"""What the operator does when users' tools replace, delete, restore or copy a resource."""
+
+import pytest
+from msgspec.structs import replace
+
+from tests.simulation.operator import faults, gitops
+from tests.simulation.operator.gitops import Manifest
+from tests.simulation.operator.run import SPEC, Run, check_reached
+from tests.unit.operator.test_rules import DAY, actions_until, actions_within, lose_quorum, ready
+from zetcd.operator import actions as a
+from zetcd.operator.spec import Point, Restore, Source, Tls
+
+STARTS = (a.CreatePod, a.CreateJob, a.CreateClaim, a.DeleteClaim)
+IMPORT = Restore("import", Source(snapshot="etcd.db", claim="files"))
+MARK = Restore("oops", at=Point(mark="good"))
+
+
+@pytest.fixture
+def run():
+    return ready(replicas=1)
+
+
+def restored(run, order):
+    """Carry out an order, and return the history that serves then."""
+    before = run.model.served
+    run.edit(restore=order)
+    run.settle()
+    assert run.model.write() is not before
+    return run.model.served
+
+
+def held(run):
+    """Return what the operator says when it has come to rest without starting anything."""
+    assert actions_until(run, "Stuck", STARTS) == []
+    return run.status["next"]
+
+
+def take(run, way):
+    """Follow one of the ways in NEXT."""
+    (chosen,) = [each for each in run.status["next"].split(" To ") if each.startswith(way)]
+    run.choose(chosen)
+    run.settle()
+    check_reached(run)
+
+
+@pytest.mark.parametrize("cascade", ["foreground", "background", "orphan"])
+def test_a_resource_that_is_created_again_has_its_data_and_repeats_no_restore(run, cascade):
+    first, newest = run.status["volumes"], restored(run, IMPORT)
+    gitops.create_again(run, cascade=cascade)
+    assert actions_until(run, kind=(a.CreateJob, a.CreateClaim)) == []
+    assert run.model.write() is newest
+    assert actions_within(run, 2 * DAY, a.DeleteClaim) == []
+    assert [(e["volumes"], e["until"]) for e in run.status["keptVolumes"]] == [
+        (first, "you delete them")
+    ]
+
+
+def test_a_new_order_that_comes_with_the_resource_is_carried_out(run):
+    gitops.create_again(run, Manifest(replace(run.model.spec, restore=IMPORT)), "foreground")
+    run.settle()
+    assert run.model.write().order == "import"
+
+
+def test_an_exported_manifest_changes_no_volumes_and_repeats_no_restore(run):
+    before = Manifest(run.model.spec, run.model.record)
+    restored(run, MARK)
+    between = Manifest(run.model.spec, run.model.record)
+    newest = restored(run, IMPORT)
+    for manifest in (before, between):
+        gitops.apply_export(run, manifest)
+        assert {type(each) for each in actions_until(run)} == {a.Save, a.DropAnnotation}
+        assert run.model.write() is newest
+
+
+@pytest.mark.parametrize("is_annotated", [False, True])
+def test_a_lost_record_is_derived_from_the_claims_and_not_from_an_old_annotation(run, is_annotated):
+    old = run.model.record
+    restored(run, MARK)
+    restored(run, IMPORT)
+    record, run.model.record = run.model.record, None
+    run.model.annotation = old if is_annotated else None
+    assert {type(each) for each in actions_until(run)} <= {a.Save, a.DropAnnotation}
+    assert run.model.record == record
+
+
+def test_the_cluster_of_the_operator_of_0_3_0_is_taken_over_without_a_restart(run):
+    newest, record = restored(run, IMPORT), run.model.record
+    gitops.come_from_0_3_0(run)
+    assert {type(each) for each in actions_until(run)} == {a.Save, a.DropAnnotation, a.MarkClaim}
+    assert (run.model.record, run.model.annotation) == (record, None)
+    gitops.create_again(run, cascade="foreground")
+    run.settle()
+    assert run.model.write() is newest
+
+
+def test_volumes_that_the_operator_of_0_3_0_has_left_are_taken_only_on_request(run):
+    newest = restored(run, IMPORT)
+    gitops.come_from_0_3_0(run)
+    gitops.create_again(run, Manifest(run.model.spec), "foreground")
+    assert held(run).startswith("volumes of an earlier main exist. To use them")
+    take(run, "use them")
+    assert run.model.served is newest
+
+
+def test_an_order_whose_age_cannot_be_told_is_skipped_and_that_is_said(run):
+    gitops.come_from_0_3_0(run)
+    gitops.apply_export(run, Manifest(replace(run.model.spec, restore=IMPORT)))
+    assert held(run).startswith("restore import is skipped")
+
+
+def test_volumes_from_before_a_restore_are_taken_only_on_request(run):
+    restored(run, MARK)
+    faults.lose_volume(run, "main-1")
+    gitops.create_again(run, Manifest(replace(SPEC, replicas=1)), "foreground")
+    assert "They are from before a restore." in held(run)
+
+
+def test_volumes_are_not_started_with_another_tls_mode(run):
+    manifest = Manifest(replace(run.model.spec, tls=Tls("Disabled")))
+    gitops.create_again(run, manifest, "foreground")
+    assert "one is the member https://main-0.main-members.prod.svc:2380" in held(run)
+
+
+def test_a_new_resource_finishes_the_forcing_of_a_survivor():
+    run = ready()
+    lose_quorum(run)
+    run.edit(restore=Restore("alone", Source(survivor="main-0")))
+    while "main-restore" not in run.model.pods:
+        run.one_pass()
+    gitops.create_again(run, cascade="foreground")
+    run.settle()
+    assert run.model.write().order == "alone"
+
+
+def test_no_cluster_is_founded_beside_an_archive_unless_the_spec_names_its_clusters(run):
+    first = run.model.name_in_archive(run.model.served)
+    gitops.lose_namespace(run)
+    assert f"has data of an earlier cluster: {first} until" in held(run)
+    take(run, "start empty")
+    assert run.model.spec.found_beside == (first,)
+    gitops.lose_namespace(run)
+    assert f"cluster: {run.model.name_in_archive(run.model.served)} until" in held(run)
+
+
+@pytest.mark.parametrize("order", [Restore("disaster"), MARK])
+def test_an_order_for_the_only_cluster_of_the_archive_runs_but_not_again_after_the_next_disaster(
+    run, order
+):
+    gitops.lose_namespace(run)
+    newest = restored(run, order)
+    gitops.lose_namespace(run)
+    assert held(run).startswith(f"restore {order.id} may be an old order")
+    take(run, "restore the newest")
+    assert run.model.spec.restore.source.cluster == run.model.name_in_archive(newest)
+
+
+def test_an_import_does_not_run_again_beside_the_archive_of_its_result():
+    run = Run(replace(SPEC, replicas=1, restore=IMPORT))
+    run.settle()
+    gitops.lose_namespace(run)
+    assert held(run).startswith("restore import may be an old order")
+
+
+def test_no_cluster_is_founded_until_the_archive_can_be_read():
+    run = Run()
+    while "main-archive" not in run.model.pods:
+        run.one_pass()
+    run.model.change("main-archive", is_finished=True, exit_code=1, error="no such bucket")
+    assert held(run).endswith("until the archive s3://bucket/prod can be read: no such bucket")
+    run.settle()
+
+
+def test_a_seed_that_is_given_up_does_not_count_as_an_earlier_cluster():
+    run = Run(replace(SPEC, replicas=1))
+    while not run.model.archived:
+        run.one_pass()
+    faults.crash_loop(run, "main-0")
+    run.edit(config="metrics = 'extensive'", paused=True)
+    run.passes(700, 100)
+    run.edit(paused=False)
+    run.settle()
+    assert list(run.model.pods) == ["main-1"]
+
+
+def test_restored_volumes_run_only_on_an_order_for_exactly_these_copies(run):
+    gitops.back_up_namespace(run)
+    gitops.restore_namespace(run, "data")
+    assert "They are copies, and lack later writes." in held(run)
+    assert not run.model.pods
+    take(run, "use them")
+    spec = run.model.spec
+    gitops.restore_namespace(run, "data")
+    run.model.spec = spec
+    assert "there are no volumes" in held(run)
+
+
+def test_copies_do_not_take_the_place_of_lost_volumes(run):
+    gitops.back_up_namespace(run)
+    faults.lose_volume(run, "main-0")
+    run.settle("QuorumLost")
+    gitops.restore_claims(run, "data")
+    assert actions_within(run, DAY) == []
+    copies = run.status["recoveryChoices"][-1]
+    assert copies["way"] == "continue from the copies main-0-volume-1"
+    run.type_command(copies["command"])
+    run.settle()
+
+
+@pytest.mark.parametrize("volumes", ["data", "empty", "none"])
+def test_a_copy_of_the_namespace_is_refused_or_becomes_a_cluster_of_its_own(run, volumes):
+    original = run.model.served
+    gitops.copy_namespace(run, volumes)
+    assert "To use them" not in held(run)
+    assert not [each for each in run.model.pods.values() if not each.restore]
+    take(run, "restore the")
+    assert run.model.served.cluster_id != original.cluster_id
+    assert not run.model.served.members.keys() & original.members.keys()

@@ -1,0 +1,61 @@
+"""The record and the report share the status of the resource, and neither overwrites the other."""
+
+import pytest
+
+from tests.compatibility.operator_record import RECORD
+from zetcd.operator.actions import Save, State
+from zetcd.operator.effects import facts
+from zetcd.operator.effects.act import Hands, write_status
+from zetcd.operator.effects.kube import KubeError
+from zetcd.operator.manifests import Owner
+from zetcd.operator.names import Names
+from zetcd.operator.report import bare_status
+from zetcd.operator.world import World
+
+WORLD = World(now=1, name="main", namespace="prod", uid="uid", spec=RECORD.accepted)
+STATUS = bare_status(State.STUCK, "", None)
+
+
+@pytest.fixture
+def kube(apiserver, new_client):
+    metadata = {"name": "main", "namespace": "prod", "uid": "uid", "generation": 1}
+    apiserver.put({"kind": "EtcdCluster", "metadata": metadata})
+    return new_client()
+
+
+def read(kube):
+    return kube.get("EtcdCluster", "prod", "main")
+
+
+def save(kube, resource):
+    owner, version = (
+        Owner(Names("main", "prod"), "uid", ""),
+        resource["metadata"]["resourceVersion"],
+    )
+    return Hands(kube, None, owner, WORLD, version=version, secrets={}).perform(Save(RECORD))
+
+
+def test_a_report_leaves_a_record_that_was_saved_in_the_same_pass(kube, wait):
+    wait(write_status(kube, wait(read(kube)), STATUS | {"leader": "main-0"}))
+    seen = wait(read(kube))
+    wait(save(kube, seen))
+    wait(write_status(kube, seen, STATUS))
+    resource = wait(read(kube))
+    assert (facts.record_of(resource), "leader" in resource["status"]) == (RECORD, False)
+    wait(write_status(kube, resource, STATUS))
+    assert wait(read(kube)) == resource
+
+
+def test_neither_a_first_report_nor_a_late_save_overwrites_a_record(kube, wait):
+    seen = wait(read(kube))
+    wait(save(kube, seen))
+    for late in (write_status(kube, seen, STATUS), save(kube, seen)):
+        with pytest.raises(KubeError):
+            wait(late)
+    assert facts.record_of(wait(read(kube))) == RECORD
+
+
+def test_a_definition_without_the_record_is_named(apiserver, kube, wait):
+    apiserver.unknown_status_fields = ("record",)
+    with pytest.raises(KubeError, match="install the operator's version of zetcd-crds"):
+        wait(save(kube, wait(read(kube))))

@@ -1,0 +1,128 @@
+"""Keeps a resource that has no cluster yet from hiding the data of an earlier one, on volumes or in its archive."""
+
+from __future__ import annotations
+
+import json
+
+from zetcd.config.membership_id import cluster_id_of
+from zetcd.operator.actions import CreateCheck, DeletePod, State, Step, step
+from zetcd.operator.cluster import Cluster
+from zetcd.operator.rules.advice import if_unreachable, restore_command
+from zetcd.operator.rules.volumes import usable_volumes
+from zetcd.operator.spec import Backup, Point, Restore
+from zetcd.operator.world import Claim, Pod
+
+
+def earlier_claims(cluster: Cluster) -> list[Claim]:
+    """Return the claims of an earlier resource with this name, as long as this one has no cluster."""
+    world = cluster.world
+    claims = () if cluster.record.founded else world.claims
+    return [each for each in claims if each.owner != world.uid and not each.is_lost]
+
+
+def earlier_volumes(cluster: Cluster) -> Step | None:
+    """Ask what to do with volumes that are not known to have the newest data."""
+    earlier, name = earlier_claims(cluster), cluster.world.name
+    if not earlier or cluster.restore is not None:
+        return None
+    text, usable = f"volumes of an earlier {name} exist.", usable_volumes(cluster)
+    if usable:
+        newest = max(usable, key=lambda each: max(map(_recency, usable[each])))
+        if usable[newest][0].is_copy:
+            text += " They are copies, and lack later writes."
+        elif all(each.superseded for each in usable[newest]):
+            text += " They are from before a restore."
+        text += f" To use them: {restore_command(cluster, {'volumes': newest})}"
+    elif moved := [each.peer_url for each in earlier if each.is_moved(cluster.names)]:
+        text += f" They cannot run in this namespace or tls.mode: one is the member {moved[0]}."
+    if cluster.spec.backup:
+        text += f" To restore the archive: {restore_command(cluster, {})}"
+    drop = cluster.names.kubectl(f"delete pvc -l zetcd.dev/cluster={name}")
+    return step(State.STUCK, f"{text} To start empty: {drop}")
+
+
+def _recency(claim: Claim) -> tuple[bool, float, float]:
+    return not claim.superseded, claim.superseded, claim.created
+
+
+def check_archive(cluster: Cluster) -> Step | None:
+    """Begin with nothing but the newest data of the archive, unless the spec names what it passes over.
+
+    The operator can reach neither a claim nor, in general, a bucket, so a pod lists the archive.
+    """
+    pod, backup, order = cluster.check, cluster.spec.backup, cluster.restore
+    if backup is None or cluster.record.founded or (order and order.source.volumes):
+        return None if pod is None or pod.is_terminating else _delete(pod)
+    if pod is None:
+        return step(State.CREATING, "", CreateCheck(cluster.template, cluster.record.incarnation))
+    is_current = (pod.incarnation, pod.template) == (
+        cluster.record.incarnation,
+        cluster.template.digest,
+    )
+    if not (is_current or pod.is_terminating):
+        return _delete(pod)
+    if pod.is_terminating or not pod.is_finished:
+        return _await(cluster, pod, backup)
+    if pod.archived is None:
+        text = f"no cluster is founded until the archive {backup.to} can be read: {pod.error}"
+        is_due = cluster.has_lasted(pod, cluster.waits.settle)
+        return _delete(pod) if is_due else step(State.STUCK, text)
+    seeds = _seeds(cluster)
+    found = {name: time for name, time in pod.archived.items() if not name.startswith(seeds)}
+    if found.keys() <= set(cluster.spec.found_beside) or _is_newest(order, backup, found):
+        return None
+    is_due = cluster.has_lasted(pod, cluster.waits.patience)
+    return _delete(pod) if is_due else step(State.STUCK, _choices(cluster, backup, found))
+
+
+def _delete(pod: Pod) -> Step:
+    return step(State.CREATING, "", DeletePod(pod))
+
+
+def _await(cluster: Cluster, pod: Pod, backup: Backup) -> Step:
+    if advice := if_unreachable(cluster, [pod]):
+        return step(State.STUCK, advice)
+    if pod.obstacle and cluster.has_lasted(pod, cluster.waits.settle):
+        return step(State.STUCK, f"{pod.name} cannot start: {pod.obstacle}")
+    return step(State.CREATING, f"check whether the archive {backup.to} has an earlier cluster")
+
+
+def _seeds(cluster: Cluster) -> tuple[str, ...]:
+    """Return the ids of the clusters that this resource has begun to found. None of them has served."""
+    incarnation = cluster.record.incarnation
+    members = (each.member for each in cluster.world.claims if each.incarnation == incarnation)
+    ids = (int(cluster.founder_id(each, incarnation), 16) for each in members)
+    return tuple(f"{cluster_id_of([each]):016x}" for each in ids)
+
+
+def _changed_last(found: dict[str, str]) -> str:
+    """Return the cluster that was changed after all others; empty = the times do not tell."""
+    *others, last = sorted(found, key=found.__getitem__)
+    return last if all("" < found[each] < found[last] for each in others) else ""
+
+
+def _is_newest(order: Restore | None, backup: Backup, found: dict[str, str]) -> bool:
+    """Return whether an order cannot be an old one that would go back behind the archive's newest data.
+
+    Each restore adds a cluster to the archive. So if there is only one, it is not the result of this order.
+    """
+    if order is None or order.source.snapshot:
+        return False
+    source = order.source
+    if source.archive and (source.archive, source.claim) != (backup.to, backup.claim):
+        return False
+    is_last = bool(source.cluster) and source.cluster == _changed_last(found)
+    return len(found) == 1 or (is_last and order.at == Point())
+
+
+def _choices(cluster: Cluster, backup: Backup, found: dict[str, str]) -> str:
+    order, last = cluster.restore, _changed_last(found)
+    names = sorted(found, key=found.__getitem__, reverse=True)
+    listed = ", ".join(f"{each} until {found[each] or 'an unknown time'}" for each in names)
+    text = f"the archive {backup.to} has data of an earlier cluster: {listed}."
+    if order is not None:
+        text = f"restore {order.id} may be an old order, and {text}"
+    if last:
+        text += f" To restore the newest: {restore_command(cluster, {'cluster': last})}"
+    way = "carry it out" if order else "start empty"
+    return f"{text} To {way}: write another backup.to, or spec.foundBeside: {json.dumps(names)}"

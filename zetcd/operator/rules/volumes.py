@@ -1,0 +1,101 @@
+"""What the claims say of their cluster, and the rule that writes it on them.
+
+The record ends with its resource, and the claims outlive that. So each decision about the data is written on them
+before any pod acts on it, and a new resource continues from there.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from zetcd.operator.actions import MarkClaim, State, Step, step
+from zetcd.operator.cluster import Cluster
+from zetcd.operator.names import Names
+from zetcd.operator.spec import Restore, digest_of
+from zetcd.operator.world import Claim, World
+
+
+def incarnation_of(uid: str, order: Restore) -> str:
+    """Return the incarnation that an order leads to in the resource with this uid."""
+    return order.source.volumes.partition("-")[0] or digest_of(f"{uid}/{order.id}".encode())
+
+
+def claim_in_use(world: World) -> Claim | None:
+    """Return a claim of the incarnation that has served last; None = the claims do not tell.
+
+    Claims of the operator of 0.3.0 do not say whether they are copies, so they count only for their own resource.
+    """
+    names = Names.of(world.name, world.namespace, world.spec.tls)
+    pods = [each for each in world.pods if not (each.restore or each.is_terminating)]
+    mounted = {each.claim for each in pods}
+    seeds = {each.claim for each in pods if each.founds and not each.is_voter}
+    found = [
+        each
+        for each in world.claims
+        if each.has_data and not (each.superseded or each.is_copy or each.is_moved(names))
+        if each.served or (each.owner == world.uid and not each.peer_url and each.name not in seeds)
+    ]
+    # While a switch is being written, two incarnations qualify. The later one has one more order.
+    return max(found, key=lambda e: (len(e.orders), e.name in mounted, e.created), default=None)
+
+
+def survivor_in(world: World, incarnation: str) -> str:
+    """Return the member that was being made the only one of an incarnation; empty = none."""
+    claims = (e for e in world.claims if e.incarnation == incarnation and e.has_data)
+    return next((each.member for each in claims if each.survivor), "")
+
+
+def used_ids(claims: Iterable[Claim], *later: str) -> tuple[str, ...]:
+    """Return the ids of the restores on these claims and then the ``later`` ones, each once, the latest last."""
+    ids = [each for claim in sorted(claims, key=lambda e: len(e.orders)) for each in claim.orders]
+    return tuple(reversed(dict.fromkeys(reversed([*ids, *later]))))
+
+
+def usable_volumes(cluster: Cluster) -> dict[str, list[Claim]]:
+    """Return the claims that ``restore.from.volumes`` can name, by that name.
+
+    The name of copies depends on their uids, so an order for them does not fit the next copies of the same backup.
+    """
+    world, originals, copies = cluster.world, dict[str, list[Claim]](), dict[str, list[Claim]]()
+    for each in world.claims:
+        if each.has_data and not each.is_moved(cluster.names):
+            group = copies if cluster.is_copy(each) else originals
+            group.setdefault(each.incarnation, []).append(each)
+    # Copies lack the votes and writes that their originals had later, so the two never run together.
+    taken = {e.incarnation for e in world.claims if not (e.retired or cluster.is_copy(e))}
+    taken |= {each.incarnation for each in world.pods if each.is_running}
+    return originals | {
+        f"{name}-{digest_of(' '.join(sorted(each.uid for each in claims)).encode())}": claims
+        for name, claims in copies.items()
+        if name not in taken
+    }
+
+
+def write_marks(cluster: Cluster) -> Step | None:
+    """Write on each claim what a later resource must know of it."""
+    marks = []
+    for claim in cluster.world.claims:
+        wanted = {} if claim.is_lost or cluster.is_copy(claim) else _wanted(cluster, claim)
+        if changes := {key: value for key, value in wanted.items() if getattr(claim, key) != value}:
+            marks.append(MarkClaim(claim, changes))
+    return step(State.UPDATING, "", *marks) if marks else None
+
+
+def _wanted(cluster: Cluster, claim: Claim) -> dict[str, str | float]:
+    record, uid, order = cluster.record, cluster.world.uid, cluster.restore
+    is_current = claim.incarnation == record.incarnation
+    wanted: dict[str, str | float] = {}
+    if is_current or claim.owner == uid:
+        url = claim.peer_url or cluster.names.peer_url(claim.member)
+        wanted |= {"owner": uid, "known_uid": claim.uid, "peer_url": url}
+    if not is_current:
+        is_next = order is not None and claim.incarnation == incarnation_of(uid, order)
+        if (record.founded or claim.owner == uid) and not (is_next or claim.superseded):
+            wanted["superseded"] = cluster.now
+    elif record.founded and not claim.retired:
+        wanted |= {
+            "served": "true",
+            "restores": ",".join(record.restores),
+            "survivor": "true" if claim.member == record.survivor else "",
+        }
+    return wanted | ({"superseded": 0} if is_current else {})
