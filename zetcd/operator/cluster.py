@@ -13,7 +13,7 @@ from zetcd.health.verdict import MemberHealth, Verdict, Writes, quorum_of
 from zetcd.messages.cluster import Member
 from zetcd.operator.actions import CreateClaim, MarkClaim, Save, State
 from zetcd.operator.names import Names, number_of
-from zetcd.operator.spec import Restore, Template, bytes_of, template_of
+from zetcd.operator.spec import Restore, Spec, Template, bytes_of, template_of
 from zetcd.operator.world import ARCHIVE_CHECK, Claim, MemberAnswer, Node, Pod, Record, World
 
 
@@ -64,6 +64,27 @@ def leader_of(verdict: Verdict | None) -> str:
     return next((each.name for each in verdict.members if each.is_leader), "")
 
 
+def wanted_template(
+    world: World, spec: Spec, incarnation: str, applied: Template | None
+) -> Template:
+    """Return the template of a spec. The quota rises only as far as the volumes have grown."""
+    keys = spec.encryption.keys.name if spec.encryption else ""
+    template = template_of(
+        spec, world.key_digests.get(keys, applied.keys_digest if applied else "")
+    )
+    sizes = (
+        e.size
+        for e in world.claims
+        if e.incarnation == incarnation and e.has_data and not e.is_copy
+    )
+    smallest = min(sizes, default=0)
+    if not 0 < smallest < bytes_of(spec.storage.size):
+        return template
+    # As in the spec: a sixth of the size by default, and a fifth at most.
+    fits = max(smallest // (5 if spec.quota else 6), applied.quota_bytes if applied else 0)
+    return replace(template, quota_bytes=min(template.quota_bytes, fits))
+
+
 class Cluster:
     """Answers the questions that several rules ask."""
 
@@ -72,10 +93,7 @@ class Cluster:
         self.world, self.record, self.spec = world, record, record.accepted
         self.now, self.waits = world.now, world.waits
         self.names = Names.of(world.name, world.namespace, self.spec.tls)
-        keys = self.spec.encryption.keys.name if self.spec.encryption else ""
-        self.template = template_of(
-            self.spec, world.key_digests.get(keys, record.applied.keys_digest)
-        )
+        self.template = wanted_template(world, self.spec, record.incarnation, record.applied)
         self.job = next((e for e in world.pods if e.restore not in ("", ARCHIVE_CHECK)), None)
         self.check = next((each for each in world.pods if each.restore == ARCHIVE_CHECK), None)
         self.verdict = verdict_of(world.answers.values())

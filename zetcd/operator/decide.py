@@ -113,7 +113,7 @@ def decide(world: World) -> Decision:
         wait = min(idle, _STUCK_SECONDS) if is_waiting else idle
     else:
         wait = _STUCK_SECONDS if shown.state in (State.STUCK, State.QUORUM_LOST) else _BUSY_SECONDS
-    return Decision(steps, status_of(cluster, shown, refusal), wait)
+    return Decision(steps, status_of(cluster, shown, refusal, chores), wait)
 
 
 def _first(cluster: Cluster) -> Step:
@@ -124,7 +124,10 @@ def _first(cluster: Cluster) -> Step:
             continue
         said.append(replace(found, rule=rule.__name__))
         if found.actions:
-            return said[-1]
+            # Routine work does not make a cluster ready that an earlier rule waits for.
+            return (
+                replace(said[-1], state=said[0].state) if found.state is State.READY else said[-1]
+            )
         if not found.is_notice:
             break
     return said[0] if said else Step(State.READY, "")

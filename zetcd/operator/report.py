@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from msgspec.structs import replace
+
 from zetcd.durations import parse_duration
 from zetcd.health.verdict import Severity, Writes
 from zetcd.health.words import timestamp
@@ -19,7 +21,7 @@ from zetcd.operator.rules.certificates import URGENT_SECONDS, is_changing
 from zetcd.operator.rules.troubles import recovery_choices
 from zetcd.operator.rules.upkeep import is_nearly_full
 from zetcd.operator.rules.volumes import usable_volumes
-from zetcd.operator.spec import Json
+from zetcd.operator.spec import Json, bytes_of
 from zetcd.operator.world import Archive, SpecRefusal
 
 #: Why a condition is false: a reason in one word, and a sentence. None = it is true.
@@ -39,11 +41,15 @@ def bare_status(state: State, text: str, refusal: SpecRefusal | None) -> Json:
     return {"state": state.value, "next": text, "conditions": conditions}
 
 
-def status_of(cluster: Cluster, shown: Step, refusal: SpecRefusal | None) -> Json:
+def status_of(
+    cluster: Cluster, shown: Step, refusal: SpecRefusal | None, chores: tuple[Step, ...] = ()
+) -> Json:
     """Return the status; empty = this step is a formality, and the status stays as it is."""
     if shown.actions and not shown.text:
         return {}
-    problems = dict(_problems(cluster, shown, refusal))
+    if shown.state is State.DEGRADED and not (leader_of(cluster.verdict) or _is_served(cluster)):
+        shown = replace(shown, state=State.NO_LEADER)
+    problems = dict(_problems(cluster, shown, refusal, chores))
     names, replicas = cluster.names, cluster.replicas
     text = shown.text or next((each[1] for each in problems.values() if each), "")
     if is_changing(cluster):
@@ -88,16 +94,36 @@ def _condition(kind: str, problem: Problem) -> Json:
     return {"type": kind, "status": str(problem is None), "reason": reason, "message": message}
 
 
+def _is_served(cluster: Cluster) -> bool:
+    """Return whether the service leads to a member."""
+    return any(each.pod and each.pod.is_voter and each.pod.is_ready for each in cluster.replicas)
+
+
+def _unreached(cluster: Cluster, chores: tuple[Step, ...]) -> Problem:
+    """Return what the spec asks for beyond members that are ready."""
+    if text := next((each.text for each in chores if each.text), ""):
+        return State.UPDATING.value, text
+    asked = cluster.spec.storage.size
+    for each in cluster.replicas:
+        if each.claim is not None and each.claim.size < bytes_of(asked):
+            return _space(cluster) or (
+                "VolumeTooSmall",
+                f"{each.claim.name} is smaller than {asked}",
+            )
+    return None
+
+
 def _problems(
-    cluster: Cluster, shown: Step, refusal: SpecRefusal | None
+    cluster: Cluster, shown: Step, refusal: SpecRefusal | None, chores: tuple[Step, ...]
 ) -> Iterator[tuple[str, Problem]]:
     said = (shown.state.value, shown.text)
-    is_served = any(
-        each.pod and each.pod.is_voter and each.pod.is_ready for each in cluster.replicas
+    refused = (refusal.reason, refusal.text) if refusal else None
+    yield "SpecAccepted", refused
+    yield "Available", None if leader_of(cluster.verdict) and _is_served(cluster) else said
+    yield (
+        "Settled",
+        refused or (_unreached(cluster, chores) if shown.state is State.READY else said),
     )
-    yield "SpecAccepted", (refusal.reason, refusal.text) if refusal else None
-    yield "Available", None if leader_of(cluster.verdict) and is_served else said
-    yield "Settled", None if shown.state is State.READY else said
     yield "Healthy", _health(cluster) if cluster.verdict else said
     yield "SpaceLeft", _space(cluster)
     if cluster.names.has_tls:
@@ -120,7 +146,10 @@ def _space(cluster: Cluster) -> Problem:
         if finding.code in _SPACE_REASONS:
             return _SPACE_REASONS[finding.code], f"{finding.text} Raise spec.quota."
     for each in cluster.replicas:
-        if each.claim is not None and each.claim.grown_to > each.claim.size:
+        if (
+            each.claim is not None
+            and max(each.claim.grown_to, each.claim.growing_to) > each.claim.size
+        ):
             command = cluster.names.kubectl(f"annotate pod {each.name} zetcd.dev/replace=true")
             text = (
                 f"{each.claim.name} has not grown. For a new volume of spec.storage.size: {command}"

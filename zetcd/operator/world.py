@@ -67,7 +67,10 @@ class Claim(Struct, frozen=True, kw_only=True):
     member: str
     incarnation: str
     created: float = 0
+    #: That of its volume; until it has one, what it asks for.
     size: int = 0
+    #: The larger size that it asks for; 0 = it has what it asks for.
+    growing_to: int = 0
     class_name: str = ""
     #: It is being deleted, or its volume is gone.
     is_lost: bool = False

@@ -82,7 +82,9 @@ def test_refused_specs_a_broken_version_edits_by_hand_and_a_pause(main, namespac
         ),
     ]:
         main.edit(**wrong)
-        assert advice in main.await_state("Ready", "the spec is refused")["next"]
+        status = main.await_state("Ready", "the spec is refused")
+        assert advice in status["next"]
+        assert ("Settled", "False") in [(e["type"], e["status"]) for e in status["conditions"]]
         main.edit(**undo)
     main.edit(config="not TOML")
     main.survive(

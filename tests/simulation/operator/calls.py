@@ -86,7 +86,8 @@ def _on_claim(model: Model, action) -> None:
             model.claims[name] = replace(claim, is_dependent=action.is_dependent)
         case a.ResizeClaim():
             require(model.can_grow, "the class cannot grow volumes")
-            model.claims[name] = replace(claim, size=action.size)
+            grown = {"growing_to" if model.is_growth_stuck else "size": action.size}
+            model.claims[name] = replace(claim, **{"growing_to": 0} | grown)
         case a.DeleteClaim():
             model.claims[name] = replace(claim, is_lost=True)
 

@@ -15,6 +15,7 @@ WRITES = "5 acknowledged writes survive"
 PAUSED = "6 paused and refused specs change nothing"
 TRUST = "7 members trust each other"
 SAME_DATA = "8 no older or other data is served without a new order"
+STATUS = "9 the status says what is"
 
 _WHILE_PAUSED = (a.NewAuthority, a.WriteBundle, a.RefreshPod, a.DropAnnotation)
 
@@ -113,6 +114,20 @@ def check_action(model: Model, action: a.Action, seen: World, before: Before) ->
     if isinstance(action, a.AddLearner):
         learners = [each for each in history.members.values() if each.is_learner]
         check(len(learners) == 1, ONE_AT_A_TIME, action)
+
+
+def check_status(model: Model, status: dict) -> None:
+    """Check the status of a pass against the model that it was decided on."""
+    true = {each["type"] for each in status.get("conditions", ()) if each["status"] == "True"}
+    has_leader = any(each.disk.history and each.disk.history.leader for each in model.connected())
+    check(has_leader or not true & {"Available", "Settled"}, STATUS, status)
+    if "Settled" in true:
+        spec, pods = model.spec, [model.pods[each["name"]] for each in status["members"]]
+        check(len(pods) == spec.replicas and all(each.is_ready for each in pods), STATUS, status)
+        running = {
+            (e.version, e.image, e.config) for e in (model.orders[p.uid].template for p in pods)
+        }
+        check(running == {(spec.version, spec.image, spec.config)}, STATUS, status)
 
 
 class Watcher:

@@ -53,6 +53,8 @@ class Model:
         self.archived: dict[History, float] = {}
         #: The uids of pods that a tool has restored. Nothing keeps these from running until they are stopped.
         self.copied_pods: set[str] = set()
+        #: A claim takes a larger request, and its volume stays as it is.
+        self.is_growth_stuck = False
         self.can_grow, self.free_bytes, self.key_digests = True, 0, {}
         self.archive = Archive(proved=START, window_start=START)
         self.serial = count(1)

@@ -12,7 +12,14 @@ from msgspec.structs import replace
 
 from tests.simulation.operator import faults
 from tests.simulation.operator.calls import perform
-from tests.simulation.operator.invariants import CONVERGES, Before, Watcher, check, check_action
+from tests.simulation.operator.invariants import (
+    CONVERGES,
+    Before,
+    Watcher,
+    check,
+    check_action,
+    check_status,
+)
 from tests.simulation.operator.model import BAD_MARK, Model
 from tests.simulation.operator.store import Refused
 from zetcd.operator.decide import Decision, decide
@@ -57,6 +64,7 @@ class Run:
         self.watcher.note_order()
         seen = self.model.observe()
         decision = decide(seen)
+        check_status(self.model, decision.status)
         self.status = decision.status or self.status
         for each in decision.steps:
             if each.text and each.text != self.status.get("next"):

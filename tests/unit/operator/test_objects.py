@@ -222,6 +222,12 @@ def stored(manifest, **status):
     return manifest | {"metadata": metadata, "status": status}
 
 
+def test_the_size_of_a_claim_is_that_of_its_volume():
+    source = manifests.claim(OWNER, replace(CLAIM, size=48 << 30))
+    claim = facts.claim_of(stored(source, capacity={"storage": "8Gi"}))
+    assert (claim.size, claim.growing_to) == (8 << 30, 48 << 30)
+
+
 def test_a_claim_reads_back_as_it_was_written_and_nonsense_as_nothing():
     claim = replace(CLAIM, size=1 << 33, class_name="fast", owner="o", member_id="1f", retired=5.0)
     source = stored(manifests.claim(OWNER, claim))

@@ -119,6 +119,7 @@ def test_under_a_refused_spec_the_last_one_still_heals(run, change, why):
     (start,) = actions_until(run, kind=a.CreatePod)
     assert (start.template.version, start.template.config) == ("0.3.0", "")
     assert (reason(run, "SpecAccepted"), run.status["ready"]) == (why, "3/3")
+    assert reason(run, "Settled") == why
 
 
 def test_a_first_spec_that_is_refused_creates_nothing():
@@ -469,6 +470,34 @@ def test_a_nearly_full_volume_grows_by_a_quarter_at_most_hourly(run):
     run.model.served.store_bytes = 3 * GIB
     assert [each.size for each in actions_within(run, 3000, a.ResizeClaim)] == [10 * GIB] * 3
     assert len(actions_within(run, 1500, a.ResizeClaim)) == 3
+
+
+def test_a_volume_that_does_not_grow_is_asked_once(run):
+    run.model.is_growth_stuck, run.model.served.store_bytes = True, 3 * GIB
+    assert [each.size for each in actions_within(run, DAY, a.ResizeClaim)] == [10 * GIB] * 3
+    assert reason(run, "SpaceLeft") != "SpaceLeft"
+
+
+@pytest.mark.parametrize(("quota", "bytes_meanwhile"), [("", 8 * GIB // 6), ("8Gi", 8 * GIB // 5)])
+def test_the_quota_and_settled_wait_for_the_volumes_to_grow(quota, bytes_meanwhile):
+    run = ready(replicas=1)
+    run.model.is_growth_stuck = True
+    run.edit(storage=Storage("48Gi"), quota=quota)
+    run.settle()
+    assert run.model.connected()[0].quota == bytes_meanwhile
+    assert reason(run, "Settled") == "VolumeCannotGrow"
+    claim = run.model.claims["main-0-volume-1"]
+    run.model.claims[claim.name] = replace(claim, size=claim.growing_to, growing_to=0)
+    run.settle()
+    assert (run.model.connected()[0].quota, reason(run, "Settled")) == (8 * GIB, "Settled")
+
+
+def test_an_only_member_that_is_down_is_more_than_degraded():
+    run = ready(replicas=1)
+    faults.crash_loop(run, "main-0")
+    run.passes(10)
+    assert (run.status["state"], reason(run, "Available")) == ("NoLeader", "NoLeader")
+    assert run.status["next"].startswith("main-0 exits with code 6")
 
 
 def test_a_full_volume_that_cannot_grow_is_reported_and_not_refilled(run):

@@ -9,7 +9,7 @@ from zetcd.operator.effects.act import Hands, write_status
 from zetcd.operator.effects.kube import KubeError
 from zetcd.operator.manifests import Owner
 from zetcd.operator.names import Names
-from zetcd.operator.report import bare_status
+from zetcd.operator.report import bare_status, with_failure
 from zetcd.operator.world import World
 
 WORLD = World(now=1, name="main", namespace="prod", uid="uid", spec=RECORD.accepted)
@@ -53,6 +53,14 @@ def test_neither_a_first_report_nor_a_late_save_overwrites_a_record(kube, wait):
         with pytest.raises(KubeError):
             wait(late)
     assert facts.record_of(wait(read(kube))) == RECORD
+
+
+def test_conditions_that_were_not_checked_again_keep_their_generation(kube, wait):
+    wait(write_status(kube, wait(read(kube)), STATUS))
+    edited = wait(kube.patch("EtcdCluster", "prod", "main", {"metadata": {"generation": 2}}))
+    wait(write_status(kube, edited, with_failure(edited["status"], "it has failed", False)))
+    found = {e["type"]: e["observedGeneration"] for e in wait(read(kube))["status"]["conditions"]}
+    assert found == {"SpecAccepted": 1, "Available": 1, "Settled": 2}
 
 
 def test_a_definition_without_the_record_is_named(apiserver, kube, wait):

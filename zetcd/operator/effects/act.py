@@ -166,14 +166,17 @@ class Hands:
 
 
 async def write_status(kube: Kube, resource: Json, status: Json) -> None:
-    """Write the status if it has changed. A condition keeps its time while it stays true or false."""
+    """Write the status if it has changed. A condition keeps its time while it stays true or false.
+
+    One that is only carried over from the last status keeps its generation, too.
+    """
     metadata, before = resource["metadata"], resource.get("status", {})
     since = {
         (e["type"], e["status"]): e["lastTransitionTime"] for e in before.get("conditions", ())
     }
     now, generation = timestamp(int(time.time())), {"observedGeneration": metadata["generation"]}
     conditions = [
-        each | generation | {"lastTransitionTime": since.get((each["type"], each["status"]), now)}
+        generation | each | {"lastTransitionTime": since.get((each["type"], each["status"]), now)}
         for each in status["conditions"]
     ]
     status = status | generation | {"conditions": conditions}

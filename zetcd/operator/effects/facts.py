@@ -60,13 +60,16 @@ def _own_record(resource: Json, text: str) -> Record | None:
 def claim_of(source: Json) -> Claim:
     """Return what the rules need of a claim."""
     metadata, spec = source["metadata"], source["spec"]
+    asked = bytes_of(spec["resources"]["requests"]["storage"])
+    size = bytes_of(source["status"].get("capacity", {}).get("storage", "")) or asked
     claim = Claim(
         name=metadata["name"],
         uid=metadata["uid"],
         member=metadata["labels"].get(key_of("member"), ""),
         incarnation=metadata["labels"].get(key_of("volumes"), ""),
         created=seconds_of(metadata["creationTimestamp"]),
-        size=bytes_of(spec["resources"]["requests"]["storage"]),
+        size=size,
+        growing_to=asked if asked > size else 0,
         class_name=spec.get("storageClassName", ""),
         is_lost="deletionTimestamp" in metadata or source["status"].get("phase") == "Lost",
         is_dependent=any(e["kind"] == "EtcdCluster" for e in metadata.get("ownerReferences", ())),

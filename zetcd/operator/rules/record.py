@@ -7,9 +7,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.operator.actions import DropAnnotation, State, Step, notice, step
-from zetcd.operator.cluster import Cluster
+from zetcd.operator.cluster import Cluster, wanted_template
 from zetcd.operator.rules.volumes import claim_in_use, incarnation_of, survivor_in, used_ids
-from zetcd.operator.spec import Restore, digest_of, release_of, template_of
+from zetcd.operator.spec import Restore, digest_of, release_of
 from zetcd.operator.world import Record, SpecRefusal, World
 
 #: Earlier members give no health verdict.
@@ -66,11 +66,10 @@ def recalled(world: World) -> Record | None:
 
 def _from_volumes(world: World) -> Record:
     """Return the record that follows from the claims and pods."""
-    keys = world.spec.encryption.keys.name if world.spec.encryption else ""
-    template = template_of(world.spec, world.key_digests.get(keys, ""))
-    first = digest_of(world.uid.encode())
+    first, in_use = digest_of(world.uid.encode()), claim_in_use(world)
+    template = wanted_template(world, world.spec, in_use.incarnation if in_use else first, None)
     record = Record(world.uid, first, world.spec, template, restores=used_ids(world.claims))
-    if (in_use := claim_in_use(world)) is not None:
+    if in_use is not None:
         survivor = survivor_in(world, in_use.incarnation)
         return replace(record, incarnation=in_use.incarnation, founded=True, survivor=survivor)
     own = [each for each in world.claims if each.owner == world.uid]
@@ -130,7 +129,7 @@ def drop_annotation(cluster: Cluster) -> Step | None:
 
 
 def remember(cluster: Cluster) -> Step | None:
-    """Remove an old record, which the operator of 0.3.0 would believe after a roll-back."""
+    """Record the numbers and ids that were used, the id of the cluster in its archive, and the end of an activity."""
     record, verdict = cluster.record, cluster.verdict
     is_complete = cluster.is_whole and len(cluster.voters) == cluster.spec.replicas
     save = cluster.save(

@@ -120,7 +120,7 @@ def grow_volumes(cluster: Cluster) -> Step | None:
             continue
         size = max(asked, claim.size * 5 // 4 // _MIB * _MIB if is_nearly_full(each) else 0)
         is_due = cluster.now - claim.grown >= _HOUR or asked > claim.grown_to
-        if size > claim.size and is_due:
+        if size > max(claim.size, claim.growing_to) and is_due:
             # Noted first: a storage class that refuses is not asked again in every pass.
             note = MarkClaim(claim, {"grown": cluster.now, "grown_to": size})
             text = f"grow {claim.name} to {size // _MIB} MiB"
