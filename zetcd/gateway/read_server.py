@@ -32,7 +32,7 @@ from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import INSIDE, Pending, Replies, TakesEncodedRanges
 from zetcd.gateway.read_queue import ReadQueue, RunningRead
 from zetcd.gateway.reads import children, ranges, records, search, sizes
-from zetcd.gateway.reads.turn import Slices, Turn
+from zetcd.gateway.reads.turn import Moment, Slices, Turn
 from zetcd.health.serving import Need
 from zetcd.messages.auth import Caller
 from zetcd.messages.browse import (
@@ -54,7 +54,7 @@ from zetcd.messages.kv import (
 )
 from zetcd.messages.lease import LeaseLeasesRequest, LeaseTimeToLiveRequest
 from zetcd.messages.limits import Budget, LimitListRequest
-from zetcd.messages.node import ApplyWait, Moment
+from zetcd.messages.node import ApplyWait
 from zetcd.mvcc.backend import Backend, BackendSize
 from zetcd.mvcc.budget import Meter, response_bytes
 from zetcd.mvcc.encoded_keys import EncodedKeys

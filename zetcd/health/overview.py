@@ -76,7 +76,7 @@ class Event(msgspec.Struct, frozen=True):
 
 
 class StoreMoment(msgspec.Struct, frozen=True):
-    """Where the serving member's store stood at some time; the fields of `zetcd.messages.node.Moment`, with names."""
+    """Where the serving member's store stood at some time; as `zetcd.gateway.reads.turn.Moment`, with names."""
 
     revision: int
     revision_max: int

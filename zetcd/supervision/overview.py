@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 import msgspec
-from msgspec.structs import astuple
 
 from zetcd.archive.summary import Summary
 from zetcd.health import Verdict
@@ -90,7 +89,7 @@ class NodeOverview:
                 details=tuple(filter(None, map(_decoded, sent))),
                 points=self._timeline.points(max(query.since, wall - 3_600)),
                 events=self._events.newest_first(),
-                moment=StoreMoment(*astuple(query.moment)) if query.moment else None,
+                moment=StoreMoment(*query.moment) if query.moment else None,
             )
         return OverviewAnswer(query.request_id, msgspec.json.encode(overview).decode())
 

@@ -20,7 +20,7 @@ from zetcd.errors import (
     UserEmpty,
 )
 from zetcd.gateway.audit.lines import described
-from zetcd.gateway.reads.turn import RevisionTimes
+from zetcd.gateway.reads.turn import Moment, RevisionTimes
 from zetcd.messages.auth import Permission, PermissionType, RoleGrantPermissionRequest
 from zetcd.messages.browse import (
     Child,
@@ -33,7 +33,7 @@ from zetcd.messages.browse import (
 from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 from zetcd.messages.lease import LeaseGrantRequest
 from zetcd.messages.limits import BudgetLimitSetRequest, Limit, LimitSetRequest
-from zetcd.messages.node import AuthChanged, Moment, OverviewAnswer, OverviewQuery
+from zetcd.messages.node import AuthChanged, OverviewAnswer, OverviewQuery
 
 LEASES = [LeaseGrantRequest(60, number) for number in (7, 8, 9)]
 PUTS = [
