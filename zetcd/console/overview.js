@@ -142,7 +142,8 @@ function spaceClass({ findings }) {
 function storeView(overview) {
   const { seen_by: id, leader, term } = overview.verdict;
   const { store_bytes: used, quota_bytes: quota } = byId(overview, id) ?? {};
-  const meter = quota && h(`progress${spaceClass(overview.verdict)}`, { value: used / quota, "aria-label": "Share of the quota" });
+  const meter =
+    quota && h(`progress${spaceClass(overview.verdict)}`, { value: used / quota, "aria-label": "Share of the quota" });
   const compacted = overview.compact_revision;
   return section(
     "Store",
