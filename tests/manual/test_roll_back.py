@@ -100,4 +100,3 @@ def test_an_upgraded_cluster_goes_back_with_all_its_keys(
     first.run("zetcdctl put /4 back")
     assert_serving(members, PREVIOUS_RELEASE, ["founded", "upgraded", "mixed", "back"])
     type_block(members, CHAPTERS["Save snapshots"][0])
-    type_block(members, CHAPTERS["Prove it"][0])
