@@ -285,8 +285,9 @@ _ROWS: Final = (
     Row(limits.BudgetLimitSetRequest, limits.LimitSetResponse),
     _admin_read(limits.LimitListRequest, limits.LimitListResponse, "/zetcdpb.Limits/LimitList",
         ("/v3/zetcd/limitlist",), repeated=Repeated.NEVER),
-    _status(top.TopRequest, top.TopResponse, "/zetcdpb.Limits/Top", ("/v3/zetcd/top",),
-        permitted=Permitted.ADMIN, counted=Counted.UNLESS_ADMIN, waits_for_fence=False),
+    # No status: it tells of other members, and a store that replays its log may not know yet that there are users.
+    _admin_read(top.TopRequest, top.TopResponse, "/zetcdpb.Limits/Top", ("/v3/zetcd/top",),
+        route=Route.MAINTENANCE, authorized=Authorized.FIRST, waits_for_fence=False, is_for_learners=True),
 )
 # fmt: on
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.unit.gateway.auth.test_guard import ENABLE, GRANT, SCENE, GuardedStage
 from tests.unit.gateway.etcd.stage import EtcdStage
-from tests.unit.gateway.stage import ALICE, BOB, Stage
+from tests.unit.gateway.stage import ALICE, BOB, NODE, TERM, Stage
 from tests.unit.gateway.watches.stage import GrpcStage, NativeStage, create
 from zetcd.errors import PermissionDenied, UserEmpty
 from zetcd.gateway import traffic_report
@@ -17,6 +17,7 @@ from zetcd.gateway.traffic import CALL_BYTES, Traffic
 from zetcd.health.flows import summed, total_of
 from zetcd.health.top import from_json
 from zetcd.messages.kv import PutRequest, RangeRequest, TxnRequest
+from zetcd.messages.node import AuthChanged, LeaderInfo, Role
 from zetcd.messages.top import MemberTraffic, TopAnswer, TopQuery, TopRequest
 
 
@@ -127,6 +128,17 @@ def test_top_is_for_administrators():
     stage = GuardedStage(*SCENE, GRANT, ENABLE)
     assert stage.refusal(TopRequest(), ALICE) is PermissionDenied
     assert stage.refusal(TopRequest(), BOB) is UserEmpty
+
+
+def test_top_waits_until_the_store_has_replayed_its_users():
+    stage = GuardedStage(*SCENE)
+    stage.step_node(LeaderInfo(TERM, NODE, Role.LEADER, serves_from=stage.index + 1))
+    request_id = stage.request(TopRequest(), BOB)
+    assert TopQuery() not in stage.turn().to_apply
+    stage.change(ENABLE)
+    stage.step_node(AuthChanged(stage.index))
+    stage.settle()
+    assert stage.error(request_id, BOB).number == UserEmpty.number
 
 
 def test_top_needs_no_leader_and_does_not_count_itself():
