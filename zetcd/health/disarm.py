@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from zetcd.health.evidence import Cause
 from zetcd.health.roster import Roster
 from zetcd.health.verdict import MemberHealth, MemberState
 from zetcd.messages.cluster import AlarmMember, AlarmType
@@ -31,14 +32,25 @@ def percent_used(member: MemberHealth) -> int:
     return (member.store_bytes or 0) * 100 // member.quota_bytes if member.quota_bytes else 0
 
 
+def refusal_of(member: MemberHealth, roster: Roster) -> str:
+    """Return why a member's store takes no put; empty = it does. Its file may be full far below the quota."""
+    report = roster.reports.get(member.id)
+    failures = () if report is None else report.condition.write_failures
+    return next((each.detail for each in failures if each.cause == Cause.QUOTA), "")
+
+
 def without_room(roster: Roster) -> list[MemberHealth]:
     """Return the members that are not known to have room. One that has never run has no store."""
     return [
         each
         for each in roster.members
-        if each.state is not MemberState.UNSTARTED
-        and not (each.answers and each.store_bytes and percent_used(each) < ROOM_PERCENT)
+        if each.state is not MemberState.UNSTARTED and not _has_room(each, roster)
     ]
+
+
+def _has_room(member: MemberHealth, roster: Roster) -> bool:
+    is_known = member.answers and bool(member.store_bytes)
+    return is_known and percent_used(member) < ROOM_PERCENT and not refusal_of(member, roster)
 
 
 class AutoDisarm:

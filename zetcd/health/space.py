@@ -9,12 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from zetcd.health.disarm import ROOM_PERCENT, nospace_alarms, percent_used, without_room
+from zetcd.health.disarm import ROOM_PERCENT, nospace_alarms, percent_used, refusal_of, without_room
 from zetcd.health.roster import Roster
 from zetcd.health.verdict import Finding, MemberHealth, Severity, Step
 from zetcd.health.words import counted, label, listed, mebibytes
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.health import StoreSpace
+from zetcd.messages.request_text import printable
 
 #: The codes of these findings.
 SPACE_CODES: Final = ("alarm-nospace", "space-low")
@@ -121,12 +122,17 @@ def _compaction(beginning: str) -> Step:
 def _alarm(roster: Roster) -> Finding:
     member = max(roster.members, key=percent_used)
     space = _space_of(member, roster)
-    if percent_used(member) < ROOM_PERCENT:
-        text = "The alarm NOSPACE is on, though every store that is known has room."
-        steps = _disarming(roster)
-    else:
+    refusing = next((each for each in roster.members if refusal_of(each, roster)), None)
+    if percent_used(member) >= ROOM_PERCENT:
         text = _joined("The alarm NOSPACE is on.", _usage(member, space))
         steps = _recovery(member, space, roster)
+    elif refusing is not None:
+        reason = printable(refusal_of(refusing, roster))
+        text = f"The alarm NOSPACE is on. The store of {label(refusing)} is full ({reason})."
+        steps = (Step("Once it has room, this says what is left to do:", _AGAIN.command),)
+    else:
+        text = "The alarm NOSPACE is on, though every store that is known has room."
+        steps = _disarming(roster)
     # To disarm would turn CORRUPT off, too; and under CORRUPT nothing can be deleted.
     is_corrupt = any(each.alarm is AlarmType.CORRUPT for each in roster.alarms)
     is_possible = roster.has_quorum and not is_corrupt
