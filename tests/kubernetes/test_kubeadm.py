@@ -117,7 +117,7 @@ def move(rig, names, old, new):
 
 def restore(rig, names, client):
     """Restore the end of the archive, once that has the last acknowledged write."""
-    shells, (stop, _, _, *start) = Shells(rig, names, ZETCD, ZETCD), PAGE["Move"]
+    shells, (stop, _, *start) = Shells(rig, names, ZETCD, ZETCD), PAGE["Move"]
     with archiving(rig) as await_key:
         shells.type(*PAGE["Prepare"], stop)
         await_key(f"/registry/configmaps/default/{client.acknowledged[-1].key}")
