@@ -35,16 +35,19 @@ def archives_in(store: ObjectStore, keys: Keys | None = None) -> list[Named]:
     return [each for archives in clusters.values() for each in _histories(archives)]
 
 
+def exact_name(archive: StoredArchive) -> str:
+    """Return what selects this archive alone, also after later histories of its cluster were added."""
+    return archive.name if archive.is_later_history else f"{archive.name}-{'0' * SHORT_DIGITS}"
+
+
 def _histories(archives: list[StoredArchive]) -> list[Named]:
     if len(archives) == 1:
         return [Named(archives[0].name, archives[0])]
     found = []
     for archive in archives:
         record = archive.records.history()
-        if archive.is_later_history:
-            found.append((record.began_ms if record else 0, Named(archive.name, archive)))
-        else:
-            found.append((-1, Named(f"{archive.name}-{'0' * SHORT_DIGITS}", archive)))
+        began = (record.began_ms if record else 0) if archive.is_later_history else -1
+        found.append((began, Named(exact_name(archive), archive)))
     return [named for _, named in sorted(found, key=lambda each: each[0])]
 
 
@@ -60,7 +63,8 @@ def selected(there: list[Named], url: str, cluster: str) -> list[Named]:
     found = [
         each
         for each in there
-        if not cluster or wanted in (each.name.lstrip("0"), f"{each.archive.cluster_id:x}")
+        if not cluster
+        or wanted in (exact_name(each.archive).lstrip("0"), f"{each.archive.cluster_id:x}")
     ]
     if not found:
         raise NotArchived(f"{url} has no archive of cluster {cluster}. It has:{_overview(there)}")

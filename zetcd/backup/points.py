@@ -27,7 +27,7 @@ class Target:
 
     revision: Revision | None = None
     wall_ms: int | None = None
-    #: With ``revision``: stop at this entry at the latest; 0 = right before the next revision.
+    #: Stop at this entry at the latest; with ``revision``, 0 = right before the next revision.
     index: Index = 0
 
 
@@ -60,6 +60,11 @@ def find(archive: StoredArchive, target: Target) -> RestorePoint:
         return _at_revision(archive, contents, target.revision, target.index)
     if target.wall_ms is not None:
         return _at_time(archive, contents, target.wall_ms)
+    if target.index:
+        if (found := route_to(contents, target.index)) is None:
+            there = ", ".join(f"{each.first} to {each.last}" for each in spans(contents))
+            raise NotArchived(f"the archive lacks entry {target.index}; it has: {there or 'none'}")
+        return RestorePoint(found, target.index)
     route = max(routes(contents), key=lambda each: (each.last, each.first), default=None)
     if route is None:
         raise NotArchived("the archive has no base backup yet")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -239,6 +240,11 @@ def export_command(source: Source, file: Path, **points: int | str | None) -> No
 @TO_REVISION
 @TO_TIME
 @TO_MARK
+@click.option(
+    "--to-entry",
+    type=REVISION,
+    help="Stop at this entry of the log. The first member's restore prints it for the others.",
+)
 @member_options
 @click.option(
     "--initial-cluster-token",
@@ -256,22 +262,27 @@ def restore_command(
     to_revision: int | None,
     to_time: str | None,
     to_mark: str | None,
+    to_entry: int | None,
     **member: object,
 ) -> None:
     """Make a data directory as it was at some revision or time, by default the last one.
 
-    It is for a new cluster. Do this for each of its members, with the same revision or time.
+    It is for a new cluster. Do this for each of its members, with the point that the first one prints.
     """
     from zetcd.archive.times import time_text  # noqa: PLC0415
+    from zetcd.backup.catalog import exact_name  # noqa: PLC0415
     from zetcd.backup.points import Target, find  # noqa: PLC0415
-    from zetcd.backup.restore import restore  # noqa: PLC0415
+    from zetcd.backup.restore import repeated_bump, restore  # noqa: PLC0415
 
     bump, is_above = bump_of(member), bool(member.pop("above_archive"))
     if is_above and not bump:
         raise InvalidArgument("--above-archive needs --bump-revision")
+    if to_entry and (to_time or to_mark):
+        raise InvalidArgument("--to-entry cannot be used together with --to-time or --to-mark")
     archive, above = _to_restore(source, is_above=is_above)
     points = {"to_revision": to_revision, "to_time": to_time, "to_mark": to_mark}
     target = target_of("to", points, archive)
+    target = replace(target, index=to_entry or target.index)
     point = find(archive, target)
     if not member["initial_cluster_token"]:
         member["initial_cluster_token"] = f"{archive.name}-{point.token}"
@@ -283,8 +294,13 @@ def restore_command(
         last_ms = archive.time_of(point.index, archive.contents())
         when = f"; its last change is from {time_text(last_ms)}" if last_ms else ""
         note(f"this is the end of the archive{when}")
-    if to_time is not None and len(config.initial_members()) > 1:
-        note("restore the other members with exactly that --to-time")
+    if len(config.initial_members()) > 1:
+        # While the archive is in use, its end, a recent time and its highest revision all move on.
+        same = f"--cluster {exact_name(archive)} --to-entry {point.index}"
+        same += "" if point.revision is None else f" --to-revision {point.revision}"
+        same += f" --bump-revision {repeated_bump(revision, bump, above)}" if is_above else ""
+        instead = " and --above-archive" if is_above else ""
+        note(f"give the other members this, in place of their point{instead}: {same}")
     click.echo(
         f"Restored revision {revision} into {config.data_dir}: member {config.member_id():x} of the new cluster "
         f"{config.cluster_id():x}\n{how_to_start(config, with_token=True)}",

@@ -235,3 +235,20 @@ def test_a_point_gets_a_name(archive: Path) -> None:
     assert at_name == at_revision
     missing = run("get", archive, "--to-mark", "after")
     assert (missing.exit_code, "no mark after" in missing.output) == (ExitCode.FAILED, True)
+
+
+def test_a_restore_names_its_exact_point_for_the_other_members(
+    archive: Path, tmp_path: Path
+) -> None:
+    def restore(name: str, *point: str) -> Result:
+        urls = {"a": "http://127.0.0.1:1", "b": "http://127.0.0.1:2"}
+        member = (f"--name={name}", f"--initial-advertise-peer-urls={urls[name]}")
+        members = ",".join(f"{key}={url}" for key, url in urls.items())
+        where = ("--from", archive, "--data-dir", tmp_path / name)
+        return run("restore", *where, *member, f"--initial-cluster={members}", *point)
+
+    point = f"--cluster {CLUSTER:016x}-{0:016} --to-entry"
+    assert f"{point} 11\n" in restore("a").output
+    assert "lacks entry 12; it has: 0 to 11" in restore("b", "--to-entry=12").output
+    assert "cannot be used together" in restore("b", "--to-entry=5", "--to-mark=a").output
+    assert f"{point} 5\n" in restore("b", *point.split(), "5").output
