@@ -1,3 +1,6 @@
+# What the objects are named after. Empty = the release, and RELEASE-zetcd-operator in a subchart.
+fullnameOverride: ""
+
 image:
   # Also the repository of the members' image, for each spec that names only a version.
   repository: localhost/zetcd
@@ -27,3 +30,9 @@ resources:
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+# Empty = the pods prefer different nodes.
+affinity: {}
+# Of the pod. Empty = user and group 65532, not root, and the runtime's seccomp profile.
+securityContext: {}

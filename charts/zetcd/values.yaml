@@ -1,4 +1,7 @@
-# docs/kubernetes.md explains these. Unknown keys are refused.
+# docs/kubernetes.md and docs/platforms.md explain these. Unknown keys are refused, except `enabled`, for a parent chart.
+
+# What the objects are named after. Empty = the release, and RELEASE-zetcd in a subchart. It cannot change later.
+fullnameOverride: ""
 
 # 1, 3, 5 or 7. It cannot change later.
 replicas: 3
@@ -17,7 +20,7 @@ storage:
   size: 12Gi
   # Empty = the default class. Never NFS.
   className: ""
-  # The data lives as long as its pod. If most pods go at once, it is lost. For tests and events.
+  # The data lives as long as its pod. If most pods go at once, all start again empty. For tests and events.
   ephemeral: false
 
 # Size of the store at which the alarm NOSPACE is raised. Empty = a sixth of storage.size, at most 8Gi.
@@ -27,18 +30,20 @@ quota: ""
 config: {}
 
 tls:
-  # Generated, Provided or Disabled. It cannot change to or from Disabled.
-  mode: Generated
+  # Managed, Provided or Disabled. It cannot change to or from Disabled.
+  mode: Managed
+  # Managed: let `helm template`, which cannot see the present authorities, make new ones. Never with Argo CD.
+  newAuthorities: false
   # Clients need a certificate.
   clientAuth: true
-  # Generated: further names and addresses at which clients reach the members.
+  # Managed: further names and addresses at which clients reach the members.
   extraNames: []
   extraAddresses: []
-  # Generated: how long certificates are valid. The authorities last ten years.
+  # Managed: how long certificates are valid. The authorities last ten years.
   days: 1825
-  # Generated: raise it to issue the certificates again. Members load them without a restart.
+  # Managed: raise it to issue the certificates again. Members load them without a restart.
   generation: 1
-  # Generated: another release in this namespace whose clients shall be accepted with the same certificate.
+  # Managed: another release in this namespace whose clients shall be accepted with the same certificate.
   clientAuthorityOf: ""
   # Provided: Secrets with ca.crt, tls.crt and tls.key, as cert-manager writes them.
   secrets:
@@ -49,37 +54,42 @@ tls:
 
 encryption:
   # Secret whose entry `keys` is the encryption-key-file. Restart the pods after a change.
-  keysSecret: ""
+  keys: {name: ""}
 
 native:
   # Secret with the entries `members.key` and `clients.pub`. It opens the native protocol on port 2382.
-  keysSecret: ""
+  keys: {name: ""}
 
 backup:
   # URL of the archive, such as s3://bucket/prod. Empty = no backup.
   to: ""
-  # Or a claim that all members can mount (ReadWriteMany). It appears as /backups: write that into `to`.
+  # Or a claim that all members can mount (ReadWriteMany). Then `to` is a directory on it, such as prod, which pods see as /backup/prod.
   claim: ""
   # Secret whose entries become variables, such as AWS_ACCESS_KEY_ID. The members do not get them.
-  credentialsSecret: ""
+  credentials: {name: ""}
   # Use the identity that the cloud gives pod.serviceAccountName.
   metadataCredentials: false
   # Public keys (age1...) for which the archive is encrypted.
   recipients: []
   # Secret whose entry `identity` has a secret key. An encrypted archive needs it for proofs and restores.
-  identitySecret: ""
+  identity: {name: ""}
   # Seconds after which a change is in the archive.
   every: 10
-  keep: 7d
+  # Every second of this time can be restored. Empty = nothing is deleted.
+  window: 168h
   keepDaily: 30
   # Empty = no proofs.
   proveEvery: 24h
+  # As long as these are unchanged, the member's limits apply, too.
   resources:
     requests: {cpu: 50m, memory: 128Mi}
 
+# No empty cluster is founded beside others in the archive, unless all are named here as `zetcd backup list` names them.
+foundBeside: []
+
 # Fills empty volumes, unless the cluster serves already. Remove it once the cluster does.
 restore:
-  # URL of an archive. The claim, credentials and identity are those of `backup`.
+  # URL of an archive, or its directory on the claim. The claim, credentials and identity are those of `backup`.
   archive: ""
   # At most one of these three. None = the end of the archive.
   revision: 0
@@ -107,6 +117,15 @@ pod:
   tolerations: []
   priorityClassName: ""
   serviceAccountName: ""
+  # These have Kubernetes' own types. The first two apply together with `spread`.
+  affinity: {}
+  topologySpreadConstraints: []
+  volumes: []
+  # Sidecars have restartPolicy: Always.
+  initContainers: []
+  # These two are for each of zetcd's containers.
+  volumeMounts: []
+  env: []
   # On OpenShift, set the three ids to null.
   securityContext:
     runAsNonRoot: true
@@ -118,6 +137,8 @@ pod:
 
 service:
   type: ClusterIP
+  # SingleStack, PreferDualStack or RequireDualStack, for both Services. Empty = the cluster's first family.
+  ipFamilyPolicy: ""
   annotations: {}
 
 networkPolicy:

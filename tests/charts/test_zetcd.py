@@ -62,8 +62,8 @@ MATRIX = {
 }
 
 
-def helm(*arguments, values):
-    command = ["helm", *arguments, str(CHART), "--namespace=team", "--values=-"]
+def helm(*arguments, values, chart=CHART, options=("--set=tls.newAuthorities=true",)):
+    command = ["helm", *arguments, str(chart), "--namespace=team", "--values=-", *options]
     return subprocess.run(
         command, input=json.dumps(values), capture_output=True, text=True, check=False
     )
@@ -71,9 +71,12 @@ def helm(*arguments, values):
 
 def render(**values):
     """Return the objects by kind and name."""
-    done = helm("template", "main", values=values)
+    return objects_of(helm("template", "main", values=values))
+
+
+def objects_of(done):
     assert done.returncode == 0, done.stderr
-    found = filter(None, yaml.safe_load_all(done.stdout))
+    found = filter(None, yaml.load_all(done.stdout, yaml.CSafeLoader))
     return {f"{each['kind']}/{each['metadata']['name']}": each for each in found}
 
 
@@ -179,6 +182,7 @@ def test_members_and_clients_have_different_authorities():
     assert read("client").subject.rfc4514_string() == "CN=root"
     names = read("server").extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     wanted = {"*.main-members.team.svc", "main.team.svc", "db.example.org", "192.0.2.1"}
+    wanted |= {"main.team.svc.cluster.local", "*.main-members.team.svc.cluster.local", "::1"}
     assert wanted <= {str(each.value) for each in names}
 
 
@@ -261,7 +265,8 @@ def test_texts_stay_texts():
         ({"config": {"a = 1\nb": 2}}, "does not match pattern"),
         ({"backup": {"to": "/backups"}}, "backup.to.*backup.claim"),
         ({"backup": {"to": "/backups/../tmp", "claim": "a"}}, "backup.to.*backup.claim"),
-        ({"backup": {"to": BUCKET, "recipients": [RECIPIENT]}}, "backup.identitySecret"),
+        ({"backup": {"to": BUCKET, "recipients": [RECIPIENT]}}, "backup.identity.name"),
+        ({"native": {"keys": {"name": "a"}, "keysSecret": "b"}}, "native.keys.name is .a., but"),
         ({"restore": {"archive": BUCKET, "revision": 2, "mark": "a"}}, "at most one"),
         ({"restore": {"archive": BUCKET, "time": "10 minutes ago"}}, "restore.time"),
         ({"restore": {"revision": 2}}, "either snapshot, or archive"),

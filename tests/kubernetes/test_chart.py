@@ -266,12 +266,54 @@ def test_one_member_without_tls_archives_its_last_write_and_takes_a_new_size(nam
 
 
 def test_an_archiver_that_exits_takes_no_member_out_of_service(namespace, image):
-    """It has no credentials."""
-    one = Release(namespace, image, replicas=1).install(backup={"to": "s3://bucket/prod"})
+    """It has no credentials. With such an archive no cluster would be founded."""
+    one = Release(namespace, image, replicas=1).install()
+    one.install(backup={"to": "s3://bucket/prod"})
     log = ("logs", "main-0", "--container=backup")
     until(lambda: namespace.kubectl(*log).count("AWS_ACCESS_KEY_ID") >= 2, "a second attempt")
     assert one.is_ready("main-0")
     assert namespace.get("pod", "main-0")["status"]["initContainerStatuses"][0]["restartCount"] == 0
+
+
+def test_no_cluster_is_founded_beside_an_archive_and_one_in_use_is_cloned(
+    main, namespace, image, writer, rig, nodes
+):
+    shared_claim(namespace)
+    backup = {"to": "prod", "claim": "backups", "every": 1}
+    main.install(backup=backup)
+    client = writer(main.endpoints, main.tls())
+    client.await_writes(20)
+    mark = ("zetcd", "backup", "mark", "/backup/prod", "written", "--wait=120s")
+    namespace.kubectl("exec", "main-0", "-c", "backup", "--", *mark)
+
+    def await_log(pod, text):
+        until(lambda: text in namespace.kubectl("logs", pod, "-c", "restore", check=False), text)
+
+    assert Release(namespace, image, "empty", 1).apply(backup=backup).returncode == 0
+    await_log("empty-0", "has an earlier cluster")
+
+    # One pod starts late, when the archive has another end.
+    copy, late = Release(namespace, image, "copy"), max(nodes)
+    values = {"backup": {"claim": "backups"}, "restore": {"archive": "prod"}}
+    rig.kubectl("cordon", late)
+    try:
+        assert copy.apply(**values).returncode == 0
+        client.await_writes(200)
+    finally:
+        rig.kubectl("uncordon", late)
+    copy.await_members()
+    first = client.acknowledged[0].key
+    assert first in copy.zetcdctl("get", first)
+
+
+def test_the_store_for_events_starts_again_after_two_pods_were_lost(namespace, image):
+    events = Release(namespace, image, "events").install(storage={"ephemeral": True})
+    # At once, so that neither is refilled before the other is lost.
+    namespace.kubectl("scale", "statefulset/events", "--replicas=1")
+    until(lambda: list(events.uids()) == ["events-0"], "the end of two pods")
+    namespace.kubectl("scale", "statefulset/events", "--replicas=3")
+    events.await_members()
+    assert events.zetcdctl("put", "key", "value") == "OK\n"
 
 
 def test_an_apiserver_keeps_its_events_in_the_second_store(namespace, image, rig, tmp_path):

@@ -1,8 +1,9 @@
-{{- $labels := dict "app.kubernetes.io/name" "zetcd-operator" "app.kubernetes.io/instance" .Release.Name }}
+{{- $name := include "zetcd-operator.name" . }}
+{{- $labels := dict "app.kubernetes.io/name" "zetcd-operator" "app.kubernetes.io/instance" $name }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ $name | quote }}
   labels: {{ toJson $labels }}
 spec:
   replicas: {{ .Values.replicas }}
@@ -10,9 +11,10 @@ spec:
     matchLabels: {{ toJson $labels }}
   template:
     metadata:
-      labels: {{ toJson $labels }}
+      labels: {{ merge (dict) $labels (.Values.podLabels | default dict) | toJson }}
+      annotations: {{ .Values.podAnnotations | default dict | toJson }}
     spec:
-      serviceAccountName: {{ .Release.Name | quote }}
+      serviceAccountName: {{ $name | quote }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
       priorityClassName: {{ .Values.priorityClassName | quote }}
@@ -23,6 +25,9 @@ spec:
         {{- range .Values.tolerations }}
         - {{ toJson . }}
         {{- end }}
+      {{- with .Values.affinity }}
+      affinity: {{ toJson . }}
+      {{- else }}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -31,11 +36,16 @@ spec:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
                   matchLabels: {{ toJson $labels }}
+      {{- end }}
+      {{- with .Values.securityContext }}
+      securityContext: {{ toJson . }}
+      {{- else }}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
+      {{- end }}
       containers:
         - name: operator
           image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}

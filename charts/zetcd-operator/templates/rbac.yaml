@@ -1,5 +1,5 @@
-{{- $name := .Release.Name }}
-{{- $global := printf "%s-%s" .Release.Namespace .Release.Name }}
+{{- $name := include "zetcd-operator.name" . }}
+{{- $global := printf "%s-%s" .Release.Namespace $name }}
 {{- $role := ternary "Role" "ClusterRole" .Values.ownNamespaceOnly }}
 apiVersion: v1
 kind: ServiceAccount

@@ -2,8 +2,8 @@
 
 {{- define "zetcd.checkValues" -}}
 {{- $v := .Values }}
-{{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" .Release.Name) }}
-  {{- fail (printf "the release name %q must begin with a letter, and have at most 40 letters, digits and hyphens" .Release.Name) }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" (include "zetcd.name" .)) }}
+  {{- fail (printf "the name %q must begin with a letter, and have at most 40 letters, digits and hyphens: change the release's name, or set fullnameOverride" (include "zetcd.name" .)) }}
 {{- end }}
 {{- $least := include "zetcd.quotaMebibytes" . | mul 5 }}
 {{- if gt $least (include "zetcd.mebibytes" $v.storage.size | int64) }}
@@ -18,12 +18,12 @@
   {{- end }}
 {{- end }}
 {{- range $field, $url := dict "backup.to" $v.backup.to "restore.archive" $v.restore.archive }}
-  {{- if and $url (not (regexMatch "^(s3|gs|az)://" $url)) (not (and $v.backup.claim (regexMatch "^/backups(/|$)" (clean $url)))) }}
-    {{- fail (printf "%s is %q: write a URL with s3://, gs:// or az://, or /backups together with backup.claim" $field $url) }}
+  {{- if and $url (not (regexMatch "^(s3|gs|az)://" $url)) (not (and $v.backup.claim (regexMatch "^/backups?(/|$)" (clean $url)))) }}
+    {{- fail (printf "%s is %q: write a URL with s3://, gs:// or az://, or a directory such as prod together with backup.claim" $field $url) }}
   {{- end }}
 {{- end }}
 {{- if and $v.backup.to $v.backup.recipients $v.backup.proveEvery (not $v.backup.identitySecret) }}
-  {{- fail "proofs of an encrypted archive need a secret key: set backup.identitySecret, or set backup.proveEvery to \"\"" }}
+  {{- fail "proofs of an encrypted archive need a secret key: set backup.identity.name, or set backup.proveEvery to \"\"" }}
 {{- end }}
 {{- $points := compact (list $v.restore.revision $v.restore.time $v.restore.mark) }}
 {{- if or (gt (len $points) 1) (and (or $points $v.restore.cluster) (not $v.restore.archive)) (and $v.restore.archive $v.restore.snapshot) }}
@@ -33,7 +33,10 @@
 
 {{/* The StatefulSet and the volumes remember the members, also after `helm uninstall`. */}}
 {{- define "zetcd.checkChanges" -}}
-{{- $name := .Release.Name }}
+{{- $name := include "zetcd.name" . }}
+{{- if and (ne $name .Release.Name) (include "zetcd.hasReleaseName" .) (not (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
+  {{- fail (printf "fullnameOverride is %q, but the members are named after %q, and another name would make an empty cluster: keep the name, or restore a backup into a new release" $name .Release.Name) }}
+{{- end }}
 {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name) }}
 {{- range list $set $claim }}

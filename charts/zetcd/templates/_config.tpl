@@ -12,7 +12,7 @@
   "initial-advertise-peer-urls" (include "zetcd.url" (list $ $pod 2380))
   "advertise-client-urls" (include "zetcd.url" (list $ $pod 2379))
   "initial-cluster" (include "zetcd.initialCluster" $)
-  "initial-cluster-token" $.Release.Name
+  "initial-cluster-token" (include "zetcd.name" $)
   "quota-backend-bytes" (include "zetcd.quotaMebibytes" $ | mul 1048576)
   "encryption-key-file" (empty $.Values.encryption.keysSecret | ternary "" "/etc/zetcd/encryption/keys")
   "peer-transport-security" dict

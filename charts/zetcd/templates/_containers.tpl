@@ -28,7 +28,13 @@ env:
 {{- if .Values.backup.metadataCredentials }}
 - {name: ZETCD_METADATA_CREDENTIALS, value: "1"}
 {{- end }}
+{{- range .Values.pod.env }}
+- {{ toJson . }}
+{{- end }}
 volumeMounts:
+{{- range .Values.pod.volumeMounts }}
+- {{ toJson . }}
+{{- end }}
 - {name: data, mountPath: /var/lib/zetcd}
 - {name: tmp, mountPath: /tmp}
 - {name: config, mountPath: /etc/zetcd/config, readOnly: true}
@@ -46,6 +52,7 @@ volumeMounts:
 {{- define "zetcd.archiveContainer" -}}
 {{ include "zetcd.container" . }}
 {{- if .Values.backup.claim }}
+- {name: backups, mountPath: /backup}
 - {name: backups, mountPath: /backups}
 {{- end }}
 {{- if .Values.backup.identitySecret }}
@@ -54,12 +61,48 @@ volumeMounts:
 {{- with .Values.backup.credentialsSecret }}
 envFrom: [{secretRef: {name: {{ quote . }}}}]
 {{- end }}
-resources: {{ toJson .Values.backup.resources }}
+{{- $resources := deepCopy .Values.backup.resources }}
+{{- /* A ResourceQuota on limits refuses a pod unless each container has them. */}}
+{{- if eq (toJson $resources) `{"requests":{"cpu":"50m","memory":"128Mi"}}` }}
+  {{- with pick ((include "zetcd.resources" . | fromYaml).limits | default dict) "cpu" "memory" }}
+    {{- $_ := set $resources "limits" . }}
+  {{- end }}
+{{- end }}
+resources: {{ toJson $resources }}
+{{- end }}
+
+{{- define "zetcd.resources" -}}
+{{- $limits := dict "memory" (printf "%sMi" (include "zetcd.memoryMebibytes" .)) }}
+{{- .Values.resources | default (dict "requests" (dict "cpu" "250m" "memory" "512Mi") "limits" $limits) | toJson }}
+{{- end }}
+
+{{/* Runs files/volume.py. Takes (list $ job snapshot), and ends within args. */}}
+{{- define "zetcd.volumeCommand" -}}
+{{- $ := first . }}
+{{- $members := dict }}
+{{- range include "zetcd.members" $ | splitList " " }}
+  {{- $_ := set $members . (printf "%s.%s:2381" . (include "zetcd.domain" $)) }}
+{{- end }}
+{{- $plan := dict "members" $members "archive" $.Values.backup.to "foundBeside" ($.Values.foundBeside | default list) "snapshot" (last .) -}}
+workingDir: /var/lib/zetcd
+command:
+{{- include "zetcd.literally" (list "python3" "-I" "-c" ($.Files.Get "files/volume.py") (index . 1)) }}
+args:
+- $(POD_NAME)
+{{- include "zetcd.literally" (list (toJson $plan)) }}
 {{- end }}
 
 {{- define "zetcd.memberContainer" -}}
 name: zetcd
-args: [supervise, "/etc/zetcd/config/$(POD_NAME).toml"]
+{{- /* With an archive or a restore, an empty cluster is not what is wanted. */}}
+{{- if and .Values.storage.ephemeral (not (or .Values.backup.to .Values.restore.archive .Values.restore.snapshot)) }}
+{{ include "zetcd.volumeCommand" (list . "supervise" "") }}
+- zetcd
+{{- else }}
+args:
+{{- end }}
+- supervise
+- /etc/zetcd/config/$(POD_NAME).toml
 {{ include "zetcd.container" . }}
 {{- if .Values.native.keysSecret }}
 - {name: native, mountPath: /etc/zetcd/native, readOnly: true}
@@ -71,13 +114,7 @@ ports:
 {{- if .Values.native.keysSecret }}
 - {name: native, containerPort: 2382}
 {{- end }}
-{{- if .Values.resources }}
-resources: {{ toJson .Values.resources }}
-{{- else }}
-resources:
-  requests: {cpu: 250m, memory: 512Mi}
-  limits: {memory: {{ include "zetcd.memoryMebibytes" . }}Mi}
-{{- end }}
+resources: {{ include "zetcd.resources" . }}
 # A start reads the whole log. /livez does not depend on the other members; /readyz does.
 startupProbe: {httpGet: {path: /livez, port: metrics}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 300}
 livenessProbe: {httpGet: {path: /livez, port: metrics}, periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 12}
@@ -106,28 +143,29 @@ args:
 {{ include "zetcd.archiveContainer" . }}
 {{- end }}
 
+{{/* Without `restore`, it only keeps the members from founding an empty cluster beside the archive of an earlier one. */}}
 {{- define "zetcd.restoreContainer" -}}
 {{- $restore := .Values.restore }}
-{{- $command := list "/var/lib/zetcd/snapshot.db" "zetcdutl" "snapshot" "restore" "/var/lib/zetcd/snapshot.db" }}
+{{- $snapshot := $restore.snapshot | ternary "/var/lib/zetcd/snapshot.db" "" }}
+{{- $command := list "zetcdutl" "snapshot" "restore" $snapshot }}
 {{- if $restore.archive }}
-  {{- $command = list "" "zetcd" "backup" "restore" (print "--from=" $restore.archive) "--above-archive" }}
+  {{- $command = list "zetcd" "backup" "restore" (print "--from=" $restore.archive) "--above-archive" }}
   {{- with $restore.revision }}{{ $command = append $command (printf "--to-revision=%d" (int64 .)) }}{{ end }}
   {{- with $restore.time }}{{ $command = append $command (print "--to-time=" .) }}{{ end }}
   {{- with $restore.mark }}{{ $command = append $command (print "--to-mark=" .) }}{{ end }}
   {{- with $restore.cluster }}{{ $command = append $command (print "--cluster=" .) }}{{ end }}
 {{- end -}}
 name: restore
-command:
-{{- include "zetcd.literally" (list "sh" "-c" (.Files.Get "files/restore.sh") "restore.sh") }}
-args:
-- {{ include "zetcd.serviceUrl" . }}
+{{ include "zetcd.volumeCommand" (list . "prepare" $snapshot) }}
+{{- if or $restore.archive $snapshot }}
 {{- include "zetcd.literally" $command }}
 - --name=$(POD_NAME)
 - --initial-advertise-peer-urls={{ include "zetcd.url" (list . "$(POD_NAME)" 2380) }}
 - --initial-cluster={{ include "zetcd.initialCluster" . }}
-- --initial-cluster-token={{ .Release.Name }}
+- --initial-cluster-token={{ include "zetcd.name" . }}
 # Clients may have seen later revisions than the backup has.
 - --bump-revision=1000000000
 - --mark-compacted
+{{- end }}
 {{ include "zetcd.archiveContainer" . }}
 {{- end }}

@@ -1,14 +1,45 @@
 {{/* Names, labels and sizes that several objects share. */}}
 
+{{/* Not empty if Helm can look objects up. A list is there even if the namespace is not. */}}
+{{- define "zetcd.seesCluster" -}}
+{{ if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}true{{ end }}
+{{- end }}
+
+{{/* Not empty if members of this chart have, or had, the name of the release. */}}
+{{- define "zetcd.hasReleaseName" -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" .Release.Name) }}
+{{- $chart := dig "metadata" "labels" "helm.sh/chart" "" $set }}
+{{- if dig "metadata" "annotations" "zetcd.dev/members" "" ($set | default $claim) }}
+  {{- if or (not $chart) (regexMatch (printf "^%s-[0-9]+[.]" .Chart.Name) $chart) }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* What all objects are named after. A subchart leaves the name of the release to its parent, unless it has it already. */}}
+{{- define "zetcd.name" -}}
+{{- if not (hasKey . "zetcdName") }}
+  {{- $name := .Values.fullnameOverride | default .Release.Name }}
+  {{- if and (contains "/charts/" .Template.BasePath) (not .Values.fullnameOverride) (not (include "zetcd.hasReleaseName" .)) }}
+    {{- /* Values with `enabled` are not those of the chart 0.3.0, which refused it and took the release's name. */}}
+    {{- $name = printf "%s-%s" .Release.Name (lower .Chart.Name) }}
+    {{- if not (or (hasKey .Values "enabled") (include "zetcd.seesCluster" .)) }}
+      {{- fail (printf "without a cluster Helm cannot see which name the members have: set fullnameOverride, to %q if the chart 0.3.0 has installed them, else for example to %q" .Release.Name $name) }}
+    {{- end }}
+  {{- end }}
+  {{- $_ := set . "zetcdName" $name }}
+{{- end }}
+{{- .zetcdName }}
+{{- end }}
+
 {{- define "zetcd.selector" -}}
 app.kubernetes.io/name: zetcd
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/instance: {{ include "zetcd.name" . | quote }}
 {{- end }}
 
 {{- define "zetcd.labels" -}}
 {{ include "zetcd.selector" . }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
+helm.sh/chart: {{ regexReplaceAll "[^A-Za-z0-9]+$" (printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63) "" }}
 {{- end }}
 
 {{- define "zetcd.image" -}}
@@ -21,7 +52,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 
 {{/* What follows a pod's name in its host name. */}}
 {{- define "zetcd.domain" -}}
-{{ .Release.Name }}-members.{{ .Release.Namespace }}.svc
+{{ include "zetcd.name" . }}-members.{{ .Release.Namespace }}.svc
 {{- end }}
 
 {{/* Takes (list $ pod port). */}}
@@ -30,12 +61,12 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 
 {{- define "zetcd.serviceUrl" -}}
-{{ include "zetcd.scheme" . }}://{{ .Release.Name }}.{{ .Release.Namespace }}.svc:2379
+{{ include "zetcd.scheme" . }}://{{ include "zetcd.name" . }}.{{ .Release.Namespace }}.svc:2379
 {{- end }}
 
 {{/* The names of the pods, with blanks between them. */}}
 {{- define "zetcd.members" -}}
-{{ range until (int .Values.replicas) }}{{ if . }} {{ end }}{{ $.Release.Name }}-{{ . }}{{ end }}
+{{ range until (int .Values.replicas) }}{{ if . }} {{ end }}{{ include "zetcd.name" $ }}-{{ . }}{{ end }}
 {{- end }}
 
 {{- define "zetcd.initialCluster" -}}
@@ -53,7 +84,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{/* Takes (list $ use), where use is peer, server or client. */}}
 {{- define "zetcd.secret" -}}
 {{ $tls := (first .).Values.tls -}}
-{{ eq $tls.mode "Provided" | ternary (get $tls.secrets (last .)) (printf "%s-%s" (first .).Release.Name (last .)) }}
+{{ eq $tls.mode "Provided" | ternary (get $tls.secrets (last .)) (printf "%s-%s" (include "zetcd.name" (first .)) (last .)) }}
 {{- end }}
 
 {{/* Takes a size such as 12Gi. */}}

@@ -1,10 +1,14 @@
+{{- include "zetcd.completeValues" . -}}
 {{- /*
 Two authorities, because every certificate of the clients' authority names a user.
 What exists is kept. Certificates are issued again only when their names, days or generation change.
 */}}
-{{- if eq .Values.tls.mode "Generated" }}
+{{- if eq .Values.tls.mode "Managed" }}
+{{- if not (or .Values.tls.newAuthorities (include "zetcd.seesCluster" .)) }}
+  {{- fail "tls.mode is Managed, but without a cluster Helm cannot see the certificate authorities, and each rendering would replace them. With Argo CD and other users of `helm template`, set tls.mode to Provided: see docs/platforms.md. To render once, for a new cluster, set tls.newAuthorities to true" }}
+{{- end }}
 {{- $tls := .Values.tls }}
-{{- $name := .Release.Name }}
+{{- $name := include "zetcd.name" . }}
 {{- $namespace := .Release.Namespace }}
 
 {{- $authorities := dict }}
@@ -13,8 +17,7 @@ What exists is kept. Certificates are issued again only when their names, days o
   {{- $found := (lookup "v1" "Secret" $namespace $secret).data }}
   {{- if $found }}
     {{- $_ := set $authorities $use (buildCustomCert (get $found "tls.crt") (get $found "tls.key")) }}
-  {{- else if and (ne $owner $name) (lookup "v1" "ConfigMap" $namespace "kube-root-ca.crt") }}
-    {{- /* Every namespace has that ConfigMap; `helm template` sees neither. */}}
+  {{- else if and (ne $owner $name) (include "zetcd.seesCluster" $) }}
     {{- fail (printf "tls.clientAuthorityOf is %q, but the Secret %s is missing: install that release first" $owner $secret) }}
   {{- else }}
     {{- $_ := set $authorities $use (genCAWithKey $secret 3650 (genPrivateKey "ecdsa")) }}
@@ -37,10 +40,11 @@ data:
 {{- end }}
 
 {{- $pods := printf "*.%s" (include "zetcd.domain" .) }}
-{{- $hosts := list $pods $name (printf "%s.%s" $name $namespace) (printf "%s.%s.svc" $name $namespace) "localhost" }}
+{{- $service := printf "%s.%s.svc" $name $namespace }}
+{{- $hosts := list $pods $name (printf "%s.%s" $name $namespace) $service (print $service ".cluster.local") (print $pods ".cluster.local") "localhost" }}
 {{- $wanted := dict
   "peer" (dict "by" "peer" "subject" (print $name "-peer") "names" (list $pods) "addresses" list)
-  "server" (dict "by" "client" "subject" (print $name "-server") "names" (concat $hosts $tls.extraNames) "addresses" (prepend $tls.extraAddresses "127.0.0.1"))
+  "server" (dict "by" "client" "subject" (print $name "-server") "names" (concat $hosts $tls.extraNames) "addresses" (concat (list "127.0.0.1" "::1") $tls.extraAddresses))
   "client" (dict "by" "client" "subject" "root" "names" list "addresses" list)
 }}
 {{- range $use, $each := $wanted }}

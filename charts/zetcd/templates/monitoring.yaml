@@ -1,12 +1,13 @@
+{{- include "zetcd.completeValues" . -}}
 {{- $monitoring := .Values.monitoring }}
 {{- $labels := merge (include "zetcd.labels" . | fromYaml) $monitoring.labels | toJson }}
 {{- /* The alerts count the members of one job, so each cluster has its own. */}}
-{{- $job := printf "%s/%s" .Release.Namespace .Release.Name }}
+{{- $job := printf "%s/%s" .Release.Namespace (include "zetcd.name" .) }}
 {{- if $monitoring.enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ include "zetcd.name" . | quote }}
   labels: {{ $labels }}
 spec:
   selector:
@@ -21,7 +22,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ include "zetcd.name" . | quote }}
   labels: {{ $labels }}
 spec:
   groups:
@@ -40,7 +41,7 @@ spec:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}-dashboard
+  name: {{ include "zetcd.name" . }}-dashboard
   labels:
     {{- include "zetcd.labels" . | nindent 4 }}
     grafana_dashboard: "1"

@@ -1,15 +1,16 @@
+{{- include "zetcd.completeValues" . -}}
 {{- if .Values.networkPolicy.enabled }}
 {{- $members := dict "matchLabels" (include "zetcd.selector" . | fromYaml) | toJson }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ include "zetcd.name" . | quote }}
   labels: {{- include "zetcd.labels" . | nindent 4 }}
 spec:
   podSelector: {{ $members }}
   policyTypes: [Ingress]
   ingress:
-  - {ports: [{port: 2379}, {port: 2380}], from: [{podSelector: {{ $members }}}]}
+  - {ports: [{port: 2379}, {port: 2380}, {port: 2381}], from: [{podSelector: {{ $members }}}]}
   {{- /* A rule with an empty `from` would admit everyone. */}}
   {{- with .Values.networkPolicy.allowFrom }}
   - {ports: [{port: 2379}{{ if $.Values.native.keysSecret }}, {port: 2382}{{ end }}], from: {{ toJson . }}}

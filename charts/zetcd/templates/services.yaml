@@ -1,12 +1,16 @@
+{{- include "zetcd.completeValues" . }}
 # For clients: the members that are ready.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ include "zetcd.name" . | quote }}
   labels: {{- include "zetcd.labels" . | nindent 4 }}
   annotations: {{ toJson .Values.service.annotations }}
 spec:
   type: {{ .Values.service.type }}
+  {{- with .Values.service.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
   selector: {{- include "zetcd.selector" . | nindent 4 }}
   ports:
   - {name: client, port: 2379, targetPort: client}
@@ -18,10 +22,13 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-members
+  name: {{ include "zetcd.name" . }}-members
   labels: {{- include "zetcd.labels" . | nindent 4 }}
 spec:
   clusterIP: None
+  {{- with .Values.service.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
   publishNotReadyAddresses: true
   selector: {{- include "zetcd.selector" . | nindent 4 }}
   ports:

@@ -1,3 +1,4 @@
+{{- include "zetcd.completeValues" . -}}
 {{- include "zetcd.checkValues" . }}
 {{- include "zetcd.checkChanges" . }}
 {{- $v := .Values }}
@@ -7,14 +8,14 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ include "zetcd.name" . | quote }}
   labels: {{- include "zetcd.labels" . | nindent 4 }}
   annotations:
     zetcd.dev/members: {{ include "zetcd.initialCluster" . }}
     zetcd.dev/storage: {{ include "zetcd.storage" . | quote }}
 spec:
   replicas: {{ $v.replicas }}
-  serviceName: {{ .Release.Name }}-members
+  serviceName: {{ include "zetcd.name" . }}-members
   # Founders wait for each other.
   podManagementPolicy: Parallel
   minReadySeconds: 10
@@ -46,26 +47,13 @@ spec:
       - name: {{ quote . }}
       {{- end }}
       {{- end }}
-      {{- $host := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector | toJson }}
-      {{- if eq $v.spread.hosts "Required" }}
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution: [{{ $host }}]
-      {{- else if eq $v.spread.hosts "Preferred" }}
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, podAffinityTerm: {{ $host }}}]
-      {{- end }}
-      {{- if ne $v.spread.zones "Disabled" }}
-      topologySpreadConstraints:
-      - topologyKey: topology.kubernetes.io/zone
-        maxSkew: 1
-        whenUnsatisfiable: {{ eq $v.spread.zones "Required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
-        labelSelector: {{ toJson $selector }}
+      {{- include "zetcd.placement" . | nindent 6 }}
+      {{- if or $restores $v.backup.to $v.pod.initContainers }}
+      initContainers:
+      {{- range $v.pod.initContainers }}
+      - {{ toJson . }}
       {{- end }}
       {{- if or $restores $v.backup.to }}
-      initContainers:
-      {{- if $restores }}
       - {{ include "zetcd.restoreContainer" . | indent 8 | trim }}
       {{- end }}
       {{- if $v.backup.to }}
@@ -92,6 +80,9 @@ spec:
       {{- if $secret }}
       - {name: {{ $volume }}, secret: {secretName: {{ quote $secret }}, defaultMode: 288}} # r--r-----
       {{- end }}
+      {{- end }}
+      {{- range $v.pod.volumes }}
+      - {{ toJson . }}
       {{- end }}
       {{- with $v.backup.claim }}
       - {name: backups, persistentVolumeClaim: {claimName: {{ quote . }}}}

@@ -1,0 +1,243 @@
+"""Decides what is on a member's volume, which is the working directory. It needs only what every image of zetcd has.
+
+    prepare POD PLAN [RESTORE-COMMAND...]    before the member starts: restore, wait, or leave the volume as it is
+    supervise POD PLAN COMMAND...            run a member without a volume, and empty it when most have lost their data
+
+PLAN is JSON. `members` has each pod's address for metrics, `archive` and `foundBeside` are the chart's `backup.to` and
+`foundBeside`, and `snapshot` is a file to wait for.
+"""
+
+import http.client
+import http.server
+import json
+import os
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import threading
+import time
+from pathlib import Path
+
+PAUSE_SECONDS = 3
+#: Checks in a row that must find most members without data. At a founding they are so for a moment.
+CHECKS = 10
+POINT = re.compile(r"--cluster [-0-9a-f]+ --to-entry \d+( --to-revision \d+)? --bump-revision \d+")
+
+
+def say(text):
+    print(text, flush=True)
+
+
+def ask(address, path):
+    """Return status and text of a pod's answer; 0 = there is none."""
+    connection = http.client.HTTPConnection(address, timeout=5)
+    try:
+        connection.request("GET", path)
+        response = connection.getresponse()
+        return response.status, response.read(1 << 20).decode(errors="replace")
+    except (OSError, http.client.HTTPException):
+        return 0, ""
+    finally:
+        connection.close()
+
+
+def remove(*names):
+    for path in map(Path, filter(None, names)):
+        shutil.rmtree(path) if path.is_dir() else path.unlink(missing_ok=True)
+
+
+class Volume:
+    def __init__(self, pod, plan):
+        self.pod, self.plan, self.members = pod, plan, plan["members"]
+        self.others = [address for name, address in self.members.items() if name != pod]
+
+    def leave_if_served(self):
+        if any(ask(each, "/readyz")[0] == 200 for each in self.others):
+            remove("restoring", "point", self.plan["snapshot"])
+            say("The cluster serves, and fills this member: nothing is restored.")
+            sys.exit(0)
+
+    def wait(self, obstacle):
+        """Return when `obstacle` returns no text."""
+        while True:
+            self.leave_if_served()
+            if not (text := obstacle()):
+                return
+            say(text)
+            time.sleep(PAUSE_SECONDS)
+
+    def prepare(self, command):
+        if Path("data/wal").is_dir():
+            say("This member has data: nothing is restored.")
+            return
+        if not command:
+            self.wait(self.earlier_clusters)
+            say("The archive has no cluster to continue: this member founds one with the others.")
+            return
+        if snapshot := self.plan["snapshot"]:
+            text = f"Waiting for {snapshot}; `helm get notes` shows how to copy it."
+            self.wait(lambda: not Path(snapshot).exists() and text)
+            restore(command)
+        elif self.pod == min(self.members):
+            self.restore_first(command)
+        else:
+            self.restore_as_the_first(command)
+        self.leave_if_served()
+        # Only now, so that an interrupted restore is not taken for data.
+        Path("restoring").rename("data")
+        remove("point", snapshot)
+        subprocess.run(["sync", "-f", "."], check=True)
+        say("The data is in place, and the member starts: there is nothing to type.")
+
+    def earlier_clusters(self):
+        """Return why no empty cluster may be founded."""
+        url = self.plan["archive"]
+        if url.startswith("/") and not Path(url).exists():
+            return ""
+        listed = subprocess.run(
+            ["zetcd", "backup", "list", url, "--json"], capture_output=True, text=True, check=False
+        )
+        if listed.returncode:
+            return (
+                f"Waiting until the archive shows whether it has a cluster: {listed.stderr.strip()}"
+            )
+        names = [each["name"] for each in json.loads(listed.stdout) if self.has_served(each)]
+        if set(names) <= set(self.plan["foundBeside"]):
+            return ""
+        return (
+            f"Waiting: this volume is empty, no member serves, and {url} has an earlier cluster. "
+            f"If all volumes are lost, set restore.archive, or foundBeside: {json.dumps(names)} to start empty. "
+            "Then upgrade the release, and delete its pods."
+        )
+
+    def has_served(self, archive):
+        """Return whether an archive has more than that of a founder that waits for this one: an entry for each member."""
+        if not archive["restorable"]:
+            return bool(archive["bases"] or archive["pieces"])
+        end = archive["restorable"][-1]
+        revision = max(end["first_revision"], end["last_revision"])
+        return revision > 1 or end["last_entry"] > len(self.members)
+
+    def restore_first(self, command):
+        """Choose the point, and offer it until all other members run. An archive that is in use has a new end soon."""
+        self.leave_if_served()
+        file = Path("point")
+        # Others may have the point of an attempt that was interrupted.
+        earlier, _, point = (file.read_text() if file.exists() else "").partition("\n")
+        point = restore(at(point if earlier == json.dumps(command) else "", command))
+        with file.with_suffix(".new").open("w") as new:
+            new.write(f"{json.dumps(command)}\n{point}")
+            new.flush()
+            os.fsync(new.fileno())
+        file.with_suffix(".new").rename(file)
+        offer(int(self.members[self.pod].rpartition(":")[2]), point)
+        text = "Waiting for the other pods to restore the same point."
+        self.wait(lambda: any(ask(each, "/livez")[0] != 200 for each in self.others) and text)
+
+    def restore_as_the_first(self, command):
+        first, points = min(self.members), []
+
+        def no_point():
+            status, text = ask(self.members[first], "/point")
+            # It is empty if the image is too old to name one.
+            if status == 200 and (not text or POINT.fullmatch(text)):
+                points.append(text)
+            return (
+                not points and f"Waiting for {first}, which restores first and chooses the point."
+            )
+
+        self.wait(no_point)
+        restore(at(points[0], command))
+
+    def has_lost_most(self):
+        """Return whether all members run, and most of them without data. No leader can then be elected again."""
+        recovering = 0
+        for address in self.members.values():
+            try:
+                verdict = json.loads(ask(address, "/health/cluster")[1])
+                states = {each["id"]: each["state"] for each in verdict["members"]}
+                recovering += states[verdict["seen_by"]] == "recovering"
+            except (ValueError, KeyError):
+                return False
+        return recovering > len(self.members) // 2
+
+    def supervise(self, command):
+        while True:
+            member = subprocess.Popen(command)
+            try:
+                checks = 0
+                while checks < CHECKS:
+                    try:
+                        code = member.wait(PAUSE_SECONDS)
+                        sys.exit(code if code >= 0 else 128 - code)
+                    except subprocess.TimeoutExpired:
+                        checks = checks + 1 if self.has_lost_most() else 0
+            finally:
+                member.terminate()
+                member.wait()
+            # Those without data too: they have heard of the former cluster, and would wait for it.
+            say(
+                "Most members have lost their data, and storage is ephemeral: this one starts again, empty."
+            )
+            remove("lost")
+            Path("data").rename("lost")
+            remove("lost")
+
+
+def at(point, command):
+    """Return the command for exactly this point."""
+    if not point:
+        return command
+    replaced = ("--to-", "--cluster=", "--above-archive", "--bump-revision=")
+    return [each for each in command if not each.startswith(replaced)] + point.split()
+
+
+def restore(command):
+    """Fill the directory `restoring`; return the options that name the point."""
+    remove("restoring")
+    point = ""
+    with subprocess.Popen(
+        [*command, "--data-dir=restoring"], stderr=subprocess.PIPE, text=True
+    ) as process:
+        for line in process.stderr:
+            say(line.rstrip())
+            point = found[0] if (found := POINT.search(line)) else point
+    if process.returncode:
+        sys.exit(process.returncode)
+    return point
+
+
+def offer(port, point):
+    """Answer /point until this process ends."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        timeout = 5
+
+        def do_GET(self):
+            self.send_response(200 if self.path == "/point" else 404)
+            self.send_header("Content-Length", str(len(point)))
+            self.end_headers()
+            self.wfile.write(point.encode())
+
+        def log_message(self, *_):
+            pass
+
+    both = (
+        {"family": socket.AF_INET6, "dualstack_ipv6": True} if socket.has_dualstack_ipv6() else {}
+    )
+    server = http.server.ThreadingHTTPServer(("", port), Handler, bind_and_activate=False)
+    server.socket.close()
+    server.socket = socket.create_server(("", port), **both)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+
+
+if __name__ == "__main__":
+    # The first process of a container gets no signal that it does not ask for.
+    signal.signal(
+        signal.SIGTERM,
+        lambda number, _: sys.exit(0 if sys.argv[1] == "supervise" else 128 + number),
+    )
+    getattr(Volume(sys.argv[2], json.loads(sys.argv[3])), sys.argv[1])(sys.argv[4:])

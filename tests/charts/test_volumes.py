@@ -1,0 +1,218 @@
+"""The commands of the rendered pods, as processes on loopback: what fills a volume, and what empties it."""
+
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+import httpx2
+import pytest
+
+from tests.charts.test_zetcd import containers_of, pod_of, render
+from tests.integration.cluster import wait_until
+from tests.ports import free_ports
+
+pytestmark = [pytest.mark.charts, pytest.mark.timeout(600)]
+
+PATIENCE_SECONDS = 180
+ENVIRONMENT = os.environ | {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+BACKUP = {"claim": "archive", "to": "prod"}
+
+
+def until(condition, what):
+    wait_until(condition, what, PATIENCE_SECONDS)
+
+
+class Pods:
+    """The pods of a release. Their paths are below a directory, and their ports on loopback."""
+
+    def __init__(self, directory):
+        self._directory, self._ports, self._processes = directory, free_ports(9), {}
+
+    def install(self, **values):
+        self._objects = render(tls={"mode": "Disabled"}, **values)
+        self.numbers = range(values.get("replicas", 3))
+
+    def _address(self, number, port):
+        return f"127.0.0.1:{self._ports[3 * int(number) + int(port) - 2379]}"
+
+    def volume(self, number):
+        return self._directory / f"main-{number}"
+
+    def _local(self, text, number):
+        text = text.replace("$(POD_NAME)", f"main-{number}").replace("$$", "$")
+        text = text.replace("0.0.0.0", f"main-{number}.main-members.team.svc")
+        text = re.sub(
+            r"main-(\d)\.main-members\.team\.svc:(\d+)", lambda e: self._address(*e.groups()), text
+        )
+        for old, new in {
+            "/var/lib/zetcd": self.volume(number),
+            "/etc/zetcd/config": self._directory,
+            "/backup/": f"{self._directory}/",
+            "PAUSE_SECONDS = 3": "PAUSE_SECONDS = 0.5",
+        }.items():
+            text = text.replace(old, str(new))
+        return text
+
+    def start(self, number, container, *more):
+        self.volume(number).mkdir(exist_ok=True)
+        config = pod_of(self._objects)["metadata"]["annotations"][f"zetcd.dev/main-{number}.toml"]
+        (self._directory / "next.toml").write_text(self._local(config, number))
+        (self._directory / "next.toml").rename(self._directory / f"main-{number}.toml")
+        found = containers_of(self._objects)[container]
+        command = [
+            self._local(e, number) for e in (*found.get("command", ["zetcd"]), *found["args"])
+        ]
+        with (self._directory / f"{container}-{number}.log").open("w") as log:
+            self._processes[number, container] = subprocess.Popen(
+                [*command, *more],
+                cwd=self.volume(number),
+                env=ENVIRONMENT,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
+
+    def log(self, number, container="restore"):
+        return (self._directory / f"{container}-{number}.log").read_text()
+
+    def await_log(self, number, text):
+        until(lambda: text in self.log(number), text)
+
+    def await_prepared(self, number):
+        assert self._processes[number, "restore"].wait(PATIENCE_SECONDS) == 0, self.log(number)
+
+    def run(self, number):
+        """Start a member and its archiver, as the kubelet does when the init container has ended."""
+        self.await_prepared(number)
+        self.start(number, "zetcd")
+        # Later than in a pod: an archiver that finds no log waits some seconds.
+        until((self.volume(number) / "data/wal").exists, "the log")
+        self.start(number, "backup")
+
+    def stop(self, number, container):
+        process = self._processes.pop((number, container))
+        process.terminate()
+        return process.wait(PATIENCE_SECONDS)
+
+    def lose(self, *numbers):
+        for key in [each for each in self._processes if each[0] in numbers]:
+            process = self._processes.pop(key)
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
+        for number in numbers:
+            shutil.rmtree(self.volume(number), ignore_errors=True)
+
+    def _is_ready(self, number):
+        with suppress(httpx2.HTTPError):
+            return httpx2.get(
+                f"http://{self._address(number, 2381)}/readyz", trust_env=False, verify=False
+            ).is_success
+        return False
+
+    def await_ready(self):
+        until(lambda: all(map(self._is_ready, self.numbers)), "all members")
+
+    def type(self, program, *arguments):
+        command = [program, *arguments, f"--endpoints=http://{self._address(0, 2379)}"]
+        variables = ENVIRONMENT | {"ETCDCTL_COMMAND_TIMEOUT": "60s", "ETCDCTL_DIAL_TIMEOUT": "60s"}
+        done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    def await_archived(self, mark):
+        archive = self._directory / "prod"
+        until(lambda: any(archive.glob("*/log/*.zlog")), "the archive")
+        self.type("zetcd", "backup", "mark", archive, mark, f"--wait={PATIENCE_SECONDS}s")
+
+
+@pytest.fixture
+def new_pods(tmp_path):
+    made = []
+
+    def make(name, **values):
+        (tmp_path / name).mkdir()
+        made.append(Pods(tmp_path / name))
+        made[-1].install(**values)
+        return made[-1]
+
+    yield make
+    for each in made:
+        each.lose(*range(3))
+
+
+def test_an_archive_is_restored_at_one_point_and_never_founded_beside(new_pods, tmp_path):
+    backup = BACKUP | {"every": 1, "proveEvery": ""}
+    live = new_pods("live", replicas=1, backup=backup)
+    live.start(0, "restore")
+    live.run(0)
+    live.await_ready()
+    live.type("zetcdctl", "put", "key", "first")
+    live.await_archived("first")
+
+    copy = new_pods("copy", backup=backup)
+    (tmp_path / "copy/prod").symlink_to(tmp_path / "live/prod")
+    copy.start(0, "restore")
+    copy.await_log(0, "to start empty")
+    names = json.loads(re.search(r"foundBeside: (\[.*\])", copy.log(0))[1])
+    assert copy.stop(0, "restore")
+    copy.install(backup=backup, foundBeside=names)
+    copy.start(0, "restore")
+    copy.await_prepared(0)
+
+    copy.install(backup=backup, restore={"archive": "prod"})
+    copy.start(1, "restore")
+    copy.start(0, "restore")
+    copy.run(1)
+    # The end moves on before the first pod restarts and the last one starts. A lease makes no revision.
+    live.type("zetcdctl", "lease", "grant", "600")
+    live.type("zetcdctl", "put", "key", "second")
+    live.await_archived("second")
+    live.lose(0)
+    copy.stop(0, "restore")
+    copy.start(0, "restore")
+    copy.start(2, "restore")
+    copy.run(2)
+    copy.run(0)
+    copy.await_ready()
+    assert copy.type("zetcdctl", "get", "key", "--print-value-only") == "first\n"
+
+    copy.lose(2)
+    copy.install(backup=backup)
+    copy.start(2, "restore")
+    copy.await_prepared(2)
+    assert "The cluster serves" in copy.log(2)
+
+
+def test_founders_that_start_early_do_not_make_the_last_one_wait(new_pods, tmp_path):
+    pods = new_pods("main", backup=BACKUP | {"every": 1, "proveEvery": ""})
+    for number in (0, 1):
+        pods.start(number, "restore")
+        pods.run(number)
+    until(lambda: any(tmp_path.glob("main/prod/*/base/*.checkpoint")), "their first base backup")
+    pods.start(2, "restore")
+    pods.run(2)
+    pods.await_ready()
+    assert "no cluster to continue" in pods.log(2)
+
+
+def test_ephemeral_members_start_again_when_most_have_lost_their_data(new_pods):
+    pods = new_pods("events", storage={"ephemeral": True})
+    for number in pods.numbers:
+        pods.start(number, "zetcd")
+    pods.await_ready()
+    pods.type("zetcdctl", "put", "key", "value")
+
+    for lost, left in (([2], "value\n"), ([1, 2], "")):
+        pods.lose(*lost)
+        for number in lost:
+            pods.start(number, "zetcd")
+        pods.await_ready()
+        assert pods.type("zetcdctl", "get", "key", "--print-value-only") == left
+    assert pods.stop(0, "zetcd") == 0
