@@ -127,7 +127,9 @@ class Volume:
         file = Path("point")
         # Others may have the point of an attempt that was interrupted.
         earlier, _, point = (file.read_text() if file.exists() else "").partition("\n")
-        point = restore(at(point if earlier == json.dumps(command) else "", command))
+        point = point if earlier == json.dumps(command) else ""
+        reached = restore(at(point, command))
+        point = point or reached
         with file.with_suffix(".new").open("w") as new:
             new.write(f"{json.dumps(command)}\n{point}")
             new.flush()
