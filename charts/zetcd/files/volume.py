@@ -22,7 +22,7 @@ import time
 from pathlib import Path
 
 PAUSE_SECONDS = 3
-#: Checks in a row that must find most members without data. At a founding they are so for a moment.
+#: Checks that must find most members without data. At a founding they are so for a moment.
 CHECKS = 10
 POINT = re.compile(r"--cluster [-0-9a-f]+ --to-entry \d+( --to-revision \d+)? --bump-revision \d+")
 
@@ -154,17 +154,21 @@ class Volume:
         self.wait(no_point)
         restore(at(points[0], command))
 
-    def has_lost_most(self):
-        """Return whether all members run, and most of them without data. No leader can then be elected again."""
-        recovering = 0
+    def counted(self, checks):
+        """Count a check in which all members run, and most of them without data: no leader can be elected again."""
+        empty = 0
         for address in self.members.values():
             try:
                 verdict = json.loads(ask(address, "/health/cluster")[1])
-                states = {each["id"]: each["state"] for each in verdict["members"]}
-                recovering += states[verdict["seen_by"]] == "recovering"
-            except (ValueError, KeyError):
-                return False
-        return recovering > len(self.members) // 2
+            except ValueError:
+                # It may just be starting again. Were the count reset, this member's turn might never come.
+                return checks
+            if verdict["leader"]:
+                return 0
+            # One that waits to be filled does not even know the members.
+            own = [each["state"] for each in verdict["members"] if each["id"] == verdict["seen_by"]]
+            empty += own in ([], ["recovering"])
+        return checks + 1 if empty > len(self.members) // 2 else 0
 
     def supervise(self, command):
         while True:
@@ -176,7 +180,7 @@ class Volume:
                         code = member.wait(PAUSE_SECONDS)
                         sys.exit(code if code >= 0 else 128 - code)
                     except subprocess.TimeoutExpired:
-                        checks = checks + 1 if self.has_lost_most() else 0
+                        checks = self.counted(checks)
             finally:
                 member.terminate()
                 member.wait()
