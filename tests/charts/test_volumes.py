@@ -11,10 +11,11 @@ from contextlib import suppress
 from pathlib import Path
 
 import httpx2
+import psutil
 import pytest
 
 from tests.charts.test_zetcd import containers_of, pod_of, render
-from tests.integration.cluster import wait_until
+from tests.integration.cluster import has_ended, wait_until
 from tests.ports import free_ports
 
 pytestmark = [pytest.mark.charts, pytest.mark.timeout(600)]
@@ -103,9 +104,13 @@ class Pods:
     def lose(self, *numbers):
         for key in [each for each in self._processes if each[0] in numbers]:
             process = self._processes.pop(key)
-            with suppress(ProcessLookupError):
+            children = []
+            with suppress(ProcessLookupError, psutil.NoSuchProcess):
+                children = psutil.Process(process.pid).children(recursive=True)
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait()
+            # They have ports and files.
+            until(lambda left=children: all(map(has_ended, left)), "the end of its processes")
         for number in numbers:
             shutil.rmtree(self.volume(number), ignore_errors=True)
 
