@@ -69,12 +69,16 @@ OPERATOR: Final = (
         '"trust the new authority, too", (*bundle.trusted, newest), issues=False',
         '"trust the new authority, too", (*bundle.trusted, newest), issues=True',
     ),
-    _bug(
-        "an old restore runs again",
-        "The claims do not list the restores, so a resource that is created again repeats its order.",
-        "rules/volumes.py",
-        '"restores": ",".join(record.restores),',
-        '"restores": "",',
+    Mutant(
+        "operator: the claims list no restores",
+        "A resource that is created again takes an old order for a new one.",
+        (Edit("zetcd/operator/rules/volumes.py", '",".join(record.restores),', '"",'),),
+        NamedTests(
+            (
+                "tests/unit/operator/test_gitops.py::test_a_lost_record_is_derived_from_the_claims_and_not_from_an_old_annotation",
+            ),
+            "while its volumes exist, their name shows an order to have run, too",
+        ),
     ),
     _bug(
         "founded beside the archive",

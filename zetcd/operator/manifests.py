@@ -77,7 +77,7 @@ if listed.returncode:
 found = [
     (max([part["last_time"] for part in each["restorable"]], default=""), each["name"])
     for each in json.loads(listed.stdout)
-    if each["bases"] or each["pieces"]
+    if each["bases"] or each["restorable"] or each["damage"]
 ]
 with open(result, "w") as file:
     json.dump({name: time for time, name in sorted(found)[-60:]}, file)
