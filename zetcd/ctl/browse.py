@@ -15,7 +15,7 @@ from zetcd.api.sizes import Largest
 from zetcd.ctl.cli import Cli, command, emit, raw_bytes
 from zetcd.ctl.du_text import du_lines, key_text, progress_text
 from zetcd.ctl.printer import unsupported
-from zetcd.ctl.status import POLL_SECONDS
+from zetcd.ctl.status import POLL_SECONDS, with_flags
 from zetcd.ctl.top import repeated_flags
 from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
 from zetcd.health.overview import Overview, from_json
@@ -78,7 +78,11 @@ def overview(cli: Cli) -> None:
             break
         time.sleep(POLL_SECONDS)
         found = _overview(cli)
-    emit(msgspec.json.encode(found) + b"\n" if is_json else overview_text(found).encode())
+    if is_json:
+        emit(msgspec.json.encode(found) + b"\n")
+        return
+    verdict = with_flags(found.verdict, repeated_flags(cli))
+    emit(overview_text(msgspec.structs.replace(found, verdict=verdict)).encode())
 
 
 def _overview(cli: Cli) -> Overview:

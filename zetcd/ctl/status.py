@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 import time
+from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import Final, NamedTuple
@@ -15,6 +16,7 @@ from zetcd.ctl.cli import Cli, command, duration, emit
 from zetcd.ctl.exits import Exit
 from zetcd.ctl.largest_prefixes import show_largest_prefixes
 from zetcd.ctl.printer import unsupported
+from zetcd.ctl.top import repeated_flags
 from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
 from zetcd.health import Finding, Severity, Status, Step, Verdict, most_informed, unknown
 from zetcd.health.text import verdict_text
@@ -73,6 +75,23 @@ def concluded(answers: list[EndpointAnswer]) -> Verdict:
     return unknown("No endpoint gave a verdict.", notes)
 
 
+def with_flags(verdict: Verdict, flags: Iterable[str]) -> Verdict:
+    """Return the verdict with these flags in its commands, which could otherwise reach another cluster."""
+    program = " ".join(["zetcdctl", *flags])
+
+    def changed(step: Step) -> Step:
+        text = step.text.replace("(zetcdctl ", f"({program} ")
+        first, space, rest = step.command.partition(" ")
+        typed = program + space + rest if first == "zetcdctl" else step.command
+        return msgspec.structs.replace(step, text=text, command=typed)
+
+    findings = tuple(
+        msgspec.structs.replace(each, steps=tuple(map(changed, each.steps)))
+        for each in verdict.findings
+    )
+    return msgspec.structs.replace(verdict, findings=findings)
+
+
 @command("status", short_help="Says whether writes work, how many members may fail, and what to do")
 @click.option(
     "--check",
@@ -96,7 +115,7 @@ def status(cli: Cli, *, check: bool, wait: float | None) -> int:
     if cli.flags.write_out == "json":
         emit(msgspec.json.encode(verdict) + b"\n")
     else:
-        emit(verdict_text(verdict).encode())
+        emit(verdict_text(with_flags(verdict, repeated_flags(cli))).encode())
     if check or wait is not None:
         return EXIT_CODES[verdict.status]
     if cli.flags.write_out != "json":
