@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Commands that messages, the console and the text of pages name, and that no block of the manual has.
 # An ordinary user of the group zetcd types them on node1 of the manual's cluster. Each must succeed.
 # tests/tidy/test_commands.py says which are missing.
@@ -24,7 +25,7 @@ zetcdutl hashkv saved.db
 lease=$(zetcdctl lease grant 600 | cut -d' ' -f2)
 revision=$(zetcdctl put /orders/1 book --lease "$lease" -w fields | sed -n 's/^"Revision" : //p')
 zetcdctl lease timetolive --keys "$lease" | says /orders/1
-(cd /etc/zetcd; zetcdctl --endpoints tcp://node2:2382 --cacert members.pub --cert alice.pub --key alice.key put --ttl 600 /orders/2 pen)
+(cd /etc/zetcd && zetcdctl --endpoints tcp://node2:2382 --cacert members.pub --cert alice.pub --key alice.key put --ttl 600 /orders/2 pen)
 zetcdctl children /orders/ | says /orders/2
 zetcdctl lease revoke "$lease"
 zetcdctl history /orders/1 | says created

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # As on_call.sh, for commands that need the files of a member or its archive: root types them on node1.
 
 zetcd config check --show /etc/zetcd/config.toml
