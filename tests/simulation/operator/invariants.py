@@ -57,6 +57,8 @@ def _copies(model: Model) -> int:
 def _is_ordered_to_stop(model: Model, seen: World) -> bool:
     """Return whether the served history is to end: by hibernation, or by a restore that the user has asked for."""
     record = model.record or seen.record
+    if not record.founded and not any(map(model.has_served_data, model.claims.values())):
+        return True  # The user has deleted the volumes of an earlier resource, to start empty.
     return seen.record.accepted.hibernated or bool(record.survivor) or _is_replaced(model, record)
 
 
