@@ -1,12 +1,21 @@
-"""Shows the logs of the nodes of a test that failed."""
+"""Shows the logs of the nodes of a test that failed, and lets the commands of a test hear Ctrl-C."""
 
 from __future__ import annotations
 
-from collections.abc import Generator
+import signal
+from collections.abc import Generator, Iterator
 
 import pytest
 
 from tests.integration.cluster import Cluster, Node
+
+
+@pytest.fixture(scope="module")
+def sigint_is_heard() -> Iterator[None]:
+    """Let children end by SIGINT, even if the tests run in the background of a shell."""
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield
+    signal.signal(signal.SIGINT, before)
 
 
 @pytest.hookimpl(wrapper=True)

@@ -22,7 +22,7 @@ from zetcd.client.requests import delete, put
 from zetcd.ctl.main import run
 from zetcd.ctl.quick_get import quick_get
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("sigint_is_heard")]
 
 _COMMAND: Final = [sys.executable, "-m", "zetcd.ctl.main"]
 
@@ -102,14 +102,6 @@ class Running:
         self._process.kill()
         self._process.wait()
         self._reader.join()
-
-
-@pytest.fixture(scope="module", autouse=True)
-def sigint_is_heard() -> Iterator[None]:
-    """Let children end by SIGINT, even if the tests run in the background of a shell."""
-    before = signal.signal(signal.SIGINT, signal.default_int_handler)
-    yield
-    signal.signal(signal.SIGINT, before)
 
 
 @pytest.fixture(scope="module")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import signal
+import socket
 import subprocess
 import sys
 from contextlib import closing
@@ -25,10 +26,12 @@ def ask(port, method, path, body=None):
         return answer.status, answer.read()
 
 
+@pytest.mark.usefixtures("sigint_is_heard")
 def test_requests_reach_the_member_that_is_up(tmp_path):
-    with Cluster(tmp_path, size=1) as cluster:
+    with Cluster(tmp_path, size=1) as cluster, socket.create_server(("127.0.0.1", 0)) as silent:
         (node,), (unused,) = cluster.nodes, free_ports(1)
-        endpoints = f"--endpoints=http://127.0.0.1:{unused},http://127.0.0.1:{node.client_port}"
+        ports = (unused, silent.getsockname()[1], node.client_port)
+        endpoints = "--endpoints=" + ",".join(f"http://127.0.0.1:{each}" for each in ports)
         command = [sys.executable, "-m", "zetcd.ctl.main", endpoints, "console", "--port=0"]
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
             try:
@@ -42,6 +45,7 @@ def test_requests_reach_the_member_that_is_up(tmp_path):
                 for path in ("/console/", f"{prefix[:-1]}./console/", f"{prefix}/metrics"):
                     assert ask(port, "GET", path)[0] == 404
                 node.stop()
+                silent.close()
                 assert ask(port, "GET", f"{prefix}/console/")[0] == 502
                 process.send_signal(signal.SIGINT)
                 assert process.wait(PATIENCE_SECONDS) == 5

@@ -77,18 +77,27 @@ class _Proxy:
 
     async def _check(self) -> None:
         """Fail now, and not in the browser, unless a member serves the page."""
-        member, (reader, writer) = await self._connect()
-        request = h11.Request(method="GET", target="/console/", headers=[("host", _HOST)])
-        status = b""
-        with closing(writer), suppress(OSError):
-            writer.write(_head(request, request.target, member))
-            status = await asyncio.wait_for(reader.readline(), self._seconds)
-        if not status.startswith(b"HTTP/"):
+        for _ in self._members:
+            member, status = await self._page_status()
+            if status.startswith(b"HTTP/"):
+                break
+            # A paused member accepts connections, too.
+            self._members.sort(key=member.__eq__)
+        else:
             advice = "check its scheme, --cert and --key"
             raise CtlError(f"{member} does not answer: {advice}", Exit.BAD_CONNECTION)
         if status.split()[1:2] != [b"200"]:
             answer = status.decode("latin-1").strip()
             raise CtlError(f"{member} answers {answer!r}: check its setting console")
+
+    async def _page_status(self) -> tuple[WebAddress, bytes]:
+        """Return the first member that accepts a connection, and the first line of its page, if any."""
+        member, (reader, writer) = await self._connect()
+        request = h11.Request(method="GET", target="/console/", headers=[("host", _HOST)])
+        with closing(writer), suppress(OSError):
+            writer.write(_head(request, request.target, member))
+            return member, await asyncio.wait_for(reader.readline(), self._seconds)
+        return member, b""
 
     async def _connect(self) -> tuple[WebAddress, Streams]:
         """Return the first member that accepts a connection."""
