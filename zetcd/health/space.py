@@ -167,6 +167,6 @@ def _recovery(member: MemberHealth, space: StoreSpace, roster: Roster) -> tuple[
             steps.append(_compaction("For a little room, discard"))
     if percent_used(member) <= 100 - 2 * _WORTH_PERCENT:
         steps.append(Step("To write into the room that is left, turn the alarm off:", _DISARM))
-    if _disarms_itself(roster):
+    if _disarms_itself(roster) and all(each.answers for each in without_room(roster)):
         steps.append(Step(f"The alarm goes off by itself below {ROOM_PERCENT} % on every member."))
     return (*steps, _AGAIN)
