@@ -23,7 +23,7 @@ def drain(run, name):
 
 def kubelet_evicts(run, name):
     run.model.processes.pop(run.model.pods[name].uid, None)
-    run.model.change(name, is_finished=True, is_running=False, exit_code=137)
+    run.model.change(name, is_finished=True, is_running=False, is_ready=False, exit_code=137)
 
 
 def _require_a_trace(model, claim):
@@ -105,6 +105,7 @@ def _whole(run):
 
 
 def add_by_hand(run):
+    require(not run.late, "zetcd would refuse the learner of a late call, and the model does not")
     history = _whole(run)
     require(len(history.voters) == len(history.members) >= 3, "too many learners")
     add_member(run.model, history, "https://elsewhere:2380", is_learner=run.random.random() < 0.5)

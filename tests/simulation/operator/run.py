@@ -129,6 +129,8 @@ class Run:
         text, choices = self.status.get("next", ""), self.status.get("recoveryChoices", ())
         if commands := [each["command"] for each in choices if " -p " in each.get("command", "")]:
             self.type_command(self.random.choice(commands))
+        elif "bring back" in str(choices):
+            faults.nodes_return(self)
         elif "delete the resource" in str(choices):
             self.order_restore()
         elif " of an earlier " in text and " To " in text:

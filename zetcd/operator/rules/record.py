@@ -43,7 +43,12 @@ def accepted(world: World, refusal: SpecRefusal | None) -> Record | None:
     record = recalled(world)
     if refusal is not None or (record is not None and world.spec.paused):
         return record
-    return replace(record or _first_record(world), accepted=world.spec)
+    record = record or _first_record(world)
+    old, new = record.accepted.restore, world.spec.restore
+    if old and new and not record.founded and old.id not in (new.id, *record.restores):
+        # It may have been held back as an old order, and must not run when its manifest is applied again.
+        record = replace(record, restores=(old.id, *record.restores), skipped=old.id)
+    return replace(record, accepted=world.spec)
 
 
 def recalled(world: World) -> Record | None:
