@@ -77,13 +77,14 @@ class _Proxy:
 
     async def _check(self) -> None:
         """Fail now, and not in the browser, unless a member serves the page."""
-        for _ in self._members:
-            member, status = await self._page_status()
+        member, status = await self._page_status()
+        for _ in range(len(self._members) - 1):
             if status.startswith(b"HTTP/"):
                 break
             # A paused member accepts connections, too.
             self._members.sort(key=member.__eq__)
-        else:
+            member, status = await self._page_status()
+        if not status.startswith(b"HTTP/"):
             advice = "check its scheme, --cert and --key"
             raise CtlError(f"{member} does not answer: {advice}", Exit.BAD_CONNECTION)
         if status.split()[1:2] != [b"200"]:
