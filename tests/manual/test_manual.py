@@ -56,10 +56,11 @@ def type_in_checkout(cluster: dict[str, Machine], script: str) -> None:
         deliver(cluster, folder)
 
 
-def advice(machine: Machine, code: str) -> list[str]:
-    """Wait for a finding of the verdict, and return its commands."""
+def advice(machine: Machine, code: str, command: str) -> list[str]:
+    """Wait for a finding and a command, since a verdict knows less at first; return the finding's commands."""
     said = machine.run(f"""
-until zetcdctl status -w json >/tmp/verdict && grep -q '"{code}"' /tmp/verdict; do sleep 0.2; done
+has() {{ grep -q "\\"$1\\"" /tmp/verdict; }}
+until zetcdctl status -w json >/tmp/verdict && has {code} && has '{command}'; do sleep 0.2; done
 cat /tmp/verdict""")
     finding = next(each for each in json.loads(said)["findings"] if each["code"] == code)
     return [step["command"] for step in finding["steps"] if step["command"]]
@@ -78,8 +79,9 @@ def wait_for_the_archive(cluster: dict[str, Machine]) -> None:
 def lose_the_fourth_member(cluster: dict[str, Machine]) -> None:
     """Stop the member that was added, and read its log as the verdict advises."""
     cluster["node4"].run("systemctl stop zetcd")
-    start, read_log, replace = advice(cluster["node1"], "member-missing")
-    assert (start, replace) == ("systemctl start zetcd", "zetcdctl member replace node4")
+    replace = "zetcdctl member replace node4"
+    start, read_log, last = advice(cluster["node1"], "member-missing", replace)
+    assert (start, last) == ("systemctl start zetcd", replace)
     assert "node4" in cluster["node4"].run(read_log)
 
 
@@ -88,7 +90,8 @@ def lose_two_machines(cluster: dict[str, Machine]) -> None:
     cluster["node1"].run("zetcdctl member replace node3 --even-if-running --no-wait")
     for name in MEMBERS[1:]:
         cluster[name].run("systemctl stop zetcd; rm -r /var/lib/zetcd/data")
-    assert advice(cluster["node1"], "no-quorum") == ["systemctl start zetcd"]
+    start = "systemctl start zetcd"
+    assert advice(cluster["node1"], "no-quorum", start) == [start]
 
 
 def fill_the_store(cluster: dict[str, Machine]) -> None:
