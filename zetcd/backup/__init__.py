@@ -9,7 +9,7 @@ How it works
 Files
     archiver     one log into one archive, step by step     run          ``run``: pauses, signals, log
     repository   one cluster's objects in an object store   stores       directories, buckets, encrypted files
-    join         makes few segments of many
+    join         makes few segments of many                 polls        asks the member every second
     base_backup  ``now``: a base backup from the archive
     replay       a store as it was                          restore      ``restore``: a new cluster at some point
     listing      ``list``: what can be restored             verify       ``verify``: reads and executes everything

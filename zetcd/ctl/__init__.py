@@ -14,13 +14,14 @@ How it works
 
 Commands
     `keys` has put, get, del and compaction. `txn`, `watch`, `lease`, `lock`, `member`, `endpoint`, `alarm`, `defrag`,
-    `snapshot`, `check`, `user`, `role`, `limit`, `auth` and `status` have the commands of their names.
+    `snapshot`, `check`, `user`, `role`, `limit`, `auth`, `top` and `status` have the commands of their names.
     `replace` has member replace, `mirror` make-mirror, `browse` overview, children, history and du (with `du_text`),
     `downgrade` the way back to the previous release, `console` the way into the console,
     and `about` version, help and completion.
 
 Files
     `groups` finds the command by an unambiguous beginning. `txn_syntax` reads interactive transactions.
+    `largest_prefixes` lists what fills the store below a verdict about space.
     `password` asks for passwords, `secrecy` hides them.
     `go_text` writes numbers and strings as Go does, and `exits` has the exit codes.
 

@@ -44,6 +44,9 @@ Files
     quota             refuses what a full store cannot take
     fencing           secrets of sessions, ids of their writes
     gate              holds what the member may not answer yet; confirms refusals
+    write_check       whether clients can write, by their outcomes or by a probe
+    traffic           samples calls for ``top``       traffic_report    sums the samples up
+    top_requests      answers ``top``
     timeouts          ends requests whose time is up
     leader_absence    ends streams that want a leader
     reads             the steps of each kind of read  read_queue        whose step is next

@@ -14,6 +14,7 @@ Files
     client_listeners  sockets of the etcd API       processes    forking, signals
     listening         whether a port is free        tls          certificates and encryption
     sockets           the ZeroMQ calls of a turn
+    listener_check    whether a process can take new clients
     flood_gate        makes new connections wait while a socket's queues take much memory
     jwt_keys          tokens that are signed with keys in files
     native_connections  which connection a native client's routing id belongs to

@@ -5,7 +5,8 @@ How it works
     actor, `restart_policy` decides what happens after a death, and `shutdown_plan` in which order a node stops.
     `control` answers questions about the node in the shape of `node_status`, and `status_query` asks them.
     `metrics` has what it measures, and `health` is its part of the verdict on the cluster.
-    `overview` keeps the last hour for the console.
+    `evidence` notes failing writes and the archiver for it, and `service` how the member is run.
+    `overview` keeps the last hour for the console. `traffic` collects what ``top`` shows.
 
     The two that decide are pure: time is an argument.
 """
