@@ -12,13 +12,13 @@ import urllib.request
 import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, client_of, wait_until
-from tests.integration.test_zetcdctl import Control, sigint_is_heard  # noqa: F401 - a fixture
+from tests.integration.test_zetcdctl import Control
 from zetcd import __version__
 from zetcd.client import Client
 from zetcd.commands.status import usual_replies
 from zetcd.messages.cluster import HealthRequest, HealthResponse
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("sigint_is_heard")]
 
 
 @pytest.fixture
