@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from zetcd.client import Client
 from zetcd.ctl.cli import Cli, command, emit, environment
+from zetcd.ctl.du_text import size_text
 from zetcd.ctl.printer import unsupported
 from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
 from zetcd.health.text import table
@@ -146,14 +147,9 @@ def _cells(name: str, row: Row, seconds: int) -> tuple[str, ...]:
         name,
         f"{'~' * row.is_estimated}{row.calls:,}",
         f"{rate:,.{int(rate < 10)}f}",
-        _size(row.received_bytes),
-        _size(row.sent_bytes),
+        size_text(row.received_bytes),
+        size_text(row.sent_bytes),
         f"{row.watchers:,}",
-        _size(row.backlog_bytes),
+        size_text(row.backlog_bytes),
         f"{row.revisions_behind:,}",
     )
-
-
-def _size(size: int) -> str:
-    power = min(4, max(0, size.bit_length() - 1) // 10)
-    return f"{size / 1024**power:.1f} {' KMGT'[power]}iB" if power else f"{size} B"
