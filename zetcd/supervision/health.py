@@ -96,8 +96,9 @@ class NodeHealth:
             archive=self.archiver.condition(lag, now),
             service=self._service,
             space=self._space(samples),
+            wants_traffic=traffic[0],
+            traffic=traffic[1],
         )
-        condition = replace(condition, wants_traffic=traffic[0], traffic=traffic[1])
         self._view = (replace(view, own=replace(view.own, condition=condition)), now)
         return None if condition == view.own.condition else condition
 

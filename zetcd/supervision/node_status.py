@@ -21,7 +21,7 @@ class ControlRequest(msgspec.Struct, frozen=True):
     """A question to a supervisor."""
 
     command: str
-    #: From ``zetcd backup run``, which so shows that it runs: its ``--every``.
+    #: The ``--every`` of the archiver that asks, which tells the member that it runs; 0 = another caller.
     archives_every: float = 0.0
 
 
