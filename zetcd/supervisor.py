@@ -26,6 +26,7 @@ from zetcd.actors.apply.store_failures import distrust_store, note_death
 from zetcd.config import Config
 from zetcd.errors import ExitCode
 from zetcd.messages.codec import UnionDecoder
+from zetcd.messages.damage import DamageFound
 from zetcd.messages.health import ClusterView
 from zetcd.messages.node import (
     ActorGone,
@@ -66,6 +67,7 @@ from zetcd.telemetry import log as telemetry
 _Inbox = (
     Hello
     | ActorReport
+    | DamageFound
     | Drained
     | LeaderInfo
     | FiguresRequest
@@ -224,6 +226,8 @@ class Supervisor:
                 self._traffic.reported(sender, message, now)
             elif isinstance(message, NamesWanted):
                 self._look_up(message)
+            elif isinstance(message, DamageFound):
+                self._log.error("damage found", part=message.part.value, reason=message.reason)
         for gateway, due in self._traffic.take(now):
             self._mailbox.send(gateway, due)
         for answer in self._names.answers():

@@ -13,6 +13,7 @@ from typing import Final
 from zetcd.config import Config
 from zetcd.errors import ExitCode
 from zetcd.messages.base import Message
+from zetcd.messages.damage import DamageFound
 from zetcd.messages.node import ActorReport, ActorRole, Drained, Figure, Hello, Shutdown
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.mailbox import Address, Mailbox
@@ -109,6 +110,10 @@ class Actor:
         is_due = now >= self._quiet_until or report != self._reported
         if is_due and self.mailbox.send(SUPERVISOR, report):
             self._reported, self._quiet_until = report, now + self.quiet_seconds
+
+    def report_damage(self, damage: DamageFound) -> None:
+        """Tell the supervisor of a damaged file; it ends the actors that must not continue."""
+        self.mailbox.send(SUPERVISOR, damage)
 
     def become_ready(self) -> None:
         """Report readiness at once instead of at the next interval."""

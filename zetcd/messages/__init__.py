@@ -29,13 +29,14 @@ The map (sender → receiver: messages)
     gateway ↔ supervisor  OverviewQuery; OverviewAnswer
     gateway ↔ supervisor  TopQuery, GatewayTraffic; TopAnswer, TrafficQuery
     raft    → everybody   LeaderInfo
+    everybody → supervisor  DamageFound
     everybody ↔ supervisor  ActorReport, Drained; Shutdown, ActorGone
 
     `docs/internals/messages.md` says for each what order, durability and loss it promises.
 
 Files
     A module for each family: `client`, `kv`, `lease`, `watch`, `auth`, `limits`, `cluster`, `raft`, `storage`,
-    `fence`, `snapshot`, `node`, `health`, `browse`, `top`.
+    `damage`, `fence`, `snapshot`, `node`, `health`, `browse`, `top`.
     `base` has the shape that all share, `codec` the registry of tags, and
     `request_text` shows a request in a log without its values.
 
