@@ -28,6 +28,7 @@ _LAZY_COMMANDS: Final = {
     "check": ("zetcd.commands.check", "check_command"),
     "etcd": ("zetcd.commands.etcd.command", "etcd_command"),
     "operator": ("zetcd.commands.operator", "operator_command"),
+    "standby": ("zetcd.commands.standby.commands", "standby_group"),
     "status": ("zetcd.commands.status", "status_command"),
     "wal": ("zetcd.commands.wal_dump", "wal_group"),
 }

@@ -1,0 +1,313 @@
+"""A real etcd of one or three members, with TLS and users if asked for, and a standby seeded from it.
+
+    with Etcd(tmp_path / "etcd", size=3, is_secure=True) as etcd, Standby(tmp_path / "zetcd", etcd) as standby:
+        etcd.client.put(b"k", b"v")
+        standby.wait_caught_up()
+
+``$ZETCD_TEST_ETCD`` names another etcd than the pinned one.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from bench.peers.build import BuildUnavailable, build_program
+from tests.certificates import Authority
+from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
+from tests.logs import whole_lines
+from tests.ports import free_ports
+from zetcd.client import Client, ClientOptions
+from zetcd.client.web import TlsOptions
+from zetcd.errors import ZetcdError
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.standby.source import Source, SourceError, SourceOptions
+from zetcd.utl.main import run as zetcdutl
+
+PASSWORD = "the password of root"
+
+
+def etcd_program():
+    try:
+        return os.environ.get("ZETCD_TEST_ETCD") or build_program("etcd")
+    except BuildUnavailable as error:
+        pytest.skip(str(error))
+
+
+class Process:
+    """A program that a test starts and kills, with its log in a file."""
+
+    def __init__(self, log_path):
+        self.log_path = log_path
+        self.process = None
+
+    def run(self, *command):
+        assert self.process is None
+        self.log_path.parent.mkdir(parents=True, exist_ok=True)
+        with self.log_path.open("ab") as log:
+            self.process = subprocess.Popen(
+                [str(each) for each in command], stdin=subprocess.DEVNULL, stdout=log, stderr=log
+            )
+
+    def kill(self):
+        if self.process is not None:
+            self.process.kill()
+            self.process.wait()
+            self.process = None
+
+    def log(self):
+        return whole_lines(self.log_path)
+
+
+class EtcdMember(Process):
+    """Advertises `client_port`; listens there, or on `hidden_port` behind a standby."""
+
+    def __init__(self, etcd, name):
+        super().__init__(etcd.directory / f"{name}.log")
+        self.etcd, self.name = etcd, name
+        self.client_port, self.hidden_port, self.peer_port = free_ports(3)
+        self.url = f"{etcd.scheme}://127.0.0.1:{self.client_port}"
+        self.hidden_url = f"{etcd.scheme}://127.0.0.1:{self.hidden_port}"
+        self.peer_url = f"http://127.0.0.1:{self.peer_port}"
+        self.data_dir = etcd.directory / self.name
+        self.is_hidden = False
+
+    def start(self):
+        everyone = ",".join(f"{each.name}={each.peer_url}" for each in self.etcd.members)
+        self.run(
+            etcd_program(),
+            *("--name", self.name, "--data-dir", self.data_dir, "--initial-cluster", everyone),
+            *("--listen-client-urls", self.hidden_url if self.is_hidden else self.url),
+            *("--advertise-client-urls", self.url, "--listen-peer-urls", self.peer_url),
+            *("--initial-advertise-peer-urls", self.peer_url),
+            *("--bcrypt-cost", "4", "--log-level", "warn", *self.etcd.flags),
+        )
+
+
+class Origin:
+    """What a standby follows: `options` say how to reach it."""
+
+    options: SourceOptions
+    #: Settings with which a zetcd serves the same clients; they begin with a table.
+    tls_settings = ""
+    scheme = "http"
+
+    def client_at(self, *urls, user=None, password=PASSWORD):
+        """Return a client with this source's certificates, by default as its root."""
+        user = self.options.user if user is None else user
+        options = ClientOptions(
+            timeout=20.0, tls=self.options.tls, user=user, password=password if user else ""
+        )
+        return Client(urls or self.options.endpoints, options=options)
+
+    def source_flags(self):
+        """Return the flags of ``zetcd standby`` that name it."""
+        tls = self.options.tls
+        flags = {
+            "--from": ",".join(self.options.endpoints),
+            "--cacert": tls.ca_file,
+            "--cert": tls.cert_file,
+            "--key": tls.key_file,
+            "--user": self.options.user,
+            "--password": self.options.password,
+        }
+        return [word for flag, value in flags.items() if value for word in (flag, value)]
+
+    def revision(self):
+        with Source(self.options) as source:
+            request = pb.RangeRequest(key=b"any")
+            return source.call("KV/Range", request, pb.RangeResponse, 20).header.revision
+
+    def save(self, path):
+        """Write a snapshot file."""
+        with Source(self.options) as source, path.open("wb") as file:
+            source.login(20)
+            stream = source.stream(
+                "Maintenance/Snapshot", pb.SnapshotRequest(), pb.SnapshotResponse
+            )
+            file.writelines(each.blob for each in stream.all(20))
+        return path
+
+
+class Zetcd(Origin):
+    """A running `Cluster` as a source."""
+
+    def __init__(self, cluster):
+        urls = [f"http://127.0.0.1:{each.client_port}" for each in cluster.nodes]
+        self.options = SourceOptions(tuple(urls))
+
+
+class Etcd(Origin):
+    """A real etcd; a context manager. With ``is_secure`` it wants TLS, client certificates and a password."""
+
+    def __init__(self, directory: Path, size=1, *, is_secure=False, flags=()):
+        self.directory, self.is_secure, self.flags = directory, is_secure, list(flags)
+        self.scheme = "https" if is_secure else "http"
+        self.members = [EtcdMember(self, f"etcd{each}") for each in range(size)]
+        urls = tuple(each.url for each in self.members)
+        self.options = SourceOptions(urls)
+        if is_secure:
+            self.options = SourceOptions(urls, self._certify(), "root", PASSWORD)
+
+    def _certify(self):
+        self.authority = Authority(self.directory / "certificates")
+        server = self.authority.issue("server", addresses=("127.0.0.1",))
+        client = self.authority.issue("anybody")
+        files = {
+            "cert-file": server.certificate,
+            "key-file": server.key,
+            "trusted-ca-file": self.authority.file,
+        }
+        self.flags += [*(f"--{key}={path}" for key, path in files.items()), "--client-cert-auth"]
+        self.tls_settings = "[client-transport-security]\nclient-cert-auth = true\n" + "".join(
+            f'{key} = "{path}"\n' for key, path in files.items()
+        )
+        return TlsOptions(
+            ca_file=str(self.authority.file),
+            cert_file=str(client.certificate),
+            key_file=str(client.key),
+        )
+
+    def __enter__(self):
+        try:
+            for member in self.members:
+                member.start()
+            for member in self.members:
+                self.wait_serving(member)
+            if self.is_secure:
+                with self.client_at(user="") as client:
+                    client.user_add("root", PASSWORD)
+                    client.role_add("root")
+                    client.user_grant_role("root", "root")
+                    client.auth_enable()
+            #: Logged in as root.
+            self.client = self.client_at()
+        except BaseException:
+            self.kill()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        self.client.close()
+        self.kill()
+
+    def kill(self):
+        for member in self.members:
+            member.kill()
+
+    def wait_serving(self, member):
+        url = member.hidden_url if member.is_hidden else member.url
+        options = SourceOptions((url,), self.options.tls, self.options.user, self.options.password)
+
+        def serves():
+            assert member.process.poll() is None, member.log()
+            with Source(options) as source:
+                try:
+                    return bool(
+                        source.call("KV/Range", pb.RangeRequest(key=b"k"), pb.RangeResponse)
+                    )
+                except SourceError:
+                    return False
+
+        wait_until(serves, f"{member.name} serves")
+
+
+class Standby(Cluster):
+    """A zetcd cluster that is seeded from ``origin``, with a replicator beside each member; a context manager.
+
+    Without ``with``: `seed`, start `nodes` and `replicators` as the test needs them, and `close`.
+    """
+
+    def __init__(self, directory: Path, origin: Origin, size=1, extra=""):
+        super().__init__(directory, size, extra + origin.tls_settings)
+        self.directory, self.origin = directory, origin
+        self.replicators = [Process(each.directory / "replicator.log") for each in self.nodes]
+        for node in self.nodes:
+            text = node.config_path.read_text()
+            node.config_path.write_text(text.replace('["http://', f'["{origin.scheme}://'))
+
+    def __enter__(self):
+        try:
+            self.seed()
+            for number, node in enumerate(self.nodes):
+                node.start()
+                self.start_replicator(number)
+            self.wait_caught_up()
+        except BaseException:
+            self.close()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        self.close()
+
+    def close(self):
+        for each in self.replicators:
+            each.kill()
+        self._end()
+
+    def seed(self, snapshot=None):
+        """Restore a snapshot, by default a new one, for every member."""
+        snapshot = snapshot or self.origin.save(self.directory / "seed.db")
+        for node in self.nodes:
+            arguments = ["snapshot", "restore", str(snapshot), "--standby", "--name", node.name]
+            arguments += ["--data-dir", str(node.data_dir)]
+            arguments += ["--initial-cluster", node.config.initial_cluster]
+            assert zetcdutl([*arguments, "--initial-advertise-peer-urls", node.peer_url]) == 0
+
+    def command(self, name, *flags, number=0):
+        """Return the command line of ``zetcd standby NAME`` beside one member; later flags win."""
+        config = str(self.nodes[number].config_path)
+        start = [sys.executable, "-m", "zetcd", "standby", name, config]
+        return [*start, *self.origin.source_flags(), *flags]
+
+    def start_replicator(self, number=0, *flags):
+        self.replicators[number].run(*self.command("run", *flags, number=number))
+
+    def url_of(self, node):
+        return f"{self.origin.scheme}://127.0.0.1:{node.client_port}"
+
+    def revision_of(self, node):
+        """Return the revision that a member has, 0 if it does not answer."""
+        node.assert_running()
+        try:
+            with Client(node.endpoint, timeout=2.0, **self._login()) as client:
+                return client.get(b"any", serializable=True).header.revision
+        except ZetcdError:
+            return 0
+
+    def _login(self):
+        return {"user": self.origin.options.user, "password": self.origin.options.password}
+
+    def client(self, number=0):
+        """Return a native client of one member, as root if the source has users. That port is never passed through."""
+        return Client(self.nodes[number].endpoint, timeout=PATIENCE_SECONDS, **self._login())
+
+    def wait_caught_up(self, revision=0):
+        """Return once every running member has ``revision``, by default the source's."""
+        revision = revision or self.origin.revision()
+        for node in self.running:
+            wait_until(
+                lambda node=node: self.revision_of(node) >= revision,
+                f"{node.name} has revision {revision}",
+            )
+
+    def pass_through(self):
+        """Put each member in front of the etcd member with its number, one machine at a time."""
+        for node, member in zip(self.nodes, self.origin.members, strict=True):
+            member.kill()
+            member.is_hidden = True
+            member.start()
+            node.stop()
+            text = node.config_path.read_text()
+            text = text.replace(f':{node.client_port}"', f':{member.client_port}"')
+            text += f'\n[standby]\npass-to = "127.0.0.1:{member.hidden_port}"\n'
+            node.config_path.write_text(text)
+            node.client_port = member.client_port
+            node.start()
+            self.origin.wait_serving(member)
+            wait_until(lambda node=node: self.revision_of(node) > 0, f"{node.name} serves")

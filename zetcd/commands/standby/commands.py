@@ -1,0 +1,13 @@
+"""The group ``zetcd standby``."""
+
+from __future__ import annotations
+
+import click
+
+
+@click.group(name="standby", commands=[])
+def standby_group() -> None:
+    """Follow an etcd or a zetcd, and take its place.
+
+    Run these commands on a member's machine, as the member's user or as root.
+    """

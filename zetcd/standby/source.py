@@ -1,0 +1,317 @@
+"""Calls the etcd API of a standby's source, an etcd or a zetcd. Every call waits; one thread uses a `Source`.
+
+`zetcd.client` hides what a standby must see: fragments, cluster ids, and which member has answered.
+"""
+
+from __future__ import annotations
+
+import select
+import time
+from collections import deque
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Final, Generic, Self, TypeVar
+
+from google.protobuf.message import DecodeError, Message
+
+from zetcd import __version__
+from zetcd.client.grpc.carrier import Carrier
+from zetcd.client.grpc.connection import Connection, Ended, Leaving, Received
+from zetcd.client.grpc.transport import tls_context
+from zetcd.client.web import TlsOptions, WebAddress, parse_web_address
+from zetcd.errors import AuthNotEnabled, AuthOldRevision, Code, InvalidAuthToken, UserEmpty
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.http2.codes import ConnectionFault
+
+R = TypeVar("R", bound=Message)
+
+#: Patience with a call that does not name its own.
+CALL_SECONDS: Final = 5.0
+_CONNECT_SECONDS: Final = 2.0
+#: Calls of `Source.calls` that are under way at a time.
+_WINDOW: Final = 64
+_READ_BYTES: Final = 1024 * 1024
+#: Refusals that a new token cures.
+_NEEDS_LOGIN: Final = (InvalidAuthToken.text, AuthOldRevision.text, UserEmpty.text)
+
+
+@dataclass(frozen=True, slots=True)
+class SourceOptions:
+    """Where the source is, and who asks."""
+
+    #: ``http://`` or ``https://`` URLs of its members.
+    endpoints: tuple[str, ...]
+    tls: TlsOptions = field(default_factory=TlsOptions)
+    user: str = ""
+    password: str = field(default="", repr=False)
+
+
+class SourceError(Exception):
+    """A call has failed. With UNAVAILABLE and DEADLINE_EXCEEDED, its outcome is unknown."""
+
+    def __init__(self, endpoint: str, code: Code, text: str) -> None:
+        """Keep who said what."""
+        super().__init__(f"{endpoint}: {text}")
+        self.endpoint, self.code, self.text = endpoint, code, text
+
+
+class Source:
+    """One connection to the source, made by the first call. After it is lost, the next call tries the next member."""
+
+    def __init__(self, options: SourceOptions, pass_to: str = "") -> None:
+        """Connect to nothing yet.
+
+        Args:
+            options: where the source is.
+            pass_to: ``host:port`` of the member on this machine. It is tried first, also after a loss elsewhere,
+                because a hold closes the other ways. Its certificate must be valid for the first endpoint.
+
+        Raises:
+            InvalidArgument: an endpoint or a file of ``options`` cannot be used.
+        """
+        self._options = options
+        addresses = [parse_web_address(each) for each in options.endpoints]
+        has_tls = any(each.scheme == "https" for each in addresses)
+        self._tls = tls_context(options.tls) if has_tls else None
+        #: Addresses in the order in which they are tried, with the name in their certificates.
+        self._ways: deque[tuple[WebAddress, str]] = deque()
+        for each in addresses:
+            if pass_to:
+                direct = parse_web_address(f"{addresses[0].scheme}://{pass_to}")
+                self._ways.append((direct, addresses[0].host))
+            self._ways.append((each, each.host))
+        self._link: tuple[Carrier, Connection] | None = None
+        self._arrived: dict[int, deque[Received | Ended]] = {}
+        self._token: str | None = None
+
+    def __enter__(self) -> Self:
+        """Return itself."""
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        """Close the connection."""
+        self.close()
+
+    @property
+    def endpoint(self) -> str:
+        """The member that is asked now."""
+        return str(self._ways[0][0])
+
+    def close(self) -> None:
+        """End the connection and its streams; a later call makes another."""
+        if self._link is not None:
+            self._link[0].close()
+        self._link = None
+        self._arrived.clear()
+
+    def leave(self) -> None:
+        """Close the connection, and ask another member next."""
+        self.close()
+        self._ways.rotate(-1)
+
+    # --- calls ------------------------------------------------------------------------------------
+
+    def login(self, seconds: float = CALL_SECONDS) -> None:
+        """Get a new token, if there is a user and the source has users. Calls do so when they have to."""
+        self._token = None
+        token = ""
+        if self._options.user:
+            request = pb.AuthenticateRequest(
+                name=self._options.user, password=self._options.password
+            )
+            try:
+                stream = self._begin("Auth/Authenticate", request, pb.AuthenticateResponse)
+                token = stream.only(seconds).token
+            except SourceError as error:
+                if error.text != AuthNotEnabled.text:
+                    raise
+        self._token = token
+
+    def call(
+        self, method: str, request: Message, kind: type[R], seconds: float = CALL_SECONDS
+    ) -> R:
+        """Return the answer of a method such as ``KV/Range``, or of a whole path.
+
+        Raises:
+            SourceError: there is none within ``seconds``, or it is a refusal.
+        """
+        return self.calls(method, [request], kind, seconds)[0]
+
+    def calls(
+        self, method: str, requests: Sequence[Message], kind: type[R], seconds: float = CALL_SECONDS
+    ) -> list[R]:
+        """Return the answers to many requests, in order; each has ``seconds``. They must be safe to repeat."""
+        try:
+            return list(self._answers(method, requests, kind, seconds))
+        except SourceError as error:
+            if error.text not in _NEEDS_LOGIN or not self._options.user:
+                raise
+        self.login(seconds)
+        return list(self._answers(method, requests, kind, seconds))
+
+    def _answers(
+        self, method: str, requests: Sequence[Message], kind: type[R], seconds: float
+    ) -> Iterator[R]:
+        if self._token is None:
+            self.login(seconds)
+        waiting: deque[Stream[R]] = deque()
+        try:
+            for request in requests:
+                waiting.append(self._begin(method, request, kind))
+                if len(waiting) >= _WINDOW:
+                    yield waiting.popleft().only(seconds)
+            while waiting:
+                yield waiting.popleft().only(seconds)
+        finally:
+            for each in waiting:
+                each.close()
+
+    def stream(
+        self, method: str, request: Message, kind: type[R], *, ends: bool = True
+    ) -> Stream[R]:
+        """Begin a call with many answers; a watch needs ``ends=False``. It ends if its member loses the leader.
+
+        It does not renew the token: make a `call` first.
+        """
+        return self._begin(method, request, kind, {"hasleader": "true"}, ends=ends)
+
+    def _begin(
+        self,
+        method: str,
+        request: Message,
+        kind: type[R],
+        metadata: dict[str, str] | None = None,
+        *,
+        ends: bool = True,
+    ) -> Stream[R]:
+        if self._link is None:
+            address, name = self._ways[0]
+            tls = self._tls if address.scheme == "https" else None
+            agent = f"zetcd-standby/{__version__}"
+            self._link = (
+                Carrier(address, tls, _CONNECT_SECONDS, self._options.tls.server_name or name),
+                Connection(authority=address.authority, scheme=address.scheme, agent=agent),
+            )
+        path = method if method.startswith("/") else f"/etcdserverpb.{method}"
+        metadata = (metadata or {}) | ({"token": self._token} if self._token else {})
+        connection = self._link[1]
+        number = connection.call(path, request.SerializeToString(), metadata, ends=ends)
+        self._arrived[number] = deque()
+        self._flush()
+        return Stream(self, connection, number, kind)
+
+    # --- for Stream ---------------------------------------------------------------------------------
+
+    def take(self, connection: Connection, number: int, seconds: float) -> Received | Ended | None:
+        """Return what comes next in a call; None = nothing within ``seconds``."""
+        deadline = time.monotonic() + seconds
+        if self._link is None or self._link[1] is not connection:
+            raise SourceError(self.endpoint, Code.UNAVAILABLE, "the connection was lost")
+        arrived = self._arrived[number]
+        while not arrived:
+            if not self._receive(max(deadline - time.monotonic(), 0.0)):
+                return None
+        event = arrived.popleft()
+        if isinstance(event, Received):
+            connection.consumed(number, len(event.message))
+            self._flush()
+        return event
+
+    def forget(self, connection: Connection, number: int) -> None:
+        """Cancel a call, unless it has ended."""
+        if self._link is not None and self._link[1] is connection:
+            self._arrived.pop(number, None)
+            connection.cancel(number)
+            self._flush()
+
+    def failure(self, code: Code, text: str) -> SourceError:
+        """Return an error of this member, and leave it if another may do better."""
+        error = SourceError(self.endpoint, code, text)
+        if code in (Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED):
+            self.leave()
+        return error
+
+    def _flush(self) -> None:
+        assert self._link is not None
+        carrier, connection = self._link
+        output, connection.output = connection.output, bytearray()
+        try:
+            if output:
+                carrier.socket.sendall(output)
+        except OSError:
+            return  # It has ended; the next read says why.
+
+    def _receive(self, seconds: float) -> bool:
+        """Sort what arrives within ``seconds`` by call; False = nothing did."""
+        assert self._link is not None
+        carrier, connection = self._link
+        poller = select.poll()
+        poller.register(carrier.socket, select.POLLIN)
+        if not poller.poll(seconds * 1000):
+            return False
+        try:
+            data = carrier.socket.recv(_READ_BYTES)
+            events = connection.receive(data)
+        except OSError:
+            data, events = b"", []
+        except ConnectionFault as error:
+            raise self.failure(Code.UNAVAILABLE, f"it broke HTTP/2: {error.reason}") from None
+        if not data:
+            raise self.failure(Code.UNAVAILABLE, carrier.reason)
+        for event in events:
+            if isinstance(event, Leaving):
+                raise self.failure(Code.UNAVAILABLE, event.reason)
+            if isinstance(event, Received | Ended) and event.stream_id in self._arrived:
+                self._arrived[event.stream_id].append(event)
+        self._flush()
+        return True
+
+
+class Stream(Generic[R]):
+    """The answers of one call."""
+
+    def __init__(self, source: Source, connection: Connection, number: int, kind: type[R]) -> None:
+        """Read the call with this number."""
+        self._source, self._connection, self._number, self._kind = source, connection, number, kind
+        #: The source has said that all answers were sent.
+        self.is_complete = False
+
+    def next(self, seconds: float) -> R | None:
+        """Return the next answer; None = there is none within ``seconds``, or `is_complete`.
+
+        Raises:
+            SourceError: the call has failed.
+        """
+        event = self._source.take(self._connection, self._number, seconds)
+        if isinstance(event, Received):
+            try:
+                return self._kind.FromString(event.message)
+            except DecodeError:
+                raise self._source.failure(Code.UNAVAILABLE, "its answer does not decode") from None
+        if event is not None:
+            self.close()
+            if event.status.code != Code.OK:
+                raise self._source.failure(event.status.code, event.status.message)
+            self.is_complete = True
+        return None
+
+    def all(self, seconds: float) -> Iterator[R]:
+        """Yield the answers until the call ends; each has ``seconds``."""
+        try:
+            while (answer := self.next(seconds)) is not None:
+                yield answer
+        finally:
+            self.close()
+        if not self.is_complete:
+            raise self._source.failure(Code.DEADLINE_EXCEEDED, f"no answer within {seconds:.3g} s")
+
+    def only(self, seconds: float) -> R:
+        """Return the one answer of a call."""
+        answers = list(self.all(seconds))
+        if len(answers) != 1:
+            raise self._source.failure(Code.UNAVAILABLE, f"it gave {len(answers)} answers")
+        return answers[0]
+
+    def close(self) -> None:
+        """Cancel the call, unless it has ended."""
+        self._source.forget(self._connection, self._number)
