@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
 from zetcd.apply.fences import delete_fences
+from zetcd.apply.standby_record import STANDBY_KEY, load_record, save_record
 from zetcd.auth import has_budget, is_extended
 from zetcd.errors import DataDirMismatch
 from zetcd.lease import Lease
@@ -17,6 +18,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.cluster import ClusterVersion, Member
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.raft import ConfState
+from zetcd.messages.standby import StandbyRecord
 from zetcd.mvcc.backend import Backend, ReadTransaction, Table, WriteTransaction
 from zetcd.mvcc.lease_key import pack_lease, unpack_lease
 from zetcd.scalars import Index, LeaseID, NodeID
@@ -129,12 +131,14 @@ def adopt(backend: Backend, identity: Identity) -> None:
 def refound(transaction: WriteTransaction, identity: Identity, members: tuple[Member, ...]) -> None:
     """Make a store that of the first member of a new cluster: keys, leases and users stay.
 
-    Members, those that were removed, alarms and fences belong to the old cluster. So does the key that signs tokens.
+    Members, those that were removed, alarms, fences and the role belong to the old cluster. So does the key that
+    signs tokens.
     With a shared key, an admin of one of the two clusters could become an admin of the other.
     The first leader of the new cluster makes a new key.
     """
     meta = transaction.table(Table.META)
     meta.delete(FORMER_KEYS_KEY)
+    meta.delete(STANDBY_KEY)
     delete_fences(transaction)
     gone = [
         (table, key)
@@ -155,6 +159,13 @@ def refound(transaction: WriteTransaction, identity: Identity, members: tuple[Me
     mark_schema(transaction)
 
 
+def make_standby(transaction: WriteTransaction, source: int) -> None:
+    """Make a restored store that of a standby of the cluster with the id ``source``; call it after `refound`."""
+    users_revision = AuthTables(transaction).state().revision
+    save_record(transaction, StandbyRecord(True, source, users_revision=users_revision))
+    mark_schema(transaction)
+
+
 def mark_schema(transaction: WriteTransaction) -> None:
     """Let only programs open the store that know what it has: the cluster's version, users, limits, encryption."""
     meta = transaction.table(Table.META)
@@ -165,6 +176,9 @@ def mark_schema(transaction: WriteTransaction) -> None:
         log_version = load_cluster_version(transaction)[0].log_version
         if log_version:
             version = _CLUSTER_SCHEMA_VERSIONS[log_version]
+        elif load_record(transaction).is_standby:
+            # It has no cluster's version yet, and earlier programs would take writes.
+            version = SCHEMA_VERSION
         elif any(has_budget(each) for each in users.limits()):
             version = _BUDGETS_SCHEMA_VERSION
         elif any(is_extended(each) for each in users.limits()):

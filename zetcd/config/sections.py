@@ -240,6 +240,17 @@ class BackupConfig:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class StandbyConfig:
+    """``[standby]``: where the clients of a standby go until the cutover."""
+
+    #: Where the source listens on this machine, as ``HOST:PORT``. Until the cutover, connections to
+    #: ``listen-client-urls`` are passed there unopened. Empty = the standby answers them itself.
+    pass_to: str = setting("")
+    #: Further client URLs, which are never passed through: for the console and ``zetcdctl``.
+    listen_urls: tuple[str, ...] = setting(())
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class AuditConfig:
     """``[audit]``: a log of who did what to which key, without values."""
 

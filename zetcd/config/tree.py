@@ -21,6 +21,7 @@ from zetcd.config.sections import (
     GatewayConfig,
     RaftConfig,
     SnapshotConfig,
+    StandbyConfig,
     SupervisorConfig,
     TransportSecurity,
     WalConfig,
@@ -255,6 +256,7 @@ class Config:
     snapshot: SnapshotConfig = field(default_factory=SnapshotConfig)
     gateway: GatewayConfig = field(default_factory=GatewayConfig)
     backup: BackupConfig = field(default_factory=BackupConfig)
+    standby: StandbyConfig = field(default_factory=StandbyConfig)
     audit: AuditConfig = field(default_factory=AuditConfig)
     supervisor: SupervisorConfig = field(default_factory=SupervisorConfig)
 
@@ -385,6 +387,7 @@ SECTIONS = {
     "snapshot": SnapshotConfig,
     "gateway": GatewayConfig,
     "backup": BackupConfig,
+    "standby": StandbyConfig,
     "audit": AuditConfig,
     "supervisor": SupervisorConfig,
     "client_transport_security": TransportSecurity,

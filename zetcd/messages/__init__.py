@@ -36,7 +36,7 @@ The map (sender → receiver: messages)
 
 Files
     A module for each family: `client`, `kv`, `lease`, `watch`, `auth`, `limits`, `cluster`, `raft`, `storage`,
-    `damage`, `fence`, `snapshot`, `node`, `health`, `browse`, `top`.
+    `damage`, `fence`, `snapshot`, `standby`, `node`, `health`, `browse`, `top`.
     `base` has the shape that all share, `codec` the registry of tags, and
     `request_text` shows a request in a log without its values.
 
@@ -52,7 +52,7 @@ Worked example
 
 Tags
     1-63 requests of clients · 64-119 their responses · 120-129 session frames · 130-149 raft peers ·
-    150-169 storage · 170-255 within the node. A tag is never reused; `codec.TAGS` is the registry.
+    150-169 storage · 170-255 within the node · 300-319 a standby. A tag is never reused; `codec.TAGS` is the registry.
 
 Not implemented
     Compression, and separate raw frames for large values: a message is one ZeroMQ frame.
