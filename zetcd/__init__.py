@@ -17,7 +17,7 @@ Cores, which decide and never wait
     mvcc           keys with their history                  apply      executes the log
     lease          leases                                   watch      events for watchers
     auth           users, roles and permissions             snapshot   checkpoints
-    membership     changes of the members
+    membership     changes of the members                   scrub      finds damage in a store
     compactor      automatic compaction                     divergence compares the members' data
     bolt           etcd's database files                    etcd_snapshot  our tables as such a file
     archive        continuous backup                        health     the verdict on a cluster

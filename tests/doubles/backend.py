@@ -41,6 +41,14 @@ class MemoryTable:
         values = self._values.get(key)
         return values[0] if values else None
 
+    def find(self, key: bytes) -> bytes | None:
+        """See `ReadTable.find`."""
+        return self.get(key)
+
+    def count_keys(self, keys_max: int) -> int:
+        """See `ReadTable.count_keys`."""
+        return min(len(self._keys), keys_max)
+
     def get_many(self, keys: Sequence[bytes]) -> list[bytes]:
         """See `ReadTable.get_many`."""
         return [self._values[key][0] for key in keys]

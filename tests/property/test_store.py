@@ -59,6 +59,7 @@ from zetcd.mvcc.store import StoreWriter
 from zetcd.mvcc.validation import check_txn
 from zetcd.mvcc.view import View
 from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.scrub import Scrub
 
 NODE_ID = 1
 RESPONSES = UnionDecoder(UnaryResponse | ErrorBody)
@@ -164,6 +165,7 @@ class StoreMachine(RuleBasedStateMachine):
         self.directory = tempfile.TemporaryDirectory()
         self.backend = self.open_backend()
         self.index = 0
+        self.scrub = Scrub(slice_rows=3)
 
     def open_backend(self) -> Any:
         if self.uses_lmdb:
@@ -437,6 +439,15 @@ class StoreMachine(RuleBasedStateMachine):
             assert state.current_revision == self.model.current
             assert state.compact_revision == self.model.compacted
             assert state.consistent_index == self.index
+
+    @invariant()
+    def scrubbing_finds_nothing(self) -> None:
+        """A round lasts for several rules, and sees another store in each slice."""
+        with self.backend.read() as transaction:
+            is_over = any(self.scrub.step(transaction) for _ in range(4))
+        assert self.scrub.findings == []
+        if is_over:
+            self.scrub = Scrub(slice_rows=3)
 
     @invariant()
     def limits_know_how_much_there_is(self) -> None:

@@ -33,6 +33,7 @@ CORES = (
     "compactor",
     "bolt",
     "etcd_snapshot",
+    "scrub",
     "membership",
     "archive",
 )

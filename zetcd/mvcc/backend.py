@@ -56,6 +56,12 @@ class ReadTable(Protocol):
     def get(self, key: bytes) -> bytes | None:
         """Return the (first) value of ``key``, or None."""
 
+    def find(self, key: bytes) -> bytes | None:
+        """Return what `get` does, by a search from the root: `get` takes short cuts past damaged pages."""
+
+    def count_keys(self, keys_max: int) -> int:
+        """Return how many keys a walk meets, ``keys_max`` at most; no value is read."""
+
     def get_many(self, keys: Sequence[bytes]) -> list[bytes]:
         """Return the (first) value of each key, all of which must exist."""
 

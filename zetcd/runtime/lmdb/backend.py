@@ -288,6 +288,16 @@ class LmdbReadTable:
         """See `ReadTable.get`."""
         return self._cursor.get(key)
 
+    def find(self, key: bytes) -> bytes | None:
+        """See `ReadTable.find`."""
+        return self.transaction.get(key, None, self.database)
+
+    def count_keys(self, keys_max: int) -> int:
+        """See `ReadTable.count_keys`."""
+        if not self._cursor.first():
+            return 0
+        return len(list(islice(self._cursor.iternext_nodup(True, False), keys_max)))
+
     def get_many(self, keys: Sequence[bytes]) -> list[bytes]:
         """See `ReadTable.get_many`."""
         found = self._cursor.getmulti(keys)
@@ -422,6 +432,12 @@ class _MissingTable:
 
     def get(self, key: bytes) -> bytes | None:
         return None
+
+    def find(self, key: bytes) -> bytes | None:
+        return None
+
+    def count_keys(self, keys_max: int) -> int:
+        return 0
 
     def get_many(self, keys: Sequence[bytes]) -> list[bytes]:
         assert not keys

@@ -58,6 +58,15 @@ class EncryptedReadTable:
         value = self._table.get(key)
         return None if value is None else self._decrypted(key, value)
 
+    def find(self, key: bytes) -> bytes | None:
+        """See `ReadTable.find`."""
+        value = self._table.find(key)
+        return None if value is None else self._decrypted(key, value)
+
+    def count_keys(self, keys_max: int) -> int:
+        """See `ReadTable.count_keys`."""
+        return self._table.count_keys(keys_max)
+
     def get_many(self, keys: Sequence[bytes]) -> list[bytes]:
         """See `ReadTable.get_many`."""
         values = self._table.get_many(keys)

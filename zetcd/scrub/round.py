@@ -1,0 +1,76 @@
+"""One round of scrubbing over all tables of a store."""
+
+from __future__ import annotations
+
+import struct
+from typing import Final
+
+import msgspec
+
+from zetcd.mvcc.backend import MULTI_VALUE_TABLES, ReadTransaction, Table
+from zetcd.scrub.history import IndexEntries, LeaseKeys, Records
+from zetcd.scrub.rows import SLICE_ROWS, Check, Finding
+from zetcd.scrub.totals import Counts, SmallTable, State
+
+#: A round ends with the step that has this many findings: one damaged page can cause thousands.
+FINDINGS_MAX: Final = 100
+_SMALL_TABLES: Final = tuple(
+    each for each in Table if each is not Table.REV and each not in MULTI_VALUE_TABLES
+)
+_UNDECODABLE: Final = (struct.error, msgspec.DecodeError, UnicodeDecodeError, IndexError)
+
+
+class Scrub:
+    """One round; `step` until it returns True. All transactions must be of one store, in order."""
+
+    def __init__(self, slice_rows: int = SLICE_ROWS) -> None:
+        """Start before the first row."""
+        self._slice_rows = slice_rows
+        #: What is wrong so far.
+        self.findings: list[Finding] = []
+        findings = self.findings
+        self._checks: list[Check] = [
+            State(findings),
+            *[SmallTable(each, findings) for each in _SMALL_TABLES],
+            Counts(findings),
+            LeaseKeys(findings),
+            Records(findings),
+            IndexEntries(findings),
+        ]
+        self._position = 0
+        self._rows_expected = 0
+
+    @property
+    def table(self) -> Table:
+        """The table that the next step walks over."""
+        return self._checks[min(self._position, len(self._checks) - 1)].table
+
+    @property
+    def progress(self) -> float:
+        """About which share of the rows has been checked, from 0 to 1."""
+        rows = sum([check.rows for check in self._checks])
+        return min(1.0, rows / max(1, self._rows_expected))
+
+    def step(self, transaction: ReadTransaction) -> bool:
+        """Check one slice; return whether the round is over.
+
+        What the tables raise for a damaged value or page is passed on.
+        """
+        if not self._position:
+            self._rows_expected = sum([transaction.table(each).count() for each in Table])
+        check = self._checks[self._position]
+        try:
+            is_last = check.step(transaction, self._slice_rows)
+        except _UNDECODABLE as error:
+            check.found(f"a row cannot be decoded: {type(error).__name__}")
+            is_last = True
+        self._position += is_last
+        return self._position == len(self._checks) or len(self.findings) >= FINDINGS_MAX
+
+
+def scrub_whole(transaction: ReadTransaction) -> list[Finding]:
+    """Return what a whole round finds in one transaction: for a store that nobody writes."""
+    scrub = Scrub()
+    while not scrub.step(transaction):
+        pass
+    return scrub.findings
