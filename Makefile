@@ -188,8 +188,9 @@ sim-operator: $(VENV)/.dev-stamp ## run the operator's rules against random faul
 	@exec $(BIN)/python -m tests.simulation.operator --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,2000))
 
 .PHONY: search
-search: $(VENV)/.dev-stamp ## try every order of events on the raft core, within small bounds (STORY=removal BOUND=timeouts=2)
-	@exec $(BIN)/python -m tests.search $(STORY) $(addprefix --bound ,$(BOUND))
+search: $(VENV)/.dev-stamp ## try every order of events on the cores of raft and the cutover, within small bounds (STORY=removal BOUND=timeouts=2)
+	@$(if $(STORY)$(BOUND),,$(BIN)/python -m tests.search.cutover)
+	exec $(BIN)/python -m tests.search $(STORY) $(addprefix --bound ,$(BOUND))
 
 .PHONY: fuzz
 fuzz: $(VENV)/.dev-stamp ## feed the parsers mutated input until the first finding (TARGET=name SEED=n COUNT=inputs)

@@ -1,0 +1,185 @@
+"""Decides what a cutover does while clients wait, and what is left to do after any attempt; pure.
+
+    HOLD ──► CONFIRM ──► FENCE ──► DRAIN ──► RECONCILE ──► VERIFY ──► PROMOTE ──► END
+      └─────────┴──────────┴─────────┴───────────┴───────────┴─── a failure ───────┘
+
+An attempt that has ended does not know whether it was decided: its PROMOTE may still be on its way. `settle` finds
+out, by abandoning it. The replicators call `settle` too, so the command may die at any moment.
+
+Invariants
+    - A fence is lifted only if the standby's log says that its attempt can never promote.
+    - The source's last revision is read behind the fence of the attempt that promotes.
+
+``tests/search/cutover.py`` tries every order of these steps.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from enum import Enum
+from typing import Final
+
+from zetcd.membership.cutover import unconfirmed
+from zetcd.messages.standby import (
+    Outcome,
+    Phase,
+    StandbyRecord,
+    StandbyStatus,
+    SwitchAction,
+    SwitchRequest,
+)
+from zetcd.scalars import Revision
+
+#: An attempt that has not promoted by then is abandoned, so that clients wait for less than 2 s either way.
+PAUSE_SECONDS_MAX: Final = 1.6
+#: A hold of this age has lost its command.
+HOLD_SECONDS_MAX: Final = 3.0
+
+
+class Step(Enum):
+    """What an attempt does next. The standby answers with a `StandbyStatus`, the source with a `SourceState`."""
+
+    HOLD = "holding the clients"
+    #: Asks the standby, until all its members have confirmed.
+    CONFIRM = "waiting for the members to confirm the hold"
+    FENCE = "fencing the source"
+    #: Asks the standby, until it has the last revision.
+    DRAIN = "waiting for the last revisions"
+    #: Copies the source's leases, and compares its users.
+    RECONCILE = "copying the leases"
+    #: Asks the source, until all its members know of the fence.
+    VERIFY = "checking the fence"
+    PROMOTE = "promoting the standby"
+    END = "ended"
+
+
+@dataclass(frozen=True, slots=True)
+class SourceState:
+    """What a source says of itself, through its log."""
+
+    revision: Revision
+    #: The attempts of this standby that fence it.
+    fences: tuple[int, ...] = ()
+    #: What else keeps it from serving, for people: alarms, the hold of another standby, being a standby.
+    obstacles: tuple[str, ...] = ()
+    #: Of a zetcd: its last attempt, and the names of the members that do not know of its hold yet.
+    attempt: int = 0
+    unconfirmed: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """One attempt of one command."""
+
+    number: int
+    #: The source's cluster id.
+    source: int
+    step: Step = Step.HOLD
+    #: The source's last revision, from `Step.DRAIN` on.
+    last: Revision = 0
+    #: Who or what the step waits for; after `Step.END`, why the attempt has failed.
+    reason: str = ""
+    #: Another command has got the hold, which this one must leave alone.
+    is_second: bool = False
+
+    def switch(self) -> SwitchRequest:
+        """Return the request of `Step.HOLD` or `Step.PROMOTE`."""
+        action = SwitchAction.HOLD if self.step is Step.HOLD else SwitchAction.PROMOTE
+        return SwitchRequest(action, self.number, self.source, self.last)
+
+    def failed(self, reason: str) -> Attempt:
+        """Return the attempt after a failure of its step, or the end of its time."""
+        return replace(self, step=Step.END, reason=f"{self.step.value}: {reason}")
+
+    def after(self, answer: StandbyStatus | SourceState) -> Attempt:
+        """Return the attempt after the answer to its step; the same step is to be repeated."""
+        if isinstance(answer, SourceState):
+            return self._after_source(answer)
+        record = answer.record
+        if answer.outcome is not Outcome.DONE:
+            is_second = self.step is Step.HOLD and answer.outcome is Outcome.REFUSED
+            return replace(self.failed(answer.reason), is_second=is_second)
+        if self.step is Step.PROMOTE:
+            return self._next()
+        if (record.attempt, record.phase) != (self.number, Phase.HELD):
+            return self.failed("a replicator or another command has ended this attempt")
+        if self.step is Step.CONFIRM:
+            missing = unconfirmed(record, [each.id for each in answer.members])
+            names = [each.name or f"{each.id:x}" for each in answer.members if each.id in missing]
+            return self._next(_without(names))
+        if self.step is Step.DRAIN and answer.revision < self.last:
+            return self._next(f"the standby has revision {answer.revision} of {self.last}")
+        return self._next()
+
+    def _after_source(self, state: SourceState) -> Attempt:
+        if state.obstacles:
+            return self.failed("; ".join(state.obstacles))
+        if self.number not in state.fences:
+            return self.failed("the fence is not in place")
+        if self.step is Step.FENCE:
+            return replace(self._next(), last=state.revision)
+        if state.revision != self.last:
+            return self.failed(
+                f"the source has moved from revision {self.last} to {state.revision}"
+            )
+        return self._next(_without(list(state.unconfirmed)))
+
+    def _next(self, awaited: str = "") -> Attempt:
+        steps = list(Step)
+        step = self.step if awaited else steps[steps.index(self.step) + 1]
+        return replace(self, step=step, reason=awaited)
+
+
+def _without(names: list[str]) -> str:
+    return f"no confirmation from {', '.join(names)}" if names else ""
+
+
+def begin(record: StandbyRecord, source: SourceState) -> Attempt:
+    """Return an attempt whose number neither cluster has used."""
+    return Attempt(max(record.attempt, source.attempt) + 1, record.peer)
+
+
+@dataclass(frozen=True, slots=True)
+class Lift:
+    """Lifts the fence of an attempt at the source."""
+
+    attempt: int
+
+
+@dataclass(frozen=True, slots=True)
+class Demote:
+    """Makes a zetcd source the standby of the cluster that has taken its place."""
+
+    attempt: int
+    revision: Revision
+
+
+def settle(
+    record: StandbyRecord, fences: tuple[int, ...] = (), overdue: int = 0
+) -> tuple[SwitchRequest | Lift | Demote, ...]:
+    """Return what is to be done, in this order and up to the first failure; then ask again. Nothing = all is settled.
+
+    Args:
+        record: of the standby, of any age.
+        fences: `SourceState.fences`, of any age.
+        overdue: an attempt that is to be abandoned if it still holds.
+    """
+    attempt = record.attempt
+    if not record.is_standby:
+        is_decided = attempt in fences and record.phase is Phase.OPEN and not record.is_forced
+        return (Demote(attempt, record.revision),) if is_decided else ()
+    if record.phase is Phase.ABANDONED:
+        return Lift(attempt), SwitchRequest(SwitchAction.RESUME, attempt, record.peer)
+    if record.phase is Phase.HELD:
+        abandon = SwitchRequest(SwitchAction.ABANDON, attempt, record.peer)
+        return (abandon,) if overdue == attempt else ()
+    return tuple(Lift(each) for each in fences if each <= attempt)
+
+
+def at_zetcd(order: int | Lift | Demote, standby: int) -> SwitchRequest:
+    """Return what a zetcd source is sent by the cluster ``standby``; a number raises the fence of that attempt."""
+    if isinstance(order, Lift):
+        return SwitchRequest(SwitchAction.RESUME, order.attempt, standby)
+    if isinstance(order, Demote):
+        return SwitchRequest(SwitchAction.DEMOTE, order.attempt, standby, order.revision)
+    return SwitchRequest(SwitchAction.HOLD, order, standby)
