@@ -113,6 +113,10 @@ class MemoryTable:
             pairs += [(key, each) for each in self.values_from(key, least, pairs_max - len(pairs))]
         return pairs
 
+    def damaged(self, reason: str) -> Exception:
+        """See `ReadTable.damaged`; nothing damages what is in memory."""
+        return AssertionError(reason)
+
     def count(self) -> int:
         """See `ReadTable.count`."""
         return sum(len(values) for values in self._values.values())

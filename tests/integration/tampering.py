@@ -2,25 +2,23 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from pathlib import Path
 
-import lmdb
-
 from tests.integration.cluster import Node
+from zetcd.mvcc.backend import Table
 from zetcd.mvcc.record import HEADER_BYTES
+from zetcd.runtime.lmdb.backend import LmdbBackend
 
 
 def change_value(node: Node, value: bytes) -> None:
-    """Change the last byte of one record of the history that holds ``value``."""
-    store = Path(node.config.store_dir())
-    with (
-        lmdb.open(str(store), max_dbs=8, map_size=node.config.map_bytes()) as environment,
-        environment.begin(write=True) as transaction,
-    ):
-        table = environment.open_db(b"rev", transaction, create=False)
-        for key, record in transaction.cursor(table):
+    """Change the last byte of one record of the history that holds ``value``, and give it a right checksum."""
+    backend = LmdbBackend(Path(node.config.store_dir()), map_bytes=node.config.map_bytes())
+    with closing(backend), backend.write() as transaction:
+        table = transaction.table(Table.REV)
+        for key, record in table.scan(b"", None):
             if record[HEADER_BYTES:].endswith(value):
-                transaction.put(key, record[:-1] + b"!", db=table)
+                table.put(key, record[:-1] + b"!")
                 return
     raise AssertionError(f"{node.name} holds no {value!r}")
 

@@ -37,6 +37,7 @@ from zetcd.actors.apply.long_entry import Interrupted, LongEntry
 from zetcd.actors.apply.members import Members
 from zetcd.actors.apply.metrics import ApplyMetrics
 from zetcd.actors.apply.proposer import Proposer
+from zetcd.actors.apply.store_conversion import StoreConversion
 from zetcd.actors.apply.store_encryption import StoreEncryption, encryption_of
 from zetcd.actors.apply.store_opening import open_store
 from zetcd.actors.run import ActorSetting
@@ -195,6 +196,9 @@ class ApplyActor(Actor):
         self._committed: Index = 0
         self._keys = keys
         self._encryption = encryption_of(config, backend, keys, self.clock.now)
+        self._conversion = (
+            StoreConversion(backend) if isinstance(backend, DefragmentableStore) else None
+        )
         proposer = Proposer(config, self.mailbox, self._encryption)
         self._answers = Answers(config, self.mailbox, applier)
         self._duties = LeaderDuties(config, self.mailbox, applier, backend, proposer)
@@ -291,6 +295,8 @@ class ApplyActor(Actor):
             self._answers.answer_waits()
         if len(self._duties.queries):
             self._duties.answer(now)
+        if self._conversion is not None:
+            self._convert(self._conversion, now)
         self._background.advance(now)
         if self._encryption is not None:
             self._encrypt(self._encryption, now)
@@ -327,6 +333,8 @@ class ApplyActor(Actor):
         due.append(self._removed_end)
         if self._encryption is not None:
             due.append(self._encryption.wake_at())
+        if self._conversion is not None:
+            due.append(self._conversion.wake_at())
         return max(0.0, min(due) - now)
 
     def _on_leader_info(self, info: LeaderInfo, now: float) -> None:
@@ -510,8 +518,16 @@ class ApplyActor(Actor):
             encryption.file_begun()
             self._background.begin_defragmentation()
 
+    def _convert(self, conversion: StoreConversion, now: float) -> None:
+        """Begin to give the store the format of the cluster's version, if that is due."""
+        conversion.follow(self._applier.version.current)
+        if now >= conversion.wake_at():
+            conversion.begin(self._background.begin_defragmentation)
+
     def _on_defragmented(self, failure: str) -> None:
         self._answers.defragmented(failure)
+        if self._conversion is not None:
+            self._conversion.file_ended(failure, self.clock.now())
         if self._encryption is not None:
             self._encryption.file_ended(failure)
 
@@ -560,6 +576,7 @@ class ApplyActor(Actor):
         state, size = self._applier.state, self._size
         return (
             ("applied", str(state.consistent_index)),
+            *(() if self._conversion is None else (self._conversion.fact(),)),
             ("compact_revision", str(state.compact_revision)),
             ("db_bytes", str(size.file_bytes)),
             ("db_bytes_in_use", str(size.used_bytes)),

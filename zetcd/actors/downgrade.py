@@ -4,6 +4,7 @@ The previous release can read nothing up to the entry that began the downgrade. 
 
 1. The log continues in a new segment, in the previous release's format.
 2. snapshot makes a checkpoint of all that came before that segment, and removes the earlier ones.
+   It first waits until apply has converted the store (`zetcd.actors.apply.store_conversion`).
 3. An archive gets those entries, and the segments that hold them are released.
 4. The archiver writes a base backup.
 

@@ -22,6 +22,7 @@ from zetcd.messages.standby import StandbyRecord
 from zetcd.mvcc.backend import Backend, ReadTransaction, Table, WriteTransaction
 from zetcd.mvcc.lease_key import pack_lease, unpack_lease
 from zetcd.scalars import Index, LeaseID, NodeID
+from zetcd.version import LOG_VERSION_CLUSTER
 
 #: Newest version of the tables; a store with a later one is refused.
 SCHEMA_VERSION: Final = 6
@@ -58,6 +59,8 @@ _CLUSTER_VERSION_KEY: Final = b"log_version/0000000000000000"
 ENCRYPTION_KEY: Final = b"encryption_keys"
 #: Key of META with the keys that the store needs no longer, while this member's log and checkpoints may.
 FORMER_KEYS_KEY: Final = b"former_encryption_keys"
+#: Key of META that only a store with checksums has. Scans leave it out.
+CHECKSUMS_KEY: Final = b"\0checksums"
 
 
 class Abilities(NamedTuple):
@@ -174,7 +177,9 @@ def mark_schema(transaction: WriteTransaction) -> None:
         users = AuthTables(transaction)
         version = _OPEN_SCHEMA_VERSION
         log_version = load_cluster_version(transaction)[0].log_version
-        if log_version:
+        if has_checksums(transaction):
+            version = _CLUSTER_SCHEMA_VERSIONS[max(log_version, LOG_VERSION_CLUSTER)]
+        elif log_version:
             version = _CLUSTER_SCHEMA_VERSIONS[log_version]
         elif load_record(transaction).is_standby:
             # It has no cluster's version yet, and earlier programs would take writes.
@@ -189,6 +194,22 @@ def mark_schema(transaction: WriteTransaction) -> None:
             version = _GUARDED_SCHEMA_VERSION
         identity = replace(_IDENTITY_DECODER.decode(stored), schema_version=version)
         meta.put(IDENTITY_KEY, encode(identity))
+
+
+def has_checksums(transaction: ReadTransaction | WriteTransaction) -> bool:
+    """Return whether the store's values have checksums; version 0.3.0 cannot read those."""
+    return transaction.table(Table.META).get(CHECKSUMS_KEY) is not None
+
+
+def wants_checksums(version: ClusterVersion, has_them: bool) -> bool:
+    """Return whether a store should have checksums. A restored one keeps them until its cluster has a version."""
+    return version.log_version >= LOG_VERSION_CLUSTER if version.log_version else has_them
+
+
+def awaits_conversion(transaction: ReadTransaction) -> bool:
+    """Return whether a downgrade has begun, and the previous release cannot read the store yet."""
+    version = load_cluster_version(transaction)[0]
+    return has_checksums(transaction) and not wants_checksums(version, True)
 
 
 def conf_state_of(members: tuple[Member, ...]) -> ConfState:

@@ -21,7 +21,7 @@ from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
-from zetcd.runtime.lmdb.encrypted_table import ENCRYPTED_TABLES, EncryptedTable
+from zetcd.runtime.lmdb.encoded_table import ENCRYPTED_TABLES, EncodedTable
 from zetcd.scalars import Revision
 
 #: Records and bytes that are encrypted again in one transaction.
@@ -80,7 +80,7 @@ def _use_one_key(replay: ArchiveReplay, progress: Progress) -> bool:
         start: bytes | None = b""
         while start is not None:
             with backend.write() as writing:
-                _, start = cast(EncryptedTable, writing.table(table)).renew(
+                _, start = cast(EncodedTable, writing.table(table)).renew(
                     start, records_max=_RECORDS_PER_STEP, bytes_max=_BYTES_PER_STEP
                 )
             progress(0)

@@ -112,6 +112,9 @@ class ReadTable(Protocol):
     def count(self) -> int:
         """Return the number of (key, value) pairs."""
 
+    def damaged(self, reason: str) -> Exception:
+        """Return what to raise if the tables contradict each other; a damaged value raises the same."""
+
 
 class WriteTable(ReadTable, Protocol):
     """One table as a write transaction sees and changes it."""

@@ -21,7 +21,7 @@ from zetcd.mvcc.index_key import (
 from zetcd.mvcc.key_count import BLOCK_KEYS
 from zetcd.mvcc.reading import BYTES_PER_WORK, SCANNED_KEYS_PER_WORK, Reading
 from zetcd.mvcc.record import key_of
-from zetcd.mvcc.revision import ENTRY_BYTES, record_key_of
+from zetcd.mvcc.revision import ENTRY_BYTES
 from zetcd.mvcc.sorter import Sorter, inverted, terminated, unterminated
 from zetcd.mvcc.view import Found
 
@@ -194,7 +194,7 @@ def _with_whole_keys(reading: Reading, found: list[Found]) -> list[Found]:
     whole: list[Found] = []
     for place, entry in found:
         if len(place) > PLAIN_BYTES_MAX:
-            record = reading.view.rev.get_many([record_key_of(entry)])[0]
+            record = reading.view.record(place, entry)
             reading.work += 2 + len(record) // BYTES_PER_WORK
             place = key_of(record)
         whole.append((place, entry))

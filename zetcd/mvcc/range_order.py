@@ -73,7 +73,7 @@ def read_changes(reading: Reading, found: list[Found]) -> list[KeyValue]:
     """Return the keys whose entries, or their first 12 bytes, are given."""
     changes = [_CHANGE.unpack_from(entry) for _, entry in found]
     places = [pack_key(MAIN_MAX - change[0], SUB_MAX - change[1]) for change in changes]
-    records = reading.view.rev.get_many(places)
+    records = reading.view.records(found, places)
     return [
         decode_record(MAIN_MAX - change[0], record)
         for change, record in zip(changes, records, strict=True)

@@ -21,6 +21,8 @@ from zetcd.scalars import LeaseID, Revision
 _HEADER: Final = struct.Struct(">QQqBI")
 #: Bytes before the key.
 HEADER_BYTES: Final = _HEADER.size
+#: Position of the flags.
+FLAGS_AT: Final = 24
 
 #: ``pack_header(create_revision, version, lease, flags, key_length)``; the key and the value
 #: follow.

@@ -16,6 +16,7 @@ from zetcd.scalars import Index, Revision, Term
 #: Key of the state in META.
 STATE_KEY: Final = b"state"
 _STATE: Final = struct.Struct(">QQQQQQQ")
+STATE_BYTES: Final = _STATE.size
 
 
 @dataclass(slots=True)

@@ -28,7 +28,6 @@ from zetcd.mvcc.revision import (
     TOMBSTONE,
     pack_entry,
     pack_key,
-    record_key_of,
     unpack_entry,
 )
 from zetcd.mvcc.slices import BYTES_PER_KEY, Slicer, live_slices, value_portions
@@ -243,7 +242,8 @@ class StoreWriter:
             found: list[Found] = []
             for key in keys:
                 entry = self.view.entry(key)
-                assert entry is not None, "a lease holds a key that is not live"
+                if entry is None:
+                    raise self._lease_keys.damaged("a lease holds a key that is not live")
                 found.append((key, entry))
             self.delete(found)
             count += len(found)
@@ -251,11 +251,9 @@ class StoreWriter:
 
     def _detach(self, place: bytes, entry: bytes) -> None:
         """Take a key from the lease that its record names."""
-        record = self._rev.get(record_key_of(entry))
-        assert record is not None, "index entry without its record"
-        lease = lease_of(record)
-        was_attached = self._lease_keys.discard(pack_lease(lease), place)
-        assert was_attached, "a key names a lease that does not know it"
+        lease = lease_of(self.view.record(place, entry))
+        if not self._lease_keys.discard(pack_lease(lease), place):
+            raise self._lease_keys.damaged("a key names a lease that does not know it")
         self.detached[lease] = None
 
 

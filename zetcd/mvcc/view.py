@@ -21,8 +21,9 @@ from zetcd.messages.kv import KeyValue
 from zetcd.mvcc.backend import ReadTable, ReadTransaction, Table, WriteTransaction
 from zetcd.mvcc.index_key import PLAIN_BYTES_MAX, has_plain_bounds, index_key, scan_bounds
 from zetcd.mvcc.key_blocks import FIRST, KeyBlocks, live_count
-from zetcd.mvcc.record import HEADER_BYTES, key_of, lease_of
+from zetcd.mvcc.record import FLAGS_AT, HEADER_BYTES, key_of, lease_of
 from zetcd.mvcc.revision import (
+    ENTRY_BYTES,
     ENTRY_FLAGS,
     HAS_LEASE,
     MAIN_MAX,
@@ -38,6 +39,8 @@ from zetcd.scalars import Revision
 
 #: Keys counted at once; where they are not all older than the revision, one by one.
 _COUNT_BATCH_KEYS: Final = 256
+#: Where an index entry has the create revision and the version, with which its record begins.
+_ENTRY_CREATED: Final = 12
 
 #: A live key and its index entry.
 Found: TypeAlias = tuple[bytes, bytes]
@@ -95,7 +98,7 @@ class View:
         entry = self.entry(key, revision)
         if entry is None:
             return None
-        return _key_value(key, unpack_entry(entry), self._record(entry))
+        return _key_value(key, unpack_entry(entry), self.record(key, entry))
 
     def live(
         self, key: bytes, range_end: bytes, revision: Revision | None = None
@@ -185,8 +188,8 @@ class View:
         if keys_only:
             return tuple([self._key_only(key, entry) for key, entry in found])
         heads = [unpack_entry(entry) for _, entry in found]
-        records = self.rev.get_many(
-            [pack_key(MAIN_MAX - head[0], SUB_MAX - head[1]) for head in heads]
+        records = self.records(
+            found, [pack_key(MAIN_MAX - head[0], SUB_MAX - head[1]) for head in heads]
         )
         return tuple(
             [
@@ -197,26 +200,51 @@ class View:
 
     def stored_bytes(self, entry: bytes) -> int:
         """Return how many bytes the key and the value of an index entry have together."""
-        return len(self._record(entry)) - HEADER_BYTES
+        return len(self.record(b"", entry)) - HEADER_BYTES
 
     def whole_key(self, place: bytes) -> bytes:
         """Return the key that an index key stands for."""
         if len(place) <= PLAIN_BYTES_MAX:
             return place
         entry = self.index.get(place)
-        assert entry is not None, "index key without entries"
-        return key_of(self._record(entry))
+        if entry is None:
+            raise self.index.damaged("a key is missing from the index")
+        return key_of(self.record(place, entry))
 
-    def _record(self, entry: bytes) -> bytes:
-        """Return the record that an index entry points to."""
+    def record(self, key: bytes, entry: bytes) -> bytes:
+        """Return the record that an index entry of ``key`` points to; see `_check`."""
         record = self.rev.get(record_key_of(entry))
-        assert record is not None, "index entry without its record"
+        if record is None:
+            raise self.index.damaged("an index entry has no record")
+        self._check(key, entry, record)
         return record
+
+    def records(self, found: Sequence[Found], record_keys: Sequence[bytes]) -> list[bytes]:
+        """Return the records that found keys point to, given their keys in the history."""
+        records = self.rev.get_many(record_keys)
+        for at, (key, entry) in enumerate(found):
+            self._check(key, entry, records[at])
+        return records
+
+    def _check(self, key: bytes, entry: bytes, record: bytes) -> None:
+        """Raise `ReadTable.damaged` if a record is not the one of an index entry. The index has no checksums.
+
+        ``key`` is the whole key, its index key, or empty if it is not known. ``entry`` may end behind its revision.
+        """
+        is_same = len(entry) < ENTRY_BYTES or (
+            record.startswith(entry[_ENTRY_CREATED:ENTRY_FLAGS])
+            and record[FLAGS_AT] == entry[ENTRY_FLAGS]
+        )
+        if is_same and key:
+            whole = key_of(record)
+            is_same = whole == key or index_key(whole) == key
+        if not is_same:
+            raise self.index.damaged("an index entry leads to the record of another change")
 
     def _key_only(self, key: bytes, entry: bytes) -> KeyValue:
         """Return a found key without its value; the record is read for a lease only."""
         main, _, create_revision, version, flags = unpack_entry(entry)
-        lease = lease_of(self._record(entry)) if flags & HAS_LEASE else 0
+        lease = lease_of(self.record(key, entry)) if flags & HAS_LEASE else 0
         return KeyValue(key, create_revision, MAIN_MAX - main, version, b"", lease)
 
     def _live_at(self, newest: Iterator[Found], revision: Revision) -> Iterator[Found]:
@@ -240,7 +268,7 @@ class View:
             if len(place) <= PLAIN_BYTES_MAX:
                 yield item
             else:
-                group.append((key_of(self._record(item[1])), item[1]))
+                group.append((key_of(self.record(place, item[1])), item[1]))
         yield from sorted(group)
 
 

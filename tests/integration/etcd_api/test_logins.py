@@ -10,11 +10,10 @@ import resource
 import socket
 import subprocess
 from collections.abc import Iterator
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-import lmdb
-import msgspec
 import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Node, wait_until
@@ -46,10 +45,12 @@ from tests.integration.etcd_api.auth_ways import (
     Who,
 )
 from tests.integration.etcd_api.stubs import refusal
+from zetcd.apply.auth_tables import AuthTables
 from zetcd.errors import UserEmpty
 from zetcd.gateway.etcd.proto import health_pb2
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
-from zetcd.messages.auth import AuthenticateRequest, AuthState
+from zetcd.messages.auth import AuthenticateRequest
+from zetcd.runtime.lmdb.backend import LmdbBackend
 
 pytestmark = MARKS
 
@@ -222,11 +223,9 @@ def test_nobody_fills_the_store_without_the_right_to_write(scene: Scene, way: Wa
 
 def token_key(node: Node) -> bytes:
     """Return the key that signs tokens."""
-    with (
-        lmdb.open(str(node.config.store_dir()), max_dbs=8, readonly=True) as environment,
-        environment.begin(environment.open_db(b"auth", create=False)) as transaction,
-    ):
-        return msgspec.msgpack.decode(transaction.get(b"s") or b"", type=AuthState).token_key
+    backend = LmdbBackend(Path(node.config.store_dir()), map_bytes=0, readonly=True)
+    with closing(backend), backend.read() as transaction:
+        return AuthTables(transaction).state().token_key
 
 
 @case(91)

@@ -16,6 +16,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+import lmdb
+
 from tests.robustness.arena import ArenaNode, ArenaSetting
 from tests.robustness.checkers.hygiene import SECRET
 from tests.robustness.checkers.replay import check_replay
@@ -285,8 +287,8 @@ def _places_of(text: bytes, content: bytes) -> list[int]:
     return [match.start() for match in re.finditer(re.escape(text), content)]
 
 
-def _hash_of_store(config: Config) -> int:
-    """Return the hash of the history in a stopped member's store."""
+def _hash_of_store(config: Config) -> int | None:
+    """Return the hash of the history in a stopped member's store; None = a value is damaged."""
     store = LmdbBackend(Path(config.store_dir()), map_bytes=config.map_bytes(), readonly=True)
     try:
         hashing, result = HashKV(), None
@@ -294,5 +296,7 @@ def _hash_of_store(config: Config) -> int:
             with store.read() as transaction:
                 result = hashing.step(transaction, records_max=100_000)
         return result.hash
+    except lmdb.CorruptedError:
+        return None
     finally:
         store.close()

@@ -32,7 +32,7 @@ from zetcd.messages.raft import LogEntry
 from zetcd.metrics import sample
 from zetcd.mvcc.backend import Backend, Table
 from zetcd.mvcc.state import load_state
-from zetcd.runtime.lmdb.encrypted_table import ENCRYPTED_TABLES, EncryptedTable
+from zetcd.runtime.lmdb.encoded_table import ENCRYPTED_TABLES, EncodedTable
 from zetcd.scalars import Index
 
 #: Records and bytes of one slice, for which writes wait: about a millisecond.
@@ -154,7 +154,7 @@ class StoreEncryption:
         """Encrypt the next slice again."""
         began = self._clock()
         with self._backend.write() as transaction:
-            table = cast(EncryptedTable, transaction.table(self._tables[0]))
+            table = cast(EncodedTable, transaction.table(self._tables[0]))
             count, following = table.renew(
                 self._next_key, records_max=SLICE_RECORDS, bytes_max=_SLICE_BYTES
             )

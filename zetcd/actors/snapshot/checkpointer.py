@@ -17,6 +17,7 @@ from typing import NamedTuple, Protocol
 
 import structlog
 
+from zetcd.apply.tables import awaits_conversion
 from zetcd.config import Config
 from zetcd.errors import CorruptCheckpoint
 from zetcd.messages.snapshot import CheckpointMark, CheckpointMarked, CheckpointsKept, LogSize
@@ -185,6 +186,9 @@ class Checkpointer:
             return
         with store.read() as transaction:
             self._applied_index = load_state(transaction).consistent_index
+            if awaits_conversion(transaction):
+                # A downgrade takes the next checkpoint for one that the previous release can read.
+                return
         newest = self._newest = self._newest_info()
         index = 0 if newest is None else newest.snapshot.index
         if newest is not None and size.marked_index < index <= self._applied_index:

@@ -47,7 +47,7 @@ from zetcd.mvcc.key_scan import LONG_KEYS_MAX
 from zetcd.mvcc.lease_key import pack_lease, unpack_lease
 from zetcd.mvcc.reading import BYTES_PER_WORK, Reading
 from zetcd.mvcc.record import HEADER_BYTES, lease_of
-from zetcd.mvcc.revision import TOMBSTONE, decode_entry, entry_bound, record_key_of
+from zetcd.mvcc.revision import TOMBSTONE, decode_entry, entry_bound
 from zetcd.mvcc.sorter import Sorter
 from zetcd.mvcc.view import View
 from zetcd.scalars import LeaseID
@@ -317,7 +317,7 @@ def list_changes(turn: Turn, request: HistoryRequest, meter: Meter) -> Slices:
         if flags & TOMBSTONE:
             changes.append(KeyChange(revision, 0, 0, 0, *times))
             continue
-        record = view.rev.get_many([record_key_of(entry)])[0]
+        record = view.record(request.key, entry)
         size = len(record) - HEADER_BYTES - len(request.key)
         changes.append(KeyChange(revision, version, size, lease_of(record), *times))
         work += 2 + len(record) // BYTES_PER_WORK

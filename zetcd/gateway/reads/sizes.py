@@ -17,7 +17,7 @@ from zetcd.mvcc.budget import Meter
 from zetcd.mvcc.index_key import PLAIN_BYTES_MAX
 from zetcd.mvcc.reading import BYTES_PER_WORK
 from zetcd.mvcc.record import HEADER_BYTES
-from zetcd.mvcc.revision import ENTRY_FLAGS, TOMBSTONE, record_key_of
+from zetcd.mvcc.revision import ENTRY_FLAGS, TOMBSTONE
 from zetcd.mvcc.view import Found
 
 #: What a child counts beside its key.
@@ -55,7 +55,7 @@ class _Sums:
 
     def visit(self, entries: list[Found], is_continued: bool) -> tuple[int, int]:
         """Count entries until a step's work is done, or the page has no room for another child."""
-        record_of = self._turn.view.rev.get
+        record_of = self._turn.view.record
         keys, live_bytes, old_revisions, history_bytes = self.total
         previous = entries[0][0] if is_continued else b""
         taken = work = 0
@@ -64,7 +64,7 @@ class _Sums:
                 self.total = keys, live_bytes, old_revisions, history_bytes
                 if not self._open(key):
                     break
-            size = len(record_of(record_key_of(entry)) or b"") - HEADER_BYTES
+            size = len(record_of(key, entry)) - HEADER_BYTES
             if key == previous or entry[ENTRY_FLAGS] & TOMBSTONE:
                 old_revisions += 1
                 history_bytes += size

@@ -20,7 +20,7 @@ from zetcd.mvcc.budget import Meter
 from zetcd.mvcc.index_key import PLAIN_BYTES_MAX, TO_END, scan_bounds
 from zetcd.mvcc.reading import BYTES_PER_WORK
 from zetcd.mvcc.record import key_of
-from zetcd.mvcc.revision import ENTRY_BYTES, record_key_of
+from zetcd.mvcc.revision import ENTRY_BYTES
 from zetcd.mvcc.view import Found
 from zetcd.watch.interval import prefix_end
 
@@ -121,7 +121,7 @@ class Walk:
         if lengths[0] < PLAIN_BYTES_MAX:
             return entries[: [each >= PLAIN_BYTES_MAX for each in lengths].index(True)]
         entry = entries[0][1]
-        record = self._turn.view.rev.get_many([record_key_of(entry)])[0]
+        record = self._turn.view.record(entries[0][0], entry)
         self._work += len(record) // BYTES_PER_WORK
         key = key_of(record)
         return [(key, entry)] if key.startswith(self._prefix) and self._allowed.covers(key) else []

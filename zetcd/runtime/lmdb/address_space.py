@@ -33,6 +33,7 @@ class EnvironmentOptions(TypedDict):
     sync: bool
     metasync: bool
     writemap: bool
+    readahead: bool
     meminit: bool
     max_readers: int
     max_dbs: int

@@ -22,7 +22,7 @@ from typing import Final, NoReturn, Self
 
 import lmdb
 
-from zetcd.apply.tables import load_encryption_keys
+from zetcd.apply.tables import CHECKSUMS_KEY, load_encryption_keys, mark_schema
 from zetcd.errors import InvariantViolation, NotCapable
 from zetcd.keys.encryption import NO_KEYS, EncryptionKeys
 from zetcd.mvcc.backend import (
@@ -33,14 +33,17 @@ from zetcd.mvcc.backend import (
     Table,
     WriteTable,
 )
+from zetcd.mvcc.state import STATE_KEY
 from zetcd.runtime.lmdb.address_space import open_mapped, room_bytes
-from zetcd.runtime.lmdb.encrypted_table import (
+from zetcd.runtime.lmdb.encoded_table import (
     ENCRYPTED_TABLES,
-    EncryptedReadTable,
-    EncryptedTable,
+    check_unmarked,
+    delete_own_rows,
+    encoded,
 )
-from zetcd.runtime.lmdb.failures import disk_failure
+from zetcd.runtime.lmdb.failures import damage, disk_failure
 from zetcd.runtime.lmdb.pages import LmdbCopy, free_pages
+from zetcd.runtime.lmdb.read_ahead import ReadAhead
 
 #: Readers at once at most: 32 gateways, watch, snapshot and tools; each keeps its spare transactions, too.
 _READERS_MAX: Final = 512
@@ -102,6 +105,7 @@ class LmdbBackend:
                 sync=False,
                 metasync=False,
                 writemap=False,
+                readahead=False,
                 # Without it, bytes of the process's memory get into unused parts of pages.
                 meminit=keys is not None,
                 max_readers=_READERS_MAX,
@@ -118,6 +122,7 @@ class LmdbBackend:
             self._environment.close()
             raise NotCapable("the store is not ready yet") from error
         self._page_bytes = self._environment.stat()["psize"]
+        self._read_ahead = ReadAhead(self._descriptor)
         if readonly and inode_of(directory) != inode:
             # The file, its lock file and the descriptor may be those of two different stores.
             self.close()
@@ -137,15 +142,21 @@ class LmdbBackend:
         return error
 
     def _check_keys(self) -> None:
-        with self.read() as transaction:
-            missing = (self.keys or NO_KEYS).missing(load_encryption_keys(transaction))
+        missing: Exception | None
+        try:
+            with self.read() as transaction:
+                missing = (self.keys or NO_KEYS).missing(load_encryption_keys(transaction))
+        except lmdb.Error as error:
+            missing = error
         if missing is not None:
             self.close()
             raise missing
 
     def read(self) -> LmdbReadTransaction:
         """Begin a read transaction."""
-        return LmdbReadTransaction(self._environment.begin(), self._databases, self.keys)
+        self._read_ahead.reset()
+        transaction = self._environment.begin()
+        return LmdbReadTransaction(transaction, self._databases, self._read_ahead, self.keys)
 
     def observe_commits(self, observe: Callable[[float], None]) -> None:
         """Have ``observe`` told how many seconds each commit takes."""
@@ -153,9 +164,15 @@ class LmdbBackend:
 
     def write(self) -> LmdbWriteTransaction:
         """Begin the write transaction."""
+        self._read_ahead.reset()
         transaction = self._environment.begin(write=True)
         return LmdbWriteTransaction(
-            transaction, self._databases, self._file, self._observe_commit, self.keys
+            transaction,
+            self._databases,
+            self._read_ahead,
+            self._file,
+            keys=self.keys,
+            observe_commit=self._observe_commit,
         )
 
     def size(self, exact_from: int = 0) -> BackendSize:
@@ -192,6 +209,7 @@ class LmdbBackend:
 
     def copy(self, directory: Path) -> None:
         """Write a hot, compacted copy into an existing empty directory; blocks nobody else."""
+        self._read_ahead.begin_scan()
         self._environment.copy(str(directory), compact=True)
 
     def begin_copy(self) -> LmdbCopy:
@@ -204,7 +222,9 @@ class LmdbBackend:
         """Return the pairs of a table that follow ``last`` (None: the first ones), in their order.
 
         At most ``pairs_max`` and, but for the last one, ``bytes_max``; fewer does not mean the end.
+        They are as the file has them: only a table of a transaction verifies and decodes values.
         """
+        self._read_ahead.begin_scan()
         with self._environment.begin() as transaction:
             cursor = transaction.cursor(self._databases[table])
             if not (cursor.first() if last is None else _seek_after(cursor, table, last)):
@@ -276,10 +296,13 @@ def _seek_after(cursor: lmdb.Cursor[bytes], table: Table, last: Pair) -> bool:
 class LmdbReadTable:
     """One table in a transaction; its one cursor is re-used for every look-up."""
 
-    __slots__ = ("_cursor", "database", "transaction")
+    __slots__ = ("_cursor", "_read_ahead", "database", "transaction")
 
-    def __init__(self, transaction: lmdb.Transaction[bytes], database: lmdb._Database) -> None:
+    def __init__(
+        self, transaction: lmdb.Transaction[bytes], database: lmdb._Database, read_ahead: ReadAhead
+    ) -> None:
         """Look at ``database`` in ``transaction``."""
+        self._read_ahead = read_ahead
         self.transaction = transaction
         self.database = database
         self._cursor = transaction.cursor(database)
@@ -300,8 +323,10 @@ class LmdbReadTable:
 
     def get_many(self, keys: Sequence[bytes]) -> list[bytes]:
         """See `ReadTable.get_many`."""
+        self._read_ahead.note(len(keys))
         found = self._cursor.getmulti(keys)
-        assert len(found) == len(keys), "a key that must exist does not"
+        if len(found) != len(keys):
+            raise damage("an index entry has no record")
         return [value for _, value in found]
 
     def scan(self, start: bytes, stop: bytes | None) -> Iterator[tuple[bytes, bytes]]:
@@ -310,7 +335,7 @@ class LmdbReadTable:
         if not cursor.set_range(start):
             return iter(())
         # For a plain table this is the same as iternext.
-        items = cursor.iternext_nodup(True, True)
+        items = self._read_ahead.during(cursor.iternext_nodup(True, True))
         return items if stop is None else _until(items, stop)
 
     def first_values(
@@ -389,12 +414,17 @@ class LmdbReadTable:
         key, value = first
         if not (cursor.set_range_dup(key, value or b"\0") or cursor.set_range(key + b"\0")):
             return []
+        self._read_ahead.note(pairs_max)
         pairs = list(islice(cursor.iternext(True, True), pairs_max))
         return pairs if stop is None else pairs[: bisect_left(pairs, (stop, b""))]
 
     def count(self) -> int:
         """See `ReadTable.count`."""
         return self.transaction.stat(self.database)["entries"]
+
+    def damaged(self, reason: str) -> Exception:
+        """See `ReadTable.damaged`."""
+        return damage(reason)
 
 
 class LmdbWriteTable(LmdbReadTable):
@@ -475,22 +505,28 @@ class _MissingTable:
     def count(self) -> int:
         return 0
 
+    def damaged(self, reason: str) -> Exception:
+        return damage(reason)
+
 
 class LmdbReadTransaction:
     """A view of all tables."""
 
-    __slots__ = ("_databases", "_keys", "_tables", "_transaction")
+    __slots__ = ("_databases", "_has_checksums", "_keys", "_read_ahead", "_tables", "_transaction")
 
     def __init__(
         self,
         transaction: lmdb.Transaction[bytes],
         databases: tuple[lmdb._Database, ...],
+        read_ahead: ReadAhead,
         keys: EncryptionKeys | None = None,
     ) -> None:
         """Wrap a transaction of LMDB; ``keys`` decrypt values."""
         self._transaction = transaction
         self._databases = databases
+        self._read_ahead = read_ahead
         self._keys = keys
+        self._has_checksums: bool | None = None
         self._tables: dict[Table, ReadTable] = {}
 
     def table(self, table: Table) -> ReadTable:
@@ -498,12 +534,14 @@ class LmdbReadTransaction:
         opened = self._tables.get(table)
         if opened is None:
             opened = (
-                LmdbReadTable(self._transaction, self._databases[table])
+                LmdbReadTable(self._transaction, self._databases[table], self._read_ahead)
                 if table < len(self._databases)
                 else _MissingTable()
             )
-            if self._keys is not None and table in ENCRYPTED_TABLES:
-                opened = EncryptedReadTable(opened, self._keys, table, self)
+            if self._has_checksums is None:
+                self._has_checksums = _has_checksums(self._transaction, self._databases)
+            if _is_encoded(table, self._keys, self._has_checksums):
+                opened = encoded(opened, table, self, self._keys, self._has_checksums)
             self._tables[table] = opened
         return opened
 
@@ -523,15 +561,26 @@ class LmdbReadTransaction:
 class LmdbWriteTransaction:
     """The one writer."""
 
-    __slots__ = ("_observe_commit", "_tables", "databases", "file", "keys", "transaction")
+    __slots__ = (
+        "_has_checksums",
+        "_observe_commit",
+        "_tables",
+        "databases",
+        "file",
+        "keys",
+        "read_ahead",
+        "transaction",
+    )
 
     def __init__(
         self,
         transaction: lmdb.Transaction[bytes],
         databases: tuple[lmdb._Database, ...],
+        read_ahead: ReadAhead,
         file: Path,
-        observe_commit: Callable[[float], None] | None = None,
+        *,
         keys: EncryptionKeys | None = None,
+        observe_commit: Callable[[float], None] | None = None,
     ) -> None:
         """Wrap a write transaction of LMDB; errors name ``file``, and ``keys`` encrypt values."""
         self.file = file
@@ -539,21 +588,46 @@ class LmdbWriteTransaction:
         self._observe_commit = observe_commit
         self.transaction = transaction
         self.databases = databases
+        self.read_ahead = read_ahead
+        self._has_checksums: bool | None = None
         self._tables: dict[Table, WriteTable] = {}
 
     def table(self, table: Table) -> WriteTable:
         """Return one table; opened at first use."""
         opened = self._tables.get(table)
         if opened is None:
-            opened = self.stored(table)
-            if self.keys is not None and table in ENCRYPTED_TABLES:
-                opened = EncryptedTable(opened, self.keys, table, self)
-            self._tables[table] = opened
+            if self._has_checksums is None:
+                self._has_checksums = _has_checksums(self.transaction, self.databases)
+            opened = self._tables[table] = self._open(table, self._has_checksums)
         return opened
+
+    def _open(self, table: Table, has_checksums: bool) -> WriteTable:
+        rows = self.stored(table)
+        if not _is_encoded(table, self.keys, has_checksums):
+            return rows
+        return encoded(rows, table, self, self.keys, has_checksums)
+
+    def convert(self, *, has_checksums: bool) -> None:
+        """Write all values again, with or without checksums; for a store that is small or empty.
+
+        Tables that were opened before must not be used any more.
+        """
+        plain = [table for table in Table if table not in MULTI_VALUE_TABLES]
+        rows = [(table, row) for table in plain for row in self.table(table).scan(b"", None)]
+        for table, (key, _) in rows:
+            self.table(table).delete(key)
+        delete_own_rows(self.stored(Table.META))
+        self._tables.clear()
+        self._has_checksums = has_checksums
+        if has_checksums:
+            self.table(Table.META).put(CHECKSUMS_KEY, b"")
+        for table, (key, value) in rows:
+            self.table(table).put(key, value)
+        mark_schema(self)
 
     def stored(self, table: Table) -> WriteTable:
         """Open one table as it is in the file."""
-        return LmdbWriteTable(self.transaction, self.databases[table])
+        return LmdbWriteTable(self.transaction, self.databases[table], self.read_ahead)
 
     def __enter__(self) -> Self:
         return self
@@ -577,6 +651,24 @@ class LmdbWriteTransaction:
             _raise_named(failure, self.file)
         if self._observe_commit is not None:
             self._observe_commit(time.monotonic() - began)
+
+
+def _has_checksums(
+    transaction: lmdb.Transaction[bytes], databases: tuple[lmdb._Database, ...]
+) -> bool:
+    """Return whether a store has checksums in the state that ``transaction`` sees."""
+    meta = databases[Table.META]
+    if transaction.get(CHECKSUMS_KEY, None, meta) is not None:
+        return True
+    check_unmarked(transaction.get(STATE_KEY, None, meta))
+    return False
+
+
+def _is_encoded(table: Table, keys: EncryptionKeys | None, has_checksums: bool) -> bool:
+    """Return whether the file has other values in a table than its readers get."""
+    if has_checksums:
+        return table not in MULTI_VALUE_TABLES
+    return keys is not None and table in ENCRYPTED_TABLES
 
 
 def _until(items: Iterator[tuple[bytes, bytes]], stop: bytes) -> Iterator[tuple[bytes, bytes]]:

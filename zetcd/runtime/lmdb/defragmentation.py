@@ -13,6 +13,9 @@ files hold the same. Then the directories change places:
 
 A crash in between leaves no ``db``: the store is rebuilt from checkpoint and log, as after the death of the
 operating system. Nothing is synced, for the same reason as ever: the log is the truth.
+
+Rows are copied as they are, with their checksums, so damage stays visible. A copy that *converts* the store to or from
+checksums reads and writes the values of the plain tables instead.
 """
 
 from __future__ import annotations
@@ -20,14 +23,16 @@ from __future__ import annotations
 import os
 import shutil
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from types import TracebackType
 from typing import Final
 
 import lmdb
 
+from zetcd.apply.tables import mark_schema
 from zetcd.errors import DiskFailed
-from zetcd.mvcc.backend import BackendSize, Table, WriteTable
+from zetcd.mvcc.backend import MULTI_VALUE_TABLES, BackendSize, Table, WriteTable
 from zetcd.runtime.files.disk_errors import no_room
 from zetcd.runtime.files.durable import room_for_copies
 from zetcd.runtime.lmdb import trust as lmdb_trust
@@ -38,6 +43,7 @@ from zetcd.runtime.lmdb.backend import (
     LmdbWriteTransaction,
     Pair,
 )
+from zetcd.runtime.lmdb.encoded_table import encoded
 from zetcd.runtime.processes.process import trim_heap
 
 #: Pairs and bytes of one slice, at most: a few milliseconds.
@@ -56,8 +62,14 @@ class Defragmentation:
     ``_last``, unless ``failure`` says why it is worth nothing.
     """
 
-    def __init__(self, source: LmdbBackend, directory: Path, map_bytes: int) -> None:
-        """Copy ``source`` into ``directory``, which must not exist.
+    def __init__(
+        self,
+        source: LmdbBackend,
+        directory: Path,
+        map_bytes: int,
+        has_checksums: bool | None = None,
+    ) -> None:
+        """Copy ``source`` into ``directory``, which must not exist; ``has_checksums`` converts it unless None.
 
         Raises:
             OSError, lmdb.Error: there is no room for it; a part of it may be there.
@@ -68,6 +80,14 @@ class Defragmentation:
         directory.mkdir(mode=0o700)
         self.directory = directory
         self.copy = LmdbBackend(directory, map_bytes=map_bytes, keys=source.keys)
+        self._converts = has_checksums is not None
+        if has_checksums:
+            try:
+                with self.copy.write() as transaction:
+                    transaction.convert(has_checksums=True)
+            except (DiskFailed, lmdb.Error) as error:
+                self.copy.close()
+                raise OSError(str(error)) from error
         self._source = source
         self._table = Table.REV
         self._last: Pair | None = None
@@ -79,25 +99,64 @@ class Defragmentation:
         """Copy the next slice."""
         if self.failure or self.is_complete:
             return
-        pairs = self._source.pairs_after(
-            self._table, self._last, pairs_max=pairs_max, bytes_max=SLICE_BYTES_MAX
-        )
+        pairs = self._following(pairs_max)
         if pairs:
             try:
                 if (room := _room_beside(self.directory)) < 0:
                     raise no_room(str(self.directory), 0, room)
-                self.copy.append_pairs(self._table, pairs)
-            except (lmdb.Error, OSError) as error:
+                self._append(pairs)
+            except (DiskFailed, lmdb.Error, OSError) as error:
                 self.fail(error)
                 return
             self._last = pairs[-1]
             # Looked at now: by the next step a writer may have appended more, and again after that.
-            if self._source.pairs_after(self._table, self._last, pairs_max=1, bytes_max=1):
+            if self._following(1):
                 return
         if self._table == max(Table):
-            self.is_complete = True
+            self._complete()
         else:
             self._table, self._last = Table(self._table + 1), None
+
+    def converts(self, table: Table) -> bool:
+        """Whether the values of ``table`` are copied, and not its rows."""
+        return self._converts and table not in MULTI_VALUE_TABLES
+
+    def _following(self, pairs_max: int) -> list[Pair]:
+        """Return the next pairs of the store."""
+        last = self._last
+        if not self.converts(self._table):
+            return self._source.pairs_after(
+                self._table, last, pairs_max=pairs_max, bytes_max=SLICE_BYTES_MAX
+            )
+        pairs: list[Pair] = []
+        size = 0
+        with self._source.read() as transaction:
+            for pair in transaction.table(self._table).scan(b"" if last is None else last[0], None):
+                if last is None or pair[0] != last[0]:
+                    pairs.append(pair)
+                    size += len(pair[1])
+                    if len(pairs) >= pairs_max or size >= SLICE_BYTES_MAX:
+                        break
+        return pairs
+
+    def _append(self, pairs: list[Pair]) -> None:
+        if not self.converts(self._table):
+            self.copy.append_pairs(self._table, pairs)
+            return
+        with self.copy.write() as transaction:
+            table = transaction.table(self._table)
+            for key, value in pairs:
+                table.append(key, value)
+
+    def _complete(self) -> None:
+        try:
+            if self._converts:
+                with self.copy.write() as transaction:
+                    mark_schema(transaction)
+        except (DiskFailed, lmdb.Error) as error:
+            self.fail(error)
+        else:
+            self.is_complete = True
 
     def fail(self, error: Exception) -> None:
         """Give the copy up; the store stays in use."""
@@ -140,7 +199,9 @@ class _MirroredTable(LmdbWriteTable):
         table: Table,
         defragmentation: Defragmentation,
     ) -> None:
-        super().__init__(transaction.transaction, transaction.databases[table])
+        super().__init__(
+            transaction.transaction, transaction.databases[table], transaction.read_ahead
+        )
         self._mirror = mirror.stored(table)
         self._table = table
         self._defragmentation = defragmentation
@@ -186,15 +247,39 @@ class _MirroredTransaction(LmdbWriteTransaction):
 
     def __init__(self, original: LmdbWriteTransaction, defragmentation: Defragmentation) -> None:
         super().__init__(
-            original.transaction, original.databases, original.file, keys=original.keys
+            original.transaction,
+            original.databases,
+            original.read_ahead,
+            original.file,
+            keys=original.keys,
         )
         self._defragmentation = defragmentation
         self._mirror = defragmentation.copy.write()
 
     def stored(self, table: Table) -> WriteTable:
-        if not self._defragmentation.covers(table):
+        if not self._defragmentation.covers(table) or self._defragmentation.converts(table):
             return super().stored(table)
         return _MirroredTable(self, self._mirror, table, self._defragmentation)
+
+    def _open(self, table: Table, has_checksums: bool) -> WriteTable:
+        if not self._defragmentation.converts(table):
+            return super()._open(table, has_checksums)
+        opened = encoded(self.stored(table), table, self, self.keys, has_checksums)
+        opened.mirror = partial(self._mirror_value, table)
+        return opened
+
+    def _mirror_value(self, table: Table, key: bytes, value: bytes | None) -> None:
+        """Make a change in a copy of another format; None deletes."""
+        running = self._defragmentation
+        if running.failure or not running.is_copied(table, (key, b"")):
+            return
+        try:
+            if value is None:
+                self._mirror.table(table).delete(key)
+            else:
+                self._mirror.table(table).put(key, value)
+        except lmdb.Error as error:
+            running.fail(error)
 
     def __exit__(
         self,
@@ -240,6 +325,8 @@ class DefragmentableStore:
         self._slice_pairs_max = slice_pairs_max
         self._removes_old = removes_old
         self._copies_count = 0
+        #: The next defragmentation converts the store to this; None = it keeps the format.
+        self.next_has_checksums: bool | None = None
         self._defragmentation: Defragmentation | None = None
         for left in (*_beside(directory, _COPY_INFIX), *replaced_stores(directory)):
             shutil.rmtree(left)
@@ -310,11 +397,19 @@ class DefragmentableStore:
         assert self._defragmentation is None
         self._copies_count += 1
         copy = self._path(_COPY_INFIX)
+        has_checksums, self.next_has_checksums = self.next_has_checksums, None
         try:
-            self._defragmentation = Defragmentation(self._backend, copy, self._map_bytes)
+            self._defragmentation = Defragmentation(
+                self._backend, copy, self._map_bytes, has_checksums
+            )
         except (OSError, lmdb.Error) as error:
             shutil.rmtree(copy, ignore_errors=True)
             raise OSError(str(error)) from error
+
+    def cancel_defragmentation(self, reason: str) -> None:
+        """Have the next `defragment_step` give the copy up."""
+        if self._defragmentation is not None:
+            self._defragmentation.fail(OSError(reason))
 
     def defragment_step(self, pairs_max: int = 0) -> str | None:
         """Copy a slice, of ``pairs_max`` pairs unless 0; after the last one, put the copy in the store's place.

@@ -32,10 +32,19 @@ _HARMLESS: Final = (
     lmdb.PanicError,
 )
 
+#: LMDB's MDB_CORRUPTED.
+_CORRUPTED: Final = -30796
 #: Errors of the operating system that are about this process, not about its disk.
 _OF_THE_PROCESS: Final = frozenset(
     {errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.EAGAIN, errno.EINVAL}
 )
+
+
+def damage(reason: str) -> lmdb.Error:
+    """Return the error for damage that LMDB itself does not notice: the member then builds its store again."""
+    error = lmdb.CorruptedError(reason)
+    error.code = _CORRUPTED  # type: ignore[misc]  # LMDB sets it where it raises one
+    return error
 
 
 def is_damage(error: lmdb.Error) -> bool:

@@ -1,0 +1,153 @@
+"""A store gets checksums and loses them again while it is written, and holds the same at all times."""
+
+from __future__ import annotations
+
+from random import Random
+
+import lmdb
+import pytest
+
+from tests.doubles.backend import MemoryBackend
+from tests.unit.actors.apply.test_store_encryption import opened
+from tests.unit.mvcc.small_store import SmallStore
+from tests.unit.runtime.lmdb.test_defragmentation import contents
+from tests.unit.runtime.lmdb.test_encoded_table import using
+from zetcd.actors.apply.store_conversion import SMALL_BYTES_MAX, StoreConversion
+from zetcd.apply.tables import (
+    IDENTITY_KEY,
+    Identity,
+    awaits_conversion,
+    has_checksums,
+    mark_schema,
+    save_cluster_version,
+)
+from zetcd.messages.cluster import ClusterVersion
+from zetcd.messages.codec import decoder_of
+from zetcd.mvcc.backend import Table
+from zetcd.mvcc.hash import HashKV
+
+UPGRADED, DOWNGRADED = ClusterVersion(4), ClusterVersion(3, is_downgrade=True)
+
+
+class Scene:
+    """A store with its conversion, and the same writes in memory."""
+
+    def __init__(self, store, *, is_large):
+        self.store, self.model, self.rng = store, MemoryBackend(), Random(1)
+        self.conversion = StoreConversion(store)
+        self.write()
+        while is_large and store.size().used_bytes <= 1.5 * SMALL_BYTES_MAX:
+            self.write()
+
+    def write(self):
+        rng = self.rng
+        key, noise = b"key%d" % rng.randrange(200), rng.randbytes(rng.randrange(6_000))
+        value = rng.choice([noise, noise.hex().encode()])
+        is_compacted = self.store.is_defragmenting and rng.random() < 0.3
+        for each in (SmallStore(self.store), SmallStore(self.model)):
+            each.put(key, value)
+            if is_compacted:
+                each.compact(each.state.current_revision)
+
+    def set_version(self, version):
+        with self.store.write() as transaction:
+            save_cluster_version(transaction, version, 0)
+            mark_schema(transaction)
+        self.conversion.follow(version)
+
+    def begin(self):
+        assert self.conversion.wake_at() == 0.0
+        self.conversion.begin(self.store.begin_defragmentation)
+
+    def finish(self):
+        while self.store.is_defragmenting:
+            self.write()
+            if (failure := self.store.defragment_step(12)) is not None:
+                self.conversion.file_ended(failure, 100.0)
+
+    def format(self):
+        """Return whether it has checksums, whether a downgrade waits, and its schema version."""
+        with self.store.read() as transaction:
+            identity = decoder_of(Identity).decode(transaction.table(Table.META).get(IDENTITY_KEY))
+            waits = awaits_conversion(transaction)
+            return has_checksums(transaction), waits, identity.schema_version
+
+    def assert_whole(self):
+        found, expected = contents(self.store), contents(self.model)
+        assert [found[each] for each in (Table.REV, Table.INDEX)] == [
+            expected[each] for each in (Table.REV, Table.INDEX)
+        ]
+        with self.store.read() as ours, self.model.read() as theirs:
+            assert ours.table(Table.REV).count() == len(expected[Table.REV])
+            assert HashKV().step(ours, records_max=999) == HashKV().step(theirs, records_max=999)
+
+
+@pytest.mark.parametrize("is_large", [False, True])
+@pytest.mark.parametrize("is_encrypted", [False, True])
+def test_there_and_back_under_writes(tmp_path, is_large, is_encrypted):
+    with opened(tmp_path / "db", using() if is_encrypted else None) as store:
+        scene = Scene(store, is_large=is_large)
+        scene.conversion.follow(ClusterVersion())
+        assert scene.conversion.wake_at() == float("inf")
+        scene.set_version(UPGRADED)
+        scene.begin()
+        assert store.is_defragmenting == is_large
+        scene.finish()
+        assert scene.format() == (True, False, 6)
+        assert scene.conversion.fact() == ("checksums", "true")
+        scene.assert_whole()
+
+        scene.set_version(DOWNGRADED)
+        assert scene.format() == (True, True, 6)
+        assert scene.conversion.fact() == ("checksums", "converting")
+        scene.begin()
+        scene.finish()
+        assert scene.format() == (False, False, 5)
+        scene.assert_whole()
+        with store.write() as transaction:
+            rows = list(transaction.stored(Table.META).scan(b"", None))
+        assert rows == contents(store)[Table.META]
+        assert scene.conversion.wake_at() == float("inf")
+
+
+def test_a_downgrade_ends_the_conversion_to_checksums(tmp_path):
+    with opened(tmp_path / "db", None) as store:
+        scene = Scene(store, is_large=True)
+        scene.set_version(UPGRADED)
+        scene.begin()
+        scene.set_version(DOWNGRADED)
+        scene.finish()
+        assert scene.format() == (False, False, 5)
+        assert scene.conversion.wake_at() == float("inf")
+
+
+def test_a_copy_that_was_given_up_is_made_again_later(tmp_path):
+    with opened(tmp_path / "db", None) as store:
+        scene = Scene(store, is_large=True)
+        scene.set_version(UPGRADED)
+        scene.begin()
+        store.cancel_defragmentation("no room")
+        scene.finish()
+        assert 100.0 < scene.conversion.wake_at() < 200.0
+        scene.conversion.begin(store.begin_defragmentation)
+        scene.finish()
+        assert scene.format() == (True, False, 6)
+
+
+def test_neither_kind_of_copy_hides_damage(tmp_path):
+    with opened(tmp_path / "db", None) as store:
+        scene = Scene(store, is_large=True)
+        scene.set_version(UPGRADED)
+        scene.begin()
+        scene.finish()
+        with store.write() as transaction:
+            rows = transaction.stored(Table.REV)
+            key, stored = next(rows.scan(b"", None))
+            rows.put(key, stored[:40] + bytes([stored[40] ^ 1]) + stored[41:])
+        store.begin_defragmentation()
+        while store.defragment_step() is None:
+            pass
+        scene.set_version(DOWNGRADED)
+        scene.begin()
+        with pytest.raises(lmdb.CorruptedError, match="does not match its checksum"):
+            store.defragment_step()

@@ -1,0 +1,86 @@
+"""Gives the store the format of the cluster's version: with checksums, or without them for a downgrade.
+
+A small store is converted in one transaction. Any other is copied into a new file, in slices, as by a defragmentation:
+in place, values that grow would split most pages, and the store could exceed its quota.
+
+Invariant: a conversion that the cluster's version no longer asks for never takes the store's place.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+import structlog
+
+from zetcd.apply.tables import has_checksums, wants_checksums
+from zetcd.messages.cluster import ClusterVersion
+from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
+
+#: Pages in use up to which one transaction converts a store: some milliseconds.
+SMALL_BYTES_MAX: Final = 256 * 1024
+#: After a copy that was given up, usually for lack of room. It doubles each time, up to the second number.
+_RETRY_SECONDS_MIN: Final = 10.0
+_RETRY_SECONDS_MAX: Final = 600.0
+_NEVER: Final = float("inf")
+
+
+class StoreConversion:
+    """Converts one store whenever that is due."""
+
+    def __init__(self, store: DefragmentableStore) -> None:
+        """Look at what the store has; call `follow` next."""
+        self._store = store
+        with store.read() as transaction:
+            self._has = self._wanted = has_checksums(transaction)
+        self._is_copying = False
+        self._next_at = _NEVER
+        self._retry_seconds = _RETRY_SECONDS_MIN
+        self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
+
+    def follow(self, version: ClusterVersion) -> None:
+        """Take the cluster's version, before the next slice of a copy."""
+        wanted = wants_checksums(version, self._has)
+        if wanted != self._wanted:
+            self._wanted, self._retry_seconds = wanted, _RETRY_SECONDS_MIN
+            self._next_at = _NEVER if wanted == self._has else 0.0
+            if self._is_copying:
+                self._store.cancel_defragmentation("the cluster's version has changed")
+
+    def wake_at(self) -> float:
+        """Return when `begin` is due, infinity = never."""
+        return _NEVER if self._store.is_defragmenting else self._next_at
+
+    def begin(self, begin_copy: Callable[[], None]) -> None:
+        """Convert the store, or have ``begin_copy`` begin the defragmentation that does."""
+        self._next_at = _NEVER
+        if self._store.size().used_bytes <= SMALL_BYTES_MAX:
+            with self._store.write() as transaction:
+                transaction.convert(has_checksums=self._wanted)
+            self._converted()
+        else:
+            self._log.info("converts the store", checksums=self._wanted)
+            self._is_copying, self._store.next_has_checksums = True, self._wanted
+            begin_copy()
+
+    def file_ended(self, failure: str, now: float) -> None:
+        """Note that a file has taken the store's place, or why not."""
+        if not self._is_copying:
+            return
+        self._is_copying = False
+        if not failure:
+            self._converted()
+        elif self._wanted != self._has:
+            self._log.warning(
+                "the store was not converted", reason=failure, retry_seconds=self._retry_seconds
+            )
+            self._next_at = now + self._retry_seconds
+            self._retry_seconds = min(2 * self._retry_seconds, _RETRY_SECONDS_MAX)
+
+    def _converted(self) -> None:
+        self._has = self._wanted
+        self._log.info("store converted", checksums=self._has)
+
+    def fact(self) -> tuple[str, str]:
+        """Return whether values have checksums, for `zetcd status`."""
+        return "checksums", "converting" if self._has != self._wanted else str(self._has).lower()

@@ -1,0 +1,417 @@
+"""Plain tables whose values are checksummed, compressed or encrypted in the file, and plain for their readers.
+
+Either all values of a store have a checksum (`value_format`) or none has, so no damage makes one pass for an old one.
+Unencrypted values are read while the store is being encrypted. After that they count as damage.
+
+Invariants
+    - Each value is bound to its table and key, so a record cannot be made to stand for another revision.
+    - With checksums, a key counts as absent, and a scan as complete, only if the rows on both sides are intact:
+      a search that a damaged key has misled ends beside that key.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final, cast
+
+from zetcd.apply.tables import (
+    ENCRYPTION_KEY,
+    FORMER_KEYS_KEY,
+    IDENTITY_KEY,
+    load_encryption_keys,
+)
+from zetcd.errors import DamagedCiphertext
+from zetcd.keys.encryption import CLEAR, OVERHEAD_BYTES, EncryptionKeys
+from zetcd.mvcc.backend import ReadTable, ReadTransaction, Table, WriteTable, WriteTransaction
+from zetcd.mvcc.state import STATE_BYTES, STATE_KEY
+from zetcd.runtime.lmdb.failures import damage
+from zetcd.runtime.lmdb.value_format import (
+    CHECKSUM_BYTES,
+    COMPRESSED,
+    PARTS_MAX,
+    SHARED_BYTES_MAX,
+    compressed,
+    decompressed,
+    is_intact,
+    parts_of,
+    with_checksum,
+)
+
+#: What clients have written, and what belongs to their passwords.
+ENCRYPTED_TABLES: Final = (Table.REV, Table.AUTH)
+#: Keys of META that begin with this byte are the layer's own. Scans begin behind them.
+_OWN: Final = b"\0"
+_OWN_STOP: Final = b"\1"
+#: Key of META with the number of rows in REV that are further parts of a record.
+_PARTS_KEY: Final = _OWN + b"parts"
+#: What earlier releases read before they refuse a store by its version. The checksum is on a copy.
+_LEGIBLE_KEYS: Final = frozenset({IDENTITY_KEY, ENCRYPTION_KEY, FORMER_KEYS_KEY})
+#: A further part has the key of its record, and one of these.
+_PART_SUFFIXES: Final = tuple([bytes([number + 1]) for number in range(PARTS_MAX)])
+_RECORD_KEY_BYTES: Final = 16
+#: A record that shares its page with others, even if it is encrypted.
+_SMALL_BYTES_MAX: Final = SHARED_BYTES_MAX - OVERHEAD_BYTES - CHECKSUM_BYTES
+_META: Final = int(Table.META)
+
+
+def check_unmarked(state: bytes | None) -> None:
+    """Check that a store without `CHECKSUMS_KEY` has no checksums, by its row `STATE_KEY` as the file has it.
+
+    Raises:
+        lmdb.CorruptedError: it has lost the row that says so.
+    """
+    if state is not None and len(state) > STATE_BYTES and is_intact(_META, STATE_KEY, state):
+        raise damage("table meta: the mark of a store with checksums is missing")
+
+
+def encoded(
+    rows: ReadTable,
+    table: Table,
+    transaction: ReadTransaction | WriteTransaction,
+    keys: EncryptionKeys | None,
+    has_checksums: bool,
+) -> EncodedTable:
+    """Return a plain table of ``transaction`` with plain values; ``rows`` is how the file has it."""
+    keys = keys if table in ENCRYPTED_TABLES else None
+    if has_checksums and table is Table.REV:
+        return _History(rows, table, transaction, keys, has_checksums)
+    if has_checksums and table is Table.META:
+        return _Meta(rows, table, transaction, keys, has_checksums)
+    return EncodedTable(rows, table, transaction, keys, has_checksums)
+
+
+class EncodedTable:
+    """One plain table in a transaction; only that of the writer may be changed."""
+
+    def __init__(
+        self,
+        rows: ReadTable,
+        table: Table,
+        transaction: ReadTransaction | WriteTransaction,
+        keys: EncryptionKeys | None,
+        has_checksums: bool,
+    ) -> None:
+        """See `encoded`."""
+        self._rows = cast(WriteTable, rows)
+        self._number = int(table)
+        self._transaction = transaction
+        self._keys = keys
+        self._has_checksums = has_checksums
+        #: The store is known to allow unencrypted values.
+        self._is_mixed = False
+        #: Is told of each change: the key, and its value or None.
+        self.mirror: Callable[[bytes, bytes | None], None] | None = None
+
+    def get(self, key: bytes) -> bytes | None:
+        """See `ReadTable.get`."""
+        stored = self._rows.get(key)
+        if stored is not None:
+            return self._value(key, self._verified(key, stored))
+        if self._has_checksums:
+            self._verify_rows(self._rows.last_items(b"", key, 1))
+            self._verify_rows(self._rows.first_items(key, None, 1))
+        return None
+
+    def find(self, key: bytes) -> bytes | None:
+        """See `ReadTable.find`."""
+        stored = self._rows.find(key)
+        return None if stored is None else self._value(key, self._verified(key, stored))
+
+    def count_keys(self, keys_max: int) -> int:
+        """See `ReadTable.count_keys`."""
+        own = self._own_rows_count()
+        return max(0, self._rows.count_keys(keys_max + own) - own)
+
+    def get_many(self, keys: Sequence[bytes]) -> list[bytes]:
+        """See `ReadTable.get_many`."""
+        found = self._rows.get_many(keys)
+        return [self._value(key, self._verified(key, found[at])) for at, key in enumerate(keys)]
+
+    def scan(self, start: bytes, stop: bytes | None) -> Iterator[tuple[bytes, bytes]]:
+        """See `ReadTable.scan`."""
+        for key, content in self._contents(start, stop):
+            yield key, self._value(key, content)
+
+    def first_items(
+        self, start: bytes, stop: bytes | None, keys_max: int
+    ) -> list[tuple[bytes, bytes]]:
+        """See `ReadTable.first_items`."""
+        items: list[tuple[bytes, bytes]] = []
+        for item in self.scan(start, stop):
+            items.append(item)
+            if len(items) >= keys_max:
+                break
+        return items
+
+    def last_key(self) -> bytes | None:
+        """See `ReadTable.last_key`."""
+        return self._rows.last_key()
+
+    def values(self, key: bytes) -> list[bytes]:
+        """See `ReadTable.values`."""
+        value = self.get(key)
+        return [] if value is None else [value]
+
+    def count(self) -> int:
+        """See `ReadTable.count`."""
+        return self._rows.count() - self._own_rows_count()
+
+    def damaged(self, reason: str) -> Exception:
+        """See `ReadTable.damaged`."""
+        return damage(reason)
+
+    def put(self, key: bytes, value: bytes) -> None:
+        """See `WriteTable.put`."""
+        self._put(key, value)
+        if self.mirror is not None and self._is_listed(key):
+            self.mirror(key, value)
+
+    def append(self, key: bytes, value: bytes) -> None:
+        """See `WriteTable.append`."""
+        self._append(key, value)
+        if self.mirror is not None:
+            self.mirror(key, value)
+
+    def delete(self, key: bytes) -> bool:
+        """See `WriteTable.delete`."""
+        if self.mirror is not None:
+            self.mirror(key, None)
+        return self._delete(key)
+
+    def renew(self, start: bytes, *, records_max: int, bytes_max: int) -> tuple[int, bytes | None]:
+        """Encrypt the values from ``start`` on as `put` would now, where they are not.
+
+        Returns:
+            How many were looked at, and the key to continue with; None = there is none.
+        """
+        assert self._keys is not None
+        outdated: list[tuple[bytes, bytes]] = []
+        count = size = 0
+        following: bytes | None = None
+        for key, content in self._contents(start, None):
+            if count >= records_max or size >= bytes_max:
+                following = key
+                break
+            count += 1
+            if not self._keys.is_current(content):
+                outdated.append((key, self._value(key, content)))
+                size += len(outdated[-1][1])
+        for key, value in outdated:
+            self.put(key, value)
+        return count, following
+
+    # --- from the file: rows, then their content without the checksum, then the value ------------------
+
+    def _contents(self, start: bytes, stop: bytes | None) -> Iterator[tuple[bytes, bytes]]:
+        if start and self._has_checksums:
+            self._verify_rows(self._rows.last_items(b"", start, 1))
+        for key, stored in self._rows.scan(start, None):
+            if self._is_part(key):
+                continue
+            content = self._verified(key, stored)
+            if stop is not None and key >= stop:
+                return
+            if self._is_listed(key):
+                yield key, content
+
+    def _own_rows_count(self) -> int:
+        """Return how many rows scans leave out."""
+        return 0
+
+    def _is_part(self, key: bytes) -> bool:
+        return False
+
+    def _is_listed(self, key: bytes) -> bool:
+        return True
+
+    def _verify_rows(self, rows: list[tuple[bytes, bytes]]) -> None:
+        for key, stored in rows:
+            if self._is_part(key):
+                key = key[:-1]
+                stored = self._rows.get(key) or b""
+            self._verified(key, stored)
+
+    def _verified(self, key: bytes, stored: bytes) -> bytes:
+        if not self._has_checksums:
+            return stored
+        if not is_intact(self._number, key, stored):
+            raise self._damage_of(key, "does not match its checksum")
+        return stored[:-CHECKSUM_BYTES]
+
+    def _value(self, key: bytes, content: bytes) -> bytes:
+        return content if self._keys is None else self._decrypted(self._keys, key, content)
+
+    def _decrypted(self, keys: EncryptionKeys, key: bytes, content: bytes) -> bytes:
+        try:
+            decrypted = keys.decrypt(content, bytes([self._number]) + key)
+        except DamagedCiphertext as error:
+            raise damage(str(error)) from error
+        if decrypted is content and not self._is_mixed:
+            if CLEAR not in (load_encryption_keys(self._transaction) or (CLEAR,)):
+                raise damage(str(DamagedCiphertext("an encrypted store has an unencrypted record")))
+            self._is_mixed = True
+        return decrypted
+
+    def _damage_of(self, key: bytes, what: str) -> Exception:
+        return damage(f"table {Table(self._number).name.lower()}: row {key[:32].hex()} {what}")
+
+    # --- into the file --------------------------------------------------------------------------------
+
+    def _stored(self, key: bytes, content: bytes) -> bytes:
+        if self._keys is not None:
+            content = self._keys.encrypt(content, bytes([self._number]) + key)
+        return with_checksum(self._number, key, content) if self._has_checksums else content
+
+    def _put(self, key: bytes, value: bytes) -> None:
+        self._rows.put(key, self._stored(key, value))
+
+    def _append(self, key: bytes, value: bytes) -> None:
+        self._rows.append(key, self._stored(key, value))
+
+    def _delete(self, key: bytes) -> bool:
+        return self._rows.delete(key)
+
+    # --- what only indexes are asked --------------------------------------------------------------------
+
+    def first_values(
+        self, start: bytes, stop: bytes | None, keys_max: int
+    ) -> tuple[list[bytes], bytes | None]:
+        """See `ReadTable.first_values`."""
+        raise NotImplementedError
+
+    def last_items(
+        self, start: bytes, stop: bytes | None, keys_max: int
+    ) -> list[tuple[bytes, bytes]]:
+        """See `ReadTable.last_items`."""
+        raise NotImplementedError
+
+    def seek_value(self, key: bytes, value: bytes) -> bytes | None:
+        """See `ReadTable.seek_value`."""
+        raise NotImplementedError
+
+    def values_from(self, key: bytes, value: bytes, values_max: int) -> list[bytes]:
+        """See `ReadTable.values_from`."""
+        raise NotImplementedError
+
+    def pairs_from(
+        self, first: tuple[bytes, bytes], stop: bytes | None, pairs_max: int
+    ) -> list[tuple[bytes, bytes]]:
+        """See `ReadTable.pairs_from`."""
+        raise NotImplementedError
+
+    def add(self, key: bytes, value: bytes) -> None:
+        """See `WriteTable.add`."""
+        raise NotImplementedError
+
+    def discard(self, key: bytes, value: bytes) -> bool:
+        """See `WriteTable.discard`."""
+        raise NotImplementedError
+
+
+def delete_own_rows(meta: WriteTable) -> None:
+    """Remove what only a store with checksums has from its table META, as the file has it."""
+    for key, _ in list(meta.scan(_OWN, _OWN_STOP)):
+        meta.delete(key)
+
+
+class _History(EncodedTable):
+    """The table REV with checksums: a large record is compressed, and may take several rows."""
+
+    def last_key(self) -> bytes | None:
+        key = self._rows.last_key()
+        return key[:-1] if key is not None and self._is_part(key) else key
+
+    def _own_rows_count(self) -> int:
+        return int(self._transaction.table(Table.META).get(_PARTS_KEY) or b"0")
+
+    def _count_parts(self, change: int) -> None:
+        if change:
+            meta = cast(WriteTable, self._transaction.table(Table.META))
+            meta.put(_PARTS_KEY, b"%d" % (self._own_rows_count() + change))
+
+    def _is_part(self, key: bytes) -> bool:
+        return len(key) == _RECORD_KEY_BYTES + 1 and 0 < key[-1] <= PARTS_MAX
+
+    def _verified(self, key: bytes, stored: bytes) -> bytes:
+        if is_intact(self._number, key, stored):
+            return stored[:-CHECKSUM_BYTES]
+        parts = [stored]
+        for suffix in _PART_SUFFIXES:
+            part = self._rows.get(key + suffix)
+            if part is None:
+                break
+            parts.append(part)
+        return super()._verified(key, b"".join(parts))
+
+    def _value(self, key: bytes, content: bytes) -> bytes:
+        if self._keys is not None:
+            content = self._decrypted(self._keys, key, content)
+        if not content or content[0] != COMPRESSED:
+            return content
+        record = decompressed(content)
+        if record is None:
+            raise self._damage_of(key, "cannot be decompressed")
+        return record
+
+    def _put(self, key: bytes, value: bytes) -> None:
+        self._delete_parts(key)
+        self._write(self._rows.put, key, value)
+
+    def _append(self, key: bytes, value: bytes) -> None:
+        if len(value) <= _SMALL_BYTES_MAX:
+            self._rows.append(key, self._stored(key, value))
+        else:
+            self._write(self._rows.append, key, value)
+
+    def _write(self, write: Callable[[bytes, bytes], None], key: bytes, value: bytes) -> None:
+        is_large = len(value) > _SMALL_BYTES_MAX
+        stored = self._stored(key, compressed(value) if is_large else value)
+        if len(stored) <= SHARED_BYTES_MAX or len(key) != _RECORD_KEY_BYTES:
+            write(key, stored)
+            return
+        parts = parts_of(self._number, key, stored)
+        write(key, parts[0])
+        for at, part in enumerate(parts[1:]):
+            write(key + _PART_SUFFIXES[at], part)
+        self._count_parts(len(parts) - 1)
+
+    def _delete(self, key: bytes) -> bool:
+        self._delete_parts(key)
+        return self._rows.delete(key)
+
+    def _delete_parts(self, key: bytes) -> None:
+        count = 0
+        while count < PARTS_MAX and self._rows.delete(key + _PART_SUFFIXES[count]):
+            count += 1
+        self._count_parts(-count)
+
+
+class _Meta(EncodedTable):
+    """The table META with checksums."""
+
+    def _own_rows_count(self) -> int:
+        return len(list(self._rows.scan(_OWN, _OWN_STOP)))
+
+    def _is_listed(self, key: bytes) -> bool:
+        return key >= _OWN_STOP
+
+    def _verified(self, key: bytes, stored: bytes) -> bytes:
+        if key not in _LEGIBLE_KEYS:
+            return super()._verified(key, stored)
+        if self._rows.get(_OWN + key) != self._stored(_OWN + key, stored):
+            raise self._damage_of(key, "differs from its copy")
+        return stored
+
+    def _put(self, key: bytes, value: bytes) -> None:
+        if key in _LEGIBLE_KEYS:
+            self._rows.put(key, value)
+            key = _OWN + key
+        self._rows.put(key, self._stored(key, value))
+
+    def _append(self, key: bytes, value: bytes) -> None:
+        self._put(key, value)
+
+    def _delete(self, key: bytes) -> bool:
+        if key in _LEGIBLE_KEYS:
+            self._rows.delete(_OWN + key)
+        return self._rows.delete(key)

@@ -1,0 +1,74 @@
+"""Lets the kernel read ahead in the store's file while a transaction scans, and only then.
+
+With read-ahead, a get from a store that is not in memory reads hundreds of pages for each one that it needs. Without
+it, a scan waits for the disk at every page. LMDB has one setting for its whole map, so the map is advised again.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import mmap
+import os
+from collections.abc import Iterator
+from contextlib import suppress
+from itertools import chain
+from pathlib import Path
+from typing import Final
+
+#: Reading this many rows, or bytes, in one transaction counts as a scan.
+_SCAN_ROWS_MIN: Final = 32
+_SCAN_BYTES_MIN: Final = 64 * 1024
+
+_madvise: Final = ctypes.CDLL(None).madvise
+_madvise.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
+
+
+class ReadAhead:
+    """Read-ahead in this process's map of one file; at first it is off."""
+
+    def __init__(self, descriptor: int) -> None:
+        """Find the map of the file that ``descriptor`` has open; if there is none, nothing is advised."""
+        self.is_on = False
+        self._rows_count = self._bytes = 0
+        self._maps: list[tuple[int, int]] = []
+        with suppress(OSError):
+            path = os.fsencode(Path(f"/proc/self/fd/{descriptor}").readlink())
+            for line in Path("/proc/self/maps").read_bytes().splitlines():
+                if line.endswith(b" " + path):
+                    start, end = (int(each, 16) for each in line.split()[0].split(b"-"))
+                    self._maps.append((start, end - start))
+
+    def reset(self) -> None:
+        """Turn it off: another transaction begins."""
+        self._rows_count = self._bytes = 0
+        if self.is_on:
+            self._turn(is_on=False)
+
+    def begin_scan(self) -> None:
+        """Turn it on."""
+        if not self.is_on:
+            self._turn(is_on=True)
+
+    def note(self, rows_count: int, size: int = 0) -> None:
+        """Note that rows of ``size`` bytes are read; many turn it on."""
+        self._rows_count += rows_count
+        self._bytes += size
+        if self._rows_count >= _SCAN_ROWS_MIN or self._bytes >= _SCAN_BYTES_MIN:
+            self.begin_scan()
+
+    def during(self, rows: Iterator[tuple[bytes, bytes]]) -> Iterator[tuple[bytes, bytes]]:
+        """Return ``rows``, and note those that are read."""
+        return rows if self.is_on else chain(self._noted(rows), rows)
+
+    def _noted(self, rows: Iterator[tuple[bytes, bytes]]) -> Iterator[tuple[bytes, bytes]]:
+        for row in rows:
+            self.note(1, len(row[1]))
+            yield row
+            if self.is_on:
+                return
+
+    def _turn(self, *, is_on: bool) -> None:
+        """Advise the kernel; a failure costs only time."""
+        self.is_on = is_on
+        for start, size in self._maps:
+            _madvise(start, size, mmap.MADV_NORMAL if is_on else mmap.MADV_RANDOM)
