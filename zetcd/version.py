@@ -24,6 +24,8 @@ LOG_VERSION_BUDGETS: Final = 3
 LOG_VERSION_FENCES: Final = 3
 #: 4: the cluster has a version (`zetcd.membership.cluster_version`), and a forced one raises its revision.
 LOG_VERSION_CLUSTER: Final = 4
+#: Also 4: apply keeps a running digest, and HashKV leaves out history.
+LOG_VERSION_DIGEST: Final = 4
 #: What this release can execute.
 LOG_VERSION: Final = 4
 #: That of the previous release, to which a cluster can be prepared to go back.

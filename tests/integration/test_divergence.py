@@ -1,19 +1,22 @@
-"""A member that comes to hold another history is found within a check interval, and named."""
+"""Members whose digests differ are found within a check interval."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from tests.integration.cluster import Cluster, Node, client_of, wait_until
-from tests.integration.tampering import change_value, discard_store
+from zetcd.apply.running_digest import RunningDigest
 from zetcd.client import Client
 from zetcd.errors import Corrupt
 from zetcd.messages.cluster import AlarmMember, AlarmType
+from zetcd.mvcc.state import load_state
+from zetcd.runtime.lmdb.backend import LmdbBackend
 
 pytestmark = pytest.mark.integration
 
@@ -60,29 +63,40 @@ def assert_refuses_writes(node: Node) -> None:
         assert client.get(b"key1").kvs[0].value == b"value1"
 
 
-def test_a_changed_value_raises_the_alarm_and_stops_writes(cluster: Cluster) -> None:
+def start_with_other_digests(nodes: list[Node]) -> None:
+    """Restart members as if each had executed the log in another way."""
+    for node in nodes:
+        assert node.stop() == 0
+    for number, node in enumerate(nodes, start=1):
+        backend = LmdbBackend(Path(node.config.store_dir()), map_bytes=node.config.map_bytes())
+        with closing(backend), backend.write() as transaction:
+            state = load_state(transaction)
+            digest = RunningDigest(transaction, state.consistent_index)
+            digest.effects.total = number
+            digest.end_entry(state.consistent_index, state.current_revision)
+            digest.save(transaction)
+    for node in nodes:
+        node.start()
+
+
+def test_without_a_majority_the_alarm_stops_writes(cluster: Cluster) -> None:
     wait_passed(cluster)
-    victim = cluster.followers()[0]
-    assert victim.stop() == 0
-    change_value(victim, b"value7")
-    victim.start()
-    alarm = AlarmMember(victim.config.member_id(), AlarmType.CORRUPT)
-    text = f"memberID:{alarm.member_id} alarm:CORRUPT "
-    wait_until(lambda: alarm in alarms(cluster.leader()), "the alarm names the member")
+    start_with_other_digests(cluster.followers())
+    alarm = AlarmMember(0, AlarmType.CORRUPT)
+    text = "alarm:CORRUPT "
+    wait_until(lambda: alarm in alarms(cluster.leader()), "the alarm is on")
     for node in cluster.nodes:
         assert alarms(node) == (alarm,)
         assert_refuses_writes(node)
         with Client(node.endpoint, timeout=10.0) as client:
             assert client.status().errors == (text,)
     assert zetcdctl(cluster.leader(), "alarm", "list") == text + "\n"
-    # The store is a cache of the log: made anew, it is right again.
-    assert victim.stop() == 0
-    discard_store(victim)
-    victim.start_serving()
+    # The stores are equal, as the digest shows that begins now.
     assert zetcdctl(cluster.leader(), "alarm", "disarm") == text + "\n"
     with client_of(cluster) as client:
         client.put(b"a", b"2")
-    wait_passed(cluster)
+        wait_passed(cluster)
+        wait_until(lambda: client.health().compared_at, "the verdict says when")
     assert alarms(cluster.leader()) == ()
 
 

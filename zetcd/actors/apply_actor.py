@@ -56,6 +56,7 @@ from zetcd.keys.encryption import EncryptionKeys, read_keys
 from zetcd.lease import Lessor, LessorOptions
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
+from zetcd.messages.digest import DigestQuery
 from zetcd.messages.node import (
     ActorGone,
     ApplyBusy,
@@ -105,6 +106,7 @@ _Inbox = (
     | ProposeRefused
     | WatchInterest
     | RunningVersions
+    | DigestQuery
 )
 #: Decodes what this actor may receive.
 INBOX: Final = UnionDecoder(_Inbox)
@@ -278,6 +280,8 @@ class ApplyActor(Actor):
             self.mailbox.send(RAFT, LivenessAnswer(os.getpid()))
         elif type(message) is RunningVersions:
             self._members.note_running(message)
+        elif type(message) is DigestQuery:
+            self._answers.digest(message)
         elif type(message) is ActorGone:
             self._note_dead_reader()
 

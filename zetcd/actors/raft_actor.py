@@ -41,6 +41,7 @@ from zetcd.errors import (
 )
 from zetcd.messages.base import Message
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
+from zetcd.messages.digest import DigestQuery, DigestResult
 from zetcd.messages.health import DowngradeProgress, NodeCondition
 from zetcd.messages.node import (
     ActorGone,
@@ -126,6 +127,8 @@ _Inbox = (
     | WatchInterest
     | HashQuery
     | HashAnswer
+    | DigestQuery
+    | DigestResult
     | CheckpointMarked
     | SnapshotServer
     | SnapshotFetched
@@ -133,7 +136,7 @@ _Inbox = (
 #: Decodes what this actor may receive.
 INBOX: Final = UnionDecoder(_Inbox)
 _PEER_RAFT: Final = UnionDecoder(PeerMessage)
-_PEER_CONTROL: Final = UnionDecoder(PeerControl)
+_PEER_CONTROL: Final = UnionDecoder(PeerControl | DigestQuery | DigestResult)
 
 #: Part of the drain time in which leadership must have moved, or the member stops without that.
 _TRANSFER_SHARE: Final = 0.8
@@ -225,6 +228,8 @@ class RaftActor(Actor):
             LeaderAnswer: self._route.send,
             HashQuery: self._on_comparison,
             HashAnswer: self._on_comparison,
+            DigestQuery: self._on_comparison,
+            DigestResult: self._on_comparison,
             MemberTable: self._on_member_table,
             NodeCondition: self._health.set_condition,
             DowngradeProgress: self._health.set_downgrade,
@@ -552,11 +557,13 @@ class RaftActor(Actor):
             self._tell_senders(self._peers.introduced(message))
         elif isinstance(message, PeerRejected):
             self._on_rejected(message)
-        elif isinstance(message, HashQuery | HashAnswer):
+        elif isinstance(message, HashQuery | HashAnswer | DigestResult):
             self.mailbox.send(SNAPSHOT, message)
+        elif isinstance(message, DigestQuery):
+            self.mailbox.send(APPLY, message)
 
-    def _on_comparison(self, message: HashQuery | HashAnswer) -> None:
-        """Carry a comparison of histories to another member; what is lost is asked again."""
+    def _on_comparison(self, message: HashQuery | HashAnswer | DigestQuery | DigestResult) -> None:
+        """Carry a comparison to another member; what is lost is asked again."""
         self._links.send(message.to, encode(message), kind=KIND_CONTROL)
 
     def _on_change_member(self, change: ChangeMember) -> None:

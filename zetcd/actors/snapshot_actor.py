@@ -33,6 +33,7 @@ from zetcd.keys.encryption import read_keys
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmRequest
 from zetcd.messages.codec import UnionDecoder
+from zetcd.messages.digest import DigestResult
 from zetcd.messages.node import (
     ActorGone,
     Figure,
@@ -74,6 +75,7 @@ _Inbox = (
     | MemberTable
     | HashQuery
     | HashAnswer
+    | DigestResult
     | ProposeRefused
     | LogSize
     | CheckpointMarked
@@ -139,7 +141,13 @@ class SnapshotActor(Actor):
         config, clock, incarnation = setting.config, setting.clock, setting.mailbox.incarnation
         to_raft = partial(self.mailbox.send, RAFT)
         self._check = DivergenceCheck(
-            config, incarnation, clock=clock, rng=rng, send_to_raft=to_raft
+            config,
+            incarnation,
+            clock=clock,
+            rng=rng,
+            send_to_raft=to_raft,
+            send_to_apply=partial(self.mailbox.send, APPLY),
+            report_damage=self.report_damage,
         )
         self._compaction = AutoCompaction(
             config, incarnation, now=clock.now(), send_to_raft=to_raft
@@ -188,6 +196,8 @@ class SnapshotActor(Actor):
             self._check.query(message, now)
         elif isinstance(message, HashAnswer):
             self._check.answer(message, now)
+        elif isinstance(message, DigestResult):
+            self._check.result(message)
         elif isinstance(message, AlarmRequest):
             self._space.disarm(message)
         elif isinstance(message, LogSize):
@@ -208,10 +218,11 @@ class SnapshotActor(Actor):
         elif sender == RAFT and isinstance(message, MemberTable):
             if self._lanes is not None:
                 self._lanes.set_members(message)
-        elif isinstance(message, MemberTable) and self._store is None:
+        elif isinstance(message, MemberTable):
+            self._check.members_changed(now)
             # Its first message: by now apply has replaced the file, if it did not believe it. If there is
             # none, the next table says that there is one.
-            self._store = self._open_store()
+            self._store = self._store or self._open_store()
 
     def advance(self, now: float) -> None:
         """Do one slice of whatever is to be done."""
@@ -257,6 +268,7 @@ class SnapshotActor(Actor):
             sample(_GIVEN_UP, self._checkpointer.failed_count, "checkpoint"),
             sample(_GIVEN_UP, self._backups.failed_count, "client snapshot"),
             sample(_GIVEN_UP, self._transfer.failed_count, "received snapshot"),
+            *self._check.metrics(),
             *self._space.metrics(),
         )
 

@@ -39,6 +39,7 @@ Files
     auth_tables      users, roles and limits            encrypted_entries  decrypts entries
     fences           writes that must do nothing        recent_writes    which writes were executed
     limits           keys and leases that may be there  backlog          leases that wait for an entry
+    effects          adds up what entries write         running_digest   one number over all of that
     cluster_version  whose formats are written
 
 Not implemented

@@ -68,9 +68,14 @@ class Alarms:
         }
 
     @property
+    def is_corrupt(self) -> bool:
+        """Whether CORRUPT is on."""
+        return bool(self.active) and self._is_on(AlarmType.CORRUPT)
+
+    @property
     def forbids_revoking(self) -> bool:
         """Whether leases must not end."""
-        return bool(self.active) and self._is_on(AlarmType.CORRUPT)
+        return self.is_corrupt
 
     def check(self, request: Proposal) -> None:
         """Refuse what an alarm forbids.

@@ -25,11 +25,13 @@ from zetcd.apply.alarms import Alarms, load_alarms
 from zetcd.apply.auth_tables import AuthTables, WritableAuthTables
 from zetcd.apply.batch_execution import FENCED_BODIES, RESPONSE_GIVEN_UP, BatchExecution
 from zetcd.apply.cluster_version import StoredVersion
+from zetcd.apply.effects import CountedTransaction
 from zetcd.apply.fences import SESSIONS_MAX, Fences
 from zetcd.apply.limits import Limits
 from zetcd.apply.membership import changed_member
 from zetcd.apply.output import ApplyOutput, ChangeDue, ResultsDue
 from zetcd.apply.recent_writes import RecentWrites, without
+from zetcd.apply.running_digest import RunningDigest
 from zetcd.auth import Permissions
 from zetcd.errors import InvariantViolation, UnknownEntry
 from zetcd.lease import Lessor
@@ -41,13 +43,14 @@ from zetcd.messages.node import ApplyResults, MemberChanged, Origin, ProposalBat
 from zetcd.messages.raft import ConfChange, ConfState, EntryType, LogEntry
 from zetcd.mvcc.backend import Backend, WriteTransaction
 from zetcd.mvcc.compaction import CompactionStep, compact_step, is_compacting
+from zetcd.mvcc.hash import begin_live_hash, end_live_hash, note_compaction
 from zetcd.mvcc.key_count import KeyCounts
 from zetcd.mvcc.slices import SLICE_KEYS, Slicer
 from zetcd.mvcc.state import StoreState, load_state, save_state
 from zetcd.mvcc.store import StoreWriter
 from zetcd.raft.membership import next_conf_state
 from zetcd.scalars import Index, NodeID, Revision
-from zetcd.version import LOG_VERSION
+from zetcd.version import LOG_VERSION, LOG_VERSION_DIGEST
 
 _BATCH_DECODER: Final = decoder_of(ProposalBatch)
 _CONF_CHANGE_DECODER: Final = decoder_of(ConfChange)
@@ -128,6 +131,8 @@ class Applier:
             #: How many keys live where; read-only for others.
             self.key_counts = KeyCounts()
             self.key_counts.restore(transaction, self.state)
+            #: Over the effects of all entries; read-only for others.
+            self.digest = RunningDigest(transaction, self.state.consistent_index)
             lessor.restore(tables.load_leases(transaction))
 
     @property
@@ -213,9 +218,10 @@ class Applier:
         with self._backend.write() as transaction:
             if self.permissions.is_enabled:
                 self.permissions.refresh(AuthTables(transaction))
-            writer = StoreWriter(transaction, self.state, self.key_counts, slicer)
+            counted = CountedTransaction(transaction, self.digest.effects)
+            writer = StoreWriter(counted, self.state, self.key_counts, slicer)
             execution = BatchExecution(
-                transaction,
+                counted,
                 writer,
                 self.lessor,
                 self.permissions,
@@ -231,13 +237,25 @@ class Applier:
             self.transaction, self._execution, self._pause = transaction, execution, pause
             for position, entry in enumerate(fresh):
                 self.executing, self.revision_before = entry.index, self.state.current_revision
-                self._apply_entry(transaction, execution, entry, output)
+                version, was_corrupt = self.version.current, self.alarms.is_corrupt
+                compact_revision = self.state.compact_revision
+                is_step = self._apply_entry(counted, execution, entry, output)
                 execution.end_entry()
+                if self.state.compact_revision != compact_revision:
+                    note_compaction(transaction, compact_revision)
+                if self.version.current is not version or (
+                    was_corrupt and not self.alarms.is_corrupt
+                ):
+                    self._begin_digest(transaction, slicer)
+                elif is_step:
+                    self.digest.step(transaction, slicer)
+                self.digest.end_entry(entry.index, self.state.current_revision)
                 if slicer.pauses and pause is not None:
                     fresh = fresh[: position + 1]
                     break
             self.transaction, self._execution, self._pause = None, None, None
             output.counts.deletes = writer.deletes
+            self.digest.save(transaction)
             if self._limits.usage is not None:
                 self._limits.save(WritableAuthTables(transaction))
             if self.version.current.is_downgrade:
@@ -249,6 +267,15 @@ class Applier:
         output.counts.entries = len(fresh)
         self.executing = 0
         return output
+
+    def _begin_digest(self, transaction: WriteTransaction, slicer: Slicer) -> None:
+        """Begin the digest, or end it if the cluster's version has none."""
+        if self.version.current.log_version >= LOG_VERSION_DIGEST:
+            self.digest.begin(transaction, self.state, slicer)
+            begin_live_hash(transaction, self.state)
+        else:
+            self.digest.end(transaction)
+            end_live_hash(transaction)
 
     def give_up_responses(self) -> None:
         """Keep no further keys for the responses to the current entry; call it in a pause, if nobody waits any more."""
@@ -353,8 +380,8 @@ class Applier:
         execution: BatchExecution,
         entry: LogEntry,
         output: ApplyOutput,
-    ) -> None:
-        """Execute one entry; an empty one is the first of a new leader."""
+    ) -> bool:
+        """Execute one entry, and return whether it is a step of the digest. An empty one is a new leader's first."""
         try:
             if entry.type is EntryType.CONF_CHANGE:
                 change = _CONF_CHANGE_DECODER.decode(entry.data)
@@ -368,9 +395,11 @@ class Applier:
                     batch.needs.log_version, entry.index, entry.term
                 ):
                     output.has_new_members = True
+                return batch.is_internal and not batch.requests
         except DECODE_ERRORS as error:
             check_undecodable(entry)
             raise InvariantViolation(f"entry {entry.index} cannot be decoded") from error
+        return False
 
     def _execute_batch(
         self,

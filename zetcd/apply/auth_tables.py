@@ -38,6 +38,8 @@ _USE: Final = b"n"
 _USES_STOP: Final = b"o"
 _USER_USE: Final = b"k"
 _USER_USES_STOP: Final = b"l"
+#: What the keys of all `StoredUse` begin with.
+USE_PREFIXES: Final = (_USE, _USER_USE)
 
 
 _STATE_DECODER: Final = decoder_of(AuthState)

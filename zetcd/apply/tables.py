@@ -20,6 +20,7 @@ from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.raft import ConfState
 from zetcd.messages.standby import StandbyRecord
 from zetcd.mvcc.backend import Backend, ReadTransaction, Table, WriteTransaction
+from zetcd.mvcc.hash import LIVE_HASH_KEY
 from zetcd.mvcc.lease_key import pack_lease, unpack_lease
 from zetcd.scalars import Index, LeaseID, NodeID
 from zetcd.version import LOG_VERSION_CLUSTER
@@ -48,7 +49,7 @@ _ENDS_WITH_KEYS: Final = b"\x01"
 _OUTLIVES_KEYS: Final = b"\x00"
 _MEMBER_KEY: Final = struct.Struct(">Q")
 #: Keys of META that hold what a removed member was, one for each, by its id in sixteen digits.
-_REMOVED_PREFIX: Final = b"removed/"
+REMOVED_PREFIX: Final = b"removed/"
 _REMOVED_STOP: Final = b"removed0"
 #: Keys of META that hold what a member can execute, as text. Version 0.1.0 stores none, whatever others publish.
 LOG_VERSION_PREFIX: Final = b"log_version/"
@@ -61,6 +62,8 @@ ENCRYPTION_KEY: Final = b"encryption_keys"
 FORMER_KEYS_KEY: Final = b"former_encryption_keys"
 #: Key of META that only a store with checksums has. Scans leave it out.
 CHECKSUMS_KEY: Final = b"\0checksums"
+#: Key of META with the running digest (`zetcd.apply.running_digest`).
+DIGEST_KEY: Final = b"digest"
 
 
 class Abilities(NamedTuple):
@@ -142,13 +145,15 @@ def refound(transaction: WriteTransaction, identity: Identity, members: tuple[Me
     meta = transaction.table(Table.META)
     meta.delete(FORMER_KEYS_KEY)
     meta.delete(STANDBY_KEY)
+    meta.delete(DIGEST_KEY)
+    meta.delete(LIVE_HASH_KEY)
     delete_fences(transaction)
     gone = [
         (table, key)
         for table in (Table.MEMBER, Table.ALARM)
         for key, _ in transaction.table(table).scan(b"", None)
     ]
-    gone += [(Table.META, key) for key, _ in meta.scan(_REMOVED_PREFIX, _REMOVED_STOP)]
+    gone += [(Table.META, key) for key, _ in meta.scan(REMOVED_PREFIX, _REMOVED_STOP)]
     gone += [(Table.META, key) for key, _ in meta.scan(LOG_VERSION_PREFIX, _LOG_VERSION_STOP)]
     for table, key in gone:
         transaction.table(table).delete(key)
@@ -243,7 +248,7 @@ def load_removed(transaction: ReadTransaction | WriteTransaction) -> dict[NodeID
     """Return the members that were removed by id, ascending."""
     meta = transaction.table(Table.META)
     removed = [
-        _MEMBER_DECODER.decode(packed) for _, packed in meta.scan(_REMOVED_PREFIX, _REMOVED_STOP)
+        _MEMBER_DECODER.decode(packed) for _, packed in meta.scan(REMOVED_PREFIX, _REMOVED_STOP)
     ]
     return {member.id: member for member in removed}
 
@@ -345,7 +350,7 @@ def keep_only_key(transaction: WriteTransaction, key_id: int, index: Index) -> N
 
 
 def _removed_key(member_id: NodeID) -> bytes:
-    return b"%s%016x" % (_REMOVED_PREFIX, member_id)
+    return b"%s%016x" % (REMOVED_PREFIX, member_id)
 
 
 def load_conf_state(transaction: ReadTransaction | WriteTransaction) -> ConfState:
@@ -379,6 +384,11 @@ def _unpack_lease(key: bytes, packed: bytes) -> Lease:
     return Lease(
         unpack_lease(key), granted_ttl, remaining_ttl, ends_with_keys=ends_with_keys, owner=owner
     )
+
+
+def without_remaining_ttl(packed: bytes) -> bytes:
+    """Return the record of a lease without its remaining time."""
+    return packed[: _LEASE.size // 2] + packed[_LEASE.size :]
 
 
 def save_lease(transaction: WriteTransaction, lease: Lease) -> None:

@@ -196,7 +196,7 @@ class Config:
         600.0, "etcd's floor is 100ms", low=0.1, high=86_400, is_duration=True
     )
 
-    #: How often the leader compares the members' histories by hash; ``"0s"`` = never (etcd's default).
+    #: Time within which the leader compares the members; ``"0s"`` = never (etcd's default).
     corrupt_check_time: float = setting(
         60.0, "a member that diverged must not serve for long", low=0, high=86_400, is_duration=True
     )

@@ -9,8 +9,9 @@ from enum import Enum
 from typing import Final, NamedTuple, TypeAlias
 
 from zetcd.messages.cluster import Member
+from zetcd.messages.digest import DigestQuery
 from zetcd.messages.node import HashAnswer, HashProgress, HashQuery
-from zetcd.scalars import NodeID, RequestID, Revision
+from zetcd.scalars import Index, NodeID, RequestID, Revision
 
 #: A query without a final answer is repeated.
 REPEAT_SECONDS: Final = 1.0
@@ -18,6 +19,8 @@ REPEAT_SECONDS: Final = 1.0
 SILENT_SECONDS_MAX: Final = 15.0
 #: Give up on a member that has not applied the revision within this time.
 BEHIND_SECONDS_MAX: Final = 60.0
+#: The same for a digest, which is to be compared within a minute.
+DIGEST_BEHIND_SECONDS_MAX: Final = 15.0
 #: Nobody is waited for longer than this, however busy.
 ROUND_SECONDS_MAX: Final = 1800.0
 #: In an alarm: it is not known which member is wrong.
@@ -99,6 +102,10 @@ class RoundResult(NamedTuple):
     failures: tuple[tuple[NodeID, str], ...]
     #: Members whose hashes were compared.
     compared_count: int
+    #: Where digests were compared; 0 = hashes of the history were.
+    applied: Index = 0
+    #: Members with the hash of most voters.
+    agreeing: tuple[NodeID, ...] = ()
 
     @property
     def is_passed(self) -> bool:
@@ -107,12 +114,14 @@ class RoundResult(NamedTuple):
 
     @property
     def deserves_repetition(self) -> bool:
-        """A compaction came in between: the next try will most likely succeed."""
+        """A compaction or a restart came in between: the next try will most likely succeed."""
         is_incomparable = self.comparison.outcome is Outcome.INCOMPARABLE
-        return is_incomparable or any(reason == _COMPACTED for _, reason in self.failures)
+        return is_incomparable or any(reason in _PASSING for _, reason in self.failures)
 
 
 _COMPACTED: Final = "its history was compacted meanwhile"
+_NO_DIGEST: Final = "it has no digest of that index"
+_PASSING: Final = (_COMPACTED, _NO_DIGEST)
 
 
 @dataclass(slots=True)
@@ -138,7 +147,7 @@ class Round:
     Invariant: every member has an answer, or a failure, or will be asked again.
     """
 
-    __slots__ = ("_asked", "_end_at", "_node_id", "_round_id", "_voters", "revision")
+    __slots__ = ("_asked", "_end_at", "_index", "_node_id", "_round_id", "_voters", "revision")
 
     def __init__(
         self,
@@ -147,8 +156,11 @@ class Round:
         revision: Revision,
         members: Sequence[Member],
         now: float,
+        *,
+        index: Index = 0,
     ) -> None:
-        """Compare the history of ``members`` (``node_id`` among them) up to ``revision``."""
+        """Compare the digests of ``members`` (``node_id`` among them) at ``index``, or their hashes at ``revision``."""
+        self._index = index
         self._node_id = node_id
         self._round_id = round_id
         self.revision = revision
@@ -171,30 +183,34 @@ class Round:
                 answer.users_revision,
             )
         elif answer.progress is HashProgress.COMPACTED:
-            asked.failure = _COMPACTED
+            asked.failure = _NO_DIGEST if self._index else _COMPACTED
         elif answer.progress is HashProgress.BEHIND:
             asked.behind_since = min(asked.behind_since, now)
         else:
             asked.behind_since = float("inf")
 
-    def queries(self, now: float) -> list[HashQuery]:
+    def queries(self, now: float) -> list[HashQuery | DigestQuery]:
         """Give up whom nobody should wait for, and return what is to be asked now."""
-        queries: list[HashQuery] = []
+        queries: list[HashQuery | DigestQuery] = []
         for member_id, asked in self._asked.items():
             if asked.is_over:
                 continue
             asked.failure = self._reason_to_give_up(asked, now)
             if not asked.failure and asked.ask_at <= now:
                 asked.ask_at = now + REPEAT_SECONDS
-                query = HashQuery(self._node_id, member_id, self._round_id, self.revision)
-                queries.append(query)
+                head = (self._node_id, member_id, self._round_id)
+                index = self._index
+                queries.append(
+                    DigestQuery(*head, index) if index else HashQuery(*head, self.revision)
+                )
         return queries
 
     def _reason_to_give_up(self, asked: _Asked, now: float) -> str:
         if now - asked.heard_at >= SILENT_SECONDS_MAX:
             return f"it did not answer for {SILENT_SECONDS_MAX:.0f} s"
-        if now - asked.behind_since >= BEHIND_SECONDS_MAX:
-            return f"it was behind revision {self.revision} for {BEHIND_SECONDS_MAX:.0f} s"
+        patience = DIGEST_BEHIND_SECONDS_MAX if self._index else BEHIND_SECONDS_MAX
+        if now - asked.behind_since >= patience:
+            return f"it was behind revision {self.revision} for {patience:.0f} s"
         if now >= self._end_at:
             return f"it did not finish within {ROUND_SECONDS_MAX:.0f} s"
         return ""
@@ -206,7 +222,11 @@ class Round:
         hashes = [each.answer for each in self._asked.values() if each.answer is not None]
         failures = [(key, each.failure) for key, each in self._asked.items() if each.failure]
         comparison = compare_hashes(hashes, self._voters)
-        return RoundResult(self.revision, comparison, tuple(failures), len(hashes))
+        votes = Counter(each.hash for each in hashes if each.member_id in self._voters)
+        agreeing = [each.member_id for each in hashes if votes[each.hash] * 2 > len(self._voters)]
+        return RoundResult(
+            self.revision, comparison, tuple(failures), len(hashes), self._index, tuple(agreeing)
+        )
 
     def wake_at(self) -> float:
         """Return when `queries` has something to do."""

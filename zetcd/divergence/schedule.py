@@ -9,6 +9,8 @@ from zetcd.divergence.round import Outcome, RoundResult
 
 #: Rounds spread over this share of the interval, so that clusters on one disk do not hash together.
 JITTER_SHARE: Final = 0.25
+#: Digests cost nothing to compare. At this share of the interval, a difference is found within the whole one.
+DIGEST_SHARE: Final = 0.25
 #: A round that a compaction has spoilt is repeated after this long, and this many times.
 REPEAT_PAUSE_SECONDS: Final = 1.0
 REPETITIONS_MAX: Final = 3
@@ -36,17 +38,19 @@ class Tally:
 class Schedule:
     """Says when the leader begins a round.
 
-    Invariant: rounds begin only while leading, at least ``interval_seconds`` less the jitter after
-    the last one ended, apart from repetitions.
+    Invariant: rounds begin only while leading, at least ``interval_seconds`` (with a digest, a share of that)
+    less the jitter after the last one ended, apart from repetitions.
     """
 
-    __slots__ = ("_interval_seconds", "_repetitions", "_rng", "next_at", "tally")
+    __slots__ = ("_interval_seconds", "_repetitions", "_rng", "has_digest", "next_at", "tally")
 
     def __init__(self, interval_seconds: float, rng: RandomSource) -> None:
         """Start without leading; an interval of 0 means never."""
         self._interval_seconds = interval_seconds
         self._rng = rng
         self._repetitions = 0
+        #: The rounds that are planned from now on compare digests.
+        self.has_digest = False
         #: When the next round begins; infinity = not leading, off, or one is under way.
         self.next_at = float("inf")
         self.tally = Tally()
@@ -55,6 +59,13 @@ class Schedule:
         """Begin to lead: the first round comes after one interval."""
         self._repetitions = 0
         self._plan(now)
+
+    def follow(self, now: float, *, has_digest: bool) -> None:
+        """Note whether the store has a digest, and plan the next round by that."""
+        if has_digest != self.has_digest:
+            self.has_digest = has_digest
+            if self.next_at < float("inf"):
+                self._plan(now)
 
     def stop(self) -> None:
         """Begin nothing: not leading any more, or a round is under way."""
@@ -89,6 +100,8 @@ class Schedule:
             self.next_at = float("inf")
             return
         share = 1 + JITTER_SHARE * (2 * self._rng.random() - 1)
+        if self.has_digest:
+            share *= DIGEST_SHARE
         self.next_at = now + self._interval_seconds * share
 
 

@@ -11,7 +11,7 @@ from zetcd.health.findings import findings_of, is_leader_busy
 from zetcd.health.roster import Roster, roster_of
 from zetcd.health.service import fitted
 from zetcd.health.verdict import Finding, Severity, Status, Step, Verdict, Writes
-from zetcd.health.words import counted, label
+from zetcd.health.words import counted, label, timestamp
 from zetcd.messages.health import ClusterView
 from zetcd.messages.request_text import printable
 
@@ -34,6 +34,7 @@ def assess(view: ClusterView, now: float) -> Verdict:
     else:
         status = Status.HEALTHY
     is_writable = writes is Writes.WORK
+    compared = max(each.condition.compared_time for each in (view.own, *roster.reports.values()))
     return Verdict(
         status=status,
         writes=writes,
@@ -48,6 +49,7 @@ def assess(view: ClusterView, now: float) -> Verdict:
         term=view.own.term,
         members=roster.members,
         findings=fitted(findings, view),
+        compared_at=timestamp(compared) if compared else "",
     )
 
 

@@ -18,6 +18,8 @@ def verdict_text(verdict: Verdict) -> str:
     parts = [[verdict.summary]]
     if verdict.members:
         parts.append(table([_COLUMNS, *map(_row, verdict.members)]))
+    if verdict.compared_at:
+        parts.append([f"The members were last found equal at {verdict.compared_at}."])
     parts += [list(_finding_lines(each)) for each in verdict.findings]
     # The verdict may have come over the network.
     return "\n\n".join("\n".join(map(printable, lines)) for lines in parts) + "\n"

@@ -156,6 +156,8 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     members: tuple[MemberHealth, ...] = ()
     #: The most severe first.
     findings: tuple[Finding, ...] = ()
+    #: When all members were last compared and found equal: RFC 3339, UTC; empty = no member knows of that.
+    compared_at: str = ""
 
 
 #: Built at import. msgspec crashes if threads decode a type for the first time together, as ``status`` would.

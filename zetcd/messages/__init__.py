@@ -11,7 +11,8 @@ The map (sender → receiver: messages)
     gateway → apply       ApplyWait
     gateway → watch       WatchForward, WatchSessionClosed
     raft    → raft        the peer messages of `raft`; LeaderQuery, LeaderAnswer, PeerRejected
-    snapshot → raft → raft → snapshot  HashQuery, HashAnswer, between members
+    snapshot → raft → raft → snapshot  HashQuery, HashAnswer, DigestResult, between members
+    snapshot → raft → raft → apply  DigestQuery
     snapshot → raft       Propose
     raft    → wal         StorageAppend, LogRead, LogRelease, MemberTable, LivenessQuery
     wal     → raft        WalState, Appended, LogReadResp, LivenessAnswer; AppendResp, VoteResp to other members
@@ -36,7 +37,7 @@ The map (sender → receiver: messages)
 
 Files
     A module for each family: `client`, `kv`, `lease`, `watch`, `auth`, `limits`, `cluster`, `raft`, `storage`,
-    `damage`, `fence`, `snapshot`, `standby`, `node`, `health`, `browse`, `top`.
+    `damage`, `digest`, `fence`, `snapshot`, `standby`, `node`, `health`, `browse`, `top`.
     `base` has the shape that all share, `codec` the registry of tags, and
     `request_text` shows a request in a log without its values.
 

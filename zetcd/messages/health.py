@@ -86,6 +86,8 @@ class NodeCondition(Message, frozen=True, tag=253):
     wants_traffic: bool = False
     #: An encoded `zetcd.messages.top.MemberTraffic`, while another member wants it.
     traffic: bytes = b""
+    #: When all members were last compared and found equal, in seconds since 1970; 0 = it does not know.
+    compared_time: int = 0
 
 
 class DowngradeProgress(Message, frozen=True, tag=199):

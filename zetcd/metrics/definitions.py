@@ -172,6 +172,7 @@ _TABLE: Final = (
     _gauge("zetcd_encryption_members_without_key", "Members whose missing key keeps the log unencrypted."),
     _gauge("zetcd_apply_long_entry_seconds", "Time for which apply has been executing the current long entry."),
     _gauge("zetcd_store_live_bytes", "Room that live keys take, while the store is nearly full or grows fast."),
+    _gauge("zetcd_members_compared_time_seconds", "When all members were last compared and found equal, since 1970."),
     _gauge("zetcd_store_full_seconds", "Time until the store reaches its quota, if that is within hours."),
     _gauge("zetcd_store_growth_bytes_per_second", "Growth of live keys and of history in that forecast.", "part"),
     _counter("zetcd_auth_logins_total", "Logins by password, by result.", "result"),

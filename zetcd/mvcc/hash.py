@@ -1,15 +1,19 @@
-"""HashKV: one number over the history up to a revision, equal on all members.
+"""HashKV: one number over the keys at a revision, equal on all members.
 
-The hash is CRC-32C over the table's name and then key and record of every surviving change up to
-the revision, in revision order. "Surviving" is decided by the compact revision alone: a change that
-compaction drops is left out whether it has been removed yet or not, since that differs between
-members.
+The hash is CRC-32C over the table's name and then key and record of changes up to the revision, in revision order.
+Which changes count depends on when the revision was written:
+
+    since the cluster has version 0.4.0    the newest change of each key that lives at the revision. No compaction
+                                           changes that hash
+    before, or with ``has_history``        all that survive the compact revision, removed yet or not. Earlier releases
+                                           compute the same
 
 `HashKV` works in slices, each in a fresh read transaction, so that nobody holds one for long.
 """
 
 from __future__ import annotations
 
+import struct
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -18,24 +22,47 @@ import google_crc32c
 from zetcd.errors import Compacted, FutureRev
 from zetcd.messages.cluster import HashKVResponse
 from zetcd.messages.kv import ResponseHeader
-from zetcd.mvcc.backend import ReadTransaction, Table
+from zetcd.mvcc.backend import ReadTransaction, Table, WriteTransaction
 from zetcd.mvcc.index_key import index_key
 from zetcd.mvcc.record import key_of, unpack_header
 from zetcd.mvcc.revision import TOMBSTONE, entry_bound, pack_key, record_key_of, unpack_key
-from zetcd.mvcc.state import load_state
+from zetcd.mvcc.state import StoreState, load_state
 from zetcd.mvcc.view import View
 from zetcd.scalars import Revision, Term
 
 #: Bytes of records after which a slice ends.
 SLICE_BYTES_MAX: Final = 4 * 1024 * 1024
 _NAME: Final = b"key"
+#: Key of META: the last revision whose hash has history, and the compact revision before the current one.
+LIVE_HASH_KEY: Final = b"live_hash"
+_LIVE_HASH: Final = struct.Struct(">QQ")
+
+
+def begin_live_hash(transaction: WriteTransaction, state: StoreState) -> None:
+    """Leave history out of the hashes of all revisions to come, unless that is so already."""
+    meta = transaction.table(Table.META)
+    if meta.get(LIVE_HASH_KEY) is None:
+        meta.put(LIVE_HASH_KEY, _LIVE_HASH.pack(state.current_revision, 0))
+
+
+def end_live_hash(transaction: WriteTransaction) -> None:
+    """Hash all revisions as earlier releases do."""
+    transaction.table(Table.META).delete(LIVE_HASH_KEY)
+
+
+def note_compaction(transaction: WriteTransaction, before: Revision) -> None:
+    """Note that the compact revision has been ``before`` until now."""
+    meta = transaction.table(Table.META)
+    packed = meta.get(LIVE_HASH_KEY)
+    if packed is not None:
+        meta.put(LIVE_HASH_KEY, _LIVE_HASH.pack(_LIVE_HASH.unpack(packed)[0], before))
 
 
 class HashResult(NamedTuple):
     """A finished hash."""
 
     hash: int
-    #: Compact revision that decided which changes count.
+    #: Compact revision of the store. As in etcd, the one before it if the hash was asked for at that revision.
     compact_revision: Revision
     #: Revision up to which changes count.
     hash_revision: Revision
@@ -53,16 +80,18 @@ class HashKV:
 
     Invariants:
         - ``revision`` is pinned by the first slice.
-        - If history is compacted meanwhile the hash starts over with the new compact revision, so
-          the result is always that of one point in time.
+        - A hash with history starts over if that is compacted meanwhile, so the result is always that of one
+          point in time.
     """
 
-    __slots__ = ("_compact_revision", "_crc", "_next", "revision")
+    __slots__ = ("_compact_revision", "_crc", "_has_history", "_is_named", "_next", "revision")
 
-    def __init__(self, revision: Revision = 0) -> None:
+    def __init__(self, revision: Revision = 0, *, has_history: bool = False) -> None:
         """Prepare the hash up to ``revision``; 0 or less = the current one at the first slice."""
         #: Revision up to which changes count; 0 until the first slice.
         self.revision = max(revision, 0)
+        self._is_named = revision > 0
+        self._has_history = has_history
         self._compact_revision: Revision = -1
         self._crc = 0
         self._next = b""
@@ -80,11 +109,8 @@ class HashKV:
             raise FutureRev
         if self.revision < state.compact_revision:
             raise Compacted
-        if state.compact_revision != self._compact_revision:
-            self._compact_revision = state.compact_revision
-            self._crc = google_crc32c.value(_NAME)
-            self._next = pack_key(0, 0)
-        is_removing = state.compact_finished_revision < state.compact_revision
+        self._follow(transaction, state)
+        takes_all = self._has_history and state.compact_finished_revision >= state.compact_revision
         view = View(transaction, state)
         stop = pack_key(self.revision + 1, 0)
         count = total = 0
@@ -93,7 +119,7 @@ class HashKV:
         ):
             count += 1
             total += len(record)
-            if not is_removing or self._survives(view, record_key, record):
+            if takes_all or self._counts(view, record_key, record):
                 self._crc = google_crc32c.extend(self._crc, record_key + record)
             self._next = record_key + b"\0"
             if total >= SLICE_BYTES_MAX:
@@ -102,13 +128,28 @@ class HashKV:
             return None
         return HashResult(self._crc, self._compact_revision, self.revision, state.current_revision)
 
-    def _survives(self, view: View, record_key: bytes, record: bytes) -> bool:
-        """Return whether compaction keeps a change that it may not have looked at yet."""
+    def _follow(self, transaction: ReadTransaction, state: StoreState) -> None:
+        """Choose the kind of hash at the first slice, and follow compactions."""
+        packed = transaction.table(Table.META).get(LIVE_HASH_KEY)
+        since, before = (self.revision, 0) if packed is None else _LIVE_HASH.unpack(packed)
+        is_first = not self._next
+        if is_first and self.revision <= since:
+            self._has_history = True
+        if is_first or (self._has_history and state.compact_revision != self._compact_revision):
+            self._crc = google_crc32c.value(_NAME)
+            self._next = pack_key(0, 0)
+        is_before = self._is_named and self.revision == state.compact_revision
+        self._compact_revision = (
+            before if is_before and not self._has_history else state.compact_revision
+        )
+
+    def _counts(self, view: View, record_key: bytes, record: bytes) -> bool:
+        """Return whether a change is part of the hash."""
         main, _ = unpack_key(record_key)
-        if main > self._compact_revision:
+        newest_at = self._compact_revision if self._has_history else self.revision
+        if main > newest_at:
             return True
-        if unpack_header(record)[3] & TOMBSTONE and main < self._compact_revision:
+        if unpack_header(record)[3] & TOMBSTONE and (main < newest_at or not self._has_history):
             return False
-        place = index_key(key_of(record))
-        newest = view.index.seek_value(place, entry_bound(self._compact_revision))
+        newest = view.index.seek_value(index_key(key_of(record)), entry_bound(newest_at))
         return newest is not None and record_key_of(newest) == record_key

@@ -34,6 +34,7 @@ _LIVE: Final = "zetcd_store_live_bytes"
 _FULL: Final = "zetcd_store_full_seconds"
 _GROWTH: Final = "zetcd_store_growth_bytes_per_second"
 _ARCHIVE_LAG: Final = "zetcd_archive_lag_seconds"
+_COMPARED: Final = "zetcd_members_compared_time_seconds"
 _FSYNC_SECONDS: Final = 60.0
 #: One slow fdatasync of an idle member makes no slow disk.
 _FSYNCS_MIN: Final = 10
@@ -98,6 +99,7 @@ class NodeHealth:
             space=self._space(samples),
             wants_traffic=traffic[0],
             traffic=traffic[1],
+            compared_time=next((int(each.value) for each in samples if each.name == _COMPARED), 0),
         )
         self._view = (replace(view, own=replace(view.own, condition=condition)), now)
         return None if condition == view.own.condition else condition

@@ -25,7 +25,7 @@ _IDENTITY = b"identity"
 def hash_kv(store: MemoryBackend) -> int:
     """Return HashKV of the current revision."""
     with store.read() as transaction:
-        result = HashKV().step(transaction, records_max=_RECORDS_MAX)
+        result = HashKV(has_history=True).step(transaction, records_max=_RECORDS_MAX)
     assert result is not None
     return result.hash
 
@@ -52,14 +52,21 @@ def whole_store(store: MemoryBackend) -> str:
 
 
 class StateMachineSafety(Invariant):
-    """Remembers the hash of the store at some indexes."""
+    """Remembers the running digest at each index, and the hash of the store at some."""
 
     def __init__(self) -> None:
         self._hashes: dict[Index, int] = {}
         self._last: dict[int, Index] = {}
+        self._digests: dict[Index, int] = {}
 
     def applied(self, node: Observed, applier: Applier) -> None:
         index = applier.state.consistent_index
+        digest = applier.digest.at(index)
+        require(
+            digest is None or self._digests.setdefault(index, digest) == digest,
+            "state machine safety",
+            f"the digest of {node.name} differs at index {index}",
+        )
         if index % _EVERY or self._last.get(node.node_id) == index:
             return
         self._last[node.node_id] = index

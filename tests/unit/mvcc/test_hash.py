@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from tests.unit.apply.machine import Machine
 from tests.unit.mvcc.small_store import SmallStore
 from zetcd.errors import Compacted, FutureRev
+from zetcd.messages.cluster import ClusterVersionRequest
+from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 from zetcd.mvcc.hash import HashKV, HashResult
+from zetcd.version import LOG_VERSION, LOG_VERSION_PREVIOUS
 
 
 def filled() -> SmallStore:
@@ -18,7 +22,7 @@ def filled() -> SmallStore:
     return store
 
 
-def hash_of(store: SmallStore, revision: int = 0, records_max: int = 100) -> HashResult:
+def hash_of(store: SmallStore | Machine, revision: int = 0, records_max: int = 100) -> HashResult:
     cursor = HashKV(revision)
     while True:
         with store.backend.read() as transaction:
@@ -88,3 +92,50 @@ def test_the_response_carries_all_three_revisions() -> None:
     assert (response.header.revision, response.header.raft_term) == (15, 4)
     assert (response.compact_revision, response.hash_revision) == (10, 12)
     assert response.hash == result.hash
+
+
+def raised_then_filled() -> Machine:
+    """Return a store at revision 16 whose cluster got its version at revision 3."""
+    machine = Machine()
+    machine.ask(PutRequest(b"0"), PutRequest(b"0"), ClusterVersionRequest(LOG_VERSION))
+    machine.ask(*(PutRequest(b"%d" % (at % 3), b"v%d" % at) for at in range(11)))
+    machine.ask(DeleteRangeRequest(b"0"), DeleteRangeRequest(b"1"))
+    return machine
+
+
+def test_compacting_a_revision_does_not_change_the_answer_for_it() -> None:
+    machine, hashes = raised_then_filled(), set()
+    for revision in (5, 9, 15, 16):
+        before = hash_of(machine, revision)
+        machine.ask(CompactionRequest(revision))
+        assert hash_of(machine, revision, records_max=2) == before
+        machine.applier.compact_step(100)
+        assert hash_of(machine, revision) == before
+        assert hash_of(machine).compact_revision == revision
+        hashes.add(before.hash)
+    assert len(hashes) == 4
+
+
+def test_compactions_meanwhile_do_not_start_a_hash_of_live_keys_over() -> None:
+    machine, cursor = raised_then_filled(), HashKV(16)
+    expected = hash_of(machine).hash
+    for revision in range(2, 17):
+        machine.ask(CompactionRequest(revision))
+        machine.applier.compact_step(100)
+        with machine.backend.read() as transaction:
+            if result := cursor.step(transaction, records_max=2):
+                break
+    assert (result.hash, result.compact_revision) == (expected, 9)
+
+
+def test_earlier_revisions_and_earlier_releases_get_the_hash_with_history() -> None:
+    machine = raised_then_filled()
+
+    def with_history(revision: int) -> int:
+        with machine.backend.read() as transaction:
+            return HashKV(revision, has_history=True).step(transaction, records_max=99).hash
+
+    assert hash_of(machine, 3).hash == with_history(3)
+    assert hash_of(machine, 4).hash != with_history(4)
+    machine.ask(ClusterVersionRequest(LOG_VERSION_PREVIOUS, is_downgrade=True))
+    assert hash_of(machine, 4).hash == with_history(4)

@@ -26,6 +26,7 @@ from zetcd.membership import AddressBook, PeerTable
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
+from zetcd.messages.digest import DigestQuery, DigestResult
 from zetcd.messages.node import (
     MembersAnswer,
     MembersQuery,
@@ -44,7 +45,7 @@ from zetcd.scalars import Index, NodeID
 from zetcd.version import API_VERSION
 
 _JOIN_DECODER: Final = UnionDecoder(PeerJoin)
-_CONTROL_DECODER: Final = UnionDecoder(PeerControl)
+_CONTROL_DECODER: Final = UnionDecoder(PeerControl | DigestQuery | DigestResult)
 
 #: What peers do wrong is logged at most this often: they repeat it with every heartbeat.
 _WARNING_INTERVAL_SECONDS: Final = 5.0

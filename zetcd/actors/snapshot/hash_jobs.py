@@ -1,5 +1,6 @@
 """Computes the hashes that members ask for, a slice at a time, throttled.
 
+Only a cluster without a running digest asks for them: one of its members runs an earlier release, or is about to.
 Each slice has a read transaction of its own, so that no page is held up, and a rest of nine times
 its length follows it: a store of any size costs at most a tenth of the time of this process.
 """
@@ -96,7 +97,9 @@ class HashJobs:
         if job is None or job.query.round_id != query.round_id:
             while len(self._jobs) >= JOBS_MAX:
                 del self._jobs[next(iter(self._jobs))]
-            job = self._jobs[query.sender] = _Job(query, HashKV(query.revision), now)
+            job = self._jobs[query.sender] = _Job(
+                query, HashKV(query.revision, has_history=True), now
+            )
         job.asked_at = now
         return job.answer()
 

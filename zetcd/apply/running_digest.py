@@ -1,0 +1,179 @@
+"""The running digest: one number over the effects of all entries, equal on all members at the same index.
+
+After each entry it takes in what that entry has written (`zetcd.apply.effects`) and the revision. So it does not depend
+on how entries fall into transactions. It is a row of META, and travels in checkpoints.
+
+It begins at the entry that gives the cluster a version with digests, and again when the alarm CORRUPT is turned off.
+What the store held before is taken in by *steps*: that entry, and each internal batch without requests, reads the next
+few live keys, leases or users. A step is an entry like any other, so all members read the same rows at one index,
+whatever is written or compacted meanwhile.
+
+    index    10: version    11: put c    12: step    13: put a    14: step
+    digest   a, b           + put c      + d, e      + put a      + f: complete
+"""
+
+from __future__ import annotations
+
+import struct
+from collections import deque
+from typing import Final, NamedTuple
+
+import google_crc32c
+
+from zetcd.apply.effects import Effects
+from zetcd.apply.tables import DIGEST_KEY
+from zetcd.messages.digest import DigestQuery
+from zetcd.messages.node import HashAnswer, HashProgress
+from zetcd.mvcc.backend import ReadTransaction, Table, WriteTransaction
+from zetcd.mvcc.revision import ENTRY_FLAGS, TOMBSTONE, entry_bound, record_key_of
+from zetcd.mvcc.slices import Slicer
+from zetcd.mvcc.state import StoreState
+from zetcd.scalars import Index, Revision
+
+#: Rows and bytes after which a step ends: a few milliseconds. Part of the log's rules, as are the next two.
+STEP_ROWS: Final = 256
+STEP_BYTES: Final = 1024 * 1024
+#: Keys that were written since the digest began need no read. This many count as a row, so that steps outrun writers.
+_NEW_KEYS_PER_ROW: Final = 32
+#: What steps read, in this order.
+_TABLES: Final = (Table.MEMBER, Table.ALARM, Table.LEASE, Table.AUTH, Table.INDEX)
+#: Digests of past entries that are kept in memory: several seconds at the highest rate.
+KEPT_DIGESTS: Final = 65_536
+
+#: Index, value, index and revision of the beginning, position in `_TABLES`; the next key there follows.
+_ROW: Final = struct.Struct(">QIQQB")
+_ENTRY: Final = struct.Struct(">QQ")
+_TOTAL_MASK: Final = (1 << 61) - 1
+
+
+class StoredDigest(NamedTuple):
+    """The digest after the last entry that a store holds."""
+
+    applied: Index
+    value: int
+    #: The entry at which it began.
+    begin_index: Index
+    #: Keys of this revision and earlier ones are taken in by steps.
+    begin_revision: Revision
+    #: Where the next step continues.
+    position: int
+    place: bytes
+
+    @property
+    def is_complete(self) -> bool:
+        """It covers what the store held at its beginning, too."""
+        return self.position >= len(_TABLES)
+
+
+def load_digest(transaction: ReadTransaction, applied: Index) -> StoredDigest | None:
+    """Return the digest of a store that holds the entries up to ``applied``; None = it has none."""
+    packed = transaction.table(Table.META).get(DIGEST_KEY)
+    if packed is None:
+        return None
+    index, value, begin_index, begin_revision, position = _ROW.unpack_from(packed)
+    stored = StoredDigest(index, value, begin_index, begin_revision, position, packed[_ROW.size :])
+    # Otherwise a program that keeps no digest has executed entries.
+    return stored if index == applied else None
+
+
+class RunningDigest:
+    """The digest of one store, changes of the open transaction included."""
+
+    def __init__(self, transaction: ReadTransaction, applied: Index) -> None:
+        """Continue with what a store holds."""
+        stored = load_digest(transaction, applied)
+        self.is_running: bool = stored is not None
+        stored = stored or StoredDigest(applied, 0, 0, 0, 0, b"")
+        #: Of the entry that is being executed.
+        self.effects = Effects()
+        self._index = applied
+        self._value = stored.value
+        self._begin_index = stored.begin_index
+        self._begin_revision = stored.begin_revision
+        self._position = stored.position
+        self._place = stored.place
+        #: The values up to that at ``_index``, without a gap.
+        self._kept: deque[int] = deque([self._value] if self.is_running else [], KEPT_DIGESTS)
+
+    def at(self, index: Index) -> int | None:
+        """Return the digest after an entry; None = it is not known."""
+        age = self._index - index
+        return self._kept[-1 - age] if 0 <= age < len(self._kept) else None
+
+    def answer(self, query: DigestQuery) -> HashAnswer:
+        """Return the answer to a leader's question."""
+        value = self.at(query.index)
+        progress = HashProgress.COMPACTED if value is None else HashProgress.DONE
+        if query.index > self._index:
+            progress = HashProgress.BEHIND
+        return HashAnswer(query.to, query.sender, query.round_id, progress, value or 0)
+
+    def begin(self, transaction: WriteTransaction, state: StoreState, slicer: Slicer) -> None:
+        """Forget all effects so far, and do the first step."""
+        self.is_running = True
+        self.effects.total = self._value = self._position = 0
+        self._begin_index = self._index + 1
+        self._begin_revision, self._place = state.current_revision, b""
+        self.step(transaction, slicer)
+
+    def end(self, transaction: WriteTransaction) -> None:
+        """Keep no digest any more, and leave none in the store."""
+        self.is_running = False
+        self._kept.clear()
+        transaction.table(Table.META).delete(DIGEST_KEY)
+
+    def step(self, transaction: WriteTransaction, slicer: Slicer) -> None:
+        """Take in the next rows of those that were there at the beginning."""
+        while self.is_running and self._position < len(_TABLES):
+            table = _TABLES[self._position]
+            if table is Table.INDEX:
+                following = self._take_keys(transaction, slicer)
+            else:
+                following = self._take_rows(transaction, table)
+            if following is not None:
+                self._place = following
+                return
+            self._position, self._place = self._position + 1, b""
+
+    def _take_rows(self, transaction: WriteTransaction, table: Table) -> bytes | None:
+        """Take in rows of a table; return the key to continue with, None = the table has ended."""
+        size = 0
+        for rows, (key, value) in enumerate(transaction.table(table).scan(self._place, None)):
+            if rows == STEP_ROWS or size >= STEP_BYTES:
+                return key
+            size += self.effects.add(table, key, value)
+        return None
+
+    def _take_keys(self, transaction: WriteTransaction, slicer: Slicer) -> bytes | None:
+        """Take in the records of live keys, likewise."""
+        records, old = transaction.table(Table.REV), entry_bound(self._begin_revision)
+        work = size = 0
+        for place, entry in transaction.table(Table.INDEX).scan(self._place, None):
+            slicer.worked(1)
+            # A tombstone decides nothing: some members have removed it already.
+            if entry[ENTRY_FLAGS] & TOMBSTONE:
+                continue
+            if work >= STEP_ROWS * _NEW_KEYS_PER_ROW or size >= STEP_BYTES:
+                return place
+            work += 1 if entry < old else _NEW_KEYS_PER_ROW
+            if entry >= old:
+                record_key = record_key_of(entry)
+                size += self.effects.add(Table.REV, record_key, records.get(record_key) or b"")
+        return None
+
+    def end_entry(self, index: Index, revision: Revision) -> None:
+        """Take in the effects of the entry at ``index``, after which the store is at ``revision``."""
+        self._index = index
+        if self.is_running:
+            packed = _ENTRY.pack(self.effects.total & _TOTAL_MASK, revision)
+            self._value = google_crc32c.extend(self._value, packed)
+            self._kept.append(self._value)
+        self.effects.total = 0
+
+    def save(self, transaction: WriteTransaction) -> None:
+        """Store it, in the transaction that stores the index of its last entry."""
+        if self.is_running:
+            head = _ROW.pack(
+                self._index, self._value, self._begin_index, self._begin_revision, self._position
+            )
+            transaction.table(Table.META).put(DIGEST_KEY, head + self._place)

@@ -1,0 +1,37 @@
+"""What members say to each other to compare their running digests (`zetcd.divergence`)."""
+
+from __future__ import annotations
+
+from zetcd.messages.base import Message
+from zetcd.scalars import Index, NodeID, RequestID
+
+
+class DigestQuery(Message, frozen=True, tag=167):
+    """snapshot of the leader → raft → raft of ``to`` (peer link) → its apply: what was your digest at ``index``?
+
+    The answer is a `HashAnswer`; COMPACTED means that the member does not know. Lost: repeated.
+    """
+
+    sender: NodeID
+    to: NodeID
+    round_id: RequestID
+    index: Index
+
+
+class DigestResult(Message, frozen=True, tag=168):
+    """snapshot of the leader → raft → raft of ``to`` (peer link) → its snapshot: what came of a comparison.
+
+    Every member gets it, because any of them may lead the next one. Lost: the next comparison finds the same.
+    """
+
+    sender: NodeID
+    to: NodeID
+    index: Index
+    #: Members with the digest of the majority.
+    agreeing: tuple[NodeID, ...] = ()
+    #: Members that are to repair their store, each with the index from which its checkpoints are suspect.
+    differing: tuple[tuple[NodeID, Index], ...] = ()
+    #: The digest covers all that the store holds (`zetcd.apply.running_digest`).
+    is_complete: bool = False
+    #: It does, and all members agree.
+    is_passed: bool = False
