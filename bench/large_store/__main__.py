@@ -1,0 +1,86 @@
+"""Measures large stores of zetcd and etcd, and prints a table with the targets."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+from bench.large_store.member import System
+from bench.large_store.steps import Costs, Plan, Run
+from bench.peers.build import build_program
+from zetcd.health.text import table
+
+_MB: Final = 1e6
+#: For each field of `Costs`: its name, its unit, and how many times etcd's it may be; 0 = no target.
+_ROWS: Final = (
+    ("counted by the quota after loading, MB", _MB, 1),
+    ("all files after churn, MB", _MB, 2),
+    ("all files at most, MB", _MB, 2),
+    ("memory without page cache, MB", _MB, 0),
+    ("start after a crash, CPU s", 1, 2),
+    ("catch-up, CPU s", 1, 2),
+    ("snapshot, CPU s", 1, 2),
+    ("restore and start, CPU s", 1, 2),
+)
+#: Ten times the data may take twelve times as long; the same memory is at most this much more, too.
+_SLACK: Final = 1.2
+
+
+def _row(name: str, unit: float, value: float, base: float, target: float) -> tuple[str, ...]:
+    ratio = value / max(base, 0.01)
+    outcome = (f"{target:g}", "met" if ratio <= target else "MISSED") if target else ("", "")
+    return (name, f"{value / unit:,.1f}", f"{base / unit:,.1f}", f"{ratio:.2f}", *outcome)
+
+
+def beside_etcd(keys: int, ours: Costs, theirs: Costs) -> Iterator[tuple[str, ...]]:
+    """Yield the rows for one size."""
+    yield (f"{keys:,} values", "zetcd", "etcd", "ratio", "target", "")
+    for (name, unit, target), value, base in zip(_ROWS, ours, theirs, strict=True):
+        yield _row(name, unit, value, base, target)
+
+
+def growth(sizes: tuple[int, int], small: Costs, large: Costs) -> Iterator[tuple[str, ...]]:
+    """Yield how zetcd's memory and times grow from one size to the other."""
+    yield ("growth of zetcd", f"{sizes[1]:,}", f"{sizes[0]:,}", "ratio", "target", "")
+    first = Costs._fields.index("memory_bytes")
+    for at, (name, unit, _) in enumerate(_ROWS[first:], first):
+        target = _SLACK if at == first else _SLACK * sizes[1] / sizes[0]
+        yield _row(name, unit, large[at], small[at], target)
+
+
+def main() -> int:
+    """Run what the command line says."""
+    parser = argparse.ArgumentParser(prog="python -m bench.large_store", description=__doc__)
+    parser.add_argument("--values", type=int, nargs="+", default=[150_000, 1_500_000])
+    parser.add_argument("--churn-seconds", type=float, default=1_800.0)
+    parser.add_argument("--rate", type=int, default=300, help="puts a second during churn")
+    parser.add_argument("--directory", type=Path, help="where the stores are made and removed")
+    parser.add_argument("--bin", type=Path, default=Path(sys.executable).parent, help="of zetcd")
+    given = parser.parse_args()
+    if min(*given.values, given.rate) < 1 or given.churn_seconds < 0:
+        parser.error("--values and --rate must be at least 1, --churn-seconds at least 0")
+    plan = Plan(given.churn_seconds, given.rate, build_program("etcdctl"))
+    systems = (
+        System("zetcd", [str(given.bin / "zetcd"), "etcd"], [str(given.bin / "zetcdutl")]),
+        System("etcd", [str(build_program("etcd"))], [str(build_program("etcdutl"))]),
+    )
+    ours: dict[int, Costs] = {}
+    for keys in sorted(set(given.values)):
+        costs = []
+        for system in systems:
+            with tempfile.TemporaryDirectory(prefix="large-", dir=given.directory) as directory:
+                costs.append(Run(system, keys, plan, Path(directory)).measure())
+        ours[keys], least = costs[0], min(given.values)
+        rows = list(beside_etcd(keys, *costs))
+        if keys > least:
+            rows += growth((least, keys), ours[least], ours[keys])
+        print("\n".join(table(rows)), end="\n\n", flush=True)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,147 @@
+"""One member of zetcd or etcd on loopback, started with etcd's flags, and what it has used."""
+
+from __future__ import annotations
+
+import os
+import signal
+import socket
+import subprocess
+import threading
+import time
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import psutil
+
+from zetcd.client import Client
+from zetcd.errors import ZetcdError
+
+#: No step of a run takes longer.
+STEP_SECONDS_MAX: Final = 7_200.0
+_SAMPLE_SECONDS: Final = 0.25
+#: For this the kernel walks all mapped pages.
+_MEMORY_SECONDS: Final = 2.0
+
+
+class System(NamedTuple):
+    """The commands of one system."""
+
+    name: str
+    server: Sequence[str]
+    utl: Sequence[str]
+
+
+def _free_urls() -> list[str]:
+    with ExitStack() as stack:
+        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(2)]
+        return [f"http://127.0.0.1:{each.getsockname()[1]}" for each in sockets]
+
+
+def _anonymous_bytes(process: psutil.Process) -> int:
+    """Return its memory apart from files; a page that processes share counts once in all."""
+    with suppress(OSError):
+        for line in Path(f"/proc/{process.pid}/smaps_rollup").read_text().splitlines():
+            if line.startswith("Pss_Anon:"):
+                return 1024 * int(line.split()[1])
+    return 0
+
+
+class Member:
+    """A member; its processes and files are sampled while it runs."""
+
+    def __init__(self, system: System, directory: Path, name: str, quota_bytes: int) -> None:
+        """Choose ports; nothing runs yet."""
+        self.system, self.name, self.quota_bytes = system, name, quota_bytes
+        self.data_dir, self._log = directory / name, directory / f"{name}.log"
+        self.client_url, self.peer_url = _free_urls()
+        #: The most that was seen of all files, and of memory apart from the page cache.
+        self.file_bytes_max = self.memory_bytes_max = 0
+        self._cpu_seconds: dict[int, float] = {}
+        self._process: subprocess.Popen[bytes] | None = None
+
+    def identity(self, *others: Member) -> list[str]:
+        """Return the flags that a start and a restore share."""
+        cluster = ",".join(f"{each.name}={each.peer_url}" for each in (self, *others))
+        return [
+            f"--name={self.name}",
+            f"--data-dir={self.data_dir}",
+            f"--initial-advertise-peer-urls={self.peer_url}",
+            f"--initial-cluster={cluster}",
+        ]
+
+    def start(self, *others: Member) -> None:
+        """Start alone, or join ``others``."""
+        flags = [
+            f"--listen-client-urls={self.client_url}",
+            f"--advertise-client-urls={self.client_url}",
+            f"--listen-peer-urls={self.peer_url}",
+            f"--initial-cluster-state={'existing' if others else 'new'}",
+            f"--quota-backend-bytes={self.quota_bytes}",
+        ]
+        command = [*self.system.server, *self.identity(*others), *flags]
+        with self._log.open("ab") as log:
+            self._process = subprocess.Popen(command, stdout=log, stderr=log, process_group=0)
+        threading.Thread(target=self._keep_sampling, args=(self._process,), daemon=True).start()
+
+    def client(self, timeout: float = 600.0) -> Client:
+        """Return a client of the etcd API."""
+        return Client(self.client_url, timeout=timeout)
+
+    def wait(self, condition: Callable[[Client], object]) -> None:
+        """Wait until the member answers so that ``condition`` holds."""
+        deadline = time.monotonic() + STEP_SECONDS_MAX
+        while self._process and self._process.poll() is None and time.monotonic() < deadline:
+            with suppress(ZetcdError), self.client(5.0) as client:
+                if condition(client):
+                    return
+            time.sleep(_SAMPLE_SECONDS)
+        raise RuntimeError(f"{self.name} does not serve:\n{self._log.read_text()[-2000:]}")
+
+    def kill(self) -> None:
+        """End all its processes at once."""
+        if self._process is not None:
+            processes = self._sample()
+            with suppress(ProcessLookupError):
+                os.killpg(self._process.pid, signal.SIGKILL)
+            self._process.wait()
+            self._process = None
+            psutil.wait_procs(processes, timeout=5)
+
+    def cpu_seconds(self) -> float:
+        """Return what all its processes have used so far, those that have ended included."""
+        self._sample()
+        return sum(list(self._cpu_seconds.values()))
+
+    def file_bytes(self) -> int:
+        """Return the room that its files take on the disk."""
+        total = 0
+        for folder, _, names in os.walk(self.data_dir):
+            for name in names:
+                with suppress(FileNotFoundError):
+                    total += 512 * Path(folder, name).stat().st_blocks
+        return total
+
+    def _keep_sampling(self, process: subprocess.Popen[bytes]) -> None:
+        measure_at = 0.0
+        while self._process is process:
+            processes = self._sample()
+            if time.monotonic() >= measure_at:
+                memory = sum(map(_anonymous_bytes, processes))
+                self.memory_bytes_max = max(self.memory_bytes_max, memory)
+                measure_at = time.monotonic() + _MEMORY_SECONDS
+            self.file_bytes_max = max(self.file_bytes_max, self.file_bytes())
+            time.sleep(_SAMPLE_SECONDS)
+
+    def _sample(self) -> list[psutil.Process]:
+        processes: list[psutil.Process] = []
+        with suppress(psutil.Error):
+            if (process := self._process) is not None:
+                first = psutil.Process(process.pid)
+                processes = [first, *first.children(recursive=True)]
+        for each in processes:
+            with suppress(psutil.Error):
+                times = each.cpu_times()
+                self._cpu_seconds[each.pid] = times.user + times.system
+        return processes

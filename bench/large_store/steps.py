@@ -1,0 +1,200 @@
+"""Fills one store with values like pods, churns it, and measures what follows."""
+
+from __future__ import annotations
+
+import json
+import os
+import resource
+import shutil
+import subprocess
+import sys
+import time
+from collections.abc import Iterable, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from random import Random
+from typing import Final, NamedTuple
+
+from bench.large_store.member import STEP_SECONDS_MAX, Member, System
+from zetcd.client import Client
+from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
+
+#: Puts in one transaction while loading.
+_LOAD_PUTS: Final = 50
+_PROGRESS_SECONDS: Final = 10.0
+#: Kubernetes compacts six times in half an hour, each time at the revision of the time before.
+_COMPACTIONS: Final = 6
+#: Different values; more than fit into a compressor's window.
+_VALUES: Final = 2_003
+_FIELDS: Final = ("name", "image", "mountPath", "reason", "lastTransitionTime", "resources")
+
+
+class Plan(NamedTuple):
+    """What is done with each store."""
+
+    churn_seconds: float
+    puts_per_second: int
+    etcdctl: Path
+
+
+class Costs(NamedTuple):
+    """What one store has cost; times are CPU seconds."""
+
+    quota_bytes: float
+    file_bytes: float
+    file_bytes_max: float
+    memory_bytes: float
+    start: float
+    catch_up: float
+    snapshot: float
+    restore: float
+
+
+def pods() -> list[bytes]:
+    """Return values of 2 to 10 KB that zstd shrinks about four times, as it does real pods."""
+    rng, values = Random(1), []
+    for _ in range(_VALUES):
+        parts = [
+            {
+                f"f:{field}": {
+                    "uid": rng.randbytes(17).hex(),
+                    "operation": "Update",
+                    "apiVersion": "v1",
+                }
+            }
+            for field in rng.choices(_FIELDS, k=rng.randint(19, 92))
+        ]
+        values.append(json.dumps(parts).encode())
+    return values
+
+
+def _key(number: int) -> bytes:
+    return b"/registry/pods/namespace-%03d/pod-%08d" % (number % 500, number)
+
+
+class Run:
+    """The steps for one system and one size."""
+
+    def __init__(self, system: System, keys: int, plan: Plan, directory: Path) -> None:
+        """Prepare to work in an empty ``directory``."""
+        self._system, self._keys, self._plan, self._directory = system, keys, plan, directory
+        self._values = pods()
+        self._members = ExitStack()
+        self._next_progress = 0.0
+
+    def measure(self) -> Costs:
+        """Do all steps, and end every member."""
+        with self._members:
+            first = self._member("first")
+            first.start()
+            first.wait(lambda client: client.put(b"/serving", b""))
+            with first.client() as client:
+                self._load(client)
+                in_use = client.status().db_size_in_use
+                self._churn(client)
+            files = (first.file_bytes(), first.file_bytes_max)
+            start, snapshot, catch_up = self._crash(first), self._save(first), self._join(first)
+            first.kill()
+            shutil.rmtree(first.data_dir)
+            restore = self._restore()
+            return Costs(in_use, *files, first.memory_bytes_max, start, catch_up, snapshot, restore)
+
+    def _member(self, name: str) -> Member:
+        history = int(self._plan.churn_seconds * self._plan.puts_per_second)
+        member = Member(
+            self._system, self._directory, name, 2**31 + 16_384 * (self._keys + history)
+        )
+        self._members.callback(member.kill)
+        return member
+
+    def _say(self, text: str, *, is_progress: bool = False) -> None:
+        if not is_progress or time.monotonic() >= self._next_progress:
+            self._next_progress = time.monotonic() + _PROGRESS_SECONDS
+            sys.stderr.write(f"{self._system.name}, {self._keys:,} values: {text}\n")
+
+    def _load(self, client: Client) -> None:
+        for low in range(0, self._keys, _LOAD_PUTS):
+            self._say(f"loaded {low:,}", is_progress=True)
+            numbers = range(low, min(low + _LOAD_PUTS, self._keys))
+            puts = tuple(PutRequest(_key(each), self._values[each % _VALUES]) for each in numbers)
+            client.call(TxnRequest(success=puts), TxnResponse, None)
+
+    def _churn(self, client: Client) -> None:
+        rng, plan = Random(2), self._plan
+        total = max(_COMPACTIONS, int(plan.churn_seconds * plan.puts_per_second))
+        began, earlier = time.monotonic(), 0
+        for done in range(1, total + 1):
+            self._say(f"churn, {done:,} of {total:,} puts", is_progress=done > 1)
+            response = client.put(_key(rng.randrange(self._keys)), rng.choice(self._values))
+            if done % (total // _COMPACTIONS) == 0:
+                if earlier:
+                    client.compact(earlier, physical=True)
+                earlier = response.header.revision
+            time.sleep(max(0.0, began + done / plan.puts_per_second - time.monotonic()))
+
+    def _crash(self, member: Member) -> float:
+        """Return the cost of a start as after a crash of the operating system."""
+        self._say("start after a crash")
+        member.kill()
+        marker = member.data_dir / "db" / "trust"
+        if marker.exists():
+            marker.write_text("another-boot 0 0 0")
+        _evict(member.data_dir.rglob("*"))
+        before = member.cpu_seconds()
+        member.start()
+        member.wait(self._has_all)
+        return member.cpu_seconds() - before
+
+    def _has_all(self, client: Client) -> bool:
+        return client.get_prefix(b"/registry/", count_only=True).count == self._keys
+
+    def _save(self, member: Member) -> float:
+        """Return what a snapshot costs the member; the client is the same for both systems."""
+        self._say("snapshot")
+        before = member.cpu_seconds()
+        flags = [f"--endpoints={member.client_url}", f"--command-timeout={STEP_SECONDS_MAX:.0f}s"]
+        _run([str(self._plan.etcdctl), *flags, "snapshot", "save", str(self._directory / "saved")])
+        return member.cpu_seconds() - before
+
+    def _join(self, leader: Member) -> float:
+        """Return what the catch-up of a learner costs both members."""
+        self._say("catch-up")
+        learner, before = self._member("learner"), leader.cpu_seconds()
+        leader.wait(lambda client: client.member_add([learner.peer_url], is_learner=True))
+        with leader.client() as client:
+            revision = client.put(b"/serving", b"").header.revision
+        learner.start(leader)
+        learner.wait(lambda client: client.status().header.revision >= revision)
+        seconds = leader.cpu_seconds() - before + learner.cpu_seconds()
+        learner.kill()
+        shutil.rmtree(learner.data_dir)
+        return seconds
+
+    def _restore(self) -> float:
+        """Return the cost of a restore and of the start that follows."""
+        self._say("restore")
+        member, saved = self._member("restored"), str(self._directory / "saved")
+        seconds = _run([*self._system.utl, "snapshot", "restore", saved, *member.identity()])
+        member.start()
+        member.wait(self._has_all)
+        return seconds + member.cpu_seconds()
+
+
+def _evict(paths: Iterable[Path]) -> None:
+    """Take files out of the page cache."""
+    for path in filter(Path.is_file, paths):
+        with path.open("rb") as file:
+            os.fsync(file.fileno())
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def _run(command: Sequence[str]) -> float:
+    """Run a command; return its CPU seconds."""
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    done = subprocess.run(
+        command, capture_output=True, text=True, check=False, timeout=STEP_SECONDS_MAX
+    )
+    if done.returncode:
+        raise RuntimeError(f"{' '.join(command)} failed:\n{done.stderr[-2000:]}")
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
