@@ -61,7 +61,8 @@ class StateMachineSafety(Invariant):
 
     def applied(self, node: Observed, applier: Applier) -> None:
         index = applier.state.consistent_index
-        digest = applier.digest.at(index)
+        # A member of the released version has none.
+        digest = applier.digest.at(index) if isinstance(applier, Applier) else None
         require(
             digest is None or self._digests.setdefault(index, digest) == digest,
             "state machine safety",
