@@ -26,6 +26,8 @@ LOG_VERSION_FENCES: Final = 3
 LOG_VERSION_CLUSTER: Final = 4
 #: Also 4: apply keeps a running digest, and HashKV leaves out history.
 LOG_VERSION_DIGEST: Final = 4
+#: Also 4: a cluster may be a standby, or be held for one.
+LOG_VERSION_STANDBY: Final = 4
 #: What this release can execute.
 LOG_VERSION: Final = 4
 #: That of the previous release, to which a cluster can be prepared to go back.

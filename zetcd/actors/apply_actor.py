@@ -27,6 +27,7 @@ from zetcd.actors.actor import (
     WATCH,
     Actor,
     gateway_addresses,
+    wait_and_turn,
 )
 from zetcd.actors.apply.answers import Answers
 from zetcd.actors.apply.background_work import BackgroundWork, Store
@@ -37,6 +38,7 @@ from zetcd.actors.apply.long_entry import Interrupted, LongEntry
 from zetcd.actors.apply.members import Members
 from zetcd.actors.apply.metrics import ApplyMetrics
 from zetcd.actors.apply.proposer import Proposer
+from zetcd.actors.apply.standby import StandbyDuties
 from zetcd.actors.apply.store_conversion import StoreConversion
 from zetcd.actors.apply.store_encryption import StoreEncryption, encryption_of
 from zetcd.actors.apply.store_opening import open_store
@@ -75,6 +77,7 @@ from zetcd.messages.node import (
 )
 from zetcd.messages.raft import LogEntry, SnapshotMetadata
 from zetcd.messages.snapshot import SnapshotLoad
+from zetcd.messages.standby import HoldConfirmed
 from zetcd.messages.storage import (
     Applied,
     ApplyState,
@@ -88,7 +91,7 @@ from zetcd.runtime.files.durable import FileSystem, OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.mailbox import Address
-from zetcd.runtime.sockets.inlet import Pollable
+from zetcd.runtime.sockets.inlet import Pollable, Waiter
 from zetcd.scalars import Index
 from zetcd.telemetry import log as telemetry
 
@@ -107,6 +110,7 @@ _Inbox = (
     | WatchInterest
     | RunningVersions
     | DigestQuery
+    | HoldConfirmed
 )
 #: Decodes what this actor may receive.
 INBOX: Final = UnionDecoder(_Inbox)
@@ -207,6 +211,10 @@ class ApplyActor(Actor):
         self._members = Members(
             config, self.mailbox, applier, proposer, encryption=self._encryption, keys=keys
         )
+        self._standby = StandbyDuties(
+            config, self.mailbox, applier, backend=backend, proposer=proposer, duties=self._duties
+        )
+        self._context = setting.context
         #: When the process ends, because this member was removed.
         self._removed_end = float("inf")
         #: Applied index that raft was told last, and when it is told again.
@@ -235,6 +243,15 @@ class ApplyActor(Actor):
 
     # --- the loop ---------------------------------------------------------------------------------
 
+    def run(self, sources: Sequence[Pollable]) -> None:
+        """Do turns until the actor stops; with the local socket of a standby, once there is a use for it."""
+        waiter = Waiter(sources)
+        while self.is_running and not self._standby.is_active:
+            wait_and_turn(self, waiter)
+        if self.is_running:
+            self._standby.bind(self._context)
+            super().run([*sources, self._standby])
+
     def neighbour_started(self, neighbour: Address) -> None:
         """Begin the resync of a pair: tell a new neighbour where the store stands."""
         state = self._applier.state
@@ -242,6 +259,7 @@ class ApplyActor(Actor):
             # A new raft hands out again whatever this store does not hold.
             self._entries.clear()
             self._duties.raft_started()
+            self._standby.leader_changed()
             self._members.leader_changed(has_leader=False, is_leader=False)
             self.mailbox.send(
                 RAFT,
@@ -255,6 +273,7 @@ class ApplyActor(Actor):
             self._backend.reader_check()
         elif neighbour.role in GATEWAY_ROLES:
             self._answers.gateway_started(neighbour)
+            self._standby.tell(neighbour)
             self.mailbox.send(neighbour, AuthChanged(self._applier.permissions.revision))
         if neighbour not in (SUPERVISOR, WATCH):
             self.mailbox.send(neighbour, self._members.table())
@@ -282,6 +301,10 @@ class ApplyActor(Actor):
             self._members.note_running(message)
         elif type(message) is DigestQuery:
             self._answers.digest(message)
+        elif type(message) is HoldConfirmed:
+            self._standby.gateway_confirmed(sender, message.attempt)
+        elif type(message) is ProposeRefused:
+            self._standby.refused(message)
         elif type(message) is ActorGone:
             self._note_dead_reader()
 
@@ -301,6 +324,8 @@ class ApplyActor(Actor):
             self._duties.answer(now)
         if self._conversion is not None:
             self._convert(self._conversion, now)
+        if self._standby.is_active:
+            self._standby.advance(now)
         self._background.advance(now)
         if self._encryption is not None:
             self._encrypt(self._encryption, now)
@@ -335,6 +360,8 @@ class ApplyActor(Actor):
         if self._members.upgrade_at < self._removed_end and self._is_in_term():
             due.append(self._members.upgrade_at)
         due.append(self._removed_end)
+        if self._standby.is_active:
+            due.append(self._standby.confirm_at)
         if self._encryption is not None:
             due.append(self._encryption.wake_at())
         if self._conversion is not None:
@@ -346,6 +373,8 @@ class ApplyActor(Actor):
             has_leader=info.leader != 0, is_leader=info.role is Role.LEADER
         )
         telemetry.set_term(info.term)
+        if (info.term, info.leader) != (self._duties.info.term, self._duties.info.leader):
+            self._standby.leader_changed()
         self._duties.leader_changed(info, now)
 
     def _may_serve(self) -> bool:
@@ -478,6 +507,10 @@ class ApplyActor(Actor):
             # Before a large response is copied for its gateway.
             self._backend.release_memory()
         self._background.did_batch(output.counts, size)
+        if output.has_new_role:
+            self._standby.role_changed(now)
+        if self._standby.is_active:
+            self._standby.committed(output)
         if self._answers.committed(output):
             self._background.compaction_pace.hurry_from(now)
         self._note(output)
@@ -501,7 +534,7 @@ class ApplyActor(Actor):
             for request in output.publications:
                 self._members.publication.published(request)
             self._members.send_table()
-        if output.auth_changes:
+        if output.auth_changes or output.has_replayed_users:
             say_auth_changes(output.auth_changes)
             self._answers.tell_gateways(AuthChanged(self._applier.permissions.revision))
 
@@ -588,5 +621,6 @@ class ApplyActor(Actor):
             ("leases", str(len(self._applier.lessor.leases))),
             ("requests", str(self._metrics.requests)),
             ("revision", str(state.current_revision)),
+            *self._standby.facts(),
             ("transactions", str(self._metrics.batches)),
         )

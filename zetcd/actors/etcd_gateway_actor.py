@@ -27,6 +27,7 @@ from zetcd.actors.gateway.accepting import Accepting
 from zetcd.actors.gateway.node_side import INBOX, GatewayActor, gateway_options, neighbours
 from zetcd.actors.run import ActorSetting
 from zetcd.config import Config
+from zetcd.config.standby_checks import pass_target
 from zetcd.errors import InvariantViolation
 from zetcd.gateway.etcd import EtcdGateway
 from zetcd.gateway.etcd.gateway import message_bytes_max, transport_options
@@ -37,12 +38,19 @@ from zetcd.gateway.transport.grpc.options import UNLIMITED_STREAMS
 from zetcd.gateway.transport.grpc_server import GrpcServer
 from zetcd.gateway.transport.http import HTTP_TOKENS, HttpEvent, HttpOptions
 from zetcd.gateway.transport.http_server import HttpServer
+from zetcd.membership.cutover import Clients, clients_of
 from zetcd.messages.node import Figure, Shutdown
+from zetcd.runtime.pass_through import PassThrough
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.version import API_VERSION
 
 #: How long connections may take to end after their goodbye.
 _FAREWELL_SECONDS: Final = 0.05
+#: How long they stay after the role of the cluster has changed.
+_SEND_AWAY_SECONDS: Final = 0.25
+_NO_STANDBY: Final = (
+    "standby.pass-to is set, but this cluster was never a standby; remove the setting"
+)
 #: How often clients may ping where nobody has said anything (gRPC).
 _PING_INTERVAL_MIN: Final = 300.0
 #: Bytes of one HTTP connection that are parsed in a turn: JSON costs more than protobuf.
@@ -74,6 +82,10 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._is_turn_due = False
         self._accepting = Accepting(self._suspend)
         self._is_suspended = False
+        #: With ``standby.pass-to``, from when clients are admitted until they are served here.
+        self._pass_through: PassThrough | None = None
+        #: A read index was applied since this process started.
+        self._is_current = False
 
     def origin_of(self, request_id: int, credentials: Credentials) -> tuple[str, str]:
         """Return the protocol of an open request and the address of its client; empty = not known."""
@@ -87,7 +99,16 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
 
     def listener_problem(self) -> str:
         """Return why a client cannot connect to the sockets; empty = no reason is seen."""
+        if self._pass_through is not None and not self._core.standing.record.is_standby:
+            return _NO_STANDBY
         return self._listening.problem()
+
+    def facts(self) -> tuple[tuple[str, str], ...]:
+        """Add how many connections are passed through, while they are."""
+        passing = self._pass_through
+        if passing is None or not passing.is_passing:
+            return super().facts()
+        return tuple(sorted((*super().facts(), ("passed", str(len(passing.connections))))))
 
     def metrics(self) -> tuple[Figure, ...]:
         """Add the metrics of the certificates, in one gateway only: metrics of the same name are summed."""
@@ -154,6 +175,9 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
     def _stop_listening(self) -> None:
         """Let a client that connects be told at once that nobody listens."""
         self._renewal.cancel()
+        if self._pass_through is not None:
+            self._pass_through.stop()
+            self._pass_through = None
         if self._opening is not None:
             self._opening.cancel()
         for listener in (*self._server.release_listeners(), *self._http_server.release_listeners()):
@@ -175,8 +199,44 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
 
     async def _admit_clients(self) -> None:
         await self._listening.serve_clients()
+        if self._config.standby.pass_to:
+            self._begin_to_pass()
         self.clients_admitted()
         self._schedule()
+
+    def _begin_to_pass(self) -> None:
+        config, sockets = self._config, [each.socket for each in self._listeners.clients]
+        self._pass_through = PassThrough(
+            self._loop, sockets, pass_target(config), config.gateway.connections_max
+        )
+        self._core.service.gate.confirm(
+            self.clock.now(), float("inf"), self._on_first_index, awaits_leader=True
+        )
+        self.follow_role()
+
+    def _on_first_index(self, is_confirmed: bool) -> None:
+        self._is_current = is_confirmed
+        self.follow_role()
+
+    def follow_role(self) -> None:
+        """Pass clients to the source, let them wait, or take them for good."""
+        if self._pass_through is None:
+            return
+        clients = clients_of(self._core.standing.record, is_current=self._is_current)
+        if clients is Clients.PASSED:
+            self._pass_through.start()
+            return
+        self._pass_through.stop()
+        if clients is Clients.SERVED:
+            self._pass_through = None
+            self._opening = self._loop.create_task(self._listening.take_clients())
+            self._opening.add_done_callback(self._listening_ended)
+
+    def send_clients_away(self) -> None:
+        """End streams at once, and connections when the answers that are on their way have left."""
+        super().send_clients_away()
+        for connection in (*self._server.sockets(), *self._http_server.sockets()):
+            self._loop.call_later(_SEND_AWAY_SECONDS, connection.abort)
 
     def _on_loop_failure(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         """End the process because of a defect, unless it concerns one connection."""

@@ -46,11 +46,13 @@ class Listeners(NamedTuple):
     http: Sequence[Listener] = ()
     #: Endpoints for monitoring only.
     metrics: Sequence[Listener] = ()
+    #: As `clients`, but a standby never passes them through.
+    own: Sequence[Listener] = ()
 
     @property
     def all(self) -> tuple[Listener, ...]:
         """Every one."""
-        return (*self.clients, *self.http, *self.metrics)
+        return (*self.clients, *self.http, *self.metrics, *self.own)
 
     def close(self) -> None:
         """Close the sockets."""
@@ -65,6 +67,7 @@ def bound_listeners(config: Config) -> Listeners:
         bind_listeners(config.listen_client_urls, is_shared=is_shared),
         bind_listeners(config.listen_client_http_urls, is_shared=is_shared),
         bind_listeners(config.listen_metrics_urls, is_shared=is_shared),
+        bind_listeners(config.standby.listen_urls, is_shared=is_shared, key="standby.listen-urls"),
     )
     for listener in listeners.all:
         # Clients that come before this member serves wait for it, and are not refused.
@@ -87,6 +90,8 @@ class EtcdListening:
         self._security = config.client_transport_security
         self._listeners = listeners
         self._serves_clients = False
+        #: Whether `Listeners.clients` are among those that are served.
+        self._has_clients = not config.standby.pass_to
         self._server = server
         self._http = http
         self._warnings = RateLimitedLog()
@@ -126,10 +131,19 @@ class EtcdListening:
     async def serve_clients(self) -> None:
         """Serve clients from now on; until then their connections wait, as in etcd."""
         self._serves_clients = True
-        # The servers close what they are given; the bound sockets outlive them.
-        for listener in self._listeners.clients:
-            await self._server.listen(listener.socket.dup(), _context(self._tls, listener))
+        await self._open_grpc(self._listeners.clients if self._has_clients else ())
+        await self._open_grpc(self._listeners.own)
         await self._open_http(self._listeners.http, Surface.CLIENT)
+
+    async def take_clients(self) -> None:
+        """Serve the listeners that were passed through, too; call it after `serve_clients`."""
+        self._has_clients = True
+        await self._open_grpc(self._listeners.clients)
+
+    async def _open_grpc(self, listeners: Sequence[Listener]) -> None:
+        # The servers close what they are given; the bound sockets outlive them.
+        for listener in listeners:
+            await self._server.listen(listener.socket.dup(), _context(self._tls, listener))
 
     async def _open_http(self, listeners: Sequence[Listener], surface: Surface) -> None:
         for listener in listeners:

@@ -19,7 +19,7 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import astuple
 
-from zetcd.messages import auth, browse, cluster, fence, kv, lease, limits, top
+from zetcd.messages import auth, browse, cluster, fence, kv, lease, limits, standby, top
 from zetcd.messages.base import Message
 
 
@@ -148,6 +148,8 @@ class Row(Struct, frozen=True):
     is_status: bool = False
     #: A learner serves it over the etcd API, although it is neither a status nor serializable.
     is_for_learners: bool = False
+    #: A standby serves it, and so does a primary that is held. Both also serve what is serializable.
+    is_for_standbys: bool = False
 
 
 # fmt: off
@@ -158,17 +160,17 @@ _key_write: Final = partial(
 _lease_write: Final = partial(_key_write, audited=Audited.ALWAYS, shown=("id:lease",))
 _read: Final = partial(
     Row, route=Route.STORE, permitted=Permitted.USER, authorized=Authorized.WHEN_READ, counted=Counted.USER,
-    audited=Audited.READ, repeated=Repeated.ALWAYS,
+    audited=Audited.READ, repeated=Repeated.ALWAYS, is_for_standbys=True,
 )
-_key_read: Final = partial(_read, permitted=Permitted.BY_CHECK, counted=Counted.KEYS)
+_key_read: Final = partial(_read, permitted=Permitted.BY_CHECK, counted=Counted.KEYS, is_for_standbys=False)
 _lease_read: Final = partial(
     _read, route=Route.LESSOR, permitted=Permitted.BY_CHECK, authorized=Authorized.LATER, shown=("id:lease",),
 )
 _user_read: Final = partial(_read, route=Route.CONFIRMED, permitted=Permitted.BY_CHECK)
 _admin_read: Final = partial(_read, route=Route.CONFIRMED, permitted=Permitted.ADMIN, counted=Counted.UNLESS_ADMIN)
 _status: Final = partial(_read, route=Route.MAINTENANCE, authorized=Authorized.FIRST, is_status=True)
-_member_change: Final = partial(Row, route=Route.MEMBER_CHANGE, shown=("id:member_id",))
-_maintenance: Final = partial(Row, route=Route.MAINTENANCE, audited=Audited.ALWAYS)
+_member_change: Final = partial(Row, route=Route.MEMBER_CHANGE, shown=("id:member_id",), is_for_standbys=True)
+_maintenance: Final = partial(Row, route=Route.MAINTENANCE, audited=Audited.ALWAYS, is_for_standbys=True)
 
 _ROWS: Final = (
     # Keys.
@@ -190,7 +192,7 @@ _ROWS: Final = (
     _lease_write(lease.LeaseRevokeRequest, lease.LeaseRevokeResponse, "/etcdserverpb.Lease/LeaseRevoke",
         ("/v3/lease/revoke", "/v3/kv/lease/revoke"), counted=Counted.UNLESS_OWNER, forbidden=Forbidden.IF_CORRUPT),
     _lease_read(lease.LeaseKeepAliveRequest, lease.LeaseKeepAliveResponse, "/etcdserverpb.Lease/LeaseKeepAlive",
-        ("/v3/lease/keepalive",), counted=Counted.RENEWAL, waits_for_fence=False),
+        ("/v3/lease/keepalive",), counted=Counted.RENEWAL, waits_for_fence=False, is_for_standbys=False),
     _lease_read(lease.LeaseTimeToLiveRequest, lease.LeaseTimeToLiveResponse, "/etcdserverpb.Lease/LeaseTimeToLive",
         ("/v3/lease/timetolive", "/v3/kv/lease/timetolive")),
     # It also demands every key of each lease; the gateway checks those as it reads them.
@@ -217,7 +219,7 @@ _ROWS: Final = (
         permitted=Permitted.ANYBODY, waits_for_fence=False),
     Row(cluster.AlarmRequest, cluster.AlarmResponse, "/etcdserverpb.Maintenance/Alarm", ("/v3/maintenance/alarm",),
         permitted=Permitted.BY_CHECK, counted=Counted.USER, shown=("action", "alarm", "member_id"),
-        repeated=Repeated.ALWAYS),
+        repeated=Repeated.ALWAYS, is_for_standbys=True),
     _admin_read(cluster.HashKVRequest, cluster.HashKVResponse, "/etcdserverpb.Maintenance/HashKV",
         ("/v3/maintenance/hashkv",), route=Route.STORE),
     _maintenance(cluster.MoveLeaderRequest, cluster.MoveLeaderResponse, "/etcdserverpb.Maintenance/MoveLeader",
@@ -229,6 +231,9 @@ _ROWS: Final = (
         ("/v3/maintenance/downgrade",), shown=("action", "version")),
     # No client sends it: a gateway proposes it in place of the one above.
     Row(cluster.ClusterVersionRequest, cluster.DowngradeResponse, shown=("log_version", "is_downgrade")),
+    # Not in the native protocol: the standby of this cluster holds it, and takes its role.
+    Row(standby.SwitchRequest, standby.SwitchResponse, "/zetcdpb.Standby/Switch", ("/v3/zetcd/switch",),
+        shown=("action", "attempt", "peer"), is_for_standbys=True),
 
     # Users and roles.
     Row(auth.AuthEnableRequest, auth.AuthEnableResponse, "/etcdserverpb.Auth/AuthEnable", ("/v3/auth/enable",),

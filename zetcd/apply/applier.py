@@ -32,6 +32,7 @@ from zetcd.apply.membership import changed_member
 from zetcd.apply.output import ApplyOutput, ChangeDue, ResultsDue
 from zetcd.apply.recent_writes import RecentWrites, without
 from zetcd.apply.running_digest import RunningDigest
+from zetcd.apply.standby import StoredRole
 from zetcd.auth import Permissions
 from zetcd.errors import InvariantViolation, UnknownEntry
 from zetcd.lease import Lessor
@@ -118,6 +119,8 @@ class Applier:
             self._abilities = tables.load_abilities(transaction)
             #: Whose formats the cluster writes; read-only for others.
             self.version = StoredVersion(transaction, self.state.consistent_index)
+            #: Whether the cluster is a standby, or held; read-only for others.
+            self.role = StoredRole(transaction)
             #: Alarms that are on; read-only for others.
             self.alarms = Alarms(load_alarms(transaction))
             #: What users may do; read-only for others, who refresh it in their own transaction.
@@ -230,6 +233,7 @@ class Applier:
                 alarms=self.alarms,
                 fences=self.fences,
                 version=self.version,
+                role=self.role,
                 members=self._members,
                 abilities=self._abilities,
                 now=now,
@@ -319,6 +323,7 @@ class Applier:
             assert not set(self._members) & set(self._removed)
             assert load_alarms(transaction) == self.alarms.listed()
             assert tables.load_abilities(transaction) == self._abilities
+            assert StoredRole(transaction).record == self.role.record
             fences = Fences(transaction)
             assert (fences.floor, dict(fences.sessions)) == (
                 self.fences.floor,

@@ -12,7 +12,7 @@ from typing import Final, cast
 
 from msgspec.structs import replace
 
-from zetcd.apply import tables
+from zetcd.apply import standby, tables
 from zetcd.apply.alarms import Alarms, check_alarm
 from zetcd.apply.auth_tables import WritableAuthTables
 from zetcd.apply.cluster_version import StoredVersion
@@ -30,6 +30,7 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.lease import Lease, Lessor
+from zetcd.membership import cutover
 from zetcd.messages.auth import (
     AuthChange,
     AuthDisableRequest,
@@ -102,6 +103,16 @@ from zetcd.messages.limits import (
 )
 from zetcd.messages.node import Proposal, ProposalBatch
 from zetcd.messages.raft import LogEntry
+from zetcd.messages.standby import (
+    Outcome,
+    Phase,
+    ReplayRequest,
+    ReplayResponse,
+    StandbyRecord,
+    SwitchAction,
+    SwitchRequest,
+    SwitchResponse,
+)
 from zetcd.mvcc.backend import Table, WriteTransaction
 from zetcd.mvcc.budget import Meter
 from zetcd.mvcc.compaction import bump_revision, schedule_compaction
@@ -121,7 +132,7 @@ from zetcd.mvcc.txn import (
 )
 from zetcd.mvcc.validation import check_delete_range, check_put, check_range, check_txn
 from zetcd.scalars import Index, LeaseID, NodeID, Revision, Term
-from zetcd.version import LOG_VERSION_FENCES
+from zetcd.version import LOG_VERSION_FENCES, LOG_VERSION_STANDBY
 
 #: Answer to internal requests, which have no response of their own.
 NIL: Final = encode(None)
@@ -183,6 +194,7 @@ class BatchExecution:
         alarms: Alarms,
         fences: Fences,
         version: StoredVersion,
+        role: standby.StoredRole,
         members: dict[NodeID, Member],
         abilities: dict[NodeID, tables.Abilities],
         now: float,
@@ -199,6 +211,7 @@ class BatchExecution:
         self._alarms = alarms
         self._fences = fences
         self._version = version
+        self._role = role
         self._members = members
         self._abilities = abilities
         #: Of the batch that is being executed, as in `ProposalBatch`.
@@ -250,6 +263,9 @@ class BatchExecution:
         """
         self._position = position
         try:
+            if self._role.is_restricted:
+                is_own = self.is_internal and self._permissions.is_enabled
+                self._role.check(request, may_set_token_key=is_own)
             if self._alarms.active:
                 self._alarms.check(request)
             if self._permissions.is_enabled and not self.is_internal:
@@ -492,6 +508,90 @@ class BatchExecution:
         self._output.has_new_members = True
         return encode(DowngradeResponse(self._header(), self._version.current.is_downgrade))
 
+    def _replay(self, proposal: Proposal) -> bytes:
+        request, state = cast(ReplayRequest, proposal), self._state
+        record = self._role.record
+        refusal = standby.replay_refusal(record, request, state.current_revision)
+        if refusal or self._alarms.forbids_revoking:
+            return encode(
+                ReplayResponse(Outcome.REFUSED, refusal or "the standby has the alarm CORRUPT")
+            )
+        standby.replay_leases(self._transaction, self._lessor, request.leases, self.now)
+        for events in request.revisions:
+            problem = standby.replay_revision(self._writer, self._lessor, events)
+            if problem:
+                return encode(ReplayResponse(Outcome.DIFFERS, problem))
+            # The source says when a lease ends.
+            self._writer.detached.clear()
+            self._end()
+        if record.phase is not Phase.HELD or request.attempt == record.attempt:
+            for lease_id in request.dropped:
+                if lease_id in self._lessor.leases and not self._writer.has_keys(lease_id):
+                    self._forget(lease_id)
+        if state.compact_revision < request.compact_revision <= state.current_revision:
+            schedule_compaction(state, request.compact_revision)
+            self._output.compactions.append(request.compact_revision)
+        if request.users is not None and standby.are_newer(request.users, record):
+            stored = WritableAuthTables(self._transaction, self._writer.slicer)
+            standby.replay_users(stored, request.users)
+            self._follow_users(stored, is_extended=True)
+            self._output.has_replayed_users = True
+            record = replace(
+                record,
+                users_revision=request.users.revision,
+                users_enabled=request.users.is_enabled,
+            )
+        self._save_role(replace(record, peer=request.source))
+        return encode(ReplayResponse())
+
+    def _switch(self, proposal: Proposal) -> bytes:
+        request, before = cast(SwitchRequest, proposal), self._role.record
+        members = sorted(self._members)
+        if self._version.note_entry(LOG_VERSION_STANDBY, self.index, self.term):
+            self._output.has_new_members = True
+        refusal = self._switch_refusal(request)
+        if not refusal:
+            revision = self._state.current_revision
+            record, refusal = cutover.switch(before, request, members, revision)
+            self._save_role(record)
+        record = self._role.record
+        if before.is_standby and not record.is_standby:
+            standby.take_over_leases(
+                self._transaction, self._writer, self._lessor, is_forced=record.is_forced
+            )
+            if record.is_forced:
+                self._revision_bump(RevisionBumpRequest(cutover.FORCED_REVISIONS))
+        names = [
+            self._members[each].name or f"{each:x}" for each in cutover.unconfirmed(record, members)
+        ]
+        return encode(
+            SwitchResponse(
+                self._header(),
+                refusal,
+                record.is_standby,
+                record.peer,
+                record.attempt,
+                record.phase,
+                tuple(names),
+            )
+        )
+
+    def _switch_refusal(self, request: SwitchRequest) -> str:
+        """Return why a request is refused whatever the record."""
+        if request.action is SwitchAction.GET:
+            return ""
+        if self._version.current.log_version < LOG_VERSION_STANDBY:
+            return "the cluster's version is an earlier one: upgrade all members, or cancel the downgrade"
+        is_local = self._role.record.is_standby or request.action is SwitchAction.CONFIRM
+        if is_local and not self.is_internal:
+            return "only commands on the machine of a member can do that"
+        return ""
+
+    def _save_role(self, record: StandbyRecord) -> None:
+        if record != self._role.record:
+            self._role.save(self._transaction, record)
+            self._output.has_new_role = True
+
     def _alarm(self, proposal: Proposal) -> bytes:
         request = cast(AlarmRequest, proposal)
         check_alarm(request)
@@ -524,14 +624,18 @@ class BatchExecution:
     def _auth_changed(
         self, request: AuthChange | LimitSetRequest, stored: WritableAuthTables, before: AuthState
     ) -> None:
+        """Follow a change of users, roles or limits, and note who made it."""
+        is_extended = type(request) in (ExtendedLimitSetRequest, BudgetLimitSetRequest)
+        self._follow_users(stored, is_extended=is_extended)
+        by = self._caller.user if before.is_enabled and not self.is_internal else ""
+        self._output.auth_changes.append(AuthChanging(request, by))
+
+    def _follow_users(self, stored: WritableAuthTables, *, is_extended: bool) -> None:
         """Go by changed users, roles and limits from the next request on."""
         tables.mark_schema(self._transaction)
         self._permissions.refresh(stored)
-        is_extended = type(request) in (ExtendedLimitSetRequest, BudgetLimitSetRequest)
         self._limits.changed(stored, is_extended=is_extended)
         self._writer.usage = self._limits.usage
-        by = self._caller.user if before.is_enabled and not self.is_internal else ""
-        self._output.auth_changes.append(AuthChanging(request, by))
 
     def end_entry(self) -> None:
         """Do what each entry does beside its requests: count keys that were there before their limit."""
@@ -588,6 +692,8 @@ _HANDLERS: Final[dict[type[Message], Callable[[BatchExecution, Proposal], bytes]
     LeaseCheckpointRequest: BatchExecution._lease_checkpoint,
     PublishRequest: BatchExecution._publish,
     ClusterVersionRequest: BatchExecution._cluster_version,
+    ReplayRequest: BatchExecution._replay,
+    SwitchRequest: BatchExecution._switch,
     AlarmRequest: BatchExecution._alarm,
     LimitSetRequest: BatchExecution._limit_set,
     ExtendedLimitSetRequest: BatchExecution._limit_set,

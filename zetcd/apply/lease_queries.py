@@ -198,6 +198,11 @@ class LeaseQueries:
             self._unsettled.append(item)
 
     @property
+    def _is_stopped(self) -> bool:
+        """No lease runs although this member leads. The lessor follows the role only after the transaction."""
+        return self._applier.role.is_restricted or not self._applier.lessor.is_primary
+
+    @property
     def _revision(self) -> Revision:
         return self._applier.state.current_revision
 
@@ -301,7 +306,8 @@ class LeaseQueries:
     ) -> dict[int, bytes]:
         """Return the encoded answers that need the store, by position: refusals, and lists of keys."""
         permissions = self._applier.permissions
-        if not permissions.is_enabled and not any(_lists_keys(each) for each in questions):
+        is_plain = not permissions.is_enabled and not self._is_stopped
+        if is_plain and not any(_lists_keys(each) for each in questions):
             return {}
         with self._backend.read() as transaction:
             permissions.refresh(AuthTables(transaction))
@@ -331,7 +337,11 @@ class LeaseQueries:
         self, transaction: ReadTransaction | WriteTransaction, caller: Caller, question: _Question
     ) -> list[bytes]:
         """Refuse what the caller may not ask; return the keys that the answer lists."""
-        permissions = self._applier.permissions
+        permissions, role = self._applier.permissions, self._applier.role
+        is_renewal = isinstance(question, LeaseKeepAliveRequest)
+        # A held source still says the TTLs that its standby must know.
+        if self._is_stopped and (is_renewal or role.record.is_standby):
+            raise role.refusal()
         if not _lists_keys(question):
             permissions.authorize(
                 caller, question, partial(self._deciding_keys, transaction, caller)

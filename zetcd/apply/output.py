@@ -82,6 +82,10 @@ class ApplyOutput:
     changes_due: list[ChangeDue] = field(default_factory=list)
     #: The member table has changed (membership or attributes).
     has_new_members: bool = False
+    #: The record of the cluster's role has changed.
+    has_new_role: bool = False
+    #: A standby has got the users of its source.
+    has_replayed_users: bool = False
     #: What members have published, in log order.
     publications: list[PublishRequest] = field(default_factory=list)
     #: What has changed of users, roles, permissions and limits, in log order.

@@ -44,9 +44,9 @@ _CONF_STATE_KEY: Final = b"conf_state"
 #: Key of META that says whose store it is.
 IDENTITY_KEY: Final = b"identity"
 _LEASE: Final = struct.Struct(">QQ")
-#: Behind the record of a lease: whether it ends with its last key, then its owner. Nothing, if there is neither.
-_ENDS_WITH_KEYS: Final = b"\x01"
-_OUTLIVES_KEYS: Final = b"\x00"
+#: Behind the record of a lease: a byte of these flags, then its owner. Nothing, if there is neither.
+_ENDS_WITH_KEYS: Final = 1
+_INHERITED: Final = 2
 _MEMBER_KEY: Final = struct.Struct(">Q")
 #: Keys of META that hold what a removed member was, one for each, by its id in sixteen digits.
 REMOVED_PREFIX: Final = b"removed/"
@@ -167,10 +167,21 @@ def refound(transaction: WriteTransaction, identity: Identity, members: tuple[Me
     mark_schema(transaction)
 
 
-def make_standby(transaction: WriteTransaction, source: int) -> None:
-    """Make a restored store that of a standby of the cluster with the id ``source``; call it after `refound`."""
-    users_revision = AuthTables(transaction).state().revision
-    save_record(transaction, StandbyRecord(True, source, users_revision=users_revision))
+def make_standby(
+    transaction: WriteTransaction, source: int = 0, source_members: tuple[NodeID, ...] = ()
+) -> None:
+    """Make a restored store that of a standby, as `StandbyRecord` says it; call it after `refound`."""
+    users = AuthTables(transaction).state()
+    save_record(
+        transaction,
+        StandbyRecord(
+            True,
+            source,
+            users_revision=users.revision,
+            users_enabled=users.is_enabled,
+            source_members=source_members,
+        ),
+    )
     mark_schema(transaction)
 
 
@@ -379,10 +390,15 @@ def load_lease(transaction: ReadTransaction, lease_id: LeaseID) -> Lease | None:
 
 def _unpack_lease(key: bytes, packed: bytes) -> Lease:
     granted_ttl, remaining_ttl = _LEASE.unpack_from(packed)
-    ends_with_keys = packed[_LEASE.size : _LEASE.size + 1] == _ENDS_WITH_KEYS
+    flags = packed[_LEASE.size] if len(packed) > _LEASE.size else 0
     owner = packed[_LEASE.size + 1 :].decode()
     return Lease(
-        unpack_lease(key), granted_ttl, remaining_ttl, ends_with_keys=ends_with_keys, owner=owner
+        unpack_lease(key),
+        granted_ttl,
+        remaining_ttl,
+        ends_with_keys=bool(flags & _ENDS_WITH_KEYS),
+        owner=owner,
+        is_inherited=bool(flags & _INHERITED),
     )
 
 
@@ -394,9 +410,11 @@ def without_remaining_ttl(packed: bytes) -> bytes:
 def save_lease(transaction: WriteTransaction, lease: Lease) -> None:
     """Store one lease."""
     packed = _LEASE.pack(lease.granted_ttl, lease.remaining_ttl)
-    if lease.ends_with_keys or lease.owner:
-        packed += _ENDS_WITH_KEYS if lease.ends_with_keys else _OUTLIVES_KEYS
-        packed += lease.owner.encode()
+    flags = (_ENDS_WITH_KEYS if lease.ends_with_keys else 0) | (
+        _INHERITED if lease.is_inherited else 0
+    )
+    if flags or lease.owner:
+        packed += bytes([flags]) + lease.owner.encode()
     transaction.table(Table.LEASE).put(pack_lease(lease.id), packed)
 
 

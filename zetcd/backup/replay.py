@@ -22,6 +22,7 @@ from zetcd.messages.fence import WRITE_ID_BYTES
 from zetcd.messages.lease import LeaseExpireRequest
 from zetcd.messages.node import Proposal, ProposalBatch
 from zetcd.messages.raft import FOUNDING_TERM, EntryType, LogEntry
+from zetcd.messages.standby import ReplayRequest
 from zetcd.mvcc.backend import BackendSize, ReadTransaction, Table, WriteTable, WriteTransaction
 from zetcd.mvcc.compaction import bump_revision, schedule_compaction
 from zetcd.mvcc.state import StoreState, load_state, save_state
@@ -248,5 +249,9 @@ def _single(request: Proposal) -> Iterator[Proposal]:
     if isinstance(request, LeaseExpireRequest):
         for lease_id in request.ids:
             yield replace(request, ids=(lease_id,))
+    elif isinstance(request, ReplayRequest):
+        for position, events in enumerate(request.revisions):
+            yield ReplayRequest(request.source, request.after + position, (events,), request.leases)
+        yield replace(request, after=request.after + len(request.revisions), revisions=())
     else:
         yield request

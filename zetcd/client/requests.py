@@ -18,12 +18,13 @@ from zetcd.messages.kv import (
     SortOrder,
     SortTarget,
 )
+from zetcd.messages.standby import SwitchRequest, SwitchResponse
 from zetcd.messages.watch import WatchCreateRequest, WatchFilter
 from zetcd.scalars import LeaseID, Revision
 
-#: What a client may ask for, and what answers it.
-Request = UnaryRequest | AuthChange | AuthQuestion
-Response = UnaryResponse | AuthResponse
+#: What a client may ask for, and what answers it. A `SwitchRequest` needs an endpoint of the etcd API.
+Request = UnaryRequest | AuthChange | AuthQuestion | SwitchRequest
+Response = UnaryResponse | AuthResponse | SwitchResponse
 
 #: As ``range_end``: every key from ``key`` on.
 FROM_KEY: Final = b"\0"

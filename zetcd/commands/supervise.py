@@ -247,6 +247,7 @@ def _check_listening(config: Config) -> None:
             ("listen-client-urls", config.listen_client_urls),
             ("listen-client-http-urls", config.listen_client_http_urls),
             ("listen-metrics-urls", config.listen_metrics_urls),
+            ("standby.listen-urls", config.standby.listen_urls),
         )
         for url in urls
         if config.gateway.etcd_processes

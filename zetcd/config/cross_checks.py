@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from itertools import combinations
+from operator import attrgetter
 from typing import Final
 
 from zetcd.config.auth_token import parse_auth_token
@@ -13,6 +14,7 @@ from zetcd.config.cipher_suites import unknown_suites
 from zetcd.config.membership_id import member_id_of
 from zetcd.config.rules import check_section, format_duration, key_of, shown
 from zetcd.config.sections import KIB, TransportSecurity
+from zetcd.config.standby_checks import check_standby
 from zetcd.config.tree import SECTIONS, Config
 from zetcd.config.urls import (
     CLIENT_SCHEMES,
@@ -36,13 +38,18 @@ _URL_LISTS: Final = (
     ("listen_client_urls", CLIENT_SCHEMES, True),
     ("listen_client_http_urls", CLIENT_SCHEMES, True),
     ("listen_metrics_urls", CLIENT_SCHEMES, True),
+    ("standby.listen_urls", CLIENT_SCHEMES, True),
     ("initial_advertise_peer_urls", PEER_SCHEMES, False),
     ("join", PEER_SCHEMES, False),
     ("advertise_native_client_urls", ("tcp",), False),
     ("advertise_client_urls", CLIENT_SCHEMES, False),
 )
 #: Lists that may be empty.
-_OPTIONAL_URL_LISTS: Final = ("listen_client_http_urls", "listen_metrics_urls")
+_OPTIONAL_URL_LISTS: Final = (
+    "listen_client_http_urls",
+    "listen_metrics_urls",
+    "standby.listen_urls",
+)
 
 #: Bytes that framing and batching add to a request.
 _FRAME_OVERHEAD_BYTES: Final = 64 * KIB
@@ -116,7 +123,7 @@ def _check_timings(config: Config) -> Iterator[Problem]:
 
 def _check_urls(config: Config) -> Iterator[Problem]:
     for attribute, schemes, is_listening in _URL_LISTS:
-        urls: tuple[str, ...] = getattr(config, attribute)
+        urls: tuple[str, ...] = attrgetter(attribute)(config)
         key = key_of(attribute)
         if not urls and attribute not in (*_OPTIONAL_URL_LISTS, "join"):
             yield Problem(
@@ -151,7 +158,7 @@ def _check_ports(config: Config) -> Iterator[Problem]:
         (key_of(attribute), url, address)
         for attribute, schemes, is_listening in _URL_LISTS
         if is_listening and attribute not in _unused_lists(config)
-        for url in dict.fromkeys(getattr(config, attribute))
+        for url in dict.fromkeys(attrgetter(attribute)(config))
         if (address := _address_of(url, schemes)) is not None
     ]
     for (key, url, address), (other_key, other_url, other) in combinations(listening, 2):
@@ -321,7 +328,7 @@ def _check_tls(config: Config) -> Iterator[Problem]:
     security = config.client_transport_security
     yield from check_key_pair(section, security)
     for attribute in ("listen_client_urls", *_OPTIONAL_URL_LISTS):
-        for url in getattr(config, attribute):
+        for url in attrgetter(attribute)(config):
             if is_secure(url) and not security.cert_file and not security.auto_tls:
                 yield Problem(
                     key_of(attribute),
@@ -349,10 +356,10 @@ def _check_tls(config: Config) -> Iterator[Problem]:
             "swap them",
         )
     for attribute in _OPTIONAL_URL_LISTS:
-        if getattr(config, attribute) and not config.gateway.etcd_processes:
+        if attrgetter(attribute)(config) and not config.gateway.etcd_processes:
             yield Problem(
                 key_of(attribute),
-                shown(getattr(config, attribute)[0]),
+                shown(attrgetter(attribute)(config)[0]),
                 "is served by the gateways of the etcd API, and there are none",
                 "set gateway.etcd-processes = 1, or leave it out",
             )
@@ -388,6 +395,7 @@ _CHECKS: Final[tuple[Callable[[Config], Iterable[Problem]], ...]] = (
     _check_unencrypted,
     _check_urls,
     _check_ports,
+    check_standby,
     _check_limits,
     _check_tls,
     _check_peer_tls,

@@ -360,7 +360,8 @@ class Config:
 
     def console_url(self) -> str:
         """Return where a browser finds the console; empty = nowhere."""
-        urls = self.listen_client_http_urls or self.advertise_client_urls
+        own = self.standby.listen_urls if self.standby.pass_to else ()
+        urls = self.listen_client_http_urls or own or self.advertise_client_urls
         found = [each for each in urls if each.startswith(("http://", "https://"))]
         is_served = self.console != "off" and self.enable_grpc_gateway and self.listen_client_urls
         return f"{found[0].rstrip('/')}/console/" if found and is_served else ""

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final, cast
 
-from zetcd.api.calls import Authorized, Route, is_status, kinds_with
+from zetcd.api.calls import CALLS, Authorized, Route, is_status, kinds_with
 from zetcd.defects import Defects
 from zetcd.errors import (
     AuthOldRevision,
@@ -30,7 +30,7 @@ from zetcd.errors import (
     UserNotFound,
     ZetcdError,
 )
-from zetcd.gateway.pending import Pending, Replies, begun_nothing
+from zetcd.gateway.pending import INSIDE, Pending, Replies, begun_nothing
 from zetcd.gateway.read_rounds import ReadRounds
 from zetcd.health.serving import Need, Obstacle, ServingState
 from zetcd.messages.base import Message
@@ -87,6 +87,11 @@ def need_of(request: Message) -> Need:
     return Need.LOCAL if is_local else Need.CURRENT
 
 
+def needs_primary(request: Message) -> bool:
+    """Return whether a request also has `Need.PRIMARY`."""
+    return not CALLS[type(request)].is_for_standbys and need_of(request) is not Need.LOCAL
+
+
 class Confirmation(Message, frozen=True):
     """The request of a `Pending` that `Gate.confirm` has put into a read round."""
 
@@ -127,6 +132,8 @@ class Gate:
         self.standing = ServingState()
         #: No request meets an obstacle: the only check that a request usually costs.
         self.is_clear = False
+        #: The cluster is no standby, and not held.
+        self.is_primary = True
         #: When `advance` has something to do.
         self.due_at = float("inf")
         self._held: list[_Held] = []
@@ -135,7 +142,8 @@ class Gate:
 
     def changed(self) -> None:
         """Note that `standing` has changed."""
-        self.is_clear = self.standing.obstacle(Need.CURRENT_AT_VOTER) is None
+        self.is_primary = self.standing.obstacle(Need.PRIMARY) is None
+        self.is_clear = self.is_primary and self.standing.obstacle(Need.CURRENT_AT_VOTER) is None
         if self._held or self._tickets:
             self.due_at = 0.0
 
@@ -147,15 +155,26 @@ class Gate:
 
     def admit_request(self, need: Need, pending: Pending, step: Step) -> None:
         """Continue a request with ``step`` once the member may answer it, or refuse it."""
-        self.admit(need, pending.started, partial(self._continue, pending, step))
+        self.admit(need, pending.started, partial(self._passed, pending, step))
+
+    def _passed(self, pending: Pending, step: Step, refusal: ZetcdError | None) -> None:
+        if refusal is not None or self.is_primary or not self.diverts(pending, step):
+            self._continue(pending, step, refusal)
+
+    def diverts(self, pending: Pending, step: Step) -> bool:
+        """Take over a request that only a primary serves, to continue with ``step`` if this cluster becomes one."""
+        if pending.credentials is INSIDE or not needs_primary(pending.request):
+            return False
+        self.admit(Need.PRIMARY, pending.started, partial(self._continue, pending, step))
+        return True
 
     def _decide(self, held: _Held, now: float) -> None:
         obstacle = self.standing.obstacle(held.need)
         if obstacle is None:
             held.then(None)
-        elif obstacle is Obstacle.LEARNER:
+        elif obstacle in (Obstacle.LEARNER, Obstacle.STANDBY):
             # It may have been promoted.
-            then = partial(self._decide_for_learner, held)
+            then = partial(self._decide_unless_promoted, held, obstacle)
             self.confirm(held.started, held.deadline, then, awaits_leader=self.awaits_leader)
         elif now < held.deadline and self._is_worth_waiting(obstacle):
             self._held.append(held)
@@ -163,11 +182,11 @@ class Gate:
         else:
             held.then(begun_nothing(self.standing.refusal(obstacle)))
 
-    def _decide_for_learner(self, held: _Held, is_confirmed: bool) -> None:
-        if self.standing.obstacle(held.need) is not Obstacle.LEARNER:
+    def _decide_unless_promoted(self, held: _Held, obstacle: Obstacle, is_confirmed: bool) -> None:
+        if self.standing.obstacle(held.need) is not obstacle:
             self._decide(held, held.started)
             return
-        refusal = self.standing.refusal(Obstacle.LEARNER)
+        refusal = self.standing.refusal(obstacle)
         held.then(refusal if is_confirmed else unconfirmed(refusal))
 
     def _is_worth_waiting(self, obstacle: Obstacle) -> bool:
@@ -177,7 +196,7 @@ class Gate:
             return bool(info.leader) or self.awaits_leader or not info.is_recovering
         if obstacle is Obstacle.NO_VOTE:
             return self.awaits_leader and not info.leader
-        return obstacle is Obstacle.BEHIND
+        return obstacle in (Obstacle.BEHIND, Obstacle.HELD)
 
     # --- confirmation -----------------------------------------------------------------------------
 

@@ -24,6 +24,7 @@ from functools import partial
 from typing import Final, cast
 
 from zetcd.apply.alarms import load_alarms
+from zetcd.apply.standby_record import NO_RECORD, load_record
 from zetcd.errors import Compacted, PermissionDenied, ZetcdError
 from zetcd.gateway.auth import user_answers
 from zetcd.gateway.auth.guard import Guard
@@ -55,6 +56,7 @@ from zetcd.messages.kv import (
 from zetcd.messages.lease import LeaseLeasesRequest, LeaseTimeToLiveRequest
 from zetcd.messages.limits import Budget, LimitListRequest
 from zetcd.messages.node import ApplyWait
+from zetcd.messages.standby import StandbyRecord
 from zetcd.mvcc.backend import Backend, BackendSize
 from zetcd.mvcc.budget import Meter, response_bytes
 from zetcd.mvcc.encoded_keys import EncodedKeys
@@ -215,6 +217,8 @@ class ReadServer:
                 self._start(self._probes.pop(), now)
             index = turn.view.state.consistent_index
             self._standing.note_store(index)
+            if index > self._standing.record_index:
+                self._note_role(load_record(transaction), index)
             if index < self._standing.needed_index or not self._gate.is_clear:
                 self._gate.changed()
                 if self._is_forbidden():
@@ -222,11 +226,18 @@ class ReadServer:
             self._release(index)
             # Half of the turn for answers already begun, so that neither kind starves the other.
             cost = self._step_answers(now, TURN_COST_MAX // 2)
+            is_primary = self._gate.is_primary
             while self._ready and cost < TURN_COST_MAX:
                 pending = self._ready.popleft()
-                if pending.is_open:
+                if pending.is_open and (is_primary or not self._gate.diverts(pending, self.add)):
                     cost += self._start(pending, now)
             self._step_answers(now, TURN_COST_MAX - cost)
+
+    def _note_role(self, record: StandbyRecord, index: Index) -> None:
+        """Go by the role that the store has at a read's index: apply's word of it may still be on its way."""
+        self._standing.note_role(record, index)
+        if record is not NO_RECORD:
+            self._gate.changed()
 
     def _is_forbidden(self) -> bool:
         return not self._gate.is_clear and self._standing.obstacle(Need.READING) is not None

@@ -59,8 +59,10 @@ from zetcd.messages.lease import (
     LeaseLeasesRequest,
 )
 from zetcd.messages.limits import BudgetLimitSetRequest, ExtendedLimitSetRequest, LimitSetRequest
+from zetcd.messages.standby import SwitchRequest
 from zetcd.messages.top import TopRequest
 from zetcd.scalars import LeaseID, NodeID
+from zetcd.version import LOG_VERSION_STANDBY
 
 #: Signs tokens.
 _TOKEN_KEY_BYTES: Final = 32
@@ -148,6 +150,7 @@ class Routing:
             **dict.fromkeys(get_args(AuthChange), self._change_users),
             LimitSetRequest: self._limit_set,
             DowngradeRequest: self._downgrade,
+            SwitchRequest: self._switch,
             OverviewRequest: self._overview,
             TopRequest: self._top,
             **dict.fromkeys(get_args(PageRequest), self._page),
@@ -219,6 +222,13 @@ class Routing:
         else:
             refusal = NotCapable("by its member table, nothing has to change")
             self._to.gate.repeat_confirmed(pending, refusal, self._downgrade)
+
+    def _switch(self, pending: Pending) -> None:
+        if self._to.members.cluster_version.log_version < LOG_VERSION_STANDBY:
+            raise NotCapable(
+                "first upgrade all members, or cancel the downgrade: earlier versions have no cutover"
+            )
+        self._propose(pending)
 
     def _fence(self, pending: Pending) -> None:
         """Propose a fence. An error that is not SAFE makes the client give its guarantee up."""

@@ -87,6 +87,7 @@ from zetcd.messages.node import (
     SnapshotPart,
     SnapshotRead,
 )
+from zetcd.messages.standby import RoleChanged
 from zetcd.messages.top import TopAnswer
 from zetcd.metrics import sample
 from zetcd.mvcc.backend import Backend
@@ -245,6 +246,9 @@ class Service:
             self._on_leader_info(message, now)
         elif type(message) is MemberTable:
             self._on_members(message)
+        elif type(message) is RoleChanged:
+            self.standing.note_role(message.record, message.index)
+            self.gate.changed()
         elif type(message) is MemberChanged:
             self._to.changes.changed(message, self._to.info.term)
         elif type(message) is ChangeMemberRefused:

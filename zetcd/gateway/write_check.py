@@ -117,7 +117,7 @@ class WriteCheck:
         self._batches, self._results = proposals.batches_count, proposals.results_count
         self._written = proposals.written_count
         is_serving = to.info.leader != 0 and to.gate.standing.obstacle(Need.FORWARDING) is None
-        if not is_serving or to.members.write_refusal:
+        if not is_serving or not to.gate.is_primary or to.members.write_refusal:
             self._forget(_NEVER, now)
         elif self._since == _NEVER or to.info.term != self._term:
             self._forget(now, now)

@@ -27,9 +27,18 @@ from collections.abc import Mapping
 from enum import Enum
 from typing import Final
 
-from zetcd.errors import NoLeader, NotSupportedForLearner, Stopped, Unhealthy, ZetcdError
+from zetcd.errors import (
+    HeldForCutover,
+    IsStandby,
+    NoLeader,
+    NotSupportedForLearner,
+    Stopped,
+    Unhealthy,
+    ZetcdError,
+)
 from zetcd.messages.health import MemberReport
 from zetcd.messages.node import LeaderInfo, Role
+from zetcd.messages.standby import Phase, StandbyRecord
 from zetcd.scalars import Index
 
 NO_VOTE: Final = "this member has a new log, and no vote until a leader admits it"
@@ -50,6 +59,9 @@ class Obstacle(Enum):
     #: Its log is new, and the leader has not admitted it.
     NO_VOTE = 6
     NO_LEADER = 7
+    #: The cluster is in a cutover, after which it may be a primary or a standby.
+    HELD = 8
+    STANDBY = 9
 
 
 class Need(Enum):
@@ -71,6 +83,8 @@ class Need(Enum):
     QUORUM_NOW = 7
     #: The member takes part in quorums.
     VOTE = 8
+    #: Beside its other need: what changes keys, leases or users, and linearizable reads of keys.
+    PRIMARY = 9
 
 
 _OF_STORE: Final = (Obstacle.CONTRADICTED, Obstacle.NOT_CAUGHT_UP, Obstacle.BEHIND)
@@ -84,6 +98,7 @@ _OBSTACLES: Final[Mapping[Need, tuple[Obstacle, ...]]] = {
     Need.READING: _OF_STORE,
     Need.QUORUM_NOW: (Obstacle.STOPPING, Obstacle.CONTRADICTED, Obstacle.NO_LEADER, *_OF_STORE),
     Need.VOTE: (Obstacle.CONTRADICTED, Obstacle.LEARNER, Obstacle.NO_VOTE),
+    Need.PRIMARY: (Obstacle.HELD, Obstacle.STANDBY),
 }
 
 
@@ -101,6 +116,9 @@ class ServingState:
         #: The store must have this index before it is read.
         self.needed_index: Index = 0
         self.store_index: Index = _NO_STORE
+        #: The cluster's role, and the index of the store that had it.
+        self.record = StandbyRecord()
+        self.record_index: Index = 0
 
     @staticmethod
     def of_report(report: MemberReport) -> ServingState:
@@ -137,6 +155,11 @@ class ServingState:
         if self.store_index != _NO_STORE:
             self.store_index = max(self.store_index, index)
 
+    def note_role(self, record: StandbyRecord, index: Index) -> None:
+        """Take the record of a store at ``index``; a store that is rebuilt takes nothing back."""
+        if index >= self.record_index:
+            self.record, self.record_index = record, index
+
     def obstacle(self, need: Need) -> Obstacle | None:
         """Return why an answer with this need is not allowed now; None: it is."""
         for each in _OBSTACLES[need]:
@@ -155,6 +178,10 @@ class ServingState:
             return self.info.is_learner and not self.is_listed_as_voter
         if obstacle is Obstacle.NO_VOTE:
             return self.info.is_recovering
+        if obstacle is Obstacle.HELD:
+            return self.record.phase is not Phase.OPEN
+        if obstacle is Obstacle.STANDBY:
+            return self.record.is_standby
         return self.is_stopping if obstacle is Obstacle.STOPPING else not self.info.leader
 
     def explain(self, obstacle: Obstacle) -> str:
@@ -173,10 +200,14 @@ class ServingState:
             Obstacle.LEARNER: "not supported for learner",
             Obstacle.NO_VOTE: NO_VOTE,
             Obstacle.NO_LEADER: NoLeader.text + (f" (waits for {missing})" if missing else ""),
+            Obstacle.HELD: HeldForCutover.text,
+            Obstacle.STANDBY: IsStandby.text,
         }[obstacle]
 
     def refusal(self, obstacle: Obstacle) -> ZetcdError:
-        """Return the error for an obstacle. Only a learner's is final; after the others, clients ask again."""
+        """Return the error for an obstacle. Those of learners and standbys are final; else clients ask again."""
+        if obstacle in (Obstacle.HELD, Obstacle.STANDBY):
+            return HeldForCutover() if obstacle is Obstacle.HELD else IsStandby()
         if obstacle is Obstacle.LEARNER:
             return NotSupportedForLearner()
         kind = Stopped if obstacle is Obstacle.STOPPING else Unhealthy

@@ -53,6 +53,8 @@ class Lease:
     owner: str = ""
     #: The promotion of this member to which ``expiry`` and the three fields after it belong.
     promotion: int = 0
+    #: It is older than a forced promotion of a standby, and is never renewed: its keys may be lost. Replicated.
+    is_inherited: bool = False
 
     @property
     def ttl_after_promotion(self) -> int:
@@ -294,7 +296,7 @@ class Lessor:
         """Give a lease its granted TTL again; only while primary."""
         assert self.is_primary, "only the leader renews"
         lease = self._running(lease_id)
-        if lease is None or lease.is_expiring or _has_expired(lease, now):
+        if lease is None or lease.is_expiring or lease.is_inherited or _has_expired(lease, now):
             return Renewal(0)
         self.renewed_count += 1
         self._run(lease, lease.granted_ttl, now)
@@ -308,8 +310,14 @@ class Lessor:
         return lease.remaining_ttl == 0 and not (self._is_running(lease) and lease.is_checkpointing)
 
     def time_to_live(self, lease_id: LeaseID, now: float) -> TimeToLive:
-        """Return what is left of a lease; only while primary."""
-        assert self.is_primary, "only the leader knows the remaining time"
+        """Return what is left of a lease. Only the leader knows; while it runs no lease, each has its whole TTL."""
+        if not self.is_primary:
+            stopped = self.leases.get(lease_id)
+            return (
+                TimeToLive(-1, 0)
+                if stopped is None
+                else TimeToLive(stopped.granted_ttl, stopped.granted_ttl)
+            )
         lease = self._running(lease_id)
         if lease is None or lease.expiry is None or _has_expired(lease, now):
             return TimeToLive(-1, 0)

@@ -20,6 +20,7 @@ Invariants
 from __future__ import annotations
 
 from collections.abc import Sequence
+from enum import Enum
 from typing import Final
 
 from msgspec.structs import replace
@@ -42,6 +43,14 @@ _NEEDED: Final = {
     (SwitchAction.PROMOTE, True): Phase.HELD,
     (SwitchAction.DEMOTE, False): Phase.HELD,
 }
+
+
+class Clients(Enum):
+    """What becomes of connections to the addresses that a standby has taken from its source."""
+
+    WAITING = "waiting"
+    PASSED = "passed"
+    SERVED = "served"
 
 
 def switch(
@@ -69,6 +78,17 @@ def unconfirmed(record: StandbyRecord, members: Sequence[NodeID]) -> list[NodeID
     """Return the members that a hold waits for."""
     is_held = record.phase is Phase.HELD
     return [each for each in members if is_held and each not in record.confirmed]
+
+
+def clients_of(record: StandbyRecord, *, is_current: bool) -> Clients:
+    """Return where a member with ``pass-to`` sends clients.
+
+    ``is_current``: it has applied a read index since it started. Without that, it may have confirmed a hold that its
+    store has lost. A cluster that was never a standby must not serve the source's addresses.
+    """
+    if not passes_through(record):
+        return Clients.SERVED if record.revision else Clients.WAITING
+    return Clients.PASSED if is_current and record.phase is Phase.OPEN else Clients.WAITING
 
 
 def passes_through(record: StandbyRecord) -> bool:

@@ -46,6 +46,7 @@ from zetcd.messages.limits import (
     LimitSetRequest,
 )
 from zetcd.messages.raft import ConfChange, EntryType, Greeting
+from zetcd.messages.standby import StandbyChange
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit
 from zetcd.scalars import Index, NodeID, RequestID, Revision, Term, WatchID
 
@@ -200,6 +201,7 @@ Proposal = (
     | BudgetLimitSetRequest
     | RevisionBumpRequest
     | ClusterVersionRequest
+    | StandbyChange
 )
 
 
@@ -614,7 +616,7 @@ class WatchDelivery(Message, frozen=True, tag=193):
     bodies: tuple[tuple[int, bytes], ...]
 
 
-# --- passwords --------------------------------------------------------------------------------------
+# --- passwords and the audit log --------------------------------------------------------------------
 
 
 class PasswordCheck(ConfidentialMessage, frozen=True, tag=242):
@@ -662,9 +664,6 @@ class PasswordHashed(ConfidentialMessage, frozen=True, tag=245):
     password_hash: bytes = b""
     #: `zetcd.errors` number; 0 = none.
     error: int = 0
-
-
-# --- audit log ---------------------------------------------------------------------------------------
 
 
 class AuditLines(Message, frozen=True, tag=246):

@@ -19,7 +19,7 @@ from typing import Final
 from msgspec.structs import fields
 
 from zetcd.messages.base import SECRET_FIELDS, Message
-from zetcd.messages.kv import Compare, CompareTarget
+from zetcd.messages.kv import Compare, CompareTarget, KeyValue
 
 #: Characters of one key, and of the whole text: a request may be megabytes long.
 _KEY_MAX: Final = 256
@@ -91,6 +91,8 @@ def _field(name: str, value: object) -> Iterator[str]:
         yield f"value_size:{len(value)}" if name == "value" else f'{name}:"{escaped(value)}"'
     elif isinstance(value, str):
         yield f"{name}:{printable(value[:_TEXT_MAX])}"
+    elif isinstance(value, KeyValue):
+        yield from _field(name, (value,))
     elif isinstance(value, IntEnum):
         yield f"{name}:{value.name}"
     else:
@@ -98,7 +100,9 @@ def _field(name: str, value: object) -> Iterator[str]:
 
 
 def _inner(value: object) -> Iterator[str]:
-    if not isinstance(value, Message):
+    if isinstance(value, tuple):
+        yield from _field("events", value)
+    elif not isinstance(value, Message):
         yield printable(str(value)[:_TEXT_MAX])
     elif type(value).__name__.endswith("Request"):
         yield f"request_{operation_name(value)}:<"

@@ -28,6 +28,7 @@ class StandbyRecord(Message, frozen=True):
 
     is_standby: bool = False
     #: Cluster id of the other cluster: the source of a standby, or the standby that holds a primary.
+    #: A snapshot does not name its cluster, so a new standby has 0 until its first replay.
     peer: int = 0
     #: Of the last cutover. It only grows.
     attempt: int = 0
@@ -40,6 +41,10 @@ class StandbyRecord(Message, frozen=True):
     users_revision: int = 0
     #: The role last changed by `SwitchAction.FORCE`.
     is_forced: bool = False
+    #: The members in the snapshot of which a standby was made; none if it was a primary before.
+    source_members: tuple[NodeID, ...] = ()
+    #: Whether authentication was on at ``users_revision``.
+    users_enabled: bool = False
 
 
 class SwitchAction(IntEnum):
@@ -66,8 +71,8 @@ class SwitchRequest(Message, frozen=True, tag=300):
 
     action: SwitchAction = SwitchAction.GET
     attempt: int = 0
-    #: Cluster id of the other cluster.
-    peer: int = 0
+    #: Cluster id of the other cluster: unsigned, like the id of a member.
+    peer: NodeID = 0
     #: PROMOTE and DEMOTE: the last revision of the source, at which the store must be.
     revision: Revision = 0
     #: CONFIRM: who confirms.
@@ -81,7 +86,7 @@ class SwitchResponse(Message, frozen=True, tag=301):
     #: Why nothing has changed; empty = it was done.
     refusal: str = ""
     is_standby: bool = False
-    peer: int = 0
+    peer: NodeID = 0
     attempt: int = 0
     phase: Phase = Phase.OPEN
     #: Names of the members that have not confirmed the hold.
@@ -98,7 +103,7 @@ class ReplayedLease(Message, frozen=True):
 class ReplayedUsers(Message, frozen=True):
     """All users, roles and limits of the source."""
 
-    #: The source's auth revision. They are taken only if it is above `StandbyRecord.users_revision`.
+    #: The source's auth revision. They are taken only if they are newer than those of the `StandbyRecord`.
     revision: int
     is_enabled: bool = False
     users: tuple[User, ...] = ()
@@ -107,7 +112,7 @@ class ReplayedUsers(Message, frozen=True):
 
 
 class ReplayRequest(Message, frozen=True, tag=302):
-    """What the source has done. It does nothing unless the store is a standby of ``source`` at ``after``."""
+    """What the source has done. It needs a standby of ``source``; if it has revisions, one that is at ``after``."""
 
     #: Cluster id.
     source: int
@@ -121,6 +126,8 @@ class ReplayRequest(Message, frozen=True, tag=302):
     #: Taken after the events, unless the store has not reached it.
     compact_revision: Revision = 0
     users: ReplayedUsers | None = None
+    #: During a hold, ``dropped`` counts only if this is its attempt: a replicator's list may be old.
+    attempt: int = 0
 
 
 #: What the log has for a standby.
@@ -169,6 +176,9 @@ class StandbyStatus(Message, frozen=True, tag=305):
     alarms: tuple[AlarmMember, ...] = ()
     #: All leases, if they were asked for.
     leases: tuple[ReplayedLease, ...] = ()
+    is_auth_enabled: bool = False
+    #: Of an encoded `ReplayRequest`.
+    replay_bytes_max: int = 0
 
 
 class KeysQuery(Message, frozen=True, tag=306):

@@ -13,12 +13,15 @@ from zetcd.messages.codec import UnionDecoder, encode
 from zetcd.messages.limits import Budget
 from zetcd.messages.node import ActorRole, Origin, Proposal, ProposalBatch
 from zetcd.messages.raft import ConfChange, EntryType, LogEntry
+from zetcd.messages.standby import ReplayResponse, SwitchResponse
 from zetcd.mvcc.backend import Backend
 
 NODE_ID = 1
 OTHER_NODE_ID = 2
 MEMBERS = (Member(1, "one"), Member(2, "two"), Member(3, "three", is_learner=True))
-_RESPONSES = UnionDecoder(UnaryResponse | AuthResponse | ErrorBody)
+_RESPONSES = UnionDecoder(
+    UnaryResponse | AuthResponse | ErrorBody | ReplayResponse | SwitchResponse
+)
 
 
 class Machine:

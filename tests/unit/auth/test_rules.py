@@ -15,7 +15,7 @@ from zetcd.apply.auth_tables import WritableAuthTables
 from zetcd.auth import Permissions
 from zetcd.auth.rules import RULES
 from zetcd.errors import AuthOldRevision, PermissionDenied, UserEmpty, UserNotFound, ZetcdError
-from zetcd.messages import auth, browse, cluster, fence, kv, lease, limits, watch
+from zetcd.messages import auth, browse, cluster, fence, kv, lease, limits, standby, watch
 from zetcd.messages.auth import AuthState, Caller, Permission, PermissionType, Role, User
 from zetcd.messages.base import Message
 from zetcd.messages.client import UnaryRequest, WatchRequest
@@ -26,6 +26,7 @@ from zetcd.messages.top import TopRequest
 INTERNAL: Final = {
     cluster.PublishRequest,
     kv.RevisionBumpRequest,
+    standby.ReplayRequest,
     lease.LeaseExpireRequest,
     lease.LeaseCheckpointRequest,
 }
@@ -101,6 +102,7 @@ SHAPES: Final[list[tuple[_Make, str]]] = [
     (lambda _k, _e: cluster.MoveLeaderRequest(1), "+"),
     (lambda _k, _e: cluster.DowngradeRequest(), "+"),
     (lambda _k, _e: cluster.ClusterVersionRequest(3), "+"),
+    (lambda _k, _e: standby.SwitchRequest(), "+"),
     (lambda _k, _e: cluster.DefragmentRequest(), "+"),
     (lambda _k, _e: cluster.SnapshotReadRequest(1, 9), "+"),
     (lambda _k, _e: auth.AuthenticateRequest("both"), ""),

@@ -56,7 +56,7 @@ class LeaderDuties:
         was_primary, lessor = self._applier.lessor.is_primary, self._applier.lessor
         is_new_term = info.term != self.info.term
         self.info = info
-        if info.role is not Role.LEADER:
+        if info.role is not Role.LEADER or self._applier.role.is_restricted:
             lessor.demote()
         elif is_new_term or not was_primary:
             # For the time in which nobody led, nobody could renew.
@@ -85,5 +85,5 @@ class LeaderDuties:
         )
         for request in proposals:
             self._proposer.propose(request)
-        if applier.lessor.is_primary and applier.lacks_token_key:
+        if self.info.role is Role.LEADER and applier.lacks_token_key:
             self._proposer.propose(AuthEnableRequest(os.urandom(_TOKEN_KEY_BYTES)))

@@ -1,4 +1,4 @@
-"""Proposes the requests that apply makes itself: expiries, checkpoints of leases, publications."""
+"""Proposes the requests that apply makes itself: expiries, checkpoints of leases, publications, replays."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from zetcd.config import Config
 from zetcd.messages.auth import AuthEnableRequest
 from zetcd.messages.codec import encode
 from zetcd.messages.node import ActorRole, Origin, Proposal, ProposalBatch, Propose, Requirement
+from zetcd.messages.standby import ReplayRequest
 from zetcd.runtime.mailbox import Mailbox
 
 
@@ -20,20 +21,20 @@ class Proposer:
         """Start before the first batch."""
         self._mailbox = mailbox
         self._encryption = encryption
-        self._origin = Origin(
+        self.origin = Origin(
             config.member_id(), ActorRole.APPLY, 0, mailbox.incarnation, config.start_id
         )
         self._last_batch_id = 0
 
-    def propose(self, request: Proposal, needs: Requirement | None = None) -> None:
-        """Propose one request as a batch of its own; if it is lost it becomes due again."""
+    def propose(self, request: Proposal, needs: Requirement | None = None) -> int:
+        """Propose one request as a batch of its own, which may be lost; return its id, or 0 if it was not sent."""
         self._last_batch_id += 1
         batch = ProposalBatch(
-            self._origin, self._last_batch_id, (request,), is_internal=True, needs=needs
+            self.origin, self._last_batch_id, (request,), is_internal=True, needs=needs
         )
         data: bytes | None = encode(batch)
         # The other requests hold no secret, and a member without the key must read the publications.
-        if self._encryption is not None and type(request) is AuthEnableRequest:
+        if self._encryption is not None and type(request) in (AuthEnableRequest, ReplayRequest):
             data = self._encryption.for_log(encode(batch))
-        if data is not None:
-            self._mailbox.send(RAFT, Propose(self._last_batch_id, data))
+        is_sent = data is not None and self._mailbox.send(RAFT, Propose(self._last_batch_id, data))
+        return self._last_batch_id if is_sent else 0

@@ -80,6 +80,7 @@ from zetcd.messages.node import (
     WatchDelivery,
     WatchTaken,
 )
+from zetcd.messages.standby import HoldConfirmed, Phase, RoleChanged, StandbyRecord
 from zetcd.messages.top import GatewayTraffic, TopAnswer, TopQuery, TrafficQuery
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.mailbox import Address, Mailbox
@@ -90,6 +91,7 @@ _Inbox = (
     | ActorGone
     | LeaderInfo
     | MemberTable
+    | RoleChanged
     | AuthChanged
     | ApplyResults
     | ApplyReached
@@ -248,6 +250,8 @@ class GatewayActor(Actor, Generic[G]):
         self._is_published = False
         self._serves_clients = False
         self._stop_at = float("inf")
+        #: The role that apply has last told of.
+        self._record = StandbyRecord()
         self._note_time_at = 0.0
         self.messages_per_turn_max = _MESSAGES_AT_ONCE
         #: Work delivered in this turn.
@@ -309,6 +313,8 @@ class GatewayActor(Actor, Generic[G]):
             self._taken_bytes += size
         elif type(message) is MemberTable:
             self._on_members(message, now)
+        elif type(message) is RoleChanged:
+            self._on_role()
 
     def _on_leader_info(self, info: LeaderInfo, now: float) -> None:
         was_contradicted = self._core.service.standing.info.contradiction
@@ -316,6 +322,16 @@ class GatewayActor(Actor, Generic[G]):
         if info.contradiction and not was_contradicted:
             # Its watchers would wait for ever; their clients resume at another member.
             self._core.say_goodbye()
+
+    def _on_role(self) -> None:
+        before, record = self._record, self._core.service.standing.record
+        self._record = record
+        has_changed = self._serves_clients and before.is_standby != record.is_standby
+        if has_changed and (record.is_standby or record.is_forced):
+            self.send_clients_away()
+        self.follow_role()
+        if record.phase is Phase.HELD:
+            self.mailbox.send(APPLY, HoldConfirmed(record.attempt))
 
     def _on_members(self, table: MemberTable, now: float) -> None:
         keys = self._core.service.encryption_keys
@@ -355,6 +371,13 @@ class GatewayActor(Actor, Generic[G]):
     def admit_clients(self) -> None:
         """Begin to serve clients; a subclass may need longer than this turn until `clients_admitted`."""
         self.clients_admitted()
+
+    def send_clients_away(self) -> None:
+        """Make clients connect again: they belong to another cluster now, or must learn that writes were lost."""
+        self._core.say_goodbye()
+
+    def follow_role(self) -> None:
+        """Do what the cluster's role asks of the sockets. On return, a held gateway passes nothing through."""
 
     def listener_problem(self) -> str:
         """Return why a client cannot connect to the sockets; empty = no reason is seen."""

@@ -10,6 +10,7 @@ from typing import Final
 
 import structlog
 
+from zetcd.apply.standby_record import load_record
 from zetcd.compactor import Compactor, CompactorInput, PeriodicCompactor, RevisionCompactor
 from zetcd.config import Config
 from zetcd.config.auto_compaction import REVISION, parse_retention
@@ -63,7 +64,9 @@ class AutoCompaction:
             return
         with backend.read() as transaction:
             state = load_state(transaction)
-        standing = CompactorInput(state.current_revision, state.compact_revision, self._is_leading)
+            # A standby takes the compactions of its source.
+            decides = self._is_leading and not load_record(transaction).is_standby
+        standing = CompactorInput(state.current_revision, state.compact_revision, decides)
         revision = self._compactor.poll(standing, now)
         self._next_at = self._compactor.next_at
         if revision is None:

@@ -26,6 +26,7 @@ from zetcd.messages.cluster import HealthRequest, StatusRequest
 from zetcd.messages.codec import UnionDecoder, decoder_of
 from zetcd.messages.lease import LeaseKeepAliveRequest
 from zetcd.messages.node import AuditLines
+from zetcd.messages.standby import SwitchResponse
 from zetcd.messages.watch import WatchCreateRequest
 
 #: Omitted refusals are counted in a line at most this often.
@@ -37,7 +38,7 @@ _NEVER_REFUSED: Final = frozenset({LeaseKeepAliveRequest, StatusRequest, HealthR
 _BLOCKED: Final = "audit.required is set, and audit.file cannot be written, or not fast enough"
 
 _WRITES: Final = kinds_with(Audited.WRITE)
-_decode_response: Final = UnionDecoder(UnaryResponse).decode
+_decode_response: Final = UnionDecoder(UnaryResponse | SwitchResponse).decode
 _decode_error: Final = decoder_of(ErrorBody).decode
 _encode: Final = msgspec.json.Encoder().encode
 

@@ -27,13 +27,14 @@ from zetcd.messages.kv import (
     TxnResponse,
 )
 from zetcd.messages.node import ApplyResults
+from zetcd.messages.standby import SwitchResponse
 from zetcd.mvcc.backend import Backend
 from zetcd.mvcc.view import View
 from zetcd.scalars import Revision
 
 #: A proposed write without a result is under way for at least this time, even if its client gives up earlier.
 RESULT_SECONDS: Final = 5.0
-_RESPONSE_DECODER: Final = UnionDecoder(UnaryResponse)
+_RESPONSE_DECODER: Final = UnionDecoder(UnaryResponse | SwitchResponse)
 
 #: A write rate, the prefix of its limit, and the bytes that a request takes from it.
 Payment = tuple[Rate, bytes, int]

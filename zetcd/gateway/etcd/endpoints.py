@@ -34,6 +34,8 @@ from zetcd.version import CLUSTER_VERSION
 _PROBE_KEY: Final = b"health"
 _METRICS: Final = "/metrics"
 _VERDICT: Final = "/health/cluster"
+#: The one check of /readyz that etcd does not have. It is listed only where it fails.
+_STANDBY: Final = "standby"
 
 Probe = Generator[RangeRequest, ZetcdError | None, HttpAnswer]
 _Reading = Generator[RangeRequest, ZetcdError | None, str]
@@ -188,6 +190,11 @@ def _is_uncorrupted(member: Probed) -> _Reading:
     return "alarm activated: CORRUPT" if AlarmType.CORRUPT in member.alarms() else ""
 
 
+def _is_no_standby(member: Probed) -> _Reading:
+    yield from ()
+    return member.standing.explain(Obstacle.STANDBY) if member.standing.record.is_standby else ""
+
+
 _Check = Callable[[Probed], _Reading]
 _CHECKS: Final[Mapping[str, Mapping[str, _Check]]] = {
     # A member that catches up is alive: a restart would only make it begin again.
@@ -197,6 +204,7 @@ _CHECKS: Final[Mapping[str, Mapping[str, _Check]]] = {
         "serializable_read": lambda member: _read(member, Need.LOCAL),
         "linearizable_read": lambda member: _read(member, Need.QUORUM_NOW),
         "non_learner": lambda member: _obstacle(member, Need.VOTE),
+        _STANDBY: _is_no_standby,
     },
 }
 
@@ -338,7 +346,9 @@ class Endpoints:
             return health_answer(request, self._member, self.metrics)
         names = (name,) if name else tuple(_CHECKS[kind])
         if not name:
-            excluded = request.query_values("exclude")
+            excluded = list(request.query_values("exclude"))
+            if not self._member.standing.record.is_standby:
+                excluded.append(_STANDBY)
             names = tuple(each for each in names if each not in excluded)
         return check_answer(request, kind, names, self._member, self.metrics)
 

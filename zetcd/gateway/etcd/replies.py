@@ -23,8 +23,9 @@ from zetcd.messages.base import Message
 from zetcd.messages.client import UnaryResponse
 from zetcd.messages.codec import UnionDecoder
 from zetcd.messages.kv import DeleteRangeRequest, RangeRequest, RangeResponse, TxnRequest
+from zetcd.messages.standby import SwitchResponse
 
-_decode_response: Final = UnionDecoder(UnaryResponse).decode
+_decode_response: Final = UnionDecoder(UnaryResponse | SwitchResponse).decode
 
 
 class Recipient(Protocol):

@@ -33,6 +33,7 @@ def _with_client_certificates(config: Config) -> Config:
     urls = (
         *config.listen_client_urls,
         *config.listen_client_http_urls,
+        *config.standby.listen_urls,
         *config.listen_metrics_urls,
     )
     secure = list(filter(is_secure, urls))

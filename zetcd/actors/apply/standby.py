@@ -1,0 +1,276 @@
+"""What apply does for a standby: serves the local socket, tells gateways the role, and confirms a hold."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import structlog
+import zmq
+
+from zetcd.actors.actor import gateway_addresses
+from zetcd.actors.apply.leader_duties import LeaderDuties
+from zetcd.actors.apply.proposer import Proposer
+from zetcd.apply import Applier, ApplyOutput
+from zetcd.apply.standby_record import NO_RECORD
+from zetcd.config import Config
+from zetcd.errors import ZetcdError, error_of
+from zetcd.membership.cutover import unconfirmed
+from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
+from zetcd.messages.kv import KeyValue
+from zetcd.messages.node import ProposeRefused, Requirement
+from zetcd.messages.standby import (
+    KeysPage,
+    KeysQuery,
+    LocalAnswer,
+    LocalRequest,
+    Outcome,
+    ReplayedLease,
+    ReplayResponse,
+    RoleChanged,
+    StandbyChange,
+    StandbyQuery,
+    StandbyStatus,
+    SwitchAction,
+    SwitchRequest,
+    SwitchResponse,
+)
+from zetcd.mvcc.backend import Backend
+from zetcd.mvcc.slices import Slicer, live_slices
+from zetcd.mvcc.view import View
+from zetcd.runtime.mailbox import Address, Mailbox
+from zetcd.runtime.standby_socket import SOCKET_NAME
+from zetcd.version import LOG_VERSION_STANDBY, first_release_with
+
+_REQUESTS: Final = UnionDecoder(LocalRequest)
+_Response = ReplayResponse | SwitchResponse
+_RESPONSES: Final = UnionDecoder(_Response)
+_NEEDS: Final = Requirement(LOG_VERSION_STANDBY, first_release_with(LOG_VERSION_STANDBY))
+#: A confirmation may be lost; it is proposed again after this time.
+_CONFIRM_RETRY_SECONDS: Final = 0.2
+#: Proposals whose clients wait. Each client has one; those of clients that gave up are forgotten first.
+_WAITING_MAX: Final = 64
+_REQUESTS_PER_TURN: Final = 8
+#: A page ends at one of these.
+_PAGE_KEYS: Final = 2_000
+_PAGE_BYTES: Final = 2 * 1024 * 1024
+#: What an entry and its frame have beside the request.
+_ENTRY_OVERHEAD_BYTES: Final = 4_096
+
+
+class StandbyDuties:
+    """Idle until the store has a record."""
+
+    def __init__(
+        self,
+        config: Config,
+        mailbox: Mailbox,
+        applier: Applier,
+        *,
+        backend: Backend,
+        proposer: Proposer,
+        duties: LeaderDuties,
+    ) -> None:
+        """Start without the socket."""
+        self._config = config
+        self._mailbox = mailbox
+        self._applier = applier
+        self._backend = backend
+        self._proposer = proposer
+        self._duties = duties
+        self._member_id = config.member_id()
+        self._cluster_id = config.cluster_id()
+        self._socket: zmq.Socket[bytes] | None = None
+        #: The cluster is a standby, or has taken part in a cutover.
+        self.is_active = applier.role.record != NO_RECORD
+        #: The clients that wait for a batch, by its id.
+        self._waiting: dict[int, bytes] = {}
+        #: The last attempt that each gateway has confirmed.
+        self._confirmed: dict[Address, int] = dict.fromkeys(gateway_addresses(config), 0)
+        #: When this member's confirmation is proposed, if it is still missing.
+        self.confirm_at = 0.0
+        self._logged = applier.role.record
+
+    @property
+    def inbox(self) -> zmq.Socket[bytes]:
+        """The socket to poll for input."""
+        assert self._socket is not None
+        return self._socket
+
+    def bind(self, context: zmq.Context[zmq.Socket[bytes]]) -> None:
+        """Open the local socket."""
+        socket = self._socket = context.socket(zmq.ROUTER)
+        socket.setsockopt(zmq.LINGER, 0)
+        socket.setsockopt(zmq.RCVHWM, _REQUESTS_PER_TURN)
+        socket.setsockopt(zmq.SNDHWM, _REQUESTS_PER_TURN)
+        socket.bind(f"ipc://{self._config.runtime_dir}/{SOCKET_NAME}")
+
+    def advance(self, now: float) -> None:
+        """Answer the local socket, and confirm a hold."""
+        if now >= self.confirm_at:
+            self._confirm(now)
+        for _ in range(_REQUESTS_PER_TURN):
+            if self._socket is None or not self._socket.poll(0):
+                return
+            frames = self._socket.recv_multipart(zmq.NOBLOCK)
+            self._take(frames[0], frames[-1])
+
+    def facts(self) -> tuple[tuple[str, str], ...]:
+        """Return the record for `zetcd status`; nothing, if there is none."""
+        record = self._applier.role.record
+        if not self.is_active:
+            return ()
+        return (
+            ("peer", f"{record.peer:x}"),
+            ("phase", record.phase.name.lower()),
+            ("role", "standby" if record.is_standby else "primary"),
+        )
+
+    # --- the role -----------------------------------------------------------------------------------
+
+    def tell(self, gateway: Address) -> None:
+        """Send a gateway the record, if there is one."""
+        if self.is_active:
+            index = self._applier.state.consistent_index
+            self._mailbox.send(gateway, RoleChanged(self._applier.role.record, index))
+
+    def role_changed(self, now: float) -> None:
+        """Follow a new record; call it before anybody hears of what came after it."""
+        self.is_active, self.confirm_at = True, min(self.confirm_at, now + _CONFIRM_RETRY_SECONDS)
+        self._duties.leader_changed(self._duties.info, now)
+        for gateway in self._confirmed:
+            self.tell(gateway)
+        before, record = self._logged, self._applier.role.record
+        self._logged = record
+        if (before.is_standby, before.phase) != (record.is_standby, record.phase):
+            structlog.get_logger().info(
+                "role of the cluster",
+                **dict(self.facts()),
+                attempt=record.attempt,
+                revision=self._applier.state.current_revision,
+            )
+
+    def gateway_confirmed(self, gateway: Address, attempt: int) -> None:
+        """Note that a gateway knows of a hold. Its successor does, too: it begins with a read index."""
+        if attempt > self._confirmed[gateway]:
+            self._confirmed[gateway], self.confirm_at = attempt, 0.0
+
+    def _confirm(self, now: float) -> None:
+        record = self._applier.role.record
+        if not unconfirmed(record, (self._member_id,)):
+            self.confirm_at = float("inf")
+            return
+        self.confirm_at = now + _CONFIRM_RETRY_SECONDS
+        if all(each == record.attempt for each in self._confirmed.values()):
+            request = SwitchRequest(
+                SwitchAction.CONFIRM, record.attempt, record.peer, member_id=self._member_id
+            )
+            self._proposer.propose(request, _NEEDS)
+
+    # --- the local socket ---------------------------------------------------------------------------
+
+    def _take(self, client: bytes, body: bytes) -> None:
+        try:
+            request = _REQUESTS.decode(body)
+        except DECODE_ERRORS as error:
+            self._answer(client, self._status(Outcome.REFUSED, f"not a request: {error}"))
+            return
+        if type(request) is StandbyQuery:
+            self._answer(client, self._status(wants_leases=request.wants_leases))
+        elif type(request) is KeysQuery:
+            self._answer(client, self._page(request))
+        else:
+            self._propose(client, request, len(body))
+
+    def _propose(self, client: bytes, request: StandbyChange, size: int) -> None:
+        if size > self._replay_bytes_max:
+            reason = f"a replay has {size} bytes, and raft.peer-frame-bytes-max allows {self._replay_bytes_max}"
+            self._answer(client, self._status(Outcome.DIFFERS, reason))
+        elif self._applier.version.current.log_version < LOG_VERSION_STANDBY:
+            reason = (
+                f"the cluster's version is not {_NEEDS.release} yet; all members must have started"
+            )
+            self._answer(client, self._status(Outcome.UNKNOWN, reason))
+        elif batch_id := self._proposer.propose(request, _NEEDS):
+            self._waiting[batch_id] = client
+            if len(self._waiting) > _WAITING_MAX:
+                self._give_up(next(iter(self._waiting)), "too many requests wait")
+        else:
+            reason = "raft does not run, or the members have no encryption key in common"
+            self._answer(client, self._status(Outcome.UNKNOWN, reason))
+
+    @property
+    def _replay_bytes_max(self) -> int:
+        raft = self._config.raft
+        room = min(raft.peer_frame_bytes_max - raft.append_bytes_max, raft.uncommitted_bytes_max)
+        return room - _ENTRY_OVERHEAD_BYTES
+
+    def committed(self, output: ApplyOutput) -> None:
+        """Answer the clients whose requests were executed."""
+        for due in output.results:
+            is_own = due.origin == self._proposer.origin
+            client = self._waiting.pop(due.results.batch_id, None) if is_own else None
+            if client is None:
+                continue
+            response = _RESPONSES.decode(due.results.bodies[0])
+            if type(response) is ReplayResponse:
+                self._answer(client, self._status(response.outcome, response.reason))
+            else:
+                outcome = Outcome.REFUSED if response.refusal else Outcome.DONE
+                self._answer(client, self._status(outcome, response.refusal))
+
+    def refused(self, refusal: ProposeRefused) -> None:
+        """Answer a client whose request raft has not taken."""
+        self._give_up(refusal.batch_id, error_of(refusal.error).text)
+
+    def leader_changed(self) -> None:
+        """Let nobody wait for what may be lost."""
+        self.confirm_at = 0.0
+        for batch_id in list(self._waiting):
+            self._give_up(batch_id, "the leader has changed")
+
+    def _give_up(self, batch_id: int, reason: str) -> None:
+        client = self._waiting.pop(batch_id, None)
+        if client is not None:
+            self._answer(client, self._status(Outcome.UNKNOWN, reason))
+
+    def _answer(self, client: bytes, answer: LocalAnswer) -> None:
+        # A ROUTER drops what its client does not take.
+        self.inbox.send_multipart([client, encode(answer)], zmq.NOBLOCK)
+
+    def _status(
+        self, outcome: Outcome = Outcome.DONE, reason: str = "", *, wants_leases: bool = False
+    ) -> StandbyStatus:
+        applier = self._applier
+        leases = applier.lessor.leases.values() if wants_leases else ()
+        return StandbyStatus(
+            outcome,
+            reason,
+            applier.role.record,
+            applier.state.current_revision,
+            applier.state.compact_revision,
+            self._cluster_id,
+            self._member_id,
+            self._duties.info.leader,
+            applier.members,
+            applier.alarms.listed(),
+            tuple([ReplayedLease(each.id, each.granted_ttl) for each in leases]),
+            is_auth_enabled=applier.permissions.is_enabled,
+            replay_bytes_max=self._replay_bytes_max,
+        )
+
+    def _page(self, query: KeysQuery) -> KeysPage:
+        kvs: list[KeyValue] = []
+        size = 0
+        with self._backend.read() as transaction:
+            view = View(transaction)
+            try:
+                revision = view.resolve_revision(query.revision)
+            except ZetcdError as error:
+                return KeysPage(refusal=error.text)
+            for found in live_slices(view, query.key or b"\0", b"\0", Slicer(), revision):
+                for each in found:
+                    if len(kvs) >= _PAGE_KEYS or size >= _PAGE_BYTES:
+                        return KeysPage(tuple(kvs), more=True)
+                    kvs += view.kvs((each,))
+                    size += len(kvs[-1].key) + len(kvs[-1].value)
+        return KeysPage(tuple(kvs))

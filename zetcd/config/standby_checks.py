@@ -1,0 +1,54 @@
+"""Checks ``[standby]`` against the URLs on which a member listens."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+from zetcd.config.rules import shown
+from zetcd.config.tree import Config
+from zetcd.config.urls import (
+    CLIENT_SCHEMES,
+    HostPort,
+    check_listen_host,
+    parse_url,
+)
+from zetcd.errors import Problem
+
+
+def pass_target(config: Config) -> HostPort:
+    """Return where ``pass-to`` leads.
+
+    Raises:
+        ValueError: it is no address with a port.
+    """
+    if "/" in config.standby.pass_to:
+        message = "must have neither scheme nor path"
+        raise ValueError(message)
+    target = parse_url(f"tcp://{config.standby.pass_to}", ("tcp",))
+    check_listen_host(target.host)
+    return target
+
+
+def check_standby(config: Config) -> Iterator[Problem]:
+    """Yield what is wrong with ``pass-to``."""
+    key, value = "standby.pass-to", shown(config.standby.pass_to)
+    if not config.standby.pass_to:
+        return
+    try:
+        target = pass_target(config)
+    except ValueError as error:
+        yield Problem(key, value, str(error), 'write it as "127.0.0.1:12379"')
+        return
+    if not config.gateway.etcd_processes:
+        yield Problem(
+            key, value, "needs a gateway of the etcd API", "set gateway.etcd-processes = 1"
+        )
+    if config.listen_client_http_urls:
+        why = "passes only listen-client-urls, so clients of listen-client-http-urls would meet the standby"
+        yield Problem(key, value, why, "serve HTTP on listen-client-urls until the cutover")
+    for url in (*config.listen_client_urls, *config.standby.listen_urls):
+        with suppress(ValueError):
+            if parse_url(url, CLIENT_SCHEMES).overlaps(target):
+                why = f"leads to this member itself ({url})"
+                yield Problem(key, value, why, "name the port to which the source has moved")

@@ -1,0 +1,185 @@
+"""Copies the bytes of clients' connections to another address and back, without looking at them.
+
+It works on plain sockets, so that `PassThrough.stop` has ended everything when it returns. While nobody accepts,
+new connections wait in the queue of their listener.
+
+Invariant: each direction of a connection holds one read at most. While it does, its sender is not read.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import os
+import socket
+from collections.abc import Sequence
+from typing import Final
+
+from zetcd.config.urls import HostPort
+from zetcd.name_lookup import socket_address
+from zetcd.telemetry.rate_limited_log import RateLimitedLog
+
+_READ_BYTES_MAX: Final = 64 * 1024
+#: Connections accepted before the others have their turn.
+_ACCEPTS_AT_ONCE: Final = 64
+#: How long a listener is left alone after the process has run out of descriptors.
+_PAUSE_SECONDS: Final = 0.1
+
+
+class PassThrough:
+    """The connections that one gateway passes to the source."""
+
+    def __init__(
+        self,
+        loop: asyncio.AbstractEventLoop,
+        listeners: Sequence[socket.socket],
+        target: HostPort,
+        connections_max: int,
+    ) -> None:
+        """Pass nothing yet; the host of ``target`` is an address."""
+        self.loop = loop
+        self.connections: set[_Connection] = set()
+        self.is_passing = False
+        self._listeners = listeners
+        self._connections_max = connections_max
+        self._family, self._target = socket_address(target.host, target.port)
+        self._warnings = RateLimitedLog()
+
+    def start(self) -> None:
+        """Accept connections, beginning with those that wait."""
+        if not self.is_passing:
+            self.is_passing = True
+            for listener in self._listeners:
+                self._listen(listener)
+
+    def stop(self) -> None:
+        """Close every connection, and accept no further one."""
+        if self.is_passing:
+            self.is_passing = False
+            for listener in self._listeners:
+                self.loop.remove_reader(listener.fileno())
+            for connection in list(self.connections):
+                connection.close()
+
+    def failed(self, reason: str) -> None:
+        """Log why a connection could not be passed."""
+        self._warnings.warn("cannot pass a client to standby.pass-to", reason, self.loop.time())
+
+    def _listen(self, listener: socket.socket) -> None:
+        if self.is_passing:
+            self.loop.add_reader(listener.fileno(), self._accept, listener)
+
+    def _accept(self, listener: socket.socket) -> None:
+        for _ in range(_ACCEPTS_AT_ONCE):
+            try:
+                self._pass(listener.accept()[0])
+            except (BlockingIOError, ConnectionError):
+                return
+            except OSError as error:
+                self.failed(str(error))
+                self.loop.remove_reader(listener.fileno())
+                self.loop.call_later(_PAUSE_SECONDS, self._listen, listener)
+                return
+
+    def _pass(self, client: socket.socket) -> None:
+        if len(self.connections) >= self._connections_max:
+            client.close()
+            self.failed("gateway.connections-max is reached")
+            return
+        try:
+            source = socket.socket(self._family)
+        except OSError:
+            client.close()
+            raise
+        _Connection(self, client, source).connect(self._target)
+
+
+class _Connection:
+    """A client's socket, and the one to the source."""
+
+    def __init__(self, owner: PassThrough, client: socket.socket, source: socket.socket) -> None:
+        self._owner = owner
+        self._loop = owner.loop
+        self._client, self._source = client, source
+        #: Directions that have not ended.
+        self._open = 2
+        owner.connections.add(self)
+        for each in (client, source):
+            each.setblocking(False)
+            if each.family != socket.AF_UNIX:
+                each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                each.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+
+    def connect(self, target: tuple[object, ...]) -> None:
+        """Connect to the source, and then copy."""
+        number = self._source.connect_ex(target)
+        if number in (0, errno.EINPROGRESS):
+            self._loop.add_writer(self._source.fileno(), self._connected)
+        else:
+            self._fail(number)
+
+    def _connected(self) -> None:
+        self._loop.remove_writer(self._source.fileno())
+        if number := self._source.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            self._fail(number)
+        else:
+            self._read(self._client, self._source)
+            self._read(self._source, self._client)
+
+    def _fail(self, number: int) -> None:
+        self._owner.failed(os.strerror(number))
+        self.close()
+
+    def _read(self, sender: socket.socket, receiver: socket.socket) -> None:
+        self._loop.add_reader(sender.fileno(), self._copy, sender, receiver)
+
+    def _copy(self, sender: socket.socket, receiver: socket.socket) -> None:
+        try:
+            data = sender.recv(_READ_BYTES_MAX)
+            if not data:
+                self._end(sender, receiver)
+            elif rest := _unsent(receiver, data):
+                self._loop.remove_reader(sender.fileno())
+                self._loop.add_writer(receiver.fileno(), self._send_rest, sender, receiver, rest)
+        except BlockingIOError:
+            return
+        except OSError:
+            self.close()
+
+    def _send_rest(self, sender: socket.socket, receiver: socket.socket, data: bytes) -> None:
+        try:
+            rest = _unsent(receiver, data)
+        except OSError:
+            self.close()
+            return
+        if rest:
+            self._loop.add_writer(receiver.fileno(), self._send_rest, sender, receiver, rest)
+        else:
+            self._loop.remove_writer(receiver.fileno())
+            self._read(sender, receiver)
+
+    def _end(self, sender: socket.socket, receiver: socket.socket) -> None:
+        """Pass on the end of one direction; the other may still have an answer."""
+        self._loop.remove_reader(sender.fileno())
+        self._open -= 1
+        if self._open:
+            receiver.shutdown(socket.SHUT_WR)
+        else:
+            self.close()
+
+    def close(self) -> None:
+        """Close both sockets."""
+        if self in self._owner.connections:
+            self._owner.connections.remove(self)
+            for each in (self._client, self._source):
+                self._loop.remove_reader(each.fileno())
+                self._loop.remove_writer(each.fileno())
+                each.close()
+
+
+def _unsent(receiver: socket.socket, data: bytes) -> bytes:
+    """Send what a socket takes; return the rest."""
+    try:
+        return data[receiver.send(data) :]
+    except BlockingIOError:
+        return data
