@@ -42,7 +42,7 @@ STORIES = {
     "snapshots": f"{_REAL}/test_etcd_snapshots.py::test_three_members_restore_one_file_and_form_a_cluster",
     "backups": f"{_REAL}/test_backup.py::test_everything_is_deleted_and_a_revision_before_comes_back",
     "backup commands": f"{_REAL}/test_backup_endpoints.py::test_every_command_works",
-    "divergence": f"{_REAL}/test_divergence.py::test_a_changed_value_raises_the_alarm_and_stops_writes",
+    "divergence": f"{_REAL}/test_divergence.py::test_without_a_majority_the_alarm_stops_writes",
     "offline check": f"{_REAL}/test_offline_check.py::test_a_changed_value_is_found_and_named",
     "users": f"{_REAL}/test_logged_in_clients.py::test_a_client_with_a_password_stays_logged_in",
     "audit log": f"{_REAL}/test_audit.py::test_who_did_what",

@@ -241,19 +241,7 @@ class Applier:
             self.transaction, self._execution, self._pause = transaction, execution, pause
             for position, entry in enumerate(fresh):
                 self.executing, self.revision_before = entry.index, self.state.current_revision
-                version, was_corrupt = self.version.current, self.alarms.is_corrupt
-                compact_revision = self.state.compact_revision
-                is_step = self._apply_entry(counted, execution, entry, output)
-                execution.end_entry()
-                if self.state.compact_revision != compact_revision:
-                    note_compaction(transaction, compact_revision)
-                if self.version.current is not version or (
-                    was_corrupt and not self.alarms.is_corrupt
-                ):
-                    self._begin_digest(transaction, slicer)
-                elif is_step:
-                    self.digest.step(transaction, slicer)
-                self.digest.end_entry(entry.index, self.state.current_revision)
+                self._apply_and_digest(transaction, execution, entry, output, slicer)
                 if slicer.pauses and pause is not None:
                     fresh = fresh[: position + 1]
                     break
@@ -271,6 +259,29 @@ class Applier:
         output.counts.entries = len(fresh)
         self.executing = 0
         return output
+
+    def _apply_and_digest(
+        self,
+        transaction: WriteTransaction,
+        execution: BatchExecution,
+        entry: LogEntry,
+        output: ApplyOutput,
+        slicer: Slicer,
+    ) -> None:
+        """Execute one entry, and take its effects into the digest."""
+        version, was_corrupt = self.version.current, self.alarms.is_corrupt
+        compact_revision = self.state.compact_revision
+        is_step = self._apply_entry(
+            CountedTransaction(transaction, self.digest.effects), execution, entry, output
+        )
+        execution.end_entry()
+        if self.state.compact_revision != compact_revision:
+            note_compaction(transaction, compact_revision)
+        if self.version.current is not version or (was_corrupt and not self.alarms.is_corrupt):
+            self._begin_digest(transaction, slicer)
+        elif is_step:
+            self.digest.step(transaction, slicer)
+        self.digest.end_entry(entry.index, self.state.current_revision)
 
     def _begin_digest(self, transaction: WriteTransaction, slicer: Slicer) -> None:
         """Begin the digest, or end it if the cluster's version has none."""
