@@ -104,7 +104,11 @@ class CountedTable:
 
     def put(self, key: bytes, value: bytes) -> None:
         """See `WriteTable.put`."""
-        self._effects.add(self._table, key, value)
+        table = self._table
+        # Whether a lease is written again may depend on its remaining time, which does not count.
+        before = self._stored.get(key) if table is Table.LEASE else None
+        if before is None or counted_part(table, key, before) != counted_part(table, key, value):
+            self._effects.add(table, key, value)
         self._stored.put(key, value)
 
     def append(self, key: bytes, value: bytes) -> None:

@@ -291,7 +291,7 @@ def _hash_of_store(config: Config) -> int | None:
     """Return the hash of the history in a stopped member's store; None = a value is damaged."""
     store = LmdbBackend(Path(config.store_dir()), map_bytes=config.map_bytes(), readonly=True)
     try:
-        hashing, result = HashKV(), None
+        hashing, result = HashKV(has_history=True), None
         while result is None:
             with store.read() as transaction:
                 result = hashing.step(transaction, records_max=100_000)

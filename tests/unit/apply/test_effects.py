@@ -52,3 +52,9 @@ def test_what_may_differ_between_members_does_not_count(table: Table, key: bytes
 @pytest.mark.parametrize(("table", "key"), [(Table.MEMBER, b"7"), (Table.META, b"removed/7")])
 def test_of_a_member_only_the_id_counts(table: Table, key: bytes) -> None:
     assert total_of((table, key, b"a,b")) == total_of((table, key, b"b,a")) != 0
+
+
+def test_a_lease_that_only_gets_another_remaining_time_is_no_effect() -> None:
+    granted = (Table.LEASE, b"7", b"granted1" + b"remains1")
+    assert total_of(granted, (Table.LEASE, b"7", b"granted1remains2")) == total_of(granted)
+    assert total_of(granted, (Table.LEASE, b"7", b"granted2remains1")) != total_of(granted)
