@@ -190,6 +190,10 @@ var (
 	ErrLimitReached = &Error{Number: 170, Code: 8, Text: "zetcd: limit reached", retry: 2}
 	// ErrRateLimited is "zetcd: too many requests a second".
 	ErrRateLimited = &Error{Number: 171, Code: 8, Text: "zetcd: too many requests a second", retry: 0}
+	// ErrIsStandby is "zetcd: this cluster is a standby: it serves only serializable reads and watches".
+	ErrIsStandby = &Error{Number: 190, Code: 9, Text: "zetcd: this cluster is a standby: it serves only serializable reads and watches", retry: 2}
+	// ErrHeldForCutover is "zetcd: this cluster is held for a cutover".
+	ErrHeldForCutover = &Error{Number: 191, Code: 14, Text: "zetcd: this cluster is held for a cutover", retry: 0}
 )
 
 var catalogue = []*Error{
@@ -286,4 +290,6 @@ var catalogue = []*Error{
 	ErrFenced,
 	ErrLimitReached,
 	ErrRateLimited,
+	ErrIsStandby,
+	ErrHeldForCutover,
 }

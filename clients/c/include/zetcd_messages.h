@@ -206,6 +206,8 @@ enum zetcd_error_number {
     ZETCD_ERROR_FENCED = 165,
     ZETCD_ERROR_LIMIT_REACHED = 170,
     ZETCD_ERROR_RATE_LIMITED = 171,
+    ZETCD_ERROR_IS_STANDBY = 190,
+    ZETCD_ERROR_HELD_FOR_CUTOVER = 191,
 };
 
 /** Order of a range; NONE with a target other than KEY behaves as ASCEND. */

@@ -1130,5 +1130,7 @@ const known_error known_errors[] = {
     {165, 9, "zetcd: the write was fenced"},
     {170, 8, "zetcd: limit reached"},
     {171, 8, "zetcd: too many requests a second"},
+    {190, 9, "zetcd: this cluster is a standby: it serves only serializable reads and watches"},
+    {191, 14, "zetcd: this cluster is held for a cutover"},
     {0, 0, NULL},
 };

@@ -1489,4 +1489,6 @@ catalogue! {
     Fenced = 165, "zetcd: the write was fenced",
     LimitReached = 170, "zetcd: limit reached",
     RateLimited = 171, "zetcd: too many requests a second",
+    IsStandby = 190, "zetcd: this cluster is a standby: it serves only serializable reads and watches",
+    HeldForCutover = 191, "zetcd: this cluster is held for a cutover",
 }
