@@ -159,8 +159,8 @@ READS: Final = (
             ),
             Edit(
                 "zetcd/actors/apply/leader_duties.py",
-                "        if info.role is not Role.LEADER:\n            lessor.demote()\n",
-                "        if info.role is not Role.LEADER:\n            pass\n",
+                "self._applier.role.is_restricted:\n            lessor.demote()\n",
+                "self._applier.role.is_restricted:\n            pass\n",
             ),
             Edit(
                 _LEASE_QUERIES,

@@ -41,6 +41,7 @@ Files
     limits           keys and leases that may be there  backlog          leases that wait for an entry
     effects          adds up what entries write         running_digest   one number over all of that
     cluster_version  whose formats are written
+    standby          executes replays, and says what a standby refuses; `standby_record` stores its role
 
 Not implemented
     The quota while applying: gateways check it, refuse requests, and raise NOSPACE. The apply actor installs

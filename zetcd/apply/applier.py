@@ -247,18 +247,22 @@ class Applier:
                     break
             self.transaction, self._execution, self._pause = None, None, None
             output.counts.deletes = writer.deletes
-            self.digest.save(transaction)
-            if self._limits.usage is not None:
-                self._limits.save(WritableAuthTables(transaction))
-            if self.version.current.is_downgrade:
-                self.version.save(transaction, fresh[-1].index)
-            self.state.consistent_index = fresh[-1].index
-            self.state.applied_term = fresh[-1].term
-            save_state(transaction, self.state)
-            self.key_counts.save(transaction, self.state)
+            self._save(transaction, fresh[-1])
         output.counts.entries = len(fresh)
         self.executing = 0
         return output
+
+    def _save(self, transaction: WriteTransaction, last: LogEntry) -> None:
+        """Store how far the transaction has come, and what was kept in memory during it."""
+        self.digest.save(transaction)
+        if self._limits.usage is not None:
+            self._limits.save(WritableAuthTables(transaction))
+        if self.version.current.is_downgrade:
+            self.version.save(transaction, last.index)
+        self.state.consistent_index = last.index
+        self.state.applied_term = last.term
+        save_state(transaction, self.state)
+        self.key_counts.save(transaction, self.state)
 
     def _apply_and_digest(
         self,

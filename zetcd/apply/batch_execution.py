@@ -521,7 +521,7 @@ class BatchExecution:
             problem = standby.replay_revision(self._writer, self._lessor, events)
             if problem:
                 return encode(ReplayResponse(Outcome.DIFFERS, problem))
-            # The source says when a lease ends.
+            # Only the source revokes a lease.
             self._writer.detached.clear()
             self._end()
         if record.phase is not Phase.HELD or request.attempt == record.attempt:

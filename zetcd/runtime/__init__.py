@@ -16,6 +16,8 @@ Files
     sockets           the ZeroMQ calls of a turn
     listener_check    whether a process can take new clients
     flood_gate        makes new connections wait while a socket's queues take much memory
+    pass_through      copies the connections of clients to the source of a standby
+    standby_socket    how the replicator and the commands of a standby reach their member
     jwt_keys          tokens that are signed with keys in files
     native_connections  which connection a native client's routing id belongs to
     native_keys       keys of the native port, and who may connect

@@ -170,8 +170,10 @@ def test_clients_reach_one_cluster_through_a_cutover_and_a_forced_promotion(scen
     assert not late.done()
     switch_source(SwitchAction.DEMOTE, 2, last)
     assert isinstance(late.exception(), IsStandby)
+    force_the_old_source(source, old_member, standby_id, last, value)
 
-    # The old source is a standby, and is forced to take over.
+
+def force_the_old_source(source, old_member, standby_id, last, value):
     with Client(source.endpoint, timeout=PATIENCE_SECONDS) as client:
         assert_refuses_all_but_local_reads(client, value)
     forced = done(old_member, SwitchRequest(SwitchAction.FORCE, 2, standby_id))

@@ -10,6 +10,7 @@ from zetcd.errors import RetryClass
 from zetcd.health import MemberState, Status, assess
 from zetcd.health.serving import Need, Obstacle, ServingState
 from zetcd.messages.node import LeaderInfo, Role
+from zetcd.messages.standby import Phase, StandbyRecord
 
 
 def standing_of(store_index: int | None = 5, **info) -> ServingState:
@@ -32,7 +33,16 @@ def standing_of(store_index: int | None = 5, **info) -> ServingState:
     ],
 )
 def test_what_a_member_may_answer(standing: ServingState, allowed: set[Need]) -> None:
-    assert {need for need in Need if standing.obstacle(need) is None} == allowed
+    assert {need for need in Need if standing.obstacle(need) is None} == allowed | {Need.PRIMARY}
+
+
+def test_a_rebuilt_store_does_not_take_a_role_back() -> None:
+    standing = standing_of()
+    standing.note_role(StandbyRecord(is_standby=True, phase=Phase.HELD), 8)
+    standing.note_role(StandbyRecord(), 7)
+    assert standing.obstacle(Need.PRIMARY) is Obstacle.HELD
+    standing.note_role(StandbyRecord(is_standby=True), 9)
+    assert standing.obstacle(Need.PRIMARY) is Obstacle.STANDBY
 
 
 def test_neither_a_new_raft_nor_a_new_store_lowers_the_index() -> None:
@@ -44,9 +54,9 @@ def test_neither_a_new_raft_nor_a_new_store_lowers_the_index() -> None:
     assert standing.obstacle(Need.LOCAL) is Obstacle.BEHIND
 
 
-def test_only_the_refusal_of_a_learner_is_final() -> None:
+def test_only_the_refusals_of_learners_and_standbys_are_final() -> None:
     final = [each for each in Obstacle if ServingState().refusal(each).retry is RetryClass.NEVER]
-    assert final == [Obstacle.LEARNER]
+    assert final == [Obstacle.LEARNER, Obstacle.STANDBY]
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,184 @@
+"""Replays and changes of the role, as apply executes them."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from tests.unit.apply.machine import MEMBERS, Machine
+from zetcd.apply.auth_tables import AuthTables
+from zetcd.apply.tables import make_standby
+from zetcd.errors import HeldForCutover, IsStandby
+from zetcd.membership.cutover import FORCED_REVISIONS
+from zetcd.messages.auth import AuthEnableRequest, Role, User
+from zetcd.messages.cluster import ClusterVersionRequest
+from zetcd.messages.kv import (
+    CompactionRequest,
+    DeleteRangeRequest,
+    Event,
+    EventType,
+    KeyValue,
+    PutRequest,
+    TxnRequest,
+)
+from zetcd.messages.lease import (
+    LeaseCheckpoint,
+    LeaseCheckpointRequest,
+    LeaseExpireRequest,
+    LeaseGrantRequest,
+    LeaseRevokeRequest,
+)
+from zetcd.messages.request_text import request_text
+from zetcd.messages.standby import (
+    Outcome,
+    ReplayedLease,
+    ReplayedUsers,
+    ReplayRequest,
+    SwitchAction,
+    SwitchRequest,
+)
+from zetcd.mvcc.backend import Table
+
+SOURCE = 7
+LEASES = (1, 2, 3)
+KEYS = (b"a", b"b", b"c", b"d", b"long" * 300)
+
+
+def do(machine, request):
+    [answer] = machine.ask(request, is_internal=True)
+    return answer
+
+
+def cluster(*, is_standby=True):
+    machine = Machine()
+    if is_standby:
+        with machine.backend.write() as transaction:
+            make_standby(transaction)
+        machine.restart()
+    do(machine, ClusterVersionRequest(4))
+    return machine
+
+
+def put(key, revision, lease=0):
+    return Event(EventType.PUT, KeyValue(key, revision, revision, 1, b"secret", lease))
+
+
+def drawn(rng, revision):
+    key = rng.choice(KEYS)
+    write = PutRequest(key, rng.randbytes(3), rng.choice((0, *LEASES)))
+    delete = DeleteRangeRequest(rng.choice(KEYS), rng.choice((b"", b"c", b"\0")))
+    again = TxnRequest(success=(DeleteRangeRequest(key, b"\0"), PutRequest(key, b"again")))
+    return rng.choice(
+        (
+            *(write, write, write, delete, again, TxnRequest(success=(write, delete))),
+            LeaseGrantRequest(30, rng.choice(LEASES)),
+            LeaseGrantRequest(30, rng.choice(LEASES)),
+            LeaseRevokeRequest(rng.choice(LEASES)),
+            CompactionRequest(rng.randint(1, revision)),
+        )
+    )
+
+
+def rows(machine):
+    while machine.applier.is_compacting:
+        machine.applier.compact_step(100)
+    with machine.backend.read() as transaction:
+        tables = (Table.REV, Table.INDEX, Table.LEASE, Table.LEASE_KEYS)
+        return [list(transaction.table(each).scan(b"", None)) for each in tables]
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_any_history_replayed_in_any_batches_with_repeats_gives_equal_tables(seed):
+    rng, source, standby = random.Random(seed), Machine(), cluster()
+    history, sent = [], []
+    leases = tuple(ReplayedLease(each, 30) for each in LEASES)
+    for _ in range(60):
+        source.ask(drawn(rng, source.applier.state.current_revision))
+        history += [each.events for each in source.output.revisions]
+    compacted = source.applier.state.compact_revision
+    while (after := standby.applier.state.current_revision) <= len(history):
+        batch = tuple(history[after - 1 : after + rng.randrange(5)])
+        sent.append(ReplayRequest(SOURCE, after, batch, leases, compact_revision=compacted))
+        assert do(standby, sent[-1]).outcome is Outcome.DONE
+        assert do(standby, rng.choice(sent)).outcome is Outcome.REFUSED
+        if rng.random() < 0.2:
+            standby.restart()
+    gone = tuple(each for each in LEASES if each not in source.lessor.leases)
+    do(standby, ReplayRequest(SOURCE, 0, dropped=gone))
+    assert standby.applier.state.compact_revision == compacted
+    assert rows(standby) == rows(source)
+
+
+@pytest.mark.parametrize(
+    ("event", "words"),
+    [
+        (put(b"a", 3), "would have version 2 since 2"),
+        (put(b"c", 4), "the event is of revision 4"),
+        (put(b"c", 3, lease=9), "lease 9 is unknown"),
+        (Event(EventType.DELETE, KeyValue(b"c", 0, 3)), "does not have it"),
+    ],
+)
+def test_a_revision_that_does_not_fit_leaves_nothing(event, words):
+    standby = cluster()
+    answer = do(standby, ReplayRequest(SOURCE, 1, ((put(b"a", 2),), (put(b"b", 3), event))))
+    assert answer.outcome is Outcome.DIFFERS
+    assert words in answer.reason
+    assert len(rows(standby)[0]) == 1
+
+
+def test_the_first_replay_names_the_source():
+    standby = cluster()
+    do(standby, ReplayRequest(SOURCE, 1))
+    assert "follows cluster 7, not 8" in do(standby, ReplayRequest(8, 1)).reason
+
+
+def test_a_replay_is_logged_without_values():
+    assert "secret" not in request_text(ReplayRequest(SOURCE, 1, ((put(b"a", 2),),)))
+
+
+@pytest.mark.parametrize("error", [IsStandby, HeldForCutover])
+def test_neither_a_standby_nor_a_held_primary_changes_by_itself(error):
+    machine = cluster(is_standby=error is IsStandby)
+    if error is HeldForCutover:
+        do(machine, SwitchRequest(SwitchAction.HOLD, 1, SOURCE))
+    for request in (
+        PutRequest(b"a"),
+        CompactionRequest(1),
+        LeaseExpireRequest((1,), 1),
+        AuthEnableRequest(b"key"),
+        ClusterVersionRequest(3, is_downgrade=True),
+    ):
+        assert do(machine, request).number == error.number
+
+
+def test_users_are_replaced_by_newer_ones_and_tokens_stay_valid():
+    standby = cluster()
+    root, other = User("root", b"hash", ("root",)), User("other", b"hash")
+    do(standby, ReplayRequest(SOURCE, 1, users=ReplayedUsers(5, False, (root, other))))
+    newer = ReplayedUsers(6, True, (root,), (Role("root"),))
+    do(standby, ReplayRequest(SOURCE, 1, users=newer))
+    do(standby, AuthEnableRequest(b"key"))
+    do(standby, ReplayRequest(SOURCE, 1, users=ReplayedUsers(5, False, (root, other))))
+    with standby.backend.read() as transaction:
+        stored = AuthTables(transaction)
+        assert [(each.name, each.since) for each in stored.users()] == [("root", 5)]
+        assert (stored.state().is_enabled, stored.state().token_key) == (True, b"key")
+
+
+@pytest.mark.parametrize("action", [SwitchAction.PROMOTE, SwitchAction.FORCE])
+def test_a_promotion_gives_leases_their_ttl_and_a_forced_one_no_renewal(action):
+    standby, is_forced = cluster(), action is SwitchAction.FORCE
+    do(standby, ReplayRequest(SOURCE, 1, leases=(ReplayedLease(1, 30),)))
+    standby.apply(standby.entry(LeaseCheckpointRequest((LeaseCheckpoint(1, 3),), 1)))
+    do(standby, SwitchRequest(SwitchAction.HOLD, 1, SOURCE))
+    do(standby, ReplayRequest(SOURCE, 1, dropped=(1,)))
+    for member in MEMBERS:
+        do(standby, SwitchRequest(SwitchAction.CONFIRM, 1, SOURCE, member_id=member.id))
+    assert standby.ask_one(SwitchRequest(action, 1, SOURCE, 1)).is_standby
+    assert not do(standby, SwitchRequest(action, 1, SOURCE, 1)).is_standby
+    standby.restart()
+    standby.lessor.promote(0.0, 0.0)
+    assert standby.lessor.time_to_live(1, 0.0).ttl == 30
+    assert standby.lessor.renew(1, 1.0).ttl == (0 if is_forced else 30)
+    assert standby.applier.state.current_revision == 1 + is_forced * FORCED_REVISIONS
