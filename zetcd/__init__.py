@@ -5,6 +5,7 @@ Programs
     client         the Python client                        utl    `zetcdutl`
     operator       the Kubernetes operator
     backup         the engine of `zetcd backup`             offline  work on a stopped member's files
+    standby        follows another cluster, and takes over from it
 
 One node
     supervisor     starts, restarts and stops the actors; supervision decides when

@@ -18,13 +18,14 @@ STATE_MACHINE: Final = (
         (
             Edit(
                 _APPLIER,
-                "            self.state.consistent_index = fresh[-1].index\n"
-                "            self.state.applied_term = fresh[-1].term\n"
-                "            save_state(transaction, self.state)\n"
-                "            self.key_counts.save(transaction, self.state)\n"
-                "        output.counts.entries",
-                "            save_state(transaction, self.state)\n"
-                "            self.key_counts.save(transaction, self.state)\n"
+                "        self.state.consistent_index = last.index\n"
+                "        self.state.applied_term = last.term\n",
+                "",
+            ),
+            Edit(
+                _APPLIER,
+                "            self._save(transaction, fresh[-1])\n        output.counts.entries",
+                "            self._save(transaction, fresh[-1])\n"
                 "        self.state.consistent_index = fresh[-1].index\n"
                 "        self.state.applied_term = fresh[-1].term\n"
                 "        with self._backend.write() as transaction:\n"
