@@ -21,4 +21,4 @@ def test_protoc_reads_from_the_file_what_the_gateway_serves(tmp_path):
             assert field.json_name == described.json_name
             field.ClearField("json_name")
     assert compiled == served
-    assert [each.name for each in served.service] == ["Health", "Console", "Limits"]
+    assert [each.name for each in served.service] == ["Health", "Standby", "Console", "Limits"]
