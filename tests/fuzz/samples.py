@@ -31,6 +31,7 @@ _OWN = {
     "/v3/zetcd/limitset": {"limit": {"prefix": b"limited", "keys": 2, "write_rate": 1000}},
     "/v3/zetcd/limitlist": {},
     "/v3/zetcd/top": {},
+    "/v3/zetcd/switch": {"attempt": 1, "peer": 7},
 }  # fmt: skip
 _BOUND = bindings(etcd_methods())
 
