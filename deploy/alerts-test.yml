@@ -163,6 +163,24 @@ tests:
             exp_annotations:
               summary: "Base backups, proofs or pruning keep failing on node1."
 
+  - name: a standby follows, falls behind, catches up, and then stops following
+    interval: 1m
+    input_series:
+      - {series: 'zetcd_cluster_writable{job="zetcd", instance="node1"}', values: "0x40"}
+      - {series: 'zetcd_standby_following{job="zetcd", instance="node1"}', values: "1x29 0x10"}
+      - {series: 'zetcd_standby_lag_seconds{job="zetcd", instance="node1"}', values: "0.1x9 30x9 0.1x20"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: ZetcdWritesDoNotWork}
+      - {eval_time: 9m, alertname: ZetcdStandbyBehind}
+      - eval_time: 15m
+        alertname: ZetcdStandbyBehind
+        exp_alerts: &standby_behind
+          - exp_labels: {severity: critical, job: zetcd}
+            exp_annotations:
+              summary: "The standby does not keep up with its source. Type: zetcd status"
+      - {eval_time: 25m, alertname: ZetcdStandbyBehind}
+      - {eval_time: 35m, alertname: ZetcdStandbyBehind, exp_alerts: *standby_behind}
+
   - name: the archive gets a gap
     interval: 1m
     input_series:

@@ -12,7 +12,7 @@ groups:
           summary: "Too few members are up to write: {{ $value }}."
 
       - alert: ZetcdWritesDoNotWork
-        expr: max by (job) (zetcd_cluster_writable{job="zetcd"}) == 0
+        expr: max by (job) (zetcd_cluster_writable{job="zetcd"}) == 0 unless on (job) zetcd_standby_following
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -114,6 +114,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.listener }} {{ $labels.file }} of {{ $labels.instance }} expires within 14 days, or has expired."
+
+      # Soon, because a source such as Kubernetes' keeps only five minutes of history.
+      - alert: ZetcdStandbyBehind
+        expr: max by (job) (zetcd_standby_following{job="zetcd"}) == 0 or min by (job) (zetcd_standby_lag_seconds{job="zetcd"}) >= 10
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The standby does not keep up with its source. Type: zetcd status"
 
       - alert: ZetcdArchiveBehind
         expr: zetcd_archive_lag_seconds{job="zetcd"} > 60

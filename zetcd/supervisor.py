@@ -444,6 +444,8 @@ class Supervisor:
     def _asked(self, request: ControlRequest) -> NodeStatus:
         if request.archives_every > 0:
             self._health.archiver.polled(request.archives_every, self._clock.now())
+        if request.replicator is not None:
+            self._health.replicator.reported(request.replicator, self._clock.now())
         return self.status()
 
     def status(self) -> NodeStatus:

@@ -13,6 +13,7 @@ A line is a name and any of these words:
     alarm=NAME,NAME  version=V  url=URL  keyless=N  required
     live=PERCENT  grows=LIVE,HISTORY (percent an hour)  compacts  disarms
     fails=CAUSE,CAUSE  archived  waited=SECONDS  silent=SECONDS
+    standby=LAG_MS  obstacle=CODE  detail=WORD
 """
 
 from __future__ import annotations
@@ -26,6 +27,8 @@ from zetcd.messages.health import (
     Follower,
     MemberReport,
     NodeCondition,
+    ReplicatorReport,
+    StandbyCondition,
     StoreSpace,
     WriteFailure,
 )
@@ -77,6 +80,10 @@ class Described:
             self.has("disarms"),
         )
 
+    def standby(self):
+        told = (self.words.get(each, "") for each in ("obstacle", "detail"))
+        return StandbyCondition("open", ReplicatorReport(self.number("standby"), *told))
+
     def report(self, lines):
         leader = next((each for each in lines if each.has("leader")), None)
         alarms = [
@@ -102,6 +109,7 @@ class Described:
             archive=ArchiveCondition(self.number("waited"), self.number("silent"))
             if self.has("archived")
             else None,
+            standby=self.standby() if self.has("standby") else None,
         )
         followers = [each.follower() for each in lines if each is not self]
         return MemberReport(

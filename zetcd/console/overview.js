@@ -140,7 +140,8 @@ function spaceClass({ findings }) {
 }
 
 function storeView(overview) {
-  const { seen_by: id, leader, term } = overview.verdict;
+  const { seen_by: id, leader, term, standby } = overview.verdict;
+  const lag = standby && `${standby.lag_seconds.toFixed(1)} s`;
   const { store_bytes: used, quota_bytes: quota } = byId(overview, id) ?? {};
   const meter =
     quota && h(`progress${spaceClass(overview.verdict)}`, { value: used / quota, "aria-label": "Share of the quota" });
@@ -148,6 +149,8 @@ function storeView(overview) {
   return section(
     "Store",
     facts([
+      standby && ["Role", standby.phase === "open" ? "standby" : `standby, cutover ${standby.phase}`],
+      standby && ["Behind source", standby.is_following ? lag : h("strong.bad", `${lag}, and not following`)],
       ["Space", used ? [size(used), quota ? [` of ${size(quota)}`, meter] : ""] : UNKNOWN],
       ["Keys", known(overview.keys, number)],
       ["Revision", known(overview.revision || null, number)],

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from zetcd.bolt import BoltReader
+from zetcd.errors import CorruptSnapshot
 from zetcd.etcd_snapshot import buckets
 
 
@@ -31,6 +32,18 @@ def voters_of(reader: BoltReader) -> tuple[EtcdMember, ...]:
         return ()
     voters = [each for each in members if each.name and each.peer_urls and not each.is_learner]
     return tuple(sorted(voters, key=lambda each: (each.name, each.id)))
+
+
+def member_ids_of(reader: BoltReader) -> tuple[int, ...]:
+    """Return the ids of all members, ascending.
+
+    Raises:
+        CorruptSnapshot: the file is damaged.
+    """
+    try:
+        return tuple(sorted([int(key, 16) for key, _ in reader.bucket(buckets.MEMBERS)]))
+    except ValueError as error:
+        raise CorruptSnapshot(f"a member's id does not decode: {error}") from None
 
 
 def initial_cluster_of(members: tuple[EtcdMember, ...]) -> str:

@@ -17,6 +17,7 @@ from zetcd.etcd_snapshot import buckets
 from zetcd.messages.auth import AuthState, Permission, PermissionType, Role, User
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of
 from zetcd.messages.limits import Limit, StoredUse
+from zetcd.messages.standby import ReplayedUsers
 from zetcd.mvcc.backend import ReadTransaction, WriteTransaction
 from zetcd.varint import bytes_field, number_field, read_fields
 
@@ -59,43 +60,53 @@ def limits_bucket(transaction: ReadTransaction) -> list[tuple[bytes, Pairs]]:
     return [(buckets.LIMITS, iter(pairs))] if pairs else []
 
 
-def _import_limits(reader: BoltReader, tables: WritableAuthTables) -> None:
-    for _, value in reader.bucket(buckets.LIMITS):
-        try:
-            limit = _decode_limit(value)
-            check_limit(limit)
-        except (*DECODE_ERRORS, InvalidArgument) as error:
-            raise CorruptSnapshot(f"a limit does not decode: {error}") from None
-        tables.save_limit(limit)
-        if limit.keys or limit.stored_bytes:
-            # The keys are counted once the member runs. A compaction may run meanwhile, at each member's own pace.
-            use = StoredUse(place=limit.prefix, skips_compacted=not limit.user)
-            tables.save_use(holder_of(limit), use)
-
-
-def import_users(reader: BoltReader, transaction: WriteTransaction) -> None:
-    """Store what the three buckets hold, and our limits.
+def users_of(reader: BoltReader) -> ReplayedUsers:
+    """Return what the three buckets hold, and our limits.
 
     Raises:
         CorruptSnapshot: a record does not decode.
         InvalidArgument: a name is longer than zetcd can store it.
     """
-    tables = WritableAuthTables(transaction)
     is_enabled = reader.get(buckets.AUTH, buckets.AUTH_ENABLED) == _ON
     packed = reader.get(buckets.AUTH, buckets.AUTH_REVISION) or b""
     # etcd, too, makes 1 of a revision that is not there.
-    state = AuthState(is_enabled, int.from_bytes(packed, "big") or 1)
+    revision = int.from_bytes(packed, "big") or 1
+    users, roles = [], []
+    for key, value in reader.bucket(buckets.AUTH_USERS):
+        users.append(decode_user(value, since=revision))
+        _check(key, users[-1].name)
+    for key, value in reader.bucket(buckets.AUTH_ROLES):
+        roles.append(decode_role(value))
+        _check(key, roles[-1].name)
+    limits = [_limit_of(value) for _, value in reader.bucket(buckets.LIMITS)]
+    return ReplayedUsers(revision, is_enabled, tuple(users), tuple(roles), tuple(limits))
+
+
+def _limit_of(content: bytes) -> Limit:
+    try:
+        limit = _decode_limit(content)
+        check_limit(limit)
+    except (*DECODE_ERRORS, InvalidArgument) as error:
+        raise CorruptSnapshot(f"a limit does not decode: {error}") from None
+    return limit
+
+
+def import_users(reader: BoltReader, transaction: WriteTransaction) -> None:
+    """Store what `users_of` returns; raises as that does."""
+    found, tables = users_of(reader), WritableAuthTables(transaction)
+    state = AuthState(found.is_enabled, found.revision)
     if state != AuthState():
         tables.save_state(state)
-    for key, value in reader.bucket(buckets.AUTH_USERS):
-        user = decode_user(value, since=state.revision)
-        _check(key, user.name)
+    for user in found.users:
         tables.save_user(user)
-    for key, value in reader.bucket(buckets.AUTH_ROLES):
-        role = decode_role(value)
-        _check(key, role.name)
+    for role in found.roles:
         tables.save_role(role)
-    _import_limits(reader, tables)
+    for limit in found.limits:
+        tables.save_limit(limit)
+        if limit.keys or limit.stored_bytes:
+            # The keys are counted once the member runs. A compaction may run meanwhile, at each member's own pace.
+            use = StoredUse(place=limit.prefix, skips_compacted=not limit.user)
+            tables.save_use(holder_of(limit), use)
 
 
 def _check(key: bytes, name: str) -> None:

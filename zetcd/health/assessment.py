@@ -10,7 +10,8 @@ from zetcd.health.evidence import failures_of, reason_of
 from zetcd.health.findings import findings_of, is_leader_busy
 from zetcd.health.roster import Roster, roster_of
 from zetcd.health.service import fitted
-from zetcd.health.verdict import Finding, Severity, Status, Step, Verdict, Writes
+from zetcd.health.standby import standby_of, standby_sentence
+from zetcd.health.verdict import Finding, Severity, Standby, Status, Step, Verdict, Writes
 from zetcd.health.words import counted, label, timestamp
 from zetcd.messages.health import ClusterView
 from zetcd.messages.request_text import printable
@@ -33,12 +34,18 @@ def assess(view: ClusterView, now: float) -> Verdict:
         status = Status.WARNING
     else:
         status = Status.HEALTHY
-    is_writable = writes is Writes.WORK
     compared = max(each.condition.compared_time for each in (view.own, *roster.reports.values()))
+    standby = standby_of(roster)
+    if writes is not Writes.WORK:
+        summary = _failing(roster, writes)
+    elif standby is None:
+        summary = _working(roster, status, tolerated)
+    else:
+        writes, summary = Writes.REFUSED, _standing_by(roster, status, tolerated, standby)
     return Verdict(
         status=status,
         writes=writes,
-        summary=_working(roster, status, tolerated) if is_writable else _failing(roster, writes),
+        summary=summary,
         failures_tolerated=tolerated,
         voters=len(roster.voters),
         quorum=roster.quorum,
@@ -50,6 +57,7 @@ def assess(view: ClusterView, now: float) -> Verdict:
         members=roster.members,
         findings=fitted(findings, view),
         compared_at=timestamp(compared) if compared else "",
+        standby=standby,
     )
 
 
@@ -98,7 +106,7 @@ def _best(verdicts: Sequence[Verdict]) -> Verdict:
             each.writes in (Writes.WORK, Writes.REFUSED),
             each.term if each.leader else 0,
             # A client of these endpoints may come to that member.
-            each.writes is Writes.REFUSED,
+            each.writes is Writes.REFUSED and each.status is Status.UNAVAILABLE,
             bool(each.leader) and each.leader == each.seen_by,
             sum(member.answers for member in each.members),
         ),
@@ -156,6 +164,15 @@ def _working(roster: Roster, status: Status, tolerated: int) -> str:
     else:
         head = "Healthy." if tolerated else "Healthy, without a spare."
     return " ".join(filter(None, (head, state, spare)))
+
+
+def _standing_by(roster: Roster, status: Status, tolerated: int, standby: Standby) -> str:
+    heads = {Status.HEALTHY: "Healthy standby.", Status.WARNING: "A standby, with a problem."}
+    counting = sum(each.counts for each in roster.voters)
+    return (
+        f"{heads.get(status, 'A standby that one more failure can stop.')} {standby_sentence(standby)} "
+        f"Voting members that are ok: {counting} of {len(roster.voters)}; {tolerated} can fail."
+    )
 
 
 def _refused(roster: Roster) -> str:

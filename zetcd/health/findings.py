@@ -12,6 +12,7 @@ from zetcd.health.roster import STALLED_SECONDS, Roster, foreign_of, obstacle_of
 from zetcd.health.service import READ_LOG, START
 from zetcd.health.serving import Need
 from zetcd.health.space import space_findings
+from zetcd.health.standby import standby_findings
 from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step
 from zetcd.health.words import argument, counted, label, listed, timestamp
 from zetcd.messages.cluster import AlarmType
@@ -46,6 +47,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *_encryption(roster),
         *_disks(roster),
         *backup_findings(roster),
+        *standby_findings(roster),
         *_restarts(roster),
         *_certificates(roster, now),
         *_versions(roster),

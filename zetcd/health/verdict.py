@@ -37,7 +37,8 @@ class Writes(StrEnum):
     """What becomes of a write."""
 
     WORK = "work"
-    #: There is a quorum, and writes fail all the same: an alarm is on, or the assessing member has seen it.
+    #: There is a quorum, and writes fail all the same: an alarm is on, the assessing member has seen it,
+    #: or the cluster is a standby.
     REFUSED = "refused"
     #: There is no leader, or it cannot commit.
     STOPPED = "stopped"
@@ -133,6 +134,17 @@ class Finding(msgspec.Struct, frozen=True):
     members: tuple[str, ...] = ()
 
 
+class Standby(msgspec.Struct, frozen=True):
+    """A cluster that follows another one, its source."""
+
+    #: ``open``, or during a cutover ``held`` or ``abandoned``.
+    phase: str
+    #: A replicator runs, and nothing is in its way.
+    is_following: bool
+    #: For this time a change of the source may have waited.
+    lag_seconds: float
+
+
 class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     """A cluster, as one member sees it."""
 
@@ -158,6 +170,8 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     findings: tuple[Finding, ...] = ()
     #: When all members were last compared and found equal: RFC 3339, UTC; empty = no member knows of that.
     compared_at: str = ""
+    #: None = it is no standby. A standby refuses writes, and is healthy all the same.
+    standby: Standby | None = None
 
 
 #: Built at import. msgspec crashes if threads decode a type for the first time together, as ``status`` would.

@@ -27,6 +27,25 @@ class ArchiveCondition(Message, frozen=True):
     silent_seconds: int = 0
 
 
+class ReplicatorReport(Message, frozen=True):
+    """What the replicator beside a member has seen."""
+
+    #: For this time a change of the source may have waited for this member.
+    lag_ms: int = 0
+    #: A `zetcd.health.standby.Obstacle`; empty = it follows, or is ready to.
+    obstacle: str = ""
+    #: For people. The verdict is public, so it names no key, user or path.
+    detail: str = ""
+
+
+class StandbyCondition(Message, frozen=True):
+    """How a member of a standby is."""
+
+    #: ``open``, or during a cutover ``held`` or ``abandoned``.
+    phase: str
+    replicator: ReplicatorReport = ReplicatorReport()
+
+
 class Service(Message, frozen=True):
     """What runs a member; without a unit and a directory, that is not known."""
 
@@ -88,6 +107,8 @@ class NodeCondition(Message, frozen=True, tag=253):
     traffic: bytes = b""
     #: When all members were last compared and found equal, in seconds since 1970; 0 = it does not know.
     compared_time: int = 0
+    #: None = it is no standby.
+    standby: StandbyCondition | None = None
 
 
 class DowngradeProgress(Message, frozen=True, tag=199):

@@ -10,6 +10,7 @@ from contextlib import closing
 from msgspec.structs import replace
 
 from zetcd.apply.auth_tables import AuthTables
+from zetcd.apply.standby_record import load_record
 from zetcd.apply.tables import load_leases
 from zetcd.auth.digest import digest as users_digest
 from zetcd.config.loading import holds_log
@@ -44,6 +45,9 @@ def content_digest(transaction: ReadTransaction) -> bytes:
     auth = AuthTables(transaction)
     leases = sorted(lease.id for lease in load_leases(transaction))
     digest = hashlib.sha256(encode((revision, leases, auth.state().is_enabled, users_digest(auth))))
+    if load_record(transaction).is_standby:
+        # Members that were restored with and without --standby must not form a cluster.
+        digest.update(b"standby")
     index, bound = transaction.table(Table.INDEX), entry_bound(revision)
     changes = transaction.table(Table.REV).scan(pack_key(0, 0), pack_key(revision + 1, 0))
     for record_key, record in changes:

@@ -14,11 +14,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from zetcd.apply import Identity, initialise
-from zetcd.apply.tables import mark_schema, save_encryption_keys
+from zetcd.apply.tables import make_standby, mark_schema, save_encryption_keys
 from zetcd.bolt import BoltReader
 from zetcd.config import Config
-from zetcd.errors import DataDirMismatch
+from zetcd.errors import DataDirMismatch, InvalidArgument
 from zetcd.etcd_snapshot import Import, ImportOptions
+from zetcd.etcd_snapshot.members import member_ids_of
 from zetcd.keys.encryption import keys_of_environment
 from zetcd.messages.cluster import Member
 from zetcd.messages.raft import (
@@ -62,6 +63,28 @@ def restore(
         return _imported(config, tables, reader, options)
 
     return make_member(config, fill, origin)
+
+
+def restore_standby(config: Config, reader: BoltReader) -> StoreState:
+    """Make the data of a member of a standby that follows the cluster of a snapshot file; raises as `restore`.
+
+    Raises:
+        InvalidArgument: the two clusters could not be told apart.
+    """
+    source = member_ids_of(reader)
+    if not source:
+        raise InvalidArgument(
+            "--standby needs a snapshot that names its members: take one with etcdctl snapshot save"
+        )
+    if any(each.id in source for each in founders_of(config)):
+        raise InvalidArgument(
+            "a standby needs other ids than its source: give it another --initial-cluster-token"
+        )
+
+    def fill(tables: Path) -> LmdbBackend:
+        return _imported(config, tables, reader, ImportOptions(), source)
+
+    return make_member(config, fill)
 
 
 def make_member(
@@ -157,9 +180,13 @@ def restored_index(founders: tuple[Member, ...]) -> int:
 
 
 def _imported(
-    config: Config, tables: Path, reader: BoltReader, options: ImportOptions
+    config: Config,
+    tables: Path,
+    reader: BoltReader,
+    options: ImportOptions,
+    source: tuple[int, ...] = (),
 ) -> LmdbBackend:
-    """Return a store with what a snapshot file has."""
+    """Return a store with what a snapshot file has; with the members of a ``source``, that of a standby."""
     keys = keys_of_environment(config.encryption_key_file)
     backend = LmdbBackend(tables, map_bytes=_map_bytes(config, reader), keys=keys)
     try:
@@ -175,6 +202,8 @@ def _imported(
         state.applied_term = FOUNDING_TERM
         with backend.write() as transaction:
             save_state(transaction, state)
+            if source:
+                make_standby(transaction, 0, source)
             mark_schema(transaction)
     except BaseException:
         backend.close()

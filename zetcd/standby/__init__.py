@@ -1,6 +1,14 @@
 """A standby: a cluster that follows an etcd or a zetcd revision for revision, and can take its place.
 
+How it works
+    ``zetcd standby run``, the replicator, is a process beside each member, and stores nothing. It watches all keys of
+    the source, and proposes whole revisions through the member's local socket. The leader's replicator does so; the
+    others step in when it does not. Leases, users and compactions have no events, and are polled.
+
 Files
     cutover      the steps of a cutover, and what is left to do after one; pure
     source       calls of the etcd API at the source
+    following    what a replicator proposes, its buffer, lag and obstacles; pure
+    mirror       copies leases, users and the compact revision
+    run          the replicator's threads
 """

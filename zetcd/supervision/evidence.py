@@ -1,4 +1,4 @@
-"""What a supervisor observes for the verdict: gateways through which writes fail, and the archiver."""
+"""What a supervisor observes for the verdict: gateways through which writes fail, archiver and replicator."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from typing import Final
 
 from zetcd.archive.summary import Summary
 from zetcd.health.evidence import CAUSE_FACT, DETAIL_FACT, Cause
-from zetcd.messages.health import ArchiveCondition, WriteFailure
+from zetcd.health.standby import Obstacle
+from zetcd.messages.health import ArchiveCondition, ReplicatorReport, StandbyCondition, WriteFailure
 
 #: A gateway that restarts is back sooner.
 _DOWN_SECONDS: Final = 5.0
@@ -18,6 +19,8 @@ _LATE_SECONDS: Final = 20.0
 #: What stands for ``--every`` with ``--once``, which may run daily, and with an archiver of an earlier version.
 _ONCE_SECONDS: Final = 26 * 3600.0
 _UNKNOWN_SECONDS: Final = 300.0
+#: A replicator reports twice a second, and one that restarts is back sooner.
+_REPLICATOR_SECONDS: Final = 10.0
 #: After a longer time without a check, it was the supervisor that did not run.
 _PAUSE_SECONDS: Final = 5.0
 
@@ -74,3 +77,29 @@ class ArchiverWatch:
             int(lag_seconds) if lag_seconds >= allowed + _LATE_SECONDS else 0,
             int(silent) if every and silent >= _SILENT_SECONDS else 0,
         )
+
+
+class ReplicatorWatch:
+    """Tells whether the member's replicator runs, and what it has reported."""
+
+    def __init__(self) -> None:
+        """Start without having heard one."""
+        self._report = ReplicatorReport(obstacle=Obstacle.ABSENT.value)
+        self._heard_at: float | None = None
+
+    def reported(self, report: ReplicatorReport, now: float) -> None:
+        """Take a report."""
+        self._report, self._heard_at = report, now
+
+    def condition(self, phase: str, now: float) -> StandbyCondition | None:
+        """Return how the standby is; ``phase`` is the store's, and empty if that is no standby."""
+        if not phase:
+            self._heard_at = now
+            return None
+        if self._heard_at is None:
+            self._heard_at = now
+        silent = now - self._heard_at
+        if silent < _REPLICATOR_SECONDS and self._report.obstacle != Obstacle.ABSENT:
+            return StandbyCondition(phase, self._report)
+        lag_ms = self._report.lag_ms + 1000 * int(silent)
+        return StandbyCondition(phase, ReplicatorReport(lag_ms, Obstacle.ABSENT.value))

@@ -15,13 +15,14 @@ from zetcd.health import MemberState, Status, Verdict, Writes, assess, unknown
 from zetcd.health.disarm import AutoDisarm
 from zetcd.health.recent import Recent
 from zetcd.health.roster import roster_of
+from zetcd.health.verdict import Standby
 from zetcd.messages.cluster import AlarmAction, AlarmMember, AlarmRequest, AlarmType
 from zetcd.messages.health import ClusterView, NodeCondition, StoreSpace, WriteFailure
 from zetcd.messages.node import Figure
 from zetcd.messages.request_text import printable
 from zetcd.metrics import sample
 from zetcd.runtime.files.archive_hold import read_summary
-from zetcd.supervision.evidence import ArchiverWatch, GatewayFailures
+from zetcd.supervision.evidence import ArchiverWatch, GatewayFailures, ReplicatorWatch
 from zetcd.supervision.service import service_of
 
 _ALARMS: Final = "etcd_debugging_server_alarms"
@@ -35,6 +36,7 @@ _FULL: Final = "zetcd_store_full_seconds"
 _GROWTH: Final = "zetcd_store_growth_bytes_per_second"
 _ARCHIVE_LAG: Final = "zetcd_archive_lag_seconds"
 _COMPARED: Final = "zetcd_members_compared_time_seconds"
+_STANDBY_PHASE: Final = "zetcd_standby_phase"
 _FSYNC_SECONDS: Final = 60.0
 #: One slow fdatasync of an idle member makes no slow disk.
 _FSYNCS_MIN: Final = 10
@@ -63,6 +65,7 @@ class NodeHealth:
         self._gateway_failures = GatewayFailures()
         self._write_failures: tuple[WriteFailure, ...] = ()
         self.archiver = ArchiverWatch(partial(read_summary, Path(config.wal_dir)))
+        self.replicator = ReplicatorWatch()
 
     def note_gateways(self, gateways: Mapping[str, Mapping[str, str] | None], now: float) -> None:
         """Take the facts of each gateway; None = it is not ready."""
@@ -89,6 +92,7 @@ class NodeHealth:
             traffic: the same for ``top``.
         """
         lag = next((each.value for each in samples if each.name == _ARCHIVE_LAG), None)
+        phase = next((each.labels[0] for each in samples if each.name == _STANDBY_PHASE), "")
         condition = replace(
             self._condition(samples, restarts, now),
             wants_details=details[0],
@@ -100,6 +104,7 @@ class NodeHealth:
             wants_traffic=traffic[0],
             traffic=traffic[1],
             compared_time=next((int(each.value) for each in samples if each.name == _COMPARED), 0),
+            standby=self.replicator.condition(phase, now),
         )
         self._view = (replace(view, own=replace(view.own, condition=condition)), now)
         return None if condition == view.own.condition else condition
@@ -180,4 +185,14 @@ def verdict_metrics(verdict: Verdict) -> tuple[Figure, ...]:
         sample("zetcd_cluster_writable", verdict.writes is Writes.WORK),
         sample("zetcd_cluster_failures_tolerated", verdict.failures_tolerated),
         *(sample("zetcd_cluster_members", states.count(each), each.value) for each in MemberState),
+        *_standby_metrics(verdict.standby),
+    )
+
+
+def _standby_metrics(standby: Standby | None) -> tuple[Figure, ...]:
+    if standby is None:
+        return ()
+    return (
+        sample("zetcd_standby_following", standby.is_following),
+        sample("zetcd_standby_lag_seconds", standby.lag_seconds),
     )

@@ -12,6 +12,7 @@ import msgspec
 
 from zetcd.archive.summary import Summary
 from zetcd.health import Verdict
+from zetcd.messages.health import ReplicatorReport
 
 #: Name of the control socket in the runtime directory.
 CONTROL_NAME: Final = "control"
@@ -23,6 +24,8 @@ class ControlRequest(msgspec.Struct, frozen=True):
     command: str
     #: The ``--every`` of the archiver that asks, which tells the member that it runs; 0 = another caller.
     archives_every: float = 0.0
+    #: From the replicator of a standby.
+    replicator: ReplicatorReport | None = None
 
 
 class ControlError(msgspec.Struct, frozen=True):

@@ -10,6 +10,7 @@ import msgspec
 
 from zetcd.config import Config
 from zetcd.config.loading import spare_runtime_dir
+from zetcd.messages.health import ReplicatorReport
 from zetcd.supervision.node_status import CONTROL_NAME, ControlRequest, NodeStatus
 
 #: A supervisor answers within a turn of its loop; a longer silence means that it is stuck.
@@ -30,14 +31,17 @@ class NodeReply(NamedTuple):
 
 
 def ask(
-    config: Config, seconds: float = ANSWER_SECONDS_MAX, archives_every: float = 0.0
+    config: Config,
+    seconds: float = ANSWER_SECONDS_MAX,
+    archives_every: float = 0.0,
+    replicator: ReplicatorReport | None = None,
 ) -> NodeReply:
     """Ask the supervisor of the node with ``config``; wait at most ``seconds``."""
     path = Path(config.runtime_dir) / CONTROL_NAME
     spare = spare_runtime_dir(config)
     if spare is not None and not os.path.lexists(path) and os.path.lexists(spare / CONTROL_NAME):
         path = spare / CONTROL_NAME
-    return _ask_at(config.name, path, seconds, archives_every)
+    return _ask_at(config.name, path, seconds, ControlRequest("status", archives_every, replicator))
 
 
 def ask_running() -> list[NodeReply]:
@@ -53,11 +57,12 @@ def ask_running() -> list[NodeReply]:
         for each in paths
         if each.name == CONTROL_NAME and each.with_name(_SUPERVISOR_SOCKET) in paths
     ]
-    replies = [_ask_at(str(each.parent), each, ANSWER_SECONDS_MAX) for each in controls]
+    request = ControlRequest("status")
+    replies = [_ask_at(str(each.parent), each, ANSWER_SECONDS_MAX, request) for each in controls]
     return sorted(replies, key=lambda each: each.status.name if each.status else each.name)
 
 
-def _ask_at(name: str, path: Path, seconds: float, archives_every: float = 0.0) -> NodeReply:
+def _ask_at(name: str, path: Path, seconds: float, request: ControlRequest) -> NodeReply:
     try:
         path.stat()
     except PermissionError:
@@ -71,7 +76,7 @@ def _ask_at(name: str, path: Path, seconds: float, archives_every: float = 0.0) 
     with context.socket(zmq.REQ) as socket:
         socket.setsockopt(zmq.LINGER, 0)
         socket.connect(f"ipc://{path}")
-        socket.send(msgspec.json.encode(ControlRequest("status", archives_every)))
+        socket.send(msgspec.json.encode(request))
         if not socket.poll(int(seconds * 1000)):
             return NodeReply(name, None, f"not running: no answer on {path}")
         answer = socket.recv()

@@ -23,7 +23,7 @@ from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.etcd_source import has_log, log_beside, missing_members, missing_writes
 from zetcd.offline.lone_member import BUMP_REVISION, BUMP_REVISION_MAX, make_lone
 from zetcd.offline.new_history import dismiss
-from zetcd.offline.restore import restore
+from zetcd.offline.restore import restore, restore_standby
 from zetcd.offline.stopped import defragment, export
 from zetcd.utl.files import UnreadableFile, opened, store_in
 from zetcd.utl.new_member import DEFAULT_TOKEN, bump_of, how_to_start, member_of, member_options
@@ -196,14 +196,23 @@ def hashkv(file: Path, revision: int, write_out: str) -> None:
 @click.option(
     "--skip-hash-check", is_flag=True, help="Accept a file whose digest is missing or wrong."
 )
-def restore_command(file: Path, *, skip_hash_check: bool, **member: object) -> None:
+@click.option(
+    "--standby", is_flag=True, help="Make a standby, which follows the cluster that FILE is from."
+)
+def restore_command(file: Path, *, skip_hash_check: bool, standby: bool, **member: object) -> None:
     """Make a data directory from a snapshot file.
 
     Do this for each member of the new cluster, with the same FILE.
     """
     if skip_hash_check:
         _check_etcd_log(file, log_beside(file), is_refused=False)
-    _restore(file, member, verifies=not skip_hash_check, needs_digest=not skip_hash_check)
+    _restore(
+        file,
+        member,
+        verifies=not skip_hash_check,
+        needs_digest=not skip_hash_check,
+        is_standby=standby,
+    )
 
 
 @root.command("import")
@@ -258,14 +267,21 @@ def _restore(
     verifies: bool,
     needs_digest: bool,
     origin: HistoryOrigin = HistoryOrigin.RESTORED,
+    is_standby: bool = False,
 ) -> None:
     bump = bump_of(member)
+    if bump and is_standby:
+        raise InvalidArgument("--standby keeps the source's revisions: leave out --bump-revision")
     config = member_of(member)
     options = ImportOptions(bump_revision=bump, mark_compacted=bump > 0)
     with opened(file, verifies=verifies, needs_digest=needs_digest) as reader:
-        state = restore(config, reader, options, origin=origin)
-        if not needs_digest and (warning := missing_members(reader, config)):
-            _say(warning)
+        if is_standby:
+            state = restore_standby(config, reader)
+            _say("it is a standby, and follows its source while zetcd standby run is running")
+        else:
+            state = restore(config, reader, options, origin=origin)
+            if not needs_digest and (warning := missing_members(reader, config)):
+                _say(warning)
     sys.stdout.write(
         f"Restored {file} into {config.data_dir}: member {config.member_id():x} of cluster "
         f"{config.cluster_id():x}, revision {state.current_revision}\n{how_to_start(config)}"

@@ -21,6 +21,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 _SAMPLE = re.compile(r"([a-z_][a-z0-9_]*)(\{[^}]*\})? (\S+)")
 
 #: Only a store that fills has them; `tests/unit/actors/snapshot/test_space_watch.py` looks at them.
+OF_STANDBYS = {"zetcd_standby_phase", "zetcd_standby_following", "zetcd_standby_lag_seconds"}
 OF_FULL_STORES = {name for name in DEFINITIONS if name.startswith("zetcd_store_")}
 
 #: These are above 0 only when something goes wrong or is under way.
@@ -62,6 +63,7 @@ OF_TROUBLE = {
     "etcd_debugging_snap_save_total_duration_seconds",
     # The connections of this test are of two kinds.
     "zetcd_gateway_connections",
+    *OF_STANDBYS,
     # Nobody archives here, and nobody logs in.
     "zetcd_archive_lag_seconds",
     *OF_ARCHIVES,
@@ -72,6 +74,7 @@ OF_TROUBLE = {
 
 #: Their labels say what went wrong, or nobody counts them here.
 WITHOUT_SERIES = {
+    *OF_STANDBYS,
     *OF_FULL_STORES,
     "etcd_debugging_server_alarms",
     "etcd_server_learner_promote_failures",

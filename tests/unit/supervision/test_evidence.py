@@ -6,8 +6,8 @@ import pytest
 
 from zetcd.archive.summary import Summary
 from zetcd.health.evidence import CAUSE_FACT, Cause
-from zetcd.messages.health import ArchiveCondition, WriteFailure
-from zetcd.supervision.evidence import ArchiverWatch, GatewayFailures
+from zetcd.messages.health import ArchiveCondition, ReplicatorReport, StandbyCondition, WriteFailure
+from zetcd.supervision.evidence import ArchiverWatch, GatewayFailures, ReplicatorWatch
 
 CURRENT = ArchiveCondition()
 
@@ -59,3 +59,14 @@ def test_a_pause_of_the_member_is_not_taken_for_one_of_the_archiver():
 def test_how_long_a_change_may_wait_follows_the_archiver(summary, every, in_time, late):
     assert after(ArchiverWatch(lambda: summary), 60, in_time, every) == CURRENT
     assert after(ArchiverWatch(lambda: summary), 60, late, every) == ArchiveCondition(late)
+
+
+def test_a_replicator_that_falls_silent_counts_as_absent_and_its_lag_grows():
+    watch = ReplicatorWatch()
+    assert watch.condition("open", 0).replicator.obstacle == "standby-no-replicator"
+    watch.reported(ReplicatorReport(30), 1)
+    assert watch.condition("held", 10) == StandbyCondition("held", ReplicatorReport(30))
+    assert watch.condition("open", 21).replicator == ReplicatorReport(
+        20_030, "standby-no-replicator"
+    )
+    assert watch.condition("", 22) is None

@@ -18,6 +18,7 @@ _DEFRAGMENT_SECONDS = "etcd_disk_backend_defrag_duration_seconds"
 _OPERATIONS: Final = {"Publish": "ClusterMemberAttrSet"}
 _SLICE_SECONDS = "zetcd_apply_slice_duration_seconds"
 _KEYS = "etcd_debugging_mvcc_keys_total"
+_STANDBY: Final = "zetcd_standby_phase"
 _COMMIT_SECONDS = "etcd_disk_backend_commit_duration_seconds"
 
 
@@ -97,7 +98,7 @@ class ApplyMetrics:
         self, applier: Applier, size: BackendSize, *, open_reads: int = 0
     ) -> tuple[Figure, ...]:
         """Return everything counted, and where the store stands."""
-        state, keys = applier.state, applier.key_counts.total
+        state, keys, role = applier.state, applier.key_counts.total, applier.role.record
         return (
             sample("etcd_server_proposals_applied_total", state.consistent_index),
             sample("etcd_server_slow_apply_total", self._slow),
@@ -123,6 +124,7 @@ class ApplyMetrics:
             sample("etcd_disk_defrag_inflight", self.is_defragmenting),
             histogram_sample(_COMMIT_SECONDS, self.commit_seconds),
             histogram_sample(_DEFRAGMENT_SECONDS, self._defragment_seconds),
+            *((sample(_STANDBY, 1, role.phase.name.lower()),) if role.is_standby else ()),
             *(() if keys is None else (sample(_KEYS, keys),)),
             *(
                 histogram_sample(_REQUEST_SECONDS, histogram, "v3", _operation(kind), success)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import click
 
+from zetcd.commands.standby.running import run_command
 
-@click.group(name="standby", commands=[])
+
+@click.group(name="standby", commands=[run_command])
 def standby_group() -> None:
     """Follow an etcd or a zetcd, and take its place.
 

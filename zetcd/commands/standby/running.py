@@ -1,0 +1,34 @@
+"""The command ``zetcd standby run``."""
+
+from __future__ import annotations
+
+import sys
+from typing import TYPE_CHECKING
+
+import click
+
+from zetcd.commands.standby.options import with_source
+from zetcd.errors import ExitCode
+
+if TYPE_CHECKING:
+    from zetcd.config import Config
+    from zetcd.standby.source import SourceOptions
+
+
+@click.command("run")
+@with_source
+def run_command(config: Config, source: SourceOptions) -> None:
+    """Copy the source's changes into a standby until SIGTERM or SIGINT.
+
+    Run it beside every member, and start it before the snapshot is taken: it buffers up to 1 GiB of changes until the
+    member is restored. Beside a primary it waits, and follows once that has become a standby.
+    """
+    from zetcd.standby.run import Replicator  # noqa: PLC0415 - `zetcd --help` must answer at once
+    from zetcd.telemetry import log as telemetry  # noqa: PLC0415
+
+    telemetry.configure_process(
+        level=config.log_level, log_format=config.log_format, node=config.name, actor="replicator"
+    )
+    config_file = click.get_current_context().params["config_file"]
+    if not Replicator(config, config_file, source).run():
+        sys.exit(ExitCode.FAILED)

@@ -1,0 +1,400 @@
+"""Decides what a replicator proposes, and how far behind its member is; pure.
+
+Invariants
+    - The buffer holds whole revisions without a gap, and of one cluster.
+    - A watch starts at a revision that is known already. That one is compared and never replayed: a source that has
+      compacted there may leave out some of its events.
+    - Nothing is proposed before the member has been compared with the watch.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from zetcd.health.standby import Obstacle
+from zetcd.messages.codec import encode
+from zetcd.messages.health import ReplicatorReport
+from zetcd.messages.kv import Event
+from zetcd.messages.standby import (
+    Outcome,
+    Phase,
+    ReplayedLease,
+    ReplayRequest,
+    StandbyRecord,
+    StandbyStatus,
+)
+from zetcd.scalars import LeaseID, NodeID, Revision
+
+BUFFER_BYTES_MAX: Final = 1024 * 1024 * 1024
+BATCH_BYTES_MAX: Final = 512 * 1024
+#: After this time without progress, a replicator proposes even if its member does not lead.
+STEP_IN_SECONDS: Final = 2.0
+#: An election at either cluster is over sooner.
+_PASSING_SECONDS: Final = 5.0
+_PASSING: Final = (Obstacle.UNREACHABLE, Obstacle.REFUSED)
+#: These last until the member changes; trying again would not help.
+_FINAL: Final = (Obstacle.COMPACTED, Obstacle.DIVERGED, Obstacle.TOO_LARGE)
+#: The source is asked for its revision twice a second. After a longer silence, anything may have happened there.
+_SILENCE_SECONDS: Final = 2.0
+#: Memory of an event beyond its encoded bytes.
+_EVENT_BYTES: Final = 400
+#: Revisions whose time is kept; more of them make the lag only less exact.
+_MARKS_MAX: Final = 10_000
+
+
+class Obstructed(Exception):
+    """Something keeps the replicator from following."""
+
+    def __init__(self, obstacle: Obstacle, detail: str = "", private: str = "") -> None:
+        """Keep the cause. ``detail`` is public; ``private`` may name keys and addresses, and is only logged."""
+        super().__init__(obstacle, detail, private)
+        self.obstacle, self.detail, self.private = obstacle, detail, private
+
+
+class Origin(NamedTuple):
+    """The cluster that a watch is at."""
+
+    cluster_id: int
+    member_ids: frozenset[NodeID]
+
+
+class Buffered(NamedTuple):
+    """One revision of the source."""
+
+    revision: Revision
+    events: tuple[Event, ...]
+    #: Those that its events name.
+    leases: tuple[ReplayedLease, ...]
+    #: Of the encoded events.
+    size: int
+    arrived_at: float
+
+    @property
+    def memory(self) -> int:
+        """Its bytes in this process."""
+        return self.size + _EVENT_BYTES * len(self.events)
+
+
+def check_origin(origin: Origin, status: StandbyStatus) -> None:
+    """Raise `Obstructed` unless ``origin`` is the standby's source. A snapshot names only the members of that."""
+    record, found = status.record, f"cluster {origin.cluster_id:x}"
+    if origin.cluster_id == status.cluster_id:
+        raise Obstructed(Obstacle.WRONG_SOURCE, f"{found} is the standby itself")
+    if record.peer and record.peer != origin.cluster_id:
+        raise Obstructed(Obstacle.WRONG_SOURCE, f"it is {found}, not {record.peer:x}")
+    if not record.peer and origin.member_ids.isdisjoint(record.source_members):
+        raise Obstructed(Obstacle.WRONG_SOURCE, f"{found} has none of the snapshot's members")
+
+
+def are_users_newer(record: StandbyRecord, revision: int, *, is_enabled: bool) -> bool:
+    """Return whether the source has other users. Enabling them does not raise etcd's auth revision."""
+    return (revision, is_enabled) > (record.users_revision, record.users_enabled)
+
+
+class Joiner:
+    """Makes whole revisions of the responses of one watch."""
+
+    def __init__(self, start: Revision, bytes_max: int) -> None:
+        """Begin at the watch's first revision; a later one may have ``bytes_max`` when it is encoded."""
+        self._start, self._bytes_max = start, bytes_max
+        self._events: list[Event] = []
+        self._revision = self._size = 0
+
+    def join(self, events: Iterable[Event], *, is_fragment: bool) -> list[tuple[Event, ...]]:
+        """Return the revisions that a response completes.
+
+        Raises:
+            Obstructed: one is too large.
+        """
+        whole = []
+        for event in events:
+            if event.kv.mod_revision != self._revision:
+                whole.append(self._take())
+                self._revision = event.kv.mod_revision
+            self._size += len(encode(event))
+            if self._size <= self._bytes_max:
+                self._events.append(event)
+            elif self._revision > self._start:
+                detail = f"revision {self._revision} has more than {self._bytes_max:,} bytes"
+                raise Obstructed(Obstacle.TOO_LARGE, detail)
+        if not is_fragment:
+            whole.append(self._take())
+        return [each for each in whole if each]
+
+    def _take(self) -> tuple[Event, ...]:
+        """Return the revision so far; nothing if it is the first one, and too large to be kept."""
+        events = tuple(self._events) if self._size <= self._bytes_max else ()
+        self._events, self._size = [], 0
+        return events
+
+
+class Follower:
+    """What one replicator knows: the member's state, and the revisions of the source that the member lacks."""
+
+    def __init__(self, now: float, buffer_bytes_max: int = BUFFER_BYTES_MAX) -> None:
+        """Start without a member or a source."""
+        #: None = the member does not answer.
+        self.status: StandbyStatus | None = None
+        #: As last known; a primary has nothing to follow.
+        self.is_primary = False
+        self.origin: Origin | None = None
+        #: Counts the buffers. A watch ends when its own was given up.
+        self.generation = 0
+        #: The buffer has the revisions above `_base` up to `end`; 0 = nothing was watched.
+        self.end = self._base = 0
+        self._buffer: deque[Buffered] = deque()
+        self._bytes, self._bytes_max = 0, buffer_bytes_max
+        #: Events of a revision that the member has, until they are compared with it.
+        self._sample: tuple[Event, ...] = ()
+        self._wants_sample = True
+        self._stands_in = False
+        #: Revisions that the member lacks, and when the source was first known to have each.
+        self._marks: deque[tuple[Revision, float]] = deque()
+        self._heard_at = self._watched_at = now
+        self._obstacles: dict[str, tuple[Obstructed, float]] = {}
+
+    # --- the member -------------------------------------------------------------------------------
+
+    def member_answered(self, status: StandbyStatus, now: float) -> None:
+        """Take the member's state."""
+        before, self.status = self.status, status
+        if before is None or before.revision != status.revision:
+            self._obstacles.pop("final", None)
+        self.role_is(is_primary=not status.record.is_standby, now=now)
+        self._trim()
+
+    def member_is_silent(self) -> None:
+        """Note that the member does not answer. It may be seeded now, so the source is watched in any case."""
+        if self.status is not None and self.is_stopped:
+            self._obstacles.clear()
+        self.status = None
+
+    def role_is(self, *, is_primary: bool, now: float) -> None:
+        """Take the member's role."""
+        if is_primary != self.is_primary:
+            self.is_primary, self._heard_at = is_primary, now
+            self._obstacles.clear()
+            self._marks.clear()
+            self.start_over()
+
+    @property
+    def is_member_before_buffer(self) -> bool:
+        """Whether the buffer is of no use to the member as it is."""
+        return self.status is not None and self.status.revision < self._base
+
+    def start_over(self) -> None:
+        """Give up the buffer and its watch."""
+        self.generation += 1
+        self._buffer.clear()
+        self.end = self._base = self._bytes = 0
+        self._sample, self.origin = (), None
+
+    def _trim(self) -> None:
+        """Drop what the member has. Without a member, drop the oldest of a full buffer: a later snapshot has it."""
+        applied = self.status.revision if self.status else 0
+        while self._buffer and (
+            self._buffer[0].revision <= applied or (self.is_full and self.status is None)
+        ):
+            dropped = self._buffer.popleft()
+            self._base, self._bytes = dropped.revision, self._bytes - dropped.memory
+            if self._wants_sample:
+                self._sample = dropped.events
+        while self._marks and self._marks[0][0] <= applied:
+            self._marks.popleft()
+
+    # --- the source ---------------------------------------------------------------------------------
+
+    def watch_from(self, origin: Origin, current: Revision, now: float) -> Revision:
+        """Return where a new watch starts; ``current`` is the revision of the member of the source that has it."""
+        if self.status is not None:
+            check_origin(origin, self.status)
+        if self.origin is not None and self.origin.cluster_id != origin.cluster_id:
+            self.start_over()
+        if not self._buffer and self.status is not None:
+            self.end = self._base = self.status.revision
+        elif not self.end:
+            self.end = self._base = current
+        self.origin, self._wants_sample, self._sample = origin, True, ()
+        self._watched_at = now
+        return self.end
+
+    def received(
+        self, revisions: Iterable[tuple[Event, ...]], ttls: Mapping[LeaseID, int], now: float
+    ) -> None:
+        """Take whole revisions of the watch, and the granted TTL of each lease that they name.
+
+        Raises:
+            Obstructed: they do not continue the buffer.
+        """
+        for events in revisions:
+            revision = events[0].kv.mod_revision
+            if revision == self.end:
+                self._repeated(events)
+                continue
+            if revision != self.end + 1:
+                raise Obstructed(Obstacle.DIVERGED, f"revision {revision} follows {self.end}")
+            leases = tuple(ReplayedLease(each, ttls[each]) for each in leases_of([events]))
+            self._buffer.append(Buffered(revision, events, leases, len(encode(events)), now))
+            self.end, self._bytes = revision, self._bytes + self._buffer[-1].memory
+        self._mark(self.end, now)
+        self._trim()
+
+    def _repeated(self, events: tuple[Event, ...]) -> None:
+        if not self._buffer:
+            self._sample = events
+        elif not frozenset(events) <= frozenset(self._buffer[-1].events):
+            raise Obstructed(Obstacle.DIVERGED, f"its revision {self.end} has changed")
+
+    def probed(self, revision: Revision, applied: Revision, now: float) -> None:
+        """Take the source's revision from a linearizable read, before which the member was at ``applied``.
+
+        Raises:
+            Obstructed: the source has gone back.
+        """
+        if revision < applied:
+            detail = f"it is at revision {revision}, the standby at {applied}"
+            raise Obstructed(Obstacle.DIVERGED, detail)
+        self._heard_at = now
+        self._mark(revision, now)
+        self._trim()
+
+    def _mark(self, revision: Revision, now: float) -> None:
+        if len(self._marks) >= _MARKS_MAX and revision > self._marks[-1][0]:
+            now = self._marks.pop()[1]
+        if not self._marks or revision > self._marks[-1][0]:
+            self._marks.append((revision, now))
+
+    @property
+    def is_full(self) -> bool:
+        """Whether the watch must wait."""
+        return self._bytes > self._bytes_max
+
+    @property
+    def is_watch_behind(self) -> bool:
+        """Whether the source is known to have more than the watch has brought."""
+        return bool(self._marks) and self._marks[-1][0] > self.end
+
+    # --- proposing ----------------------------------------------------------------------------------
+
+    @property
+    def sample(self) -> tuple[Event, ...]:
+        """Events that the member must have, and that were not compared with it yet."""
+        if self.status is None or self.is_member_before_buffer:
+            return ()
+        return self._sample
+
+    def sample_agrees(self, sample: tuple[Event, ...]) -> None:
+        """Note that the member has what `sample` was."""
+        if sample is self._sample:
+            self._sample, self._wants_sample = (), False
+
+    def is_in_charge(self, now: float) -> bool:
+        """Return whether this replicator proposes. Several may: what comes second does nothing."""
+        status = self.status
+        if status is None or self.is_primary:
+            return False
+        if self._buffer and now - self._buffer[0].arrived_at >= STEP_IN_SECONDS:
+            self._stands_in = True
+        is_awaited = status.record.phase is Phase.HELD
+        return status.leader == status.member_id or is_awaited or self._stands_in
+
+    def proposal(self, now: float) -> ReplayRequest | None:
+        """Return what to propose now. The first one tells the standby the cluster id of its source.
+
+        Raises:
+            Obstructed: the watch is not at the standby's source.
+        """
+        status, origin = self.status, self.origin
+        if status is None or origin is None or self.is_stopped:
+            return None
+        check_origin(origin, status)
+        if self._sample or status.revision != self._base:
+            return None
+        if status.record.peer and not (self._buffer and self.is_in_charge(now)):
+            return None
+        batch = list(self._batch())
+        leases = {lease.id: lease for each in batch for lease in each.leases}
+        revisions = tuple(each.events for each in batch)
+        return ReplayRequest(origin.cluster_id, self._base, revisions, tuple(leases.values()))
+
+    def _batch(self) -> Iterator[Buffered]:
+        size = 0
+        for each in self._buffer:
+            if size and size + each.size > BATCH_BYTES_MAX:
+                return
+            size += each.size
+            yield each
+
+    def proposed(self, request: ReplayRequest, status: StandbyStatus, now: float) -> None:
+        """Take the answer to a `proposal`.
+
+        Raises:
+            Obstructed: the standby is where it was.
+        """
+        self.member_answered(status, now)
+        if status.outcome is Outcome.DIFFERS:
+            detail = f"revision {status.revision + 1} does not fit"
+            raise Obstructed(Obstacle.DIVERGED, detail, status.reason)
+        if status.outcome is Outcome.REFUSED and status.revision != request.after:
+            # Another replicator was faster.
+            self._stands_in = False
+        elif status.outcome is not Outcome.DONE and not self.is_primary:
+            raise Obstructed(Obstacle.REFUSED, private=status.reason)
+
+    # --- obstacles and lag --------------------------------------------------------------------------
+
+    def obstructed(self, task: str, error: Obstructed, now: float) -> bool:
+        """Note that a task has failed; returns whether that is news."""
+        if error.obstacle in _FINAL:
+            # A watch that was elsewhere than the member says nothing about that.
+            is_about_member = self.status is not None and (
+                task != "watch"
+                or self.end == self.status.revision
+                or error.obstacle is Obstacle.TOO_LARGE
+            )
+            task = "final" if is_about_member else task
+            self.start_over()
+        before, since = self._obstacles.get(task, (None, now))
+        is_new = before is None or before.obstacle is not error.obstacle
+        self._obstacles[task] = (error, now if is_new else since)
+        return is_new
+
+    def succeeded(self, task: str) -> bool:
+        """Note that a task works; returns whether it had failed."""
+        return self._obstacles.pop(task, None) is not None
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether following cannot continue from where the member is."""
+        return "final" in self._obstacles
+
+    def is_sound(self, now: float) -> bool:
+        """Whether leases, users and compactions may be copied: the source is known to be the right one."""
+        is_known = self.status is not None and bool(self.status.record.peer)
+        is_watched = self.origin is not None and not self._sample and "watch" not in self._obstacles
+        # The watch brings no sample if the source has compacted its first revision.
+        is_compared = not self._wants_sample or now - self._watched_at > _SILENCE_SECONDS
+        return is_known and is_watched and is_compared and not self.is_stopped
+
+    def report(self, now: float) -> ReplicatorReport:
+        """Return lag and obstacle."""
+        since = self._marks[0][1] if self._marks else now
+        if now - self._heard_at > _SILENCE_SECONDS:
+            since = min(since, self._heard_at)
+        lag_ms = int(1000 * (now - since))
+        lasting = [
+            error
+            for error, at in self._obstacles.values()
+            if error.obstacle not in _PASSING or now - at >= _PASSING_SECONDS
+        ]
+        if not lasting:
+            return ReplicatorReport(lag_ms)
+        worst = max(lasting, key=lambda e: (e.obstacle in _FINAL, e.obstacle not in _PASSING))
+        return ReplicatorReport(lag_ms, worst.obstacle.value, worst.detail)
+
+
+def leases_of(revisions: Iterable[Sequence[Event]]) -> list[LeaseID]:
+    """Return the leases that events name, each once."""
+    return sorted({event.kv.lease for events in revisions for event in events} - {0})

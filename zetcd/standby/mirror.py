@@ -1,0 +1,176 @@
+"""Copies what a watch does not show: leases, users and the compact revision. Every function can be repeated.
+
+They raise `SourceError`, `NotConnected` if the member does not answer, and `Obstructed`.
+"""
+
+from __future__ import annotations
+
+import secrets
+import tempfile
+from collections.abc import Sequence
+from contextlib import closing
+from typing import IO, Final
+
+from cryptography.hazmat.primitives.ciphers import Cipher, CipherContext, algorithms, modes
+
+from zetcd.bolt import BoltReader
+from zetcd.errors import Code, Compacted, CorruptSnapshot, InvalidArgument
+from zetcd.etcd_snapshot.buckets import DIGEST_BYTES
+from zetcd.etcd_snapshot.users import users_of
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.health.standby import Obstacle
+from zetcd.messages.standby import (
+    Outcome,
+    ReplayedLease,
+    ReplayRequest,
+    StandbyQuery,
+    StandbyStatus,
+)
+from zetcd.runtime.standby_socket import MemberSocket
+from zetcd.scalars import LeaseID, Revision
+from zetcd.standby.following import Obstructed, Origin, are_users_newer, check_origin
+from zetcd.standby.source import CALL_SECONDS, Source, SourceError
+
+#: For a lease that the source has ended already: the deletions of its keys are on their way.
+GONE_TTL: Final = 1
+#: Leases of one log entry.
+_LEASES_MAX: Final = 2_000
+#: A zetcd makes the whole file before it sends the first byte.
+_SNAPSHOT_SECONDS: Final = 600.0
+_AES_BLOCK_BYTES: Final = 16
+
+
+def revision_of(source: Source, status: StandbyStatus, seconds: float = CALL_SECONDS) -> Revision:
+    """Return the revision of the standby's source, by a linearizable read."""
+    request = pb.RangeRequest(key=b"\0", count_only=True)
+    header = source.call("KV/Range", request, pb.RangeResponse, seconds).header
+    _check(header, status)
+    return header.revision
+
+
+def _check(header: pb.ResponseHeader, status: StandbyStatus) -> None:
+    check_origin(Origin(header.cluster_id, frozenset(status.record.source_members)), status)
+
+
+def _propose(member: MemberSocket, request: ReplayRequest, seconds: float = CALL_SECONDS) -> None:
+    answer = member.ask(request, seconds)
+    if answer.outcome is not Outcome.DONE:
+        raise Obstructed(Obstacle.REFUSED, private=answer.reason)
+
+
+def granted_ttls(
+    source: Source, leases: Sequence[LeaseID], seconds: float = CALL_SECONDS
+) -> dict[LeaseID, int]:
+    """Return the TTL with which each lease was granted, or `GONE_TTL`."""
+    requests = [pb.LeaseTimeToLiveRequest(ID=each) for each in leases]
+    answers = source.calls("Lease/LeaseTimeToLive", requests, pb.LeaseTimeToLiveResponse, seconds)
+    return {id_: max(each.grantedTTL, GONE_TTL) for id_, each in zip(leases, answers, strict=True)}
+
+
+def copy_leases(
+    source: Source,
+    member: MemberSocket,
+    *,
+    all_ttls: bool = False,
+    is_fenced: bool = False,
+    seconds: float = CALL_SECONDS,
+) -> None:
+    """Give the standby the leases of the source, and drop others that have no keys.
+
+    Args:
+        source: of the standby.
+        member: of the standby.
+        all_ttls: also ask for the TTLs of the leases that the standby has: an id may have been granted again.
+        is_fenced: the source does not change any more, and its member has applied everything.
+        seconds: for each call.
+    """
+    # In this order, a lease that only the standby has was revoked. The source's list is that of one member.
+    status = member.ask(StandbyQuery(wants_leases=True), seconds)
+    if not is_fenced:
+        revision_of(source, status, seconds)
+    answer = source.call(
+        "Lease/LeaseLeases", pb.LeaseLeasesRequest(), pb.LeaseLeasesResponse, seconds
+    )
+    _check(answer.header, status)
+    listed = {each.ID for each in answer.leases}
+    own = {each.id: each.granted_ttl for each in status.leases}
+    asked = sorted(each for each in listed if all_ttls or own.get(each, GONE_TTL) == GONE_TTL)
+    ttls = granted_ttls(source, asked, seconds)
+    granted = [ReplayedLease(each, ttl) for each, ttl in ttls.items() if own.get(each) != ttl]
+    dropped = sorted(own.keys() - listed)
+    for start in range(0, max(len(granted), len(dropped)), _LEASES_MAX):
+        part = slice(start, start + _LEASES_MAX)
+        request = ReplayRequest(
+            answer.header.cluster_id,
+            status.revision,
+            leases=tuple(granted[part]),
+            dropped=tuple(dropped[part]),
+            attempt=status.record.attempt if is_fenced else 0,
+        )
+        _propose(member, request, seconds)
+
+
+def copy_compaction(source: Source, member: MemberSocket) -> None:
+    """Compact the standby where the source has."""
+    status = member.ask(StandbyQuery())
+    old = pb.RangeRequest(key=b"\0", revision=max(status.compact_revision, 1), serializable=True)
+    try:
+        source.call("KV/Range", old, pb.RangeResponse)
+    except SourceError as error:
+        if error.code is not Code.OUT_OF_RANGE:
+            raise
+        if error.text == Compacted.text:
+            _compact(source, member, status)
+
+
+def _compact(source: Source, member: MemberSocket, status: StandbyStatus) -> None:
+    """Only the refusal of a watch names the compact revision."""
+    request = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"\0", start_revision=1))
+    with closing(source.stream("Watch/Watch", request, pb.WatchResponse, ends=False)) as stream:
+        answer = next((each for each in stream.all(CALL_SECONDS) if each.canceled), None)
+    if answer is not None and status.compact_revision < answer.compact_revision <= status.revision:
+        _check(answer.header, status)
+        cluster_id, revision = answer.header.cluster_id, answer.compact_revision
+        _propose(member, ReplayRequest(cluster_id, status.revision, compact_revision=revision))
+
+
+def has_other_users(source: Source, status: StandbyStatus, seconds: float = CALL_SECONDS) -> bool:
+    """Return whether users or roles have changed at the source since the standby took them."""
+    answer = source.call("Auth/AuthStatus", pb.AuthStatusRequest(), pb.AuthStatusResponse, seconds)
+    _check(answer.header, status)
+    return are_users_newer(status.record, answer.authRevision, is_enabled=answer.enabled)
+
+
+def copy_users(source: Source, member: MemberSocket, scratch: str) -> None:
+    """Take users and roles from a new snapshot, if they have changed: nothing else has the hashes of passwords.
+
+    The snapshot lies in the directory ``scratch`` meanwhile, encrypted and without a name.
+    """
+    status = member.ask(StandbyQuery())
+    if not has_other_users(source, status):
+        return
+    try:
+        with tempfile.TemporaryFile(dir=scratch) as file:
+            users = users_of(_downloaded(source, file))
+    except (OSError, CorruptSnapshot, InvalidArgument) as error:
+        raise Obstructed(Obstacle.REFUSED, "its users cannot be copied", str(error)) from None
+    _propose(member, ReplayRequest(status.record.peer, status.revision, users=users))
+
+
+def _downloaded(source: Source, file: IO[bytes]) -> BoltReader:
+    key = algorithms.AES(secrets.token_bytes(32))
+
+    def cipher_at(offset: int) -> CipherContext:
+        block, skipped = divmod(offset, _AES_BLOCK_BYTES)
+        cipher = Cipher(key, modes.CTR(block.to_bytes(_AES_BLOCK_BYTES))).encryptor()
+        cipher.update(bytes(skipped))
+        return cipher
+
+    def read(count: int, offset: int) -> bytes:
+        file.seek(offset)
+        return cipher_at(offset).update(file.read(count))
+
+    writing = cipher_at(0)
+    stream = source.stream("Maintenance/Snapshot", pb.SnapshotRequest(), pb.SnapshotResponse)
+    file.writelines(writing.update(each.blob) for each in stream.all(_SNAPSHOT_SECONDS))
+    return BoltReader(read, file.tell() - DIGEST_BYTES)

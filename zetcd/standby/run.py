@@ -1,0 +1,322 @@
+"""``zetcd standby run``: the threads that wait for the source and the member, around one `Follower`.
+
+Each task has a thread and connections of its own, so that neither a snapshot nor many leases delay an event.
+"""
+
+from __future__ import annotations
+
+import select
+import threading
+from collections.abc import Callable, Iterable
+from contextlib import closing, suppress
+from pathlib import Path
+from time import monotonic, sleep
+from typing import Final
+
+import structlog
+
+from zetcd.config import Config, load_config
+from zetcd.errors import AuthFailed, Code, ConfigError, NotConnected, UserEmpty
+from zetcd.gateway.etcd.proto import kv_pb2
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.health.standby import Obstacle, explained
+from zetcd.membership.cutover import passes_through
+from zetcd.messages.kv import Event, EventType, KeyValue
+from zetcd.messages.standby import KeysQuery, Outcome, StandbyQuery, StandbyStatus, SwitchRequest
+from zetcd.runtime.processes.stop_signals import arrived, stop_signals
+from zetcd.runtime.standby_socket import MemberSocket
+from zetcd.scalars import LeaseID, Revision
+from zetcd.standby import mirror
+from zetcd.standby.following import Follower, Joiner, Obstructed, Origin, leases_of
+from zetcd.standby.source import Source, SourceError, SourceOptions, Stream
+from zetcd.supervision.status_query import ask
+
+#: How often the member is asked for its state while nothing is proposed.
+_TICK_SECONDS: Final = 0.1
+_POLL_SECONDS: Final = 0.5
+#: The least time between two entries, so that a steady stream of writes makes fewer of them.
+_BATCH_SECONDS: Final = 0.01
+_PROPOSAL_SECONDS: Final = 10.0
+#: A watch that brings nothing for this time, though the source has more, is at a member that is cut off.
+_STALL_SECONDS: Final = 10.0
+#: How long a TTL is believed: the id of a lease can be granted again.
+_TTL_SECONDS: Final = 1.0
+#: A replicator that is not in charge copies leases and users too, this seldom: the one in charge may be dead.
+_SPARE_LEASES_SECONDS: Final = 5.0
+_SPARE_USERS_SECONDS: Final = 30.0
+#: Keys of a revision that are compared with the member.
+_SAMPLE_KEYS: Final = 4
+#: Room in an entry for what surrounds a revision.
+_ENVELOPE_BYTES: Final = 4_096
+
+Task = Callable[[Source, MemberSocket], None]
+
+
+class Replicator:
+    """Follows the source for one member."""
+
+    def __init__(self, config: Config, config_file: Path, options: SourceOptions) -> None:
+        """Start no thread yet."""
+        self._config, self._config_file, self._options = config, config_file, options
+        self._config_time = 0
+        #: Guards `_core`, and tells of news in it.
+        self._changed = threading.Condition()
+        self._core = Follower(monotonic())
+        self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
+        self._leases_at = self._users_equal_at = monotonic()
+        self._is_root = False
+
+    def run(self) -> bool:
+        """Return True after SIGTERM or SIGINT, and False when a defect has ended a thread."""
+        tasks: dict[str, tuple[Task, float]] = {
+            "watch": (self._watch, _TICK_SECONDS),
+            "replay": (self._replay, 0.0),
+            "poll": (self._poll, _POLL_SECONDS),
+            "leases": (self._copy_leases, 2 * _POLL_SECONDS),
+            "users": (self._copy_users, 2 * _POLL_SECONDS),
+        }
+        threads = [
+            threading.Thread(target=self._repeat, args=(name, *task), name=name, daemon=True)
+            for name, task in tasks.items()
+        ]
+        with stop_signals() as signals:
+            self._log.info("started", source=",".join(self._options.endpoints))
+            for each in threads:
+                each.start()
+            while all(each.is_alive() for each in threads):
+                self._report()
+                if select.select([signals], [], [], _POLL_SECONDS)[0] and arrived(signals):
+                    return True
+        return False
+
+    def _report(self) -> None:
+        """Tell the member's supervisor, and notice a new ``pass-to``."""
+        with self._changed:
+            report = self._core.report(monotonic())
+        status = ask(self._config, replicator=report).status
+        with self._changed:
+            if self._core.status is None and (status is None or status.state == "ready"):
+                # A cluster that never took part in a cutover has no socket for us.
+                is_primary = status is not None and status.fact("apply", "role") != "standby"
+                self._core.role_is(is_primary=is_primary, now=monotonic())
+        with suppress(OSError, ConfigError):
+            changed_at = self._config_file.stat().st_mtime_ns
+            if changed_at != self._config_time:
+                self._config, self._config_time = load_config(self._config_file), changed_at
+
+    def _pass_to(self) -> str:
+        status = self._core.status
+        return self._config.standby.pass_to if not status or passes_through(status.record) else ""
+
+    def _repeat(self, name: str, task: Task, pause: float) -> None:
+        """Run a task again and again; the pause grows while it fails."""
+        member, failures = MemberSocket(self._config), 0
+        while True:
+            pass_to = self._pass_to()
+            with Source(self._options, pass_to) as source:
+                while pass_to == self._pass_to():
+                    failures = 0 if self._attempt(name, task, source, member) else failures + 1
+                    sleep(max(pause, min(failures * _TICK_SECONDS / 2, 2.0)))
+
+    def _attempt(self, name: str, task: Task, source: Source, member: MemberSocket) -> bool:
+        try:
+            task(source, member)
+        except NotConnected:
+            return False
+        except (SourceError, Obstructed) as error:
+            found = error if isinstance(error, Obstructed) else _obstacle_of(error)
+            if found.obstacle is Obstacle.WRONG_SOURCE:
+                source.leave()
+            with self._changed:
+                is_new = self._core.obstructed(name, found, monotonic())
+            if is_new:
+                cause, step = explained(found.obstacle, found.detail)
+                self._log.warning(cause, task=name, reason=found.private, next=step)
+            return False
+        self._succeeded(name)
+        return True
+
+    def _succeeded(self, name: str) -> None:
+        with self._changed:
+            if self._core.succeeded(name):
+                self._log.info("working again", task=name)
+
+    # --- events -------------------------------------------------------------------------------------
+
+    def _watch(self, source: Source, _: MemberSocket) -> None:
+        """Fill the buffer until that is given up. No call needs a quorum, so this also works during a hold."""
+        core = self._core
+        if core.is_primary or core.is_stopped:
+            source.close()
+            return
+        members = source.call("Cluster/MemberList", pb.MemberListRequest(), pb.MemberListResponse)
+        any_key = pb.RangeRequest(key=b"\0", count_only=True, serializable=True)
+        header = source.call("KV/Range", any_key, pb.RangeResponse).header
+        origin = Origin(header.cluster_id, frozenset(each.ID for each in members.members))
+        with self._changed:
+            start = core.watch_from(origin, header.revision, monotonic())
+            generation = core.generation
+        create = pb.WatchCreateRequest(
+            key=b"\0", range_end=b"\0", start_revision=start, fragment=True
+        )
+        request = pb.WatchRequest(create_request=create)
+        with closing(source.stream("Watch/Watch", request, pb.WatchResponse, ends=False)) as stream:
+            self._read(source, stream, start, generation)
+
+    def _read(
+        self, source: Source, stream: Stream[pb.WatchResponse], start: Revision, generation: int
+    ) -> None:
+        core, raft, pass_to = self._core, self._config.raft, self._pass_to()
+        joiner = Joiner(start, raft.peer_frame_bytes_max - raft.append_bytes_max - _ENVELOPE_BYTES)
+        ttls: dict[LeaseID, int] = {}
+        heard_at = ttls_at = monotonic()
+        while generation == core.generation and pass_to == self._pass_to():
+            with self._changed:
+                if core.is_full or not core.is_watch_behind:
+                    heard_at = monotonic()
+                if core.is_full:
+                    self._changed.wait(_TICK_SECONDS)
+                    continue
+            answer = stream.next(_TICK_SECONDS)
+            if answer is None:
+                if stream.is_complete or monotonic() - heard_at > _STALL_SECONDS:
+                    raise source.failure(Code.UNAVAILABLE, "its watch has stopped")
+                continue
+            heard_at = monotonic()
+            _check_watch(source, answer, start)
+            if answer.created:
+                self._succeeded("watch")
+                self._log.info("watching", source=source.endpoint, revision=start)
+            revisions = joiner.join(_events_of(answer.events), is_fragment=answer.fragment)
+            if heard_at - ttls_at > _TTL_SECONDS:
+                ttls, ttls_at = {}, heard_at
+            ttls |= mirror.granted_ttls(source, [e for e in leases_of(revisions) if e not in ttls])
+            with self._changed:
+                if generation == core.generation:
+                    core.received(revisions, ttls, heard_at)
+                    if core.is_in_charge(heard_at):
+                        self._changed.notify_all()
+
+    def _replay(self, _: Source, member: MemberSocket) -> None:
+        """Propose the next revisions; without any, wait for them or ask the member for its state."""
+        core, began = self._core, monotonic()
+        try:
+            with self._changed:
+                request = core.proposal(began)
+                if request is None and not core.sample and self._changed.wait(_TICK_SECONDS):
+                    request = core.proposal(monotonic())
+        except Obstructed:
+            with self._changed:
+                core.start_over()
+            raise
+        try:
+            if request is None:
+                self._refresh(member)
+                return
+            status = member.ask(request, _PROPOSAL_SECONDS)
+        except NotConnected:
+            with self._changed:
+                core.member_is_silent()
+            raise
+        with self._changed:
+            core.proposed(request, status, monotonic())
+            self._changed.notify_all()
+        sleep(max(0.0, began + _BATCH_SECONDS - monotonic()))
+
+    def _refresh(self, member: MemberSocket) -> None:
+        core, status = self._core, member.ask(StandbyQuery())
+        with self._changed:
+            core.member_answered(status, monotonic())
+            sample, is_before = core.sample, core.is_member_before_buffer
+        if is_before:
+            # It may only be behind its cluster. The source may not have the buffer's revisions any more.
+            status = member.ask(SwitchRequest(), _PROPOSAL_SECONDS)
+            with self._changed:
+                core.member_answered(status, monotonic())
+                if status.outcome is Outcome.DONE and core.is_member_before_buffer:
+                    core.start_over()
+        elif sample:
+            _compare(member, sample)
+            with self._changed:
+                core.sample_agrees(sample)
+
+    # --- what has no events -------------------------------------------------------------------------
+
+    def _standby(self, source: Source) -> StandbyStatus | None:
+        """Return the member's state if it is a standby's."""
+        status = self._core.status
+        if status is None or not status.record.is_standby:
+            source.close()
+            return None
+        return status
+
+    def _poll(self, source: Source, member: MemberSocket) -> None:
+        status = self._standby(source)
+        if status is None or not status.record.peer:
+            return
+        revision = mirror.revision_of(source, status)
+        with self._changed:
+            self._core.probed(revision, status.revision, monotonic())
+            is_due = self._core.is_sound(monotonic())
+        if is_due:
+            mirror.copy_compaction(source, member)
+
+    def _is_due(self, since: float, spare_seconds: float) -> bool:
+        now = monotonic()
+        with self._changed:
+            is_called = self._core.is_in_charge(now) or now - since >= spare_seconds
+            return is_called and self._core.is_sound(now)
+
+    def _copy_leases(self, source: Source, member: MemberSocket) -> None:
+        if self._standby(source) and self._is_due(self._leases_at, _SPARE_LEASES_SECONDS):
+            mirror.copy_leases(source, member)
+            self._leases_at = monotonic()
+
+    def _copy_users(self, source: Source, member: MemberSocket) -> None:
+        if not self._is_root and not self._core.is_primary:
+            # Says so now, and not when a password is changed.
+            source.call("Auth/UserList", pb.AuthUserListRequest(), pb.AuthUserListResponse)
+            self._is_root = True
+        status = self._standby(source)
+        if status is None or not status.record.peer or not mirror.has_other_users(source, status):
+            self._users_equal_at = monotonic()
+        elif self._is_due(self._users_equal_at, _SPARE_USERS_SECONDS):
+            mirror.copy_users(source, member, self._config.data_dir)
+            self._log.info("copied the users")
+
+
+def _obstacle_of(error: SourceError) -> Obstructed:
+    is_denied = error.code in (Code.PERMISSION_DENIED, Code.UNAUTHENTICATED)
+    if is_denied or error.text in (AuthFailed.text, UserEmpty.text):
+        return Obstructed(Obstacle.DENIED, private=str(error))
+    return Obstructed(Obstacle.UNREACHABLE, private=str(error))
+
+
+def _check_watch(source: Source, answer: pb.WatchResponse, start: Revision) -> None:
+    if answer.compact_revision:
+        detail = f"it has none before {answer.compact_revision}; the watch began at {start}"
+        raise Obstructed(Obstacle.COMPACTED, detail)
+    if answer.canceled:
+        is_denied = "permission denied" in answer.cancel_reason
+        code = Code.PERMISSION_DENIED if is_denied else Code.UNAVAILABLE
+        raise source.failure(code, f"it ended the watch: {answer.cancel_reason}")
+
+
+def _events_of(events: Iterable[kv_pb2.Event]) -> Iterable[Event]:
+    for event in events:
+        kv = event.kv
+        yield Event(
+            EventType.DELETE if event.type else EventType.PUT,
+            KeyValue(kv.key, kv.create_revision, kv.mod_revision, kv.version, kv.value, kv.lease),
+        )
+
+
+def _compare(member: MemberSocket, events: tuple[Event, ...]) -> None:
+    """Raise `Obstructed` unless the member had the results of ``events`` at their revision."""
+    revision = events[0].kv.mod_revision
+    # An earlier event of a key may be overwritten within the revision.
+    for key, event in list({each.kv.key: each for each in events}.items())[:_SAMPLE_KEYS]:
+        page = member.keys(KeysQuery(revision, key))
+        found = page.kvs[0] if page.kvs and page.kvs[0].key == key else None
+        if not page.refusal and found != (event.kv if event.type is EventType.PUT else None):
+            raise Obstructed(Obstacle.DIVERGED, f"they differ at revision {revision}")
