@@ -271,6 +271,17 @@ class Standby(Cluster):
     def url_of(self, node):
         return f"{self.origin.scheme}://127.0.0.1:{node.client_port}"
 
+    def leader(self):
+        """Return the member that leads; its supervisor says so without a user."""
+        found = []
+
+        def is_known():
+            found[:] = [e for e in self.running if (own := e.status()) and own.role == "leader"]
+            return len(found) == 1
+
+        wait_until(is_known, "one member leads")
+        return found[0]
+
     def revision_of(self, node):
         """Return the revision that a member has, 0 if it does not answer."""
         node.assert_running()

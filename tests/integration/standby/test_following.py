@@ -1,0 +1,148 @@
+"""A standby follows a real etcd, and says why when it cannot."""
+
+from __future__ import annotations
+
+import shutil
+
+import pytest
+
+from tests.integration.cluster import wait_until
+from tests.integration.standby.scene import Etcd, Standby
+from zetcd.client import Client
+from zetcd.errors import ZetcdError
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.messages.standby import StandbyQuery
+from zetcd.runtime.standby_socket import MemberSocket
+from zetcd.standby.source import Source
+from zetcd.utl.main import run as zetcdutl
+
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(1800)]
+
+
+def call(etcd, method, kind, *requests):
+    with Source(etcd.options) as source:
+        return source.calls(method, requests, kind, 20)
+
+
+def state_of(node):
+    member = MemberSocket(node.config)
+    try:
+        return member.ask(StandbyQuery(wants_leases=True), 20)
+    finally:
+        member.close()
+
+
+def leases_of(node):
+    return {each.id: each.granted_ttl for each in state_of(node).leases}
+
+
+def assert_equal(standby):
+    standby.wait_caught_up()
+    with standby.client() as client:
+        own = client.get(b"/", range_end=b"0", serializable=True)
+    assert own.kvs
+    assert own.kvs == standby.origin.client.get(b"/", range_end=b"0").kvs
+
+
+def wait_finding(standby, code):
+    def is_found():
+        status = standby.nodes[0].status()
+        return status is not None and code in [each.code for each in status.verdict.findings]
+
+    wait_until(is_found, f"the verdict has {code}")
+
+
+def logs_in(node, user, password):
+    try:
+        with Client(node.endpoint, user=user, password=password) as client:
+            return bool(client.get(b"/a", serializable=True).kvs)
+    except ZetcdError:
+        return False
+
+
+def test_three_members_with_tls_and_users_are_followed(tmp_path):
+    with (
+        Etcd(tmp_path / "etcd", size=3, is_secure=True) as etcd,
+        Standby(tmp_path / "zetcd", etcd, size=3) as standby,
+    ):
+        node = standby.nodes[0]
+        grants = [pb.LeaseGrantRequest(ID=each, TTL=600 + each) for each in (1, 2, 3)]
+        call(etcd, "Lease/LeaseGrant", pb.LeaseGrantResponse, *grants)
+        etcd.client.put(b"/a", b"1", lease=1)
+        # Their deletion is one revision of several fragments.
+        large = [pb.PutRequest(key=b"/%d" % n + bytes(200_000), lease=2) for n in range(12)]
+        call(etcd, "KV/Put", pb.PutResponse, *large)
+        call(etcd, "Lease/LeaseRevoke", pb.LeaseRevokeResponse, pb.LeaseRevokeRequest(ID=2))
+        assert_equal(standby)
+        wait_until(lambda: leases_of(node) == {1: 601, 3: 603}, "the leases are the source's")
+
+        revision = etcd.revision()
+        etcd.client.compact(revision)
+        wait_until(lambda: state_of(node).compact_revision == revision, "the standby compacts")
+        etcd.client.user_add("later", "a later password")
+        etcd.client.user_grant_role("later", "root")
+        wait_until(lambda: logs_in(node, "later", "a later password"), "the new user logs in")
+        wait_until(lambda: node.status().verdict.standby.is_following, "the verdict says so")
+
+        standby.replicators[standby.nodes.index(standby.leader())].kill()
+        etcd.members[0].kill()
+        etcd.members[0].start()
+        etcd.wait_serving(etcd.members[0])
+        etcd.client.put(b"/a", b"2")
+        assert_equal(standby)
+
+
+def test_the_buffer_outlasts_a_compaction_and_a_source_that_does_not_fit_is_named(tmp_path, capsys):
+    with Etcd(tmp_path / "etcd") as etcd, Etcd(tmp_path / "other") as other:
+        standby, member = Standby(tmp_path / "zetcd", etcd), etcd.members[0]
+        (node,), (replicator,) = standby.nodes, standby.replicators
+
+        def run_again(*flags):
+            replicator.kill()
+            standby.start_replicator(0, *flags)
+
+        try:
+            standby.start_replicator()
+            wait_until(lambda: "watching" in replicator.log(), "the replicator buffers")
+            etcd.client.put(b"/a", b"1")
+            snapshot = etcd.save(tmp_path / "seed.db")
+            same = ["--name", member.name, "--initial-advertise-peer-urls", member.peer_url]
+            same += ["--data-dir", str(tmp_path / "same")]
+            assert zetcdutl(["snapshot", "restore", str(snapshot), "--standby", *same])
+            assert "another --initial-cluster-token" in capsys.readouterr().err
+            for value in (b"2", b"3", b"4"):
+                etcd.client.put(b"/a", value)
+            standby.seed(snapshot)
+            etcd.client.compact(etcd.revision())
+            node.start()
+            assert_equal(standby)
+
+            run_again("--from", other.members[0].url)
+            wait_finding(standby, "standby-wrong-source")
+
+            replicator.kill()
+            for value in (b"5", b"6"):
+                etcd.client.put(b"/a", value)
+            etcd.client.compact(etcd.revision())
+            run_again()
+            wait_finding(standby, "standby-source-compacted")
+
+            # The same cluster id, and other changes under the same revisions.
+            replicator.kill()
+            member.kill()
+            shutil.rmtree(member.data_dir)
+            member.start()
+            etcd.wait_serving(member)
+            call(etcd, "KV/Put", pb.PutResponse, *[pb.PutRequest(key=b"/b")] * 9)
+            run_again()
+            wait_finding(standby, "standby-diverged")
+            assert standby.revision_of(node) == 5
+
+            etcd.client.user_add("root", "a password")
+            etcd.client.role_add("root")
+            etcd.client.user_grant_role("root", "root")
+            etcd.client.auth_enable()
+            run_again()
+            wait_finding(standby, "standby-denied")
+        finally:
+            standby.close()
