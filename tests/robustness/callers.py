@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import ssl
 import time
 from collections.abc import AsyncIterator, Awaitable, Sequence
 from typing import Final
@@ -218,9 +219,9 @@ class GrpcCaller:
 
     is_native = False
 
-    def __init__(self, port: int) -> None:
-        self.endpoint = f"http://127.0.0.1:{port}"
-        self._port = port
+    def __init__(self, port: int, tls: ssl.SSLContext | None = None) -> None:
+        self.endpoint = f"{'https' if tls else 'http'}://127.0.0.1:{port}"
+        self._port, self._tls = port, tls
         self._channels: list[_Channel] = []
         self._connecting = asyncio.Lock()
 
@@ -233,7 +234,9 @@ class GrpcCaller:
             if not self._channels or not self._channels[-1].is_usable:
                 loop = asyncio.get_running_loop()
                 try:
-                    _, channel = await loop.create_connection(_Channel, "127.0.0.1", self._port)
+                    _, channel = await loop.create_connection(
+                        _Channel, "127.0.0.1", self._port, ssl=self._tls
+                    )
                 except OSError as error:
                     raise NotConnected(str(error)) from None
                 self._channels.append(channel)

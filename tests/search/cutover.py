@@ -15,7 +15,7 @@ from collections import deque
 from functools import cache
 from typing import NamedTuple
 
-from zetcd.membership.cutover import passes_through, switch, unconfirmed
+from zetcd.membership.cutover import Clients, clients_of, switch, unconfirmed
 from zetcd.messages.cluster import Member
 from zetcd.messages.standby import Outcome, Phase, StandbyRecord, StandbyStatus, SwitchRequest
 from zetcd.messages.standby import SwitchAction as Action
@@ -178,9 +178,7 @@ def take_step(world, at, attempt):
 
 def begin(world, at):
     """Return the attempt of a command whose checks pass now."""
-    record, state = world.clusters[at].record, source_state(world.clusters[1 - at])
-    is_ready = world.clusters[at].is_standby and record.phase is Phase.OPEN
-    return cutover.begin(record, state) if is_ready and not state.fences + state.obstacles else None
+    return cutover.begin(world.clusters[at].record, source_state(world.clusters[1 - at]))
 
 
 def addressed(at, action):
@@ -280,7 +278,7 @@ class Search:
         served = [any(map(_is_serving, each.known)) for each in world.clusters]
         if source.record is None:
             served[0] = any(
-                passes_through(each) and each.phase is Phase.OPEN for each in standby.known
+                clients_of(each, is_current=True) is Clients.PASSED for each in standby.known
             )
         serving = [
             each for at, each in enumerate(world.clusters) if served[at] or each.takes_writes

@@ -16,6 +16,7 @@ ELSEWHERE = {
     "zetcd operator": "tests/kubernetes/operator/managed.py",
     "zetcd etcd --config-file": "tests/integration/launcher/test_one_member.py",
     "zetcdutl import": "tests/unit/utl/test_import.py",
+    "zetcd standby cutover": "tests/robustness/cutover.py",
     "zetcd standby run": "tests/integration/standby/scene.py",
     "zetcdutl snapshot restore --standby": "tests/integration/standby/scene.py",
     "zetcdutl dismiss-history": "tests/integration/test_histories.py",

@@ -11,4 +11,9 @@ Files
     following    what a replicator proposes, its buffer, lag and obstacles; pure
     mirror       copies leases, users and the compact revision
     run          the replicator's threads
+    fence        fences the source, and settles what an attempt has left
+    readiness    what is not ready for a cutover
+    bypass       clients that reach etcd without the standby
+    proof        compares both stores at one revision
+    takeover     the commands ``cutover`` and ``promote``
 """

@@ -134,8 +134,13 @@ def _without(names: list[str]) -> str:
     return f"no confirmation from {', '.join(names)}" if names else ""
 
 
-def begin(record: StandbyRecord, source: SourceState) -> Attempt:
-    """Return an attempt whose number neither cluster has used."""
+def begin(record: StandbyRecord, source: SourceState) -> Attempt | None:
+    """Return an attempt whose number neither cluster has used; None = another one is in the way.
+
+    Behind another attempt's fence, the number could be above the one that promotes, and would hold the new primary.
+    """
+    if not record.is_standby or record.phase is not Phase.OPEN or source.fences or source.obstacles:
+        return None
     return Attempt(max(record.attempt, source.attempt) + 1, record.peer)
 
 

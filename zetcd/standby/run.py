@@ -27,6 +27,7 @@ from zetcd.runtime.processes.stop_signals import arrived, stop_signals
 from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.scalars import LeaseID, Revision
 from zetcd.standby import mirror
+from zetcd.standby.fence import Caretaker
 from zetcd.standby.following import Follower, Joiner, Obstructed, Origin, leases_of
 from zetcd.standby.source import Source, SourceError, SourceOptions, Stream
 from zetcd.supervision.status_query import ask
@@ -65,6 +66,7 @@ class Replicator:
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
         self._leases_at = self._users_equal_at = monotonic()
         self._is_root = False
+        self._caretaker = Caretaker()
 
     def run(self) -> bool:
         """Return True after SIGTERM or SIGINT, and False when a defect has ended a thread."""
@@ -74,6 +76,7 @@ class Replicator:
             "poll": (self._poll, _POLL_SECONDS),
             "leases": (self._copy_leases, 2 * _POLL_SECONDS),
             "users": (self._copy_users, 2 * _POLL_SECONDS),
+            "cutover": (self._settle, _POLL_SECONDS),
         }
         threads = [
             threading.Thread(target=self._repeat, args=(name, *task), name=name, daemon=True)
@@ -260,6 +263,11 @@ class Replicator:
             is_due = self._core.is_sound(monotonic())
         if is_due:
             mirror.copy_compaction(source, member)
+
+    def _settle(self, source: Source, member: MemberSocket) -> None:
+        if (status := self._core.status) is not None:
+            for each in self._caretaker.poll(source, member, status):
+                self._log.info("settled a cutover", what=each)
 
     def _is_due(self, since: float, spare_seconds: float) -> bool:
         now = monotonic()

@@ -310,15 +310,42 @@ class Standby(Cluster):
     def pass_through(self):
         """Put each member in front of the etcd member with its number, one machine at a time."""
         for node, member in zip(self.nodes, self.origin.members, strict=True):
-            member.kill()
-            member.is_hidden = True
-            member.start()
             node.stop()
-            text = node.config_path.read_text()
-            text = text.replace(f':{node.client_port}"', f':{member.client_port}"')
-            text += f'\n[standby]\npass-to = "127.0.0.1:{member.hidden_port}"\n'
-            node.config_path.write_text(text)
-            node.client_port = member.client_port
-            node.start()
+            _put_in_front(node, member)
             self.origin.wait_serving(member)
             wait_until(lambda node=node: self.revision_of(node) > 0, f"{node.name} serves")
+
+    def start_passing(self):
+        """Without ``with``: seed, and start every member in front of its etcd member at once."""
+        self.seed()
+        for number, member in enumerate(self.origin.members):
+            _put_in_front(self.nodes[number], member)
+            self.start_replicator(number)
+        for member in self.origin.members:
+            self.origin.wait_serving(member)
+        self.wait_following()
+
+    def wait_following(self):
+        """Return once the verdict finds nothing wrong with members and replicators."""
+
+        def follows():
+            status = self.nodes[0].status()
+            verdict = status and status.verdict
+            if not (verdict and verdict.standby and status.fact("apply", "peer").strip("0")):
+                return False
+            is_clean = not any(each.code.startswith("standby-") for each in verdict.findings)
+            return is_clean and all(each.counts for each in verdict.members)
+
+        wait_until(follows, "the standby follows")
+
+
+def _put_in_front(node, member):
+    member.kill()
+    member.is_hidden = True
+    member.start()
+    text = node.config_path.read_text()
+    text = text.replace(f':{node.client_port}"', f':{member.client_port}"')
+    text += f'\n[standby]\npass-to = "127.0.0.1:{member.hidden_port}"\n'
+    node.config_path.write_text(text)
+    node.client_port = member.client_port
+    node.start()

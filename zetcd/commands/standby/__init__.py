@@ -1,4 +1,5 @@
 """The command lines of ``zetcd standby``; `zetcd.standby` does the work.
 
-`commands` is the group, `options` what its commands share, and `running` is ``run``.
+`commands` is the group, `options` what its commands share, `running` is ``run``, and `taking_over` has ``cutover``
+and ``promote``.
 """

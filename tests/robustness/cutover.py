@@ -1,0 +1,300 @@
+"""`make cutovers`: moves from an etcd of three members, with TLS and users, under load and with random kills.
+
+A round: load → up to three cutovers that meet a fault → cutovers until one is decided → more load → the checkers.
+After each fault, clients must be served again without a further command.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import shutil
+import signal
+import subprocess
+import tempfile
+import time
+import traceback
+from contextlib import redirect_stderr, redirect_stdout
+from dataclasses import replace
+from io import StringIO
+from pathlib import Path
+
+import click
+
+from tests.integration.cluster import PATIENCE_SECONDS, wait_until
+from tests.integration.standby.scene import Etcd, Standby
+from tests.robustness import calls
+from tests.robustness.callers import GrpcCaller, methods_of, record
+from tests.robustness.changes import Timeline, changes_of
+from tests.robustness.checkers.durability import origins_of
+from tests.robustness.checkers.lease_guarantees import check_leases
+from tests.robustness.checkers.linearizability import check_linearizability
+from tests.robustness.checkers.ownership import check_ownership
+from tests.robustness.checkers.watch_guarantees import check_is_complete, check_watch
+from tests.robustness.history import PREFIX, Operation, Outcome, WatchHistory, WatchRecord
+from tests.robustness.load import OPERATION_SECONDS_MAX, Load
+from zetcd.client import AsyncClient
+from zetcd.client.grpc.transport import tls_context
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.messages.kv import PutRequest
+from zetcd.messages.lease import LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest
+from zetcd.messages.standby import Phase, SwitchRequest
+from zetcd.runtime.standby_socket import MemberSocket
+from zetcd.standby.source import Source
+
+#: Killed, but for the last: it stops the command until the replicators have abandoned its attempt.
+FAULTS = (
+    "command",
+    "replicator",
+    "member",
+    "etcd",
+    "command and replicators",
+    "command and member",
+    "late command",
+)
+#: A busy machine may miss the 2 s several times.
+_TRIES = 20
+_LOCK_TTL_SECONDS = 5
+
+
+class SecureLoad(Load):
+    """The steady clients with certificates and a password, and a contender for one lock at each member."""
+
+    def __init__(self, etcd, seed):
+        super().__init__({each.name: each.url for each in etcd.members}, seed)
+        self._etcd = etcd
+
+    def _client(self, endpoints, seconds=OPERATION_SECONDS_MAX):
+        given = self._etcd.options
+        options = super()._client(endpoints, seconds).options
+        return AsyncClient(
+            options=replace(options, tls=given.tls, user=given.user, password=given.password)
+        )
+
+    def _start(self):
+        super()._start()
+        for member in self._etcd.members:
+            caller = GrpcCaller(member.client_port, tls_context(self._etcd.options.tls))
+            self._workers.append(self._thread.loop.create_task(self._contend(caller)))
+
+    async def _contend(self, caller):
+        number = self._new_client_number()
+        rng = random.Random(number)
+
+        async def ask(request, seconds=OPERATION_SECONDS_MAX):
+            method = methods_of(type(request))[0]
+            operation = Operation(number, request, time.monotonic(), method=method, is_steady=False)
+            self.history.operations.append(operation)
+            return await record(operation, caller.call(operation, seconds))
+
+        while not self._is_ending:
+            await asyncio.sleep(0.05)
+            if not (lease := await ask(LeaseGrantRequest(_LOCK_TTL_SECONDS))):
+                continue
+            # With this key, the end of the lease differs from any deletion.
+            await ask(PutRequest(PREFIX + b"alive/%x" % lease.id, b"%x" % lease.id, lease.id))
+            if claimed := await ask(calls.Claim(PREFIX + b"lock", lease.id)):
+                for _ in range(rng.randrange(4)):
+                    await asyncio.sleep(0.3)
+                    await ask(LeaseKeepAliveRequest(lease.id))
+                await ask(calls.Unlock(claimed.key))
+            await ask(LeaseRevokeRequest(lease.id))
+        caller.close()
+
+
+class Round:
+    """One move; `run` fails if a promise is broken."""
+
+    def __init__(self, seed, directory, say=lambda _: None):
+        self._seed, self._rng, self._directory, self._say = (
+            seed,
+            random.Random(seed),
+            directory,
+            say,
+        )
+
+    def run(self, faults=None):
+        """``faults``: pairs of a fault and the step after which it strikes; by default they are drawn."""
+        rng = self._rng
+        if faults is None:
+            faults = [(rng.choice(FAULTS), rng.choice((2, 3, 3, 4, 4, 5, 6))) for _ in range(3)]
+        with Etcd(self._directory / "etcd", 3, is_secure=True) as self._etcd:
+            # Contenders have only the certificate.
+            self._etcd.client.user_add("anybody", no_password=True)
+            self._etcd.client.user_grant_role("anybody", "root")
+            self._standby = Standby(self._directory / "zetcd", self._etcd, 3)
+            self._load = SecureLoad(self._etcd, self._seed)
+            try:
+                with redirect_stdout(StringIO()), redirect_stderr(StringIO()):
+                    self._standby.start_passing()
+                self._load.start()
+                self._wait_writes()
+                self._move(faults)
+                self._load.stop()
+                self._check()
+            finally:
+                self._load.close()
+                self._standby.close()
+
+    def _record(self):
+        member = MemberSocket(self._standby.nodes[0].config)
+        try:
+            return member.ask(SwitchRequest(), PATIENCE_SECONDS).record
+        finally:
+            member.close()
+
+    def _wait_writes(self):
+        for name in self._load.members:
+            goal = self._load.writes_at(name) + 5
+            wait_until(
+                lambda name=name, goal=goal: self._load.writes_at(name) >= goal, f"writes at {name}"
+            )
+        self._load.assert_well()
+
+    def _move(self, faults):
+        for fault, step in faults:
+            if self._record().is_standby:
+                self._hurt(fault, step)
+                self._wait_writes()
+        said = ""
+        for _ in range(_TRIES):
+            began = time.monotonic()
+            with self._command(self._rng.randrange(3)) as command:
+                said = command.communicate(timeout=2 * PATIENCE_SECONDS)[0]
+            self._wait_writes()
+            if "3/7" in said:
+                gap = self._load.longest_gap(began, time.monotonic())
+                self._say(
+                    f"{'abandoned' if command.returncode else 'decided'} with a gap of {gap:.2f} s"
+                )
+            assert "differ" not in said, said
+            if command.returncode == 0:
+                break
+        assert "7/7 Prove" in said, said
+        assert "not possible" not in said, said
+
+    def _command(self, number):
+        line = self._standby.command("cutover", number=number)
+        return subprocess.Popen(line, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+    def _hurt(self, fault, step):
+        """Strike soon after a command has shown ``step``, and start again what was killed."""
+        rng, standby = self._rng, self._standby
+        where, victim, delay = (
+            rng.randrange(3),
+            rng.randrange(3),
+            rng.choice((0, 0.002, 0.01, 0.03)),
+        )
+        for _ in range(_TRIES):
+            with self._command(where) as command:
+                said = ""
+                for line in command.stdout:
+                    said += line
+                    if line.startswith(f"{step}/7"):
+                        time.sleep(delay)
+                        self._strike(fault, command, victim)
+                        said += command.stdout.read()
+                        break
+            assert "Traceback" not in said, said
+            assert "differ" not in said, said
+            if f"{step}/7" in said:
+                break
+            self._wait_writes()
+        else:
+            raise AssertionError(f"no command came to step {step}: {said}")
+        self._say(f"{fault} after step {step}")
+        for number, node in enumerate(standby.nodes):
+            if not node.is_running:
+                node.start()
+            if standby.replicators[number].process is None:
+                standby.start_replicator(number)
+            if self._etcd.members[number].process is None:
+                self._etcd.members[number].start()
+
+    def _strike(self, fault, command, victim):
+        standby = self._standby
+        if fault == "late command":
+            command.send_signal(signal.SIGSTOP)
+            try:
+                self._wait_writes()
+                wait_until(lambda: self._record().phase is Phase.OPEN, "the attempt has ended")
+            finally:
+                command.send_signal(signal.SIGCONT)
+        if fault.startswith("command"):
+            command.kill()
+        if fault.endswith("replicators"):
+            for each in standby.replicators:
+                each.kill()
+        victims = {
+            "replicator": standby.replicators,
+            "member": standby.nodes,
+            "etcd": self._etcd.members,
+        }
+        if (kind := fault.split()[-1]) in victims:
+            victims[kind][victim].kill()
+
+    def _check(self):
+        history, decided = self._load.history, self._record()
+        hidden = replace(self._etcd.options, endpoints=(self._etcd.members[0].hidden_url,))
+        with Source(hidden) as source:
+            old = source.call("KV/Range", pb.RangeRequest(key=b"k"), pb.RangeResponse, 20).header
+        assert old.revision == decided.revision, "etcd has changed after the decision"
+        timeline = Timeline(history.operations, self._changes())
+        origins = origins_of(timeline)
+        last = max(each.revision for each in history.operations if each.is_mutation)
+        violations = [
+            *check_linearizability(timeline),
+            *origins.violations,
+            *check_ownership(timeline, origins),
+            *check_leases(timeline, origins, history.first_seen()),
+        ]
+        for watch in history.watches:
+            violations += [*check_watch(watch, timeline.changes), *check_is_complete(watch, last)]
+        assert not violations, "\n".join(each[:1000] for each in violations[:8])
+        assert last > decided.revision
+        locks = sum(
+            each.is_ok and isinstance(each.request, calls.Claim) for each in history.operations
+        )
+        assert locks, "no lock was taken"
+        self._say(f"{history.count(Outcome.OK)} answers, {locks} locks")
+
+    def _changes(self):
+        everything = WatchHistory("watch of everything", PREFIX, 1)
+        with self._standby.client() as client:
+            last = client.get(b"any").header.revision
+            with client.watch_prefix(PREFIX, start_revision=1) as watch:
+                while everything.revision < last:
+                    response = watch.next(timeout=PATIENCE_SECONDS)
+                    everything.records.append(
+                        WatchRecord(0.0, response.header.revision, response.events)
+                    )
+        return changes_of(everything)
+
+
+@click.command()
+@click.option("--seed", default=1, help="The first seed.")
+@click.option("--count", default=1, type=click.IntRange(1), help="How many seeds.")
+def main(seed, count):
+    """Run rounds, and keep the files of those that fail."""
+    failed = [each for each in range(seed, seed + count) if not _passes(each)]
+    click.echo(f"{count - len(failed)} of {count} seeds passed")
+    if failed:
+        raise SystemExit(f"failed: {failed}; replay one with: make cutovers SEED={failed[0]}")
+
+
+def _passes(seed):
+    directory = Path(tempfile.mkdtemp(prefix=f"zetcd-cutover-{seed}-"))
+    began = time.monotonic()
+    click.echo(f"seed {seed}:", nl=False)
+    try:
+        Round(seed, directory, lambda text: click.echo(f" {text};", nl=False)).run()
+    except Exception:  # noqa: BLE001 - a round that breaks has failed, and the next one follows
+        click.echo(f" FAILED; its files are in {directory}\n{traceback.format_exc()}")
+        return False
+    click.echo(f" passed in {time.monotonic() - began:.0f} s")
+    shutil.rmtree(directory)
+    return True
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,98 @@
+"""Finds clients that reach the etcd of this machine without passing through the standby, in ``/proc``.
+
+The fence stops their writes, but etcd would still answer their reads and renew their leases.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ipaddress
+import os
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final, NamedTuple
+
+_ESTABLISHED: Final = "01"
+_LISTENING: Final = "0A"
+
+
+class _Socket(NamedTuple):
+    host: ipaddress.IPv4Address | ipaddress.IPv6Address
+    port: int
+    remote_host: ipaddress.IPv4Address | ipaddress.IPv6Address
+    remote_port: int
+    state: str
+    uid: int
+    inode: str
+
+
+def bypasses(port: int, member_uid: int) -> Iterator[str]:
+    """Yield who else can reach, or has reached, the etcd that listens on ``port``, with the next step."""
+    sockets = list(_sockets())
+    listeners = [each for each in sockets if each.state == _LISTENING and each.port == port]
+    for each in listeners:
+        if not each.host.is_loopback:
+            yield (
+                f"etcd listens on {each.host}, port {port}, where other machines bypass the standby. "
+                "Restart it with only a loopback address in --listen-client-urls."
+            )
+    clients = [
+        each
+        for each in sockets
+        if each.state == _ESTABLISHED and each.remote_port == port and each.remote_host.is_loopback
+    ]
+    owners = _owners({each.inode for each in listeners + clients})
+    # etcd is its own client, for its JSON gateway. Only root sees whose the sockets of other users are.
+    servers = {owners.get(each.inode) for each in listeners}
+    users = {member_uid, *(each.uid for each in listeners)}
+    found = set()
+    for each in clients:
+        pid = owners.get(each.inode)
+        if pid is None and each.uid not in users:
+            found.add(f"a process of user {each.uid}")
+        elif pid is not None and pid not in servers and (name := _foreign_name(pid)):
+            found.add(f"{name} (pid {pid})")
+    for client in sorted(found):
+        yield (
+            f"{client} is connected to etcd's port {port} and bypasses the standby. "
+            "Point it to a URL that etcd advertises."
+        )
+
+
+def _sockets() -> Iterator[_Socket]:
+    for table in ("tcp", "tcp6"):
+        with contextlib.suppress(FileNotFoundError):
+            for line in Path("/proc/net", table).read_text().splitlines()[1:]:
+                _, local, remote, state, _, _, _, uid, _, inode, *_ = line.split()
+                yield _Socket(*_address(local), *_address(remote), state, int(uid), inode)
+
+
+def _address(text: str) -> tuple[ipaddress.IPv4Address | ipaddress.IPv6Address, int]:
+    host, _, port = text.partition(":")
+    words = [int(host[at : at + 8], 16).to_bytes(4, sys.byteorder) for at in range(0, len(host), 8)]
+    address = ipaddress.ip_address(b"".join(words))
+    return getattr(address, "ipv4_mapped", None) or address, int(port, 16)
+
+
+def _owners(inodes: set[str]) -> dict[str, int]:
+    """Return a process for each of these sockets, as far as this user may know."""
+    links = {f"socket:[{each}]": each for each in inodes}
+    owners = {}
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError), os.scandir(process / "fd") as descriptors:
+            for each in descriptors:
+                with contextlib.suppress(OSError, KeyError):
+                    owners[links[str(Path(each.path).readlink())]] = int(process.name)
+    return owners
+
+
+def _foreign_name(pid: int) -> str:
+    """Return the name of a process; empty if it has ended, or is a member's, a replicator or such a command."""
+    try:
+        name = Path(f"/proc/{pid}/comm").read_text(errors="replace").strip()
+        arguments = Path(f"/proc/{pid}/cmdline").read_bytes()
+    except OSError:
+        return ""
+    is_ours = name.startswith("zetcd:") or b"zetcd\0standby\0" in arguments
+    return "" if is_ours else name

@@ -1,0 +1,186 @@
+"""Fences a source, an etcd by the alarm CORRUPT and a zetcd by its hold, and does what `cutover.settle` decides."""
+
+from __future__ import annotations
+
+from time import monotonic
+from typing import Final
+
+from google.protobuf.empty_pb2 import Empty
+
+from zetcd.api.protobuf import decode, encode
+from zetcd.errors import Code, ZetcdError
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.messages.standby import (
+    Outcome,
+    Phase,
+    StandbyStatus,
+    SwitchRequest,
+    SwitchResponse,
+)
+from zetcd.runtime.standby_socket import MemberSocket
+from zetcd.standby.cutover import HOLD_SECONDS_MAX, Demote, Lift, SourceState, at_zetcd, settle
+from zetcd.standby.source import CALL_SECONDS, Source, SourceError
+
+#: An alarm's member id is the standby's cluster id, with the attempt in place of these bits.
+_ATTEMPT_BITS: Final = (1 << 24) - 1
+#: Patience with each call after an attempt: clients may be waiting.
+_SETTLE_SECONDS: Final = 1.0
+_SWITCH: Final = "/zetcdpb.Standby/Switch"
+
+
+class Fence:
+    """The fences of one standby at its source. Every method raises `SourceError`."""
+
+    def __init__(self, source: Source, standby: StandbyStatus) -> None:
+        """Ask nothing yet."""
+        self._source = source
+        self._own, self.peer = standby.cluster_id, standby.record.peer
+        self._is_zetcd: bool | None = None
+
+    def is_zetcd(self, seconds: float = CALL_SECONDS) -> bool:
+        """Return whether the source can be held."""
+        if self._is_zetcd is None:
+            try:
+                self._switch(SwitchRequest(), seconds)
+                self._is_zetcd = True
+            except SourceError as error:
+                if error.code is not Code.UNIMPLEMENTED:
+                    raise
+                self._is_zetcd = False
+        return self._is_zetcd
+
+    def state(self, seconds: float = CALL_SECONDS) -> SourceState:
+        """Return the fences, and the revision after them."""
+        alarms = self._alarm(pb.AlarmRequest(), seconds).alarms
+        ours = [each for each in alarms if self._is_fence(each)]
+        obstacles = tuple(
+            f"the source has the alarm {pb.AlarmType.Name(each.alarm)} for member {each.memberID:x}"
+            for each in alarms
+            if each not in ours
+        )
+        if self.is_zetcd(seconds):
+            return self._held(self._switch(SwitchRequest(), seconds), obstacles)
+        fences = tuple(sorted(each.memberID & _ATTEMPT_BITS for each in ours))
+        return SourceState(self.revision(seconds), fences, obstacles)
+
+    def revision(self, seconds: float = CALL_SECONDS) -> int:
+        """Return the revision of a linearizable read."""
+        request = pb.RangeRequest(key=b"\0", count_only=True)
+        header = self._source.call("KV/Range", request, pb.RangeResponse, seconds).header
+        self.check_cluster(header.cluster_id)
+        return header.revision
+
+    def may_be_raised(self, seconds: float) -> bool:
+        """Return whether an etcd's member knows of any alarm. Unlike `state`, it costs no entry of the log."""
+        status = self._source.call(
+            "Maintenance/Status", pb.StatusRequest(), pb.StatusResponse, seconds
+        )
+        return bool(status.errors)
+
+    def send(self, order: int | Lift | Demote, seconds: float) -> str:
+        """Lift or demote, or raise the fence of the attempt with this number; return why a zetcd refuses."""
+        if self.is_zetcd(seconds):
+            return self._switch(at_zetcd(order, self._own), seconds).refusal
+        assert not isinstance(order, Demote)
+        request = pb.AlarmRequest(
+            action="DEACTIVATE" if isinstance(order, Lift) else "ACTIVATE",
+            memberID=self._own & ~_ATTEMPT_BITS
+            | (order.attempt if isinstance(order, Lift) else order),
+            alarm="CORRUPT",
+        )
+        self._alarm(request, seconds)
+        return ""
+
+    def check_cluster(self, cluster_id: int) -> None:
+        """Refuse the answer of another cluster: after a cutover, the source's addresses are the standby's."""
+        if cluster_id != self.peer:
+            text = f"it is cluster {cluster_id:x}, and the source is cluster {self.peer:x}"
+            error = SourceError(self._source.endpoint, Code.FAILED_PRECONDITION, text)
+            self._source.leave()
+            raise error
+
+    def _is_fence(self, alarm: pb.AlarmMember) -> bool:
+        return alarm.alarm == pb.CORRUPT and alarm.memberID ^ self._own <= _ATTEMPT_BITS
+
+    def _held(self, answer: SwitchResponse, obstacles: tuple[str, ...]) -> SourceState:
+        is_held = answer.phase is not Phase.OPEN and not answer.is_standby
+        if answer.is_standby:
+            obstacles += (f"the source is itself a standby, of cluster {answer.peer:x}",)
+        elif is_held and answer.peer != self._own:
+            obstacles += (f"the source is held for a cutover to cluster {answer.peer:x}",)
+        fences = (answer.attempt,) if is_held and answer.peer == self._own else ()
+        revision = answer.header.revision
+        return SourceState(revision, fences, obstacles, answer.attempt, answer.unconfirmed)
+
+    def _alarm(self, request: pb.AlarmRequest, seconds: float) -> pb.AlarmResponse:
+        answer = self._source.call("Maintenance/Alarm", request, pb.AlarmResponse, seconds)
+        self.check_cluster(answer.header.cluster_id)
+        return answer
+
+    def _switch(self, request: SwitchRequest, seconds: float) -> SwitchResponse:
+        # The call has no generated classes. `Empty` carries the fields that it does not know.
+        carried = self._source.call(_SWITCH, Empty.FromString(encode(request)), Empty, seconds)
+        data = carried.SerializeToString()
+        self.check_cluster(pb.CompactionResponse.FromString(data).header.cluster_id)
+        return decode(SwitchResponse, data)
+
+
+def settle_once(
+    fence: Fence, member: MemberSocket, status: StandbyStatus, overdue: int = 0
+) -> list[str]:
+    """Do what is next after an attempt, and return it for people; nothing = all is settled.
+
+    Raises:
+        SourceError: the source does not answer.
+        ZetcdError: nor does the member.
+    """
+    record, seconds = status.record, _SETTLE_SECONDS
+    fences: tuple[int, ...] = ()
+    if record.phase is Phase.OPEN:
+        is_zetcd = fence.is_zetcd(seconds)
+        # An etcd stays fenced after the decision.
+        if is_zetcd or (record.is_standby and fence.may_be_raised(seconds)):
+            fences = fence.state(seconds).fences
+    done = []
+    for action in settle(record, fences, overdue):
+        if isinstance(action, SwitchRequest):
+            answer = member.ask(action, seconds)
+            refusal = "" if answer.outcome is Outcome.DONE else answer.reason
+            what = action.action.name.lower()
+        else:
+            refusal = fence.send(action, seconds)
+            what = "lift the fence" if isinstance(action, Lift) else "make the source a standby"
+        done.append(f"attempt {action.attempt}: {what}: {refusal or 'done'}")
+    return done
+
+
+class Caretaker:
+    """Settles for a replicator what a dead command has left."""
+
+    def __init__(self) -> None:
+        """Ask nothing yet."""
+        self._fence: Fence | None = None
+        #: Connection, role, attempt and phase as last seen, and since when.
+        self._seen: tuple[Source, bool, int, Phase] | None = None
+        self._since = 0.0
+        self._is_settled = False
+
+    def poll(self, source: Source, member: MemberSocket, status: StandbyStatus) -> list[str]:
+        """Do what is due, about twice a second; return it for the log. What fails is left to the next poll."""
+        record = status.record
+        seen = (source, record.is_standby, record.attempt, record.phase)
+        if seen != self._seen or self._fence is None:
+            self._seen, self._since, self._is_settled = seen, monotonic(), False
+            self._fence = Fence(source, status)
+        if self._is_settled or not record.attempt or record.is_forced:
+            return []
+        is_old = monotonic() - self._since >= HOLD_SECONDS_MAX
+        done: list[str] = []
+        try:
+            done = settle_once(self._fence, member, status, record.attempt * is_old)
+            if not done and record.phase is Phase.OPEN:
+                # Only an etcd can be fenced late, and that matters only to a standby.
+                self._is_settled = not record.is_standby or self._fence.is_zetcd()
+        except (SourceError, ZetcdError):
+            pass
+        return done

@@ -1,0 +1,90 @@
+"""Compares every key of a standby with its source's, at one revision. The two systems' ``HashKV`` differ."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import zip_longest
+from typing import Final, NamedTuple
+
+from zetcd.errors import NotConnected
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.messages.kv import KeyValue
+from zetcd.messages.standby import KeysQuery
+from zetcd.runtime.standby_socket import MemberSocket
+from zetcd.standby.fence import Fence
+from zetcd.standby.source import Source
+
+#: Pages of the source grow towards this size, because etcd counts all further keys for each of them.
+_PAGE_BYTES: Final = 4 * 1024 * 1024
+_PAGE_KEYS_FIRST: Final = 16
+_PAGE_KEYS_MAX: Final = 4096
+_PAGE_SECONDS: Final = 30.0
+_FIELDS: Final = ("value", "create_revision", "mod_revision", "version", "lease")
+
+
+class Comparison(NamedTuple):
+    """What a comparison has found."""
+
+    equal_keys: int
+    #: The first difference, for people; empty = there is none.
+    difference: str = ""
+
+
+def compare(source: Source, fence: Fence, member: MemberSocket, revision: int) -> Comparison:
+    """Compare keys, values, revisions, versions and lease ids. Both stores must have reached ``revision``.
+
+    Raises:
+        SourceError: the source does not answer, or has compacted the revision.
+        NotConnected: the same of the member.
+    """
+    count = 0
+    for theirs, ours in zip_longest(_of_source(source, fence, revision), _own(member, revision)):
+        if theirs != ours:
+            return Comparison(count, _difference(theirs, ours))
+        count += 1
+    return Comparison(count)
+
+
+def _difference(theirs: KeyValue | None, ours: KeyValue | None) -> str:
+    if theirs is not None and (ours is None or theirs.key < ours.key):
+        return f"the standby lacks the key {_shown(theirs)}"
+    assert ours is not None
+    if theirs is None or ours.key < theirs.key:
+        return f"the source lacks the key {_shown(ours)}"
+    fields = [each for each in _FIELDS if getattr(theirs, each) != getattr(ours, each)]
+    return f"the key {_shown(ours)} differs in {', '.join(fields)}"
+
+
+def _shown(kv: KeyValue) -> str:
+    return repr(kv.key.decode(errors="backslashreplace"))
+
+
+def _of_source(source: Source, fence: Fence, revision: int) -> Iterator[KeyValue]:
+    # Serializable, because a zetcd source has become a standby when it is compared again.
+    request = pb.RangeRequest(
+        key=b"\0", range_end=b"\0", limit=_PAGE_KEYS_FIRST, revision=revision, serializable=True
+    )
+    while True:
+        page = source.call("KV/Range", request, pb.RangeResponse, _PAGE_SECONDS)
+        fence.check_cluster(page.header.cluster_id)
+        for kv in page.kvs:
+            yield KeyValue(
+                kv.key, kv.create_revision, kv.mod_revision, kv.version, kv.value, kv.lease
+            )
+        if not page.more:
+            return
+        request.key = page.kvs[-1].key + b"\0"
+        fitting = len(page.kvs) * _PAGE_BYTES // page.ByteSize()
+        request.limit = max(1, min(fitting, 2 * request.limit, _PAGE_KEYS_MAX))
+
+
+def _own(member: MemberSocket, revision: int) -> Iterator[KeyValue]:
+    query = KeysQuery(revision)
+    while True:
+        page = member.keys(query, _PAGE_SECONDS)
+        if page.refusal:
+            raise NotConnected(page.refusal)
+        yield from page.kvs
+        if not page.more:
+            return
+        query = KeysQuery(revision, page.kvs[-1].key + b"\0")

@@ -1,0 +1,225 @@
+"""Lists what is not ready for a cutover, each with its next step. It changes nothing."""
+
+from __future__ import annotations
+
+import http.client
+import re
+import ssl
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, suppress
+from dataclasses import replace
+from pathlib import Path
+from time import monotonic, sleep
+from typing import Final
+
+from zetcd.client.grpc.transport import tls_context
+from zetcd.client.web import WebAddress, parse_web_address
+from zetcd.config import Config
+from zetcd.errors import Code, InvalidArgument
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.health.standby import Obstacle, explained
+from zetcd.health.verdict import MemberState, Severity
+from zetcd.membership.cutover import passes_through
+from zetcd.messages.standby import StandbyQuery, StandbyStatus
+from zetcd.runtime.standby_socket import MemberSocket
+from zetcd.standby.bypass import bypasses
+from zetcd.standby.fence import Fence
+from zetcd.standby.source import CALL_SECONDS, Source, SourceError, SourceOptions, Stream
+from zetcd.supervision.status_query import ask
+
+_LAG_SECONDS_MAX: Final = 0.2
+#: The lag is measured until it is small enough once, for this time.
+_LAG_PATIENCE_SECONDS: Final = 3.0
+#: In these versions the alarm NOSPACE replaces the fence.
+_WEAK_FENCE: Final = ("3.4.", "3.5.")
+_NEAR_QUOTA: Final = 0.9
+_ETCD_DEFAULT_QUOTA: Final = 2 * 1024**3
+_METRICS_BYTES_MAX: Final = 16 * 1024**2
+_QUOTA_METRIC: Final = re.compile(rb"^etcd_server_quota_backend_bytes ([0-9.e+]+)$", re.MULTILINE)
+_MIB: Final = 1024**2
+
+
+def of_standby(config: Config, status: StandbyStatus) -> Iterator[str]:
+    """Yield what the verdict has against a cutover. Every member must confirm the hold, and have a replicator."""
+    reply = ask(config)
+    verdict = reply.status.verdict if reply.status else None
+    if verdict is None:
+        yield f"The member gives no verdict: {reply.reason}. See zetcd status."
+        return
+    for member in verdict.members:
+        name = member.name or member.id
+        if member.state is not MemberState.OK:
+            yield f"The standby's member {name} is {member.state.value}. See zetcd status."
+        if member.quota_bytes and (member.store_bytes or 0) >= _NEAR_QUOTA * member.quota_bytes:
+            yield f"The standby's member {name} is near its quota. Raise quota-backend-bytes."
+    for finding in verdict.findings:
+        if finding.severity is Severity.CRITICAL or finding.code in list(Obstacle):
+            yield " ".join([finding.text, *(each.text for each in finding.steps[-1:])])
+    if not status.record.peer:
+        yield "The standby has not reached its source yet. See the log of zetcd standby run."
+
+
+def of_source(fence: Fence, member: MemberSocket, status: StandbyStatus) -> Iterator[str]:
+    """Yield alarms and lag; raises `SourceError`."""
+    state = fence.state()
+    for each in state.obstacles:
+        yield f"{each.capitalize()}. Resolve that first."
+    if state.fences:
+        yield (
+            f"The source is still fenced by attempt {state.fences[0]}. A replicator lifts the fences up to "
+            f"attempt {status.record.attempt}; a later one is of an earlier standby, which may be serving."
+        )
+    elif state.revision < status.revision:
+        detail = f"it is at revision {state.revision}, the standby at {status.revision}"
+        yield _sentences(Obstacle.DIVERGED, detail)
+    elif not state.obstacles and (behind := _lag(fence, member)):
+        yield (
+            f"The standby is {behind:,} revisions and more than {_LAG_SECONDS_MAX} s behind its source. "
+            "Wait until it has caught up; zetcd status shows the lag."
+        )
+
+
+def _lag(fence: Fence, member: MemberSocket) -> int:
+    """Return 0 if the standby gets the source's newest revision in time; else how many it lacked."""
+    end = monotonic() + _LAG_PATIENCE_SECONDS
+    while True:
+        revision, due = fence.revision(), monotonic() + _LAG_SECONDS_MAX
+        while (behind := revision - member.ask(StandbyQuery()).revision) > 0 and monotonic() < due:
+            sleep(0.01)
+        if behind <= 0 or monotonic() >= end:
+            return max(behind, 0)
+
+
+def refusal_of(error: SourceError) -> str:
+    """Return cause and next step of a call that has failed."""
+    obstacles = {
+        Code.FAILED_PRECONDITION: Obstacle.WRONG_SOURCE,
+        Code.PERMISSION_DENIED: Obstacle.DENIED,
+        Code.UNAUTHENTICATED: Obstacle.DENIED,
+        Code.INVALID_ARGUMENT: Obstacle.DENIED,
+    }
+    return _sentences(obstacles.get(error.code, Obstacle.UNREACHABLE), str(error))
+
+
+def _sentences(obstacle: Obstacle, detail: str) -> str:
+    cause, step = explained(obstacle, detail)
+    return f"{cause[0].upper()}{cause[1:]}. {step}"
+
+
+class Entrances:
+    """A connection to each URL that an etcd advertises, as its clients have."""
+
+    def __init__(self, config: Config, options: SourceOptions) -> None:
+        """Connect to nothing yet."""
+        self._config, self._options = config, options
+        self._sources: dict[WebAddress, Source] = {}
+        self._streams: dict[WebAddress, Stream[pb.WatchResponse]] = {}
+        self._stack = ExitStack()
+
+    def close(self) -> None:
+        """Close all connections."""
+        self._stack.close()
+
+    def check(self, source: Source, fence: Fence, status: StandbyStatus) -> Iterator[str]:
+        """Yield the ways to the etcd that a hold would not close; raises `SourceError`."""
+        pass_to = self._config.standby.pass_to
+        if not pass_to or not passes_through(status.record):
+            yield "This member passes no clients to etcd. Set [standby] pass-to, and restart it."
+        else:
+            member_uid = Path(self._config.data_dir).stat().st_uid
+            yield from bypasses(int(pass_to.rpartition(":")[2]), member_uid)
+        ours = {
+            address: each.id for each in status.members for address in _addresses(each.client_urls)
+        }
+        listed = source.call("Cluster/MemberList", pb.MemberListRequest(), pb.MemberListResponse)
+        for member in listed.members:
+            for address in _addresses(tuple(member.clientURLs)):
+                if address not in ours:
+                    yield (
+                        f"Clients of {address} bypass the standby: etcd's member {member.name} advertises it, "
+                        "and no member of the standby does. Let one listen there, with it in "
+                        "advertise-client-urls and with [standby] pass-to."
+                    )
+                    continue
+                yield from self._check_url(address, fence)
+                if ours[address] == status.member_id and address.scheme == "https":
+                    yield from self._check_certificate(address)
+
+    def _check_url(self, address: WebAddress, fence: Fence) -> Iterator[str]:
+        source = Source(replace(self._options, endpoints=(str(address),)))
+        self._sources[address] = self._stack.enter_context(source)
+        try:
+            status = source.call("Maintenance/Status", pb.StatusRequest(), pb.StatusResponse)
+            fence.check_cluster(status.header.cluster_id)
+        except SourceError as error:
+            yield (
+                f"{address} does not lead to the source: {error.text}. "
+                "Both etcd and zetcd must run on that machine, zetcd with [standby] pass-to."
+            )
+            return
+        if status.version.startswith(_WEAK_FENCE):
+            quota = self._quota(address)
+            if status.dbSize >= _NEAR_QUOTA * quota:
+                yield (
+                    f"etcd {status.version} at {address} uses {status.dbSize // _MIB:,} MiB of its quota of "
+                    f"{quota // _MIB:,} MiB, and its alarm NOSPACE would lift the fence. "
+                    "Compact and defragment it, or raise its --quota-backend-bytes."
+                )
+
+    def _quota(self, address: WebAddress) -> int:
+        """Return the quota of an etcd that does not have it in its status."""
+        connection = http.client.HTTPConnection(address.host, address.port, CALL_SECONDS)
+        if address.scheme == "https":
+            context = tls_context(self._options.tls)
+            context.set_alpn_protocols(["http/1.1"])
+            connection = http.client.HTTPSConnection(
+                address.host, address.port, timeout=CALL_SECONDS, context=context
+            )
+        with closing(connection), suppress(OSError, ValueError, http.client.HTTPException):
+            connection.request("GET", "/metrics")
+            if found := _QUOTA_METRIC.search(connection.getresponse().read(_METRICS_BYTES_MAX)):
+                return int(float(found[1]))
+        return _ETCD_DEFAULT_QUOTA
+
+    def _check_certificate(self, address: WebAddress) -> Iterator[str]:
+        """Shake hands in memory with this member's certificate, which no client has seen yet."""
+        files = self._config.client_transport_security
+        server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
+        client = tls_context(self._options.tls).wrap_bio(down, up, server_hostname=address.host)
+        try:
+            server.load_cert_chain(files.cert_file, files.key_file)
+            for side in [client, server.wrap_bio(up, down, server_side=True)] * 3:
+                with suppress(ssl.SSLWantReadError):
+                    side.do_handshake()
+        except OSError as error:
+            yield (
+                f"Clients of {address} would refuse this member's certificate: "
+                f"{getattr(error, 'verify_message', error)} "
+                "Put etcd's certificate and key into [client-transport-security]."
+            )
+
+    def open_streams(self) -> None:
+        """Open a stream at each URL that `check` has found, for `still_open`; raises `SourceError`."""
+        for address, source in self._sources.items():
+            source.call("Maintenance/Status", pb.StatusRequest(), pb.StatusResponse)
+            request = pb.WatchRequest(progress_request=pb.WatchProgressRequest())
+            stream = source.stream("Watch/Watch", request, pb.WatchResponse, ends=False)
+            self._streams[address] = stream
+
+    def still_open(self, seconds: float) -> list[str]:
+        """Return the URLs that a confirmed hold has not closed within ``seconds``: the standby is not before them."""
+        end, found = monotonic() + seconds, []
+        for address, stream in self._streams.items():
+            with suppress(SourceError):
+                while stream.next(max(end - monotonic(), 0.0)) is not None:
+                    continue
+                found.append(str(address))
+        return found
+
+
+def _addresses(urls: tuple[str, ...]) -> Iterator[WebAddress]:
+    for url in urls:
+        # etcd may also advertise Unix sockets, which cannot be passed through.
+        with suppress(InvalidArgument):
+            yield parse_web_address(url)

@@ -1,0 +1,364 @@
+"""``zetcd standby cutover`` and ``promote``: the calls, the clock and the lines around the steps of `cutover`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, suppress
+from dataclasses import replace
+from time import monotonic, sleep
+from typing import Final
+
+from zetcd.client.web import parse_web_address
+from zetcd.config import Config
+from zetcd.errors import NotConnected
+from zetcd.membership.cutover import FORCED_REVISIONS, passes_through
+from zetcd.messages.standby import (
+    Outcome,
+    Phase,
+    StandbyQuery,
+    StandbyStatus,
+    SwitchAction,
+    SwitchRequest,
+)
+from zetcd.runtime.standby_socket import MemberSocket
+from zetcd.standby import mirror, proof, readiness
+from zetcd.standby.cutover import (
+    HOLD_SECONDS_MAX,
+    PAUSE_SECONDS_MAX,
+    Attempt,
+    SourceState,
+    Step,
+    begin,
+)
+from zetcd.standby.fence import Fence, settle_once
+from zetcd.standby.following import Obstructed
+from zetcd.standby.source import Source, SourceError, SourceOptions
+
+_POLL_SECONDS: Final = 0.005
+#: Patience with an election of the standby, and with settling an attempt.
+_PATIENCE_SECONDS: Final = 10.0
+#: A closed connection is noticed within this time.
+_CLOSING_SECONDS: Final = 0.5
+_FAILURES: Final = (SourceError, NotConnected, Obstructed)
+_AGAIN: Final = "Run this command again."
+_SECOND: Final = (
+    "Another cutover is under way, or has just ended. This one has changed nothing. "
+    "Wait until it has ended, and run this command again to see its result."
+)
+
+Say = Callable[[str], None]
+
+
+class NotDone(Exception):
+    """The command has not reached its goal; the text says why, and what to do."""
+
+
+def _text(error: Exception) -> str:
+    if isinstance(error, Obstructed):
+        return error.private or error.detail
+    return error.detail if isinstance(error, NotConnected) else str(error)
+
+
+def _confirmed(member: MemberSocket) -> StandbyStatus:
+    """Return the standby's state through its log."""
+    end = monotonic() + _PATIENCE_SECONDS
+    try:
+        member.ask(StandbyQuery())
+        while (
+            status := member.ask(SwitchRequest(), _PATIENCE_SECONDS)
+        ).outcome is not Outcome.DONE:
+            if monotonic() >= end:
+                raise NotDone(f"The standby has no quorum: {status.reason}. See zetcd status.")
+            sleep(0.1)
+    except NotConnected as error:
+        raise NotDone(f"The standby does not answer: {error.detail}. See zetcd status.") from None
+    return status
+
+
+class Cutover:
+    """One run of ``zetcd standby cutover``. Its methods raise `NotDone`."""
+
+    def __init__(self, config: Config, options: SourceOptions, say: Say) -> None:
+        """Ask the standby for its state."""
+        self._config, self._say = config, say
+        self._stack = ExitStack()
+        self._member = self._stack.enter_context(closing(MemberSocket(config)))
+        self._status = _confirmed(self._member)
+        self._source = self._stack.enter_context(Source(self._direct(options)))
+        self._entrances = self._stack.enter_context(closing(readiness.Entrances(config, options)))
+        self._fence = Fence(self._source, self._status)
+
+    def close(self) -> None:
+        """Close all connections."""
+        self._stack.close()
+
+    def _direct(self, options: SourceOptions) -> SourceOptions:
+        """Never reach an etcd by its advertised URLs: a late alarm must not find the new primary there."""
+        record, pass_to = self._status.record, self._config.standby.pass_to
+        if not pass_to or (record.is_standby and not passes_through(record)):
+            return options
+        first = parse_web_address(options.endpoints[0])
+        tls = replace(options.tls, server_name=first.host)
+        return replace(options, endpoints=(f"{first.scheme}://{pass_to}",), tls=tls)
+
+    def check(self) -> None:
+        """List what is not ready."""
+        record = self._status.record
+        if not record.is_standby:
+            self._refuse_primary()
+            self._say(
+                f"The cutover was decided at revision {record.revision}. Nothing is to be checked."
+            )
+            return
+        self._check()
+        self._say("Ready for a cutover. Nothing was changed.")
+
+    def run(self) -> None:
+        """Do what is left of the seven steps."""
+        self._await_earlier_attempt()
+        if self._status.record.is_standby:
+            self._check()
+            self._attempt(self._prepare())
+        else:
+            self._refuse_primary()
+            self._say(f"The cutover was decided at revision {self._status.record.revision}.")
+        self._finish()
+
+    def _step(self, number: int, name: str, text: str) -> None:
+        self._say(f"{number}/7 {name:<8}{text}")
+
+    def _refuse_primary(self) -> None:
+        record = self._status.record
+        if record.phase is not Phase.OPEN or record.is_forced or not record.revision:
+            raise NotDone(
+                "This cluster is a primary. Run the cutover beside a member of its standby."
+            )
+
+    def _await_earlier_attempt(self) -> None:
+        """Give a command that holds the standby its time; abandon the attempt of a dead one."""
+        record, end = self._status.record, monotonic() + HOLD_SECONDS_MAX
+        if not record.is_standby or not record.attempt:
+            return
+        if record.phase is Phase.HELD:
+            self._say(
+                f"Attempt {record.attempt} of another command holds the clients. Waiting for it."
+            )
+            with suppress(NotConnected):
+                while (
+                    monotonic() < end
+                    and self._member.ask(StandbyQuery()).record.phase is Phase.HELD
+                ):
+                    sleep(0.05)
+        # What cannot be settled is among the checks.
+        self._settle(record.attempt, HOLD_SECONDS_MAX)
+
+    def _settle(self, overdue: int, seconds: float = _PATIENCE_SECONDS) -> str:
+        """Abandon the attempt unless it has promoted, and do what follows; return what has kept that from ending."""
+        end = monotonic() + seconds
+        while True:
+            try:
+                status = self._member.ask(SwitchRequest())
+                if status.outcome is not Outcome.DONE:
+                    raise NotConnected(status.reason)
+                self._status = status
+                done = settle_once(self._fence, self._member, status, overdue)
+                if not done:
+                    return ""
+                reason = done[-1]
+            except _FAILURES as error:
+                reason = _text(error)
+                sleep(0.05)
+            if monotonic() >= end:
+                return reason
+
+    # --- before the pause ---------------------------------------------------------------------------
+
+    def _check(self) -> None:
+        problems = list(dict.fromkeys(self._problems()))
+        if problems:
+            lines = "".join(f"\n  * {each}" for each in problems)
+            raise NotDone(f"Not ready for a cutover. Nothing was changed.{lines}")
+        kind = "zetcd" if self._fence.is_zetcd() else "etcd"
+        self._step(1, "Check", f"the standby follows {kind} {self._fence.peer:x}, and is ready")
+
+    def _problems(self) -> Iterator[str]:
+        status = self._status
+        if status.record.phase is not Phase.OPEN:
+            yield (
+                f"Attempt {status.record.attempt} of another cutover is {status.record.phase.name.lower()}. "
+                "Wait until it has ended."
+            )
+        yield from readiness.of_standby(self._config, status)
+        if not status.record.peer:
+            return
+        try:
+            yield from readiness.of_source(self._fence, self._member, status)
+            if not self._fence.is_zetcd():
+                yield from self._entrances.check(self._source, self._fence, status)
+        except SourceError as error:
+            yield readiness.refusal_of(error)
+        except NotConnected as error:
+            yield f"The member does not answer: {error.detail}. See zetcd status."
+
+    def _prepare(self) -> Attempt:
+        """Do all that grows with the store."""
+        try:
+            revision = self._member.ask(StandbyQuery()).revision
+            self._fence.revision()
+            found = proof.compare(self._source, self._fence, self._member, revision)
+            if found.difference:
+                raise NotDone(
+                    f"The stores differ at revision {revision}: {found.difference}. "
+                    "Nothing was changed. Seed the standby again."
+                )
+            mirror.copy_users(self._source, self._member, self._config.data_dir)
+            mirror.copy_leases(self._source, self._member, all_ttls=True)
+            self._step(2, "Prove", f"{found.equal_keys:,} keys are equal at revision {revision}")
+            self._source.login()
+            self._entrances.open_streams()
+            attempt = begin(self._status.record, self._fence.state())
+        except _FAILURES as error:
+            raise NotDone(
+                f"The stores could not be compared: {_text(error)}. Nothing was changed. {_AGAIN}"
+            ) from None
+        if attempt is None:
+            raise NotDone(_SECOND)
+        return attempt
+
+    # --- the pause ------------------------------------------------------------------------------------
+
+    def _attempt(self, attempt: Attempt) -> None:
+        began = monotonic()
+        try:
+            while attempt.step is not Step.END:
+                attempt = self._advance(attempt, began)
+        finally:
+            # Also after SIGINT and SIGTERM.
+            is_promoted = attempt.step is Step.END and not attempt.reason
+            unsettled = "" if is_promoted or attempt.is_second else self._settle(attempt.number)
+        seconds = monotonic() - began
+        if is_promoted:
+            self._status = _confirmed(self._member)
+        record = self._status.record
+        if attempt.is_second:
+            raise NotDone(f"{_SECOND} (It failed while {attempt.reason}.)")
+        if not record.is_standby:
+            self._step(
+                6, "Promote", f"this cluster serves; clients have waited for {seconds:.2f} s"
+            )
+        elif unsettled:
+            raise NotDone(
+                f"Attempt {attempt.number} has failed while {attempt.reason}. Its end is not known: {unsettled}. "
+                f"Clients may still wait; the replicators end that as soon as both clusters answer. {_AGAIN}"
+            )
+        else:
+            raise NotDone(
+                f"Attempt {attempt.number} was abandoned after {seconds:.2f} s while {attempt.reason}. "
+                f"The source serves as before. {_AGAIN}"
+            )
+
+    def _advance(self, attempt: Attempt, began: float) -> Attempt:
+        left = began + PAUSE_SECONDS_MAX - monotonic()
+        if left <= 0:
+            return attempt.failed(attempt.reason or f"{PAUSE_SECONDS_MAX} s have passed")
+        try:
+            after = attempt.after(self._answer(attempt, left))
+        except (*_FAILURES, NotDone) as error:
+            return attempt.failed(_text(error))
+        if after.step is attempt.step:
+            sleep(_POLL_SECONDS)
+        elif after.step in _SHOWN:
+            number, name, text = _SHOWN[after.step]
+            self._step(number, name, f"{text.format(after)} ({monotonic() - began:.2f} s)")
+        return after
+
+    def _answer(self, attempt: Attempt, seconds: float) -> StandbyStatus | SourceState:
+        step = attempt.step
+        if step in (Step.HOLD, Step.PROMOTE):
+            return self._member.ask(attempt.switch(), seconds)
+        if step is Step.FENCE:
+            if urls := self._entrances.still_open(min(seconds, _CLOSING_SECONDS)):
+                raise NotDone(
+                    f"clients of {', '.join(urls)} bypass the standby; put it in front of etcd there"
+                )
+            if refusal := self._fence.send(attempt.number, seconds):
+                raise NotDone(f"the source refuses: {refusal}")
+        if step in (Step.FENCE, Step.VERIFY):
+            return self._fence.state(seconds)
+        if step is Step.RECONCILE:
+            mirror.copy_leases(self._source, self._member, is_fenced=True, seconds=seconds)
+            if mirror.has_other_users(
+                self._source, self._member.ask(StandbyQuery(), seconds), seconds
+            ):
+                raise NotDone("users or roles have just changed")
+        return self._member.ask(StandbyQuery(), seconds)
+
+    # --- after the decision ---------------------------------------------------------------------------
+
+    def _finish(self) -> None:
+        revision = self._status.record.revision
+        try:
+            is_zetcd = self._fence.is_zetcd()
+            unsettled = self._settle(0) if is_zetcd else ""
+            found = proof.compare(self._source, self._fence, self._member, revision)
+        except _FAILURES as error:
+            self._step(7, "Prove", f"not possible any more: {_text(error)}")
+            self._say("Done. This cluster is the primary.")
+            return
+        if found.difference:
+            raise NotDone(
+                f"This cluster serves, but differs from its source at revision {revision}: {found.difference}. "
+                "Keep the source's data, and take a snapshot of both."
+            )
+        self._step(7, "Prove", f"{found.equal_keys:,} keys are equal at revision {revision}")
+        if unsettled:
+            raise NotDone(
+                f"This cluster serves, but the source is no standby yet: {unsettled}. {_AGAIN}"
+            )
+        rest = (
+            "The source is its standby."
+            if is_zetcd
+            else "Now stop etcd on every machine, for good."
+        )
+        self._say(f"Done. This cluster is the primary. {rest}")
+
+
+#: What is shown when a step is reached.
+_SHOWN: Final = {
+    Step.FENCE: (3, "Hold", "clients wait at all members, in attempt {0.number}"),
+    Step.DRAIN: (4, "Fence", "the source's last revision is {0.last}"),
+    Step.PROMOTE: (5, "Drain", "the standby has that revision, the leases and the users"),
+}
+
+
+def promote(config: Config, say: Say, *, loses_writes: bool) -> None:
+    """Make a cluster the primary without the other one; raises `NotDone`."""
+    with closing(MemberSocket(config)) as member:
+        status = _confirmed(member)
+        record = status.record
+        if not record.is_standby and record.phase is Phase.OPEN:
+            say("This cluster is the primary already.")
+            return
+        leases = len(member.ask(StandbyQuery(wants_leases=True), _PATIENCE_SECONDS).leases)
+        say(
+            f"This cluster has revision {status.revision}. What cluster {record.peer:x} has acknowledged "
+            "after it is lost, and so are its latest changes of leases and users.\n"
+            f"The revision is raised by {FORCED_REVISIONS:,} and compacted, so every watcher must list again.\n"
+            f"The {leases:,} leases cannot be renewed, so every holder of a lock learns that it has lost it."
+        )
+        if not loses_writes:
+            raise NotDone(
+                "Nothing was changed. If the other cluster answers, zetcd standby cutover loses nothing. "
+                "Otherwise make sure that it stays stopped, and add --lose-writes."
+            )
+        # A primary whose standby was lost during a cutover: that may have served.
+        actions = [SwitchAction.DEMOTE] * (not record.is_standby) + [SwitchAction.FORCE]
+        for action in actions:
+            request = SwitchRequest(action, record.attempt, record.peer, status.revision)
+            status = member.ask(request, _PATIENCE_SECONDS)
+            if status.outcome is not Outcome.DONE:
+                raise NotDone(f"The promotion is not confirmed: {status.reason}. {_AGAIN}")
+        say(
+            f"Promoted after revision {status.record.revision}. This cluster is the primary. "
+            "Keep the other one stopped: it returns only from a new snapshot."
+        )
