@@ -130,6 +130,19 @@ groups:
         annotations:
           summary: "Changes on {{ $labels.instance }} have waited for the archive for {{ $value | humanizeDuration }}."
 
+      - alert: ZetcdDamageRepaired
+        expr: zetcd_repairs_last_day{job="zetcd"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has repaired damaged files. Check its disk and its memory."
+
+      - alert: ZetcdRepairTakesLong
+        expr: zetcd_repairing{job="zetcd"} == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} serves nothing: it has been repairing its {{ $labels.part }} for 15 minutes."
+
       # Remove this rule if snapshots are your only backup.
       - alert: ZetcdNotArchived
         expr: count by (job) (up{job="zetcd"} == 1) unless count by (job) (zetcd_archive_lag_seconds{job="zetcd"})

@@ -1,7 +1,8 @@
 """Runs one node: starts its actors, watches, restarts and stops them.
 
 It decides nothing itself: `RestartPolicy` says whom to start and kill, `ShutdownPlan` in which
-order to stop. Here the spawner is asked, messages are sent and questions about the node answered.
+order to stop, `RepairPolicy` what becomes of damaged files.
+Here the spawner is asked, messages are sent and questions about the node answered.
 
 Invariants
     - Every process asked for is in the `ProcessTable` until its death is reported.
@@ -20,13 +21,22 @@ import msgspec
 import zmq
 
 from zetcd import __version__
-from zetcd.actors.actor import APPLY, AUDIT, PASSWORD, RAFT, SNAPSHOT, SUPERVISOR, gateway_addresses
+from zetcd.actors.actor import (
+    APPLY,
+    AUDIT,
+    GATEWAY_ROLES,
+    PASSWORD,
+    RAFT,
+    SNAPSHOT,
+    SUPERVISOR,
+    gateway_addresses,
+)
 from zetcd.actors.apply.entry_mark import EntryMark
-from zetcd.actors.apply.store_failures import distrust_store, note_death
+from zetcd.actors.apply.store_failures import distrust_store, take_report
 from zetcd.config import Config
 from zetcd.errors import ExitCode
 from zetcd.messages.codec import UnionDecoder
-from zetcd.messages.damage import DamageFound
+from zetcd.messages.damage import DamageFound, Repairing
 from zetcd.messages.health import ClusterView
 from zetcd.messages.node import (
     ActorGone,
@@ -58,6 +68,8 @@ from zetcd.supervision.metrics import archive_metrics, node_metrics
 from zetcd.supervision.node_status import ControlRequest, NodeStatus
 from zetcd.supervision.overview import NodeOverview
 from zetcd.supervision.processes import ProcessTable
+from zetcd.supervision.repair_policy import Found
+from zetcd.supervision.repairs import Repairs, seen_of
 from zetcd.supervision.restart_policy import ActorKey, RestartPolicy, Stop
 from zetcd.supervision.shutdown_plan import ShutdownPlan
 from zetcd.supervision.traffic import NodeTraffic
@@ -161,6 +173,10 @@ class Supervisor:
         self._health = NodeHealth(config, notifies=bool(notify_socket))
         self._overview = NodeOverview(config.name, self._processes.reported_samples, self.status)
         self._traffic = NodeTraffic(config.name, gateway_addresses(config))
+        self._repairs = Repairs(config)
+        self._repairing = Repairing(None)
+        #: Of the living raft.
+        self._view: ClusterView | None = None
         self._names = NameLookups()
         #: What was said last of each name that could not be looked up.
         self._name_errors: dict[str, str] = {}
@@ -203,13 +219,18 @@ class Supervisor:
         self._take_signals(now)
         for event in self._spawner.events():
             self._take_process_event(event, now)
-        for sender, _, message in self._mailbox.receive(_MESSAGES_PER_TURN_MAX):
+        for sender, incarnation, message in self._mailbox.receive(_MESSAGES_PER_TURN_MAX):
+            process = self._processes.get(sender)
+            if process is None or process.incarnation != incarnation:
+                # The last words of a process are about files that may have been replaced since.
+                continue
             if isinstance(message, ActorReport):
                 self._policy.reported(sender, now, is_ready=message.is_ready)
                 self._processes.reported(sender, message)
             elif isinstance(message, Hello):
                 # It has its mailbox, and opens its files now, which may take long. Its first report says that it runs.
-                continue
+                if self._repairing.part:
+                    self._tell_repairing(sender)
             elif isinstance(message, LeaderInfo):
                 self._leader = message
                 telemetry.set_term(message.term)
@@ -227,7 +248,7 @@ class Supervisor:
             elif isinstance(message, NamesWanted):
                 self._look_up(message)
             elif isinstance(message, DamageFound):
-                self._log.error("damage found", part=message.part.value, reason=message.reason)
+                self._repairs.report(Found(message), sender.role)
         for gateway, due in self._traffic.take(now):
             self._mailbox.send(gateway, due)
         for answer in self._names.answers():
@@ -237,6 +258,7 @@ class Supervisor:
             if (activity := self._processes.activity(key)) is not None:
                 self._policy.observed(key, activity, now)
         self._policy.handle_timer(now)
+        self._repair(now)
         self._perform(now)
         self._advance_stop(now)
         self._note_readiness(now)
@@ -269,7 +291,9 @@ class Supervisor:
                 self._begin_stop(now, 0.0)
 
     def _take_view(self, view: ClusterView, now: float) -> None:
-        restarts = {str(each): self._policy.restarts(each) for each in self._addresses}
+        restarts = {str(each): self._policy.failures(each) for each in self._addresses}
+        self._view = view
+        self._health.repair = self._repairs.policy.condition(time.time())
         details = self._overview.viewed(view, now, is_ready=self._is_ready)
         samples = self._processes.reported_samples()
         gateways = {
@@ -322,7 +346,7 @@ class Supervisor:
     def _take_exit(self, pid: int, code: int, now: float) -> None:
         process = self._processes.exited(pid)
         # Before apply hears of the death, or starts again.
-        note_death(self._config, process.address.role, code)
+        code = self._note_damage(process.address, pid, code)
         entry = self._entry_mark.read() if process.address == APPLY else 0
         self._policy.exited(process.address, code, now, entry)
         if self._plan is not None:
@@ -340,8 +364,43 @@ class Supervisor:
             self._mailbox.send(other.address, gone)
         if process.address.role is ActorRole.RAFT:
             self._leader = LeaderInfo(self._leader.term, 0, Role.FOLLOWER)
+            self._view = None
+
+    def _note_damage(self, address: Address, pid: int, code: int) -> int:
+        """Take what a death says about the files; return the exit code that counts for the restart."""
+        repairs = self._repairs
+        if (damage := take_report(self._config, pid)) is not None:
+            repairs.report(Found(damage), address.role)
+            return ExitCode.RESTORE
+        hung = self._policy.has_hung(address)
+        if found := repairs.policy.suspicion(address.role, code, time.time(), hung=hung):
+            repairs.report(found)
+        return code
 
     # --- what is done ---------------------------------------------------------------------------
+
+    def _repair(self, now: float) -> None:
+        if self._plan is not None:
+            return
+        repairs = self._repairs
+        apply, raft = (self._processes.get(each) for each in (APPLY, RAFT))
+        seen = seen_of(
+            dict(apply.facts if apply else ()), dict(raft.facts if raft else ()), self._view
+        )
+        running = frozenset(each.address.role for each in self._processes.all())
+        if reason := repairs.advance(seen, running, now):
+            self._give_up(Stop(ExitCode.CORRUPTION, reason), now)
+            return
+        self._policy.hold(repairs.policy.held())
+        repairing = Repairing(repairs.policy.part if repairs.policy.has_others else None)
+        if repairing != self._repairing:
+            self._repairing = repairing
+            for each in self._addresses:
+                self._tell_repairing(each)
+
+    def _tell_repairing(self, address: Address) -> None:
+        if address == RAFT or address.role in GATEWAY_ROLES:
+            self._mailbox.send(address, self._repairing)
 
     def _perform(self, now: float) -> None:
         actions = self._policy.ready()
@@ -369,7 +428,7 @@ class Supervisor:
         self._log.error("the member stops", reason=stop.reason, exit_code=int(stop.exit_code))
         self._exit_code = stop.exit_code
         if stop.exit_code is ExitCode.GIVE_UP:
-            distrust_store(self._config, stop.reason)
+            distrust_store(self._config)
         self._begin_stop(now, 0.0)
 
     def _begin_stop(self, now: float, drain_seconds: float) -> None:
@@ -437,7 +496,7 @@ class Supervisor:
         status = self.status()
         assert status.verdict is not None
         own = node_metrics(self._config, status.actors, status.uptime_seconds)
-        own += verdict_metrics(status.verdict)
+        own += verdict_metrics(status.verdict) + self._repairs.metrics()
         samples = (*own, *archive_metrics(status), *self._processes.reported_samples())
         return NodeFigures(request_id, samples, msgspec.json.encode(status.verdict))
 

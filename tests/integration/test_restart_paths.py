@@ -273,7 +273,7 @@ def test_if_the_only_checkpoint_is_damaged_the_whole_log_is_replayed(node: Node)
     assert settled_content(node) == before
 
 
-def test_without_log_and_checkpoint_the_member_refuses_and_says_how_to_rejoin(node: Node) -> None:
+def test_without_log_and_checkpoint_the_member_refuses_and_says_what_to_do(node: Node) -> None:
     """The store cannot be rebuilt: an empty one must not take its place."""
     grow_until_released(node)
     node.kill()
@@ -283,7 +283,7 @@ def test_without_log_and_checkpoint_the_member_refuses_and_says_how_to_rejoin(no
     for _ in range(2):
         code, said = node.run_refused()
         assert code == ExitCode.CORRUPTION, said
-        assert "To re-join: remove member" in said
+        assert "no other member could send one" in said
 
 
 def test_a_follower_after_an_os_crash_catches_up_with_the_others(cluster: Cluster) -> None:
@@ -414,7 +414,7 @@ def test_damage_in_the_middle_of_the_log_is_refused(node: Node) -> None:
         code, said = node.run_refused()
         assert code == ExitCode.CORRUPTION, said
         assert segment.name in said
-        assert "To re-join: remove member" in said
+        assert "no other member could replace the log" in said
     assert segment.read_bytes() == bytes(damaged), "the evidence was changed"
 
 

@@ -269,7 +269,7 @@ def _batches(content: bytes) -> list[int]:
 
 
 def test_damage_in_the_middle_of_the_log_is_refused(node: Node) -> None:
-    """A bad record before good ones is corruption: refused, and the text says how to re-join."""
+    """A bad record before good ones is corruption: the only member refuses, and changes nothing."""
     _fill(node)
     segment = _segment(node)
     content = bytearray(segment.read_bytes())
@@ -279,7 +279,7 @@ def test_damage_in_the_middle_of_the_log_is_refused(node: Node) -> None:
     code, said = node.run_refused()
     assert code == ExitCode.CORRUPTION, said
     assert "zetcd: the log on disk is corrupt" in said
-    assert "To re-join: remove member" in said
+    assert "no other member could replace the log" in said
     assert segment.read_bytes() == content, "nothing was mended behind the user's back"
 
 

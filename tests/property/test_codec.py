@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import types
 from collections.abc import Callable
-from enum import IntEnum
+from enum import Enum
 from functools import cache, reduce
 from operator import or_
 from typing import Any, Union, get_args, get_origin, get_type_hints
@@ -45,7 +45,7 @@ def strategy_of(kind: Any, depth: int = 0) -> st.SearchStrategy[Any]:
         return st.lists(items, max_size=0 if depth >= DEPTH_MAX else 3).map(tuple)
     if origin is tuple:
         return st.tuples(*(strategy_of(each, depth) for each in arguments))
-    if issubclass(kind, IntEnum):
+    if issubclass(kind, Enum):
         return st.sampled_from(kind)
     if issubclass(kind, Message):
         return message_of(kind, depth + 1)

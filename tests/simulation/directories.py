@@ -10,12 +10,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
+from tests.simulation.damage import damage_log, damage_store_and_checkpoints
 from tests.simulation.disk import only_what_is_sure
 from tests.simulation.invariants.durable_member import LOG_DIRECTORY, durable_log
 from tests.simulation.invariants.reference import Reference
 from tests.simulation.lost_disks import can_spare, is_whole
 from tests.simulation.node import DiskCopy, SimulatedNode
 from tests.simulation.world import World
+from zetcd.actors.actor import SNAPSHOT
 
 _LOOK_SECONDS: Final = 0.2
 #: A member stays down no longer, whether the others get ahead of it or not.
@@ -38,6 +40,7 @@ class Directories:
         self._world = world
         self._rng = world.rng("directories")
         self._mounts = world.rng("mounts")
+        self._damage = world.rng("damage")
         self._nodes = nodes
         self._reference = reference
         self._boot_later = boot_later
@@ -56,6 +59,21 @@ class Directories:
         if self._mounts.random() < _UNMOUNTED_CHANCE:
             self.left += 1
             self._world.after(self._mounts.uniform(0.5, 4.0), self._unmount)
+        for _ in range(self._damage.choice((0, 1, 2))):
+            self._world.after(self._damage.uniform(1.0, 5.0), self._damage_files)
+
+    def _damage_files(self) -> None:
+        """Damage the log of a member, or all that it has beside the log."""
+        if self.is_over or not self.left:
+            return
+        node = self._damage.choice(self._nodes)
+        if not self._may_trouble(node) or SNAPSHOT not in node.processes:
+            self._world.after(_LOOK_SECONDS, self._damage_files)
+        elif self._damage.random() < 0.5:
+            damage_store_and_checkpoints(node)
+        else:
+            damage_log(node, self._damage)
+            self._boot_later(node)
 
     def _start_with_nothing(self, node: SimulatedNode) -> None:
         node.lose_disk()

@@ -35,7 +35,7 @@ from tests.simulation.store import SimulatedStore, StoreFile, StoreSource, unpac
 from tests.simulation.world import NodeClock, World
 from zetcd.actors import apply_actor, raft_actor, snapshot_actor, wal_actor, watch_actor
 from zetcd.actors.actor import APPLY, RAFT, SNAPSHOT, SUPERVISOR, WAL, WATCH, Actor
-from zetcd.actors.apply.store_opening import open_tables_of
+from zetcd.actors.apply.store_opening import Shortfall, open_tables_of
 from zetcd.actors.gateway import node_side
 from zetcd.actors.log_release import ReleaseOptions
 from zetcd.actors.run import ActorSetting
@@ -44,7 +44,7 @@ from zetcd.actors.snapshot.checkpointer import CheckpointPauses
 from zetcd.apply import Applier
 from zetcd.config import Config
 from zetcd.config.tree import MemberIdentity
-from zetcd.errors import DiskFailed, ExitCode, NotCapable, NothingToRestore, ZetcdError
+from zetcd.errors import DiskFailed, ExitCode, NotCapable, ZetcdError
 from zetcd.membership import Found
 from zetcd.messages.base import Message
 from zetcd.messages.client import WATCH_CREDIT_INITIAL
@@ -354,9 +354,6 @@ class SimulatedNode:
             self._post.remove(address)
             self.failed(address, reason)
             return
-        except NothingToRestore as reason:
-            self.give_up(reason)
-            return
         # Nobody reads the reports, and making them takes long. Released actors call `metrics` `figures`.
         actor.facts = actor.metrics = actor.figures = tuple
         actor.quiet_seconds = float("inf")
@@ -398,6 +395,7 @@ class SimulatedNode:
             segment_bytes=self._segment_bytes,
             tail_bytes=2048,
             salt=lambda: self._rng.getrandbits(64),
+            place=lambda: 0,
         )
 
     def _wal(self, setting: ActorSetting) -> wal_actor.WalActor:
@@ -415,17 +413,21 @@ class SimulatedNode:
         )
 
     def _apply(self, setting: ActorSetting) -> apply_actor.ApplyActor:
+        shortfall = Shortfall()
         store = open_tables_of(
             self.config,
             self.disk,
             f"boot-{self._boot}",
             lambda directory: self._store_file.open(self.disk, directory),
+            shortfall,
         )
         applier = apply_actor.open_applier(self.config, store)
         self.world.note("store", f"{self.name} opened at {applier.state.consistent_index}")
         self.store_opened_at = self.world.now
         self._slow_until, self.slow_replay_seconds = self.world.now + self.slow_replay_seconds, 0.0
-        return apply_actor.ApplyActor(setting, store, applier, self.disk)
+        actor = apply_actor.ApplyActor(setting, store, applier, self.disk)
+        actor.shortfall = shortfall
+        return actor
 
     def _snapshot(self, setting: ActorSetting) -> snapshot_actor.SnapshotActor:
         files = CheckpointFiles(
@@ -602,6 +604,11 @@ class SimulatedNode:
         self.owes = durable_log(self).last_index
         log = self.disk.crash(lambda _path, _page: True, directory=_LOG_DIRECTORY)
         self._take_disk(DiskCopy(log, 0))
+        self._invariants.disk_lost(self)
+
+    def lose_log(self) -> None:
+        """Note that a damaged log was set aside."""
+        self.has_lost_disk = True
         self._invariants.disk_lost(self)
 
     def copied_disk(self) -> DiskCopy:

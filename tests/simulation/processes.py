@@ -11,7 +11,7 @@ from tests.doubles.mailbox import MemoryMailbox, MemoryPost
 from tests.simulation.disk import Killed
 from zetcd.actors import raft_actor
 from zetcd.actors.actor import APPLY, Actor
-from zetcd.errors import DiskFailed, ForeignHistory
+from zetcd.errors import DiskFailed, ForeignHistory, NothingToRestore
 from zetcd.messages.base import Message
 from zetcd.messages.node import ActorRole, Propose
 from zetcd.messages.storage import StorageApply
@@ -115,6 +115,9 @@ class Process:
             self._turn()
         except (OSError, DiskFailed, lmdb.Error, Killed) as reason:
             self._node.failed(self.address, reason)
+            return
+        except NothingToRestore as reason:
+            self._node.give_up(reason)
             return
         except ForeignHistory as reason:
             self._node.yield_to(reason)

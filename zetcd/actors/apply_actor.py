@@ -41,7 +41,7 @@ from zetcd.actors.apply.proposer import Proposer
 from zetcd.actors.apply.standby import StandbyDuties
 from zetcd.actors.apply.store_conversion import StoreConversion
 from zetcd.actors.apply.store_encryption import StoreEncryption, encryption_of
-from zetcd.actors.apply.store_opening import open_store
+from zetcd.actors.apply.store_opening import Shortfall, open_store
 from zetcd.actors.run import ActorSetting
 from zetcd.actors.slow_request_log import say_slow_apply
 from zetcd.apply import (
@@ -143,7 +143,8 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     """Open the store, made from a checkpoint if it cannot be trusted, and build the actor."""
     config = setting.config
     keys = read_keys(config.encryption_key_file, is_required=config.encryption_required)
-    opened = open_store(config, keys)
+    shortfall = Shortfall()
+    opened = open_store(config, keys, shortfall)
     # The snapshot actor removes old files, unless one may have what was not encrypted: that must go at once.
     removes_old = bool(config.encryption_key_file)
     backend = DefragmentableStore(
@@ -158,7 +159,9 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
             f"then start with an empty data directory"
         )
     structlog.get_logger().info("store ready", applied=applier.state.consistent_index)
-    return ApplyActor(setting, backend, applier, keys=keys), ()
+    actor = ApplyActor(setting, backend, applier, keys=keys)
+    actor.shortfall = shortfall
+    return actor, ()
 
 
 def open_applier(config: Config, backend: Backend) -> Applier:
@@ -196,6 +199,7 @@ class ApplyActor(Actor):
         self._config = config
         self._backend = backend
         self._files = files
+        self.shortfall = Shortfall()
         self._applier = applier
         #: Committed and not yet applied, in order.
         self._entries: deque[LogEntry] = deque()
@@ -263,7 +267,12 @@ class ApplyActor(Actor):
             self._members.leader_changed(has_leader=False, is_leader=False)
             self.mailbox.send(
                 RAFT,
-                ApplyState(state.consistent_index, state.applied_term, self._applier.conf_state),
+                ApplyState(
+                    state.consistent_index,
+                    state.applied_term,
+                    self._applier.conf_state,
+                    self.shortfall.missing_index,
+                ),
             )
             self._told_index = state.consistent_index
         elif neighbour == WATCH:
@@ -271,6 +280,8 @@ class ApplyActor(Actor):
         elif neighbour == SUPERVISOR:
             # It could not tell of readers that died while this process was starting.
             self._backend.reader_check()
+            for damage in self.shortfall.damaged:
+                self.report_damage(damage)
         elif neighbour.role in GATEWAY_ROLES:
             self._answers.gateway_started(neighbour)
             self._standby.tell(neighbour)
@@ -611,6 +622,7 @@ class ApplyActor(Actor):
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return the cursors and sizes of the store."""
         state, size = self._applier.state, self._size
+        others = set(self._applier.conf_state.voters) - {self._config.member_id()}
         return (
             ("applied", str(state.consistent_index)),
             *(() if self._conversion is None else (self._conversion.fact(),)),
@@ -619,6 +631,7 @@ class ApplyActor(Actor):
             ("db_bytes_in_use", str(size.used_bytes)),
             *(() if self._encryption is None else self._encryption.facts()),
             ("leases", str(len(self._applier.lessor.leases))),
+            ("other_voters", str(len(others))),
             ("requests", str(self._metrics.requests)),
             ("revision", str(state.current_revision)),
             *self._standby.facts(),

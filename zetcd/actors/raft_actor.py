@@ -37,10 +37,12 @@ from zetcd.errors import (
     ExitCode,
     MemberRemoved,
     NoLeader,
+    NothingToRestore,
     Stopped,
 )
 from zetcd.messages.base import Message
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
+from zetcd.messages.damage import CheckpointWanted, Repairing
 from zetcd.messages.digest import DigestQuery, DigestResult
 from zetcd.messages.health import DowngradeProgress, NodeCondition
 from zetcd.messages.node import (
@@ -121,6 +123,7 @@ _Inbox = (
     | DowngradeProgress
     | NameFound
     | NodeCondition
+    | Repairing
     | TransferLeader
     | ChangeMember
     | RaftStatusRequest
@@ -233,6 +236,7 @@ class RaftActor(Actor):
             MemberTable: self._on_member_table,
             NodeCondition: self._health.set_condition,
             DowngradeProgress: self._health.set_downgrade,
+            Repairing: self._liveness.set_repairing,
             NameFound: self._on_name_found,
             TransferLeader: self._on_transfer,
             ChangeMember: self._on_change_member,
@@ -308,6 +312,17 @@ class RaftActor(Actor):
         view = self._health.tick(core, now)
         if view is not None:
             self.mailbox.send(SUPERVISOR, view)
+            self._refill(core)
+
+    def _refill(self, core: RawNode) -> None:
+        """Have a checkpoint made for a member that lacks one; stop if this one does, and is alone."""
+        if index := core.checkpoint_due():
+            self.mailbox.send(SNAPSHOT, CheckpointWanted(index))
+        if core.has_no_source:
+            raise NothingToRestore(
+                f"the log needs a checkpoint in {self._config.snapshot_dir()}, none is whole, and no other "
+                'member could send one. Restore a backup; see "Damaged data" in docs/troubleshooting.md'
+            )
 
     def _receive_from_peers(self, now: float) -> None:
         core, peers = self._core, self._peers
@@ -643,6 +658,8 @@ class RaftActor(Actor):
         if self._core is None:
             return (("role", "starting"),)
         facts = self._metrics.facts(self._core.status(), self._tick_seconds)
+        if self._core.wants_snapshot:
+            facts = (*facts, ("wants_snapshot", "true"))
         return tuple(sorted((*facts, *self._new_log.facts(self._core))))
 
     def metrics(self) -> tuple[Figure, ...]:

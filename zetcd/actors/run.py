@@ -17,10 +17,11 @@ import structlog
 import zmq
 
 from zetcd.actors.actor import Actor
-from zetcd.actors.apply.store_failures import store_failed
+from zetcd.actors.apply.store_failures import leave_report, store_failed
 from zetcd.config import Config, SupervisorConfig
-from zetcd.errors import ExitCode, ZetcdError, exit_code_of
+from zetcd.errors import ExitCode, WalCorruption, ZetcdError, exit_code_of
 from zetcd.messages.codec import UnionDecoder
+from zetcd.messages.damage import DamageFound, Part
 from zetcd.messages.node import ActorRole
 from zetcd.runtime.clock import Clock, SystemClock
 from zetcd.runtime.files.disk_errors import described
@@ -144,6 +145,8 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
         return actor.exit_code
     except ZetcdError as error:
         log.error("actor stopped", error=error.text, detail=str(error))
+        if isinstance(error, WalCorruption):
+            leave_report(config, DamageFound(Part.LOG, error.detail))
         return exit_code_of(error)
     except lmdb.Error as error:
         return store_failed(config, error)

@@ -33,6 +33,7 @@ from zetcd.keys.encryption import read_keys
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmRequest
 from zetcd.messages.codec import UnionDecoder
+from zetcd.messages.damage import CheckpointWanted
 from zetcd.messages.digest import DigestResult
 from zetcd.messages.node import (
     ActorGone,
@@ -78,6 +79,7 @@ _Inbox = (
     | DigestResult
     | ProposeRefused
     | LogSize
+    | CheckpointWanted
     | CheckpointMarked
     | SnapshotFetch
     | SnapshotRead
@@ -202,6 +204,8 @@ class SnapshotActor(Actor):
             self._space.disarm(message)
         elif isinstance(message, LogSize):
             self._checkpointer.log_size(message)
+        elif isinstance(message, CheckpointWanted):
+            self._checkpointer.wanted_by_peer = message.index
         elif isinstance(message, SnapshotFetch):
             self._transfer.fetch(message.offer, now)
         elif isinstance(message, CheckpointMarked):

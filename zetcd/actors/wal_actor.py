@@ -50,6 +50,7 @@ from zetcd.raft.membership import bootstrap_entries
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.gradual_removal import GradualFileSystem
 from zetcd.runtime.files.log_storage import (
+    LOCK_NAME,
     TAIL_BYTES,
     ZEROED_BYTES,
     LogOptions,
@@ -119,6 +120,8 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
             tail_bytes=min(config.raft.log_tail_bytes_max, TAIL_BYTES),
             unsafe_no_fsync=config.unsafe_no_fsync,
             zeroed_bytes=0 if config.unsafe_no_fsync else ZEROED_BYTES,
+            # Nothing ever changes that file, and a copy cannot keep this time.
+            place=lambda: Path(config.wal_dir, LOCK_NAME).stat().st_ctime_ns,
         ),
     )
     if storage.is_pristine and config.initial_cluster_state == "new" and config.identity is None:
@@ -379,6 +382,7 @@ class WalActor(Actor):
         self._next_log_size = now + _LOG_SIZE_SECONDS
         self._releaser.poll_archive(now)
         storage = self._storage
+        storage.check_files()
         if progress := self._format.step():
             self.mailbox.send(RAFT, progress)
         size = LogSize(

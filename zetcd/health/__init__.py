@@ -19,6 +19,7 @@ Files
     `forecast` says when a store will be full, `space` what to do about it, and `disarm` when NOSPACE goes off.
     `evidence` has the findings from what gateways and the supervisor have observed of writes and of the backup.
     `standby` says whether a standby follows its source.
+    `repairs` has those about damaged files.
     `downgrade` says whether a downgrade is ready. `service` fits the advised commands to how the members are run.
     `overview` is what the console shows beside the verdict: `timeline` keeps its last hour and finds the slow process,
     `events` says what happened, and `overview_text` writes it for people.

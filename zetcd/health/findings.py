@@ -7,6 +7,7 @@ from typing import Final
 
 from zetcd.health.downgrade import downgrade_findings
 from zetcd.health.evidence import backup_findings, failure_findings
+from zetcd.health.repairs import is_repairing, repair_findings
 from zetcd.health.replacement import refusal_to_replace
 from zetcd.health.roster import STALLED_SECONDS, Roster, foreign_of, obstacle_of
 from zetcd.health.service import READ_LOG, START
@@ -40,6 +41,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *_contradictions(roster),
         *_leadership(roster),
         *_alarms(roster),
+        *repair_findings(roster),
         *space_findings(roster),
         *failure_findings(roster),
         *(each for member in roster.members for each in _of_member(member, roster)),
@@ -159,7 +161,7 @@ def _alarms(roster: Roster) -> Iterator[Finding]:
     if corrupt:
         named = [each for each in roster.members if each.id in corrupt]
         text = f"The alarm CORRUPT is on{f' for {listed(named)}' if named else ''}."
-        step = Step('Follow "Damaged data" in docs/troubleshooting.md before you disarm it.')
+        step = Step('Follow "Members that differ" in docs/troubleshooting.md before you disarm it.')
         yield Finding("alarm-corrupt", Severity.CRITICAL, text, (step,), _ids(named))
 
 
@@ -176,7 +178,7 @@ def _of_member(member: MemberHealth, roster: Roster) -> Iterator[Finding]:
         yield _absent(member, roster)
     elif member.is_learner:
         yield _learner(member, roster)
-    elif member.state is not MemberState.OK:
+    elif member.state is not MemberState.OK and not is_repairing(member, roster):
         yield _not_counting(member, roster.reports.get(member.id))
 
 

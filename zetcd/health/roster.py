@@ -27,6 +27,8 @@ class Roster(NamedTuple):
     leader: MemberHealth | None
     #: None: there is no leader, or it has not reported as one.
     leader_report: MemberReport | None
+    #: Ids of the members whose last report said that they give up at the next damage.
+    at_damage_limit: tuple[str, ...] = ()
 
     @property
     def voters(self) -> list[MemberHealth]:
@@ -90,6 +92,7 @@ def roster_of(view: ClusterView) -> Roster:
         own,
         next((each for each in members if each.is_leader), None),
         lead,
+        tuple(f"{number:x}" for number in view.at_damage_limit),
     )
 
 

@@ -62,6 +62,8 @@ class Obstacle(Enum):
     #: The cluster is in a cutover, after which it may be a primary or a standby.
     HELD = 8
     STANDBY = 9
+    #: It repairs a damaged file, and other members can answer.
+    REPAIRING = 10
 
 
 class Need(Enum):
@@ -87,11 +89,21 @@ class Need(Enum):
     PRIMARY = 9
 
 
-_OF_STORE: Final = (Obstacle.CONTRADICTED, Obstacle.NOT_CAUGHT_UP, Obstacle.BEHIND)
+_OF_STORE: Final = (
+    Obstacle.CONTRADICTED,
+    Obstacle.REPAIRING,
+    Obstacle.NOT_CAUGHT_UP,
+    Obstacle.BEHIND,
+)
 #: The rule. The first obstacle that holds is the one that is named.
 _OBSTACLES: Final[Mapping[Need, tuple[Obstacle, ...]]] = {
     Need.STATUS: (Obstacle.STOPPING,),
-    Need.FORWARDING: (Obstacle.STOPPING, Obstacle.CONTRADICTED, Obstacle.LEARNER),
+    Need.FORWARDING: (
+        Obstacle.STOPPING,
+        Obstacle.CONTRADICTED,
+        Obstacle.REPAIRING,
+        Obstacle.LEARNER,
+    ),
     Need.LOCAL: (Obstacle.STOPPING, *_OF_STORE),
     Need.CURRENT: (Obstacle.STOPPING, *_OF_STORE, Obstacle.LEARNER),
     Need.CURRENT_AT_VOTER: (Obstacle.STOPPING, *_OF_STORE, Obstacle.LEARNER, Obstacle.NO_VOTE),
@@ -109,6 +121,8 @@ class ServingState:
         """Start before raft has spoken, and without a store."""
         self.info = LeaderInfo(0, 0, Role.FOLLOWER, serves_from=None)
         self.is_stopping = False
+        #: What the supervisor is repairing; empty = nothing.
+        self.repaired_part = ""
         #: The applied member table lists it as a voter; raft may hear of a promotion later.
         self.is_listed_as_voter = False
         #: Its log has had the cluster's data, and `needed_index` covers that.
@@ -135,6 +149,7 @@ class ServingState:
             )
         )
         standing.note_store(report.applied)
+        standing.repaired_part = report.condition.repair.part
         return standing
 
     def note_raft(self, info: LeaderInfo) -> None:
@@ -172,8 +187,9 @@ class ServingState:
             return self.store_index < self.needed_index
         if obstacle is Obstacle.NOT_CAUGHT_UP:
             return not self.has_caught_up
-        if obstacle is Obstacle.CONTRADICTED:
-            return bool(self.info.contradiction)
+        if obstacle is Obstacle.CONTRADICTED or obstacle is Obstacle.REPAIRING:
+            is_repair = obstacle is Obstacle.REPAIRING
+            return bool(self.repaired_part if is_repair else self.info.contradiction)
         if obstacle is Obstacle.LEARNER:
             return self.info.is_learner and not self.is_listed_as_voter
         if obstacle is Obstacle.NO_VOTE:
@@ -192,6 +208,7 @@ class ServingState:
         return {
             Obstacle.STOPPING: "the member is stopping",
             Obstacle.CONTRADICTED: f"this member serves no data: {self.info.contradiction}",
+            Obstacle.REPAIRING: f"this member repairs its {self.repaired_part}; ask another one",
             Obstacle.NOT_CAUGHT_UP: "this member has not caught up with its cluster yet",
             Obstacle.BEHIND: (
                 f"this member replays its log: it has applied {self.store_index} "

@@ -31,6 +31,8 @@ The map (sender → receiver: messages)
     gateway ↔ supervisor  TopQuery, GatewayTraffic; TopAnswer, TrafficQuery
     raft    → everybody   LeaderInfo
     everybody → supervisor  DamageFound
+    supervisor → raft, gateway  Repairing
+    raft    → snapshot    CheckpointWanted
     everybody ↔ supervisor  ActorReport, Drained; Shutdown, ActorGone
 
     `docs/internals/messages.md` says for each what order, durability and loss it promises.

@@ -1,4 +1,4 @@
-"""What is said about damaged files and their repair (`zetcd.repair`)."""
+"""What is said about damaged files and their repair (`zetcd.supervision.repair_policy`)."""
 
 from __future__ import annotations
 
@@ -27,3 +27,29 @@ class DamageFound(Message, frozen=True, tag=169):
     #: Of a store that differs from the majority's: checkpoints from this index on may have the same fault.
     #: None = they were verified when they were made.
     suspect_from: Index | None = None
+
+
+class Repairing(Message, frozen=True, tag=161):
+    """supervisor → raft, gateways: whether this member must leave leading and serving to the others."""
+
+    #: What is being repaired; None = nothing is, or there are no others.
+    part: Part | None
+
+
+class CheckpointWanted(Message, frozen=True, tag=162):
+    """raft → snapshot, at intervals: another member waits for a checkpoint at ``index`` or a later one."""
+
+    index: Index
+
+
+class RepairCondition(Message, frozen=True):
+    """A member's repairs, for the verdict. Parts are text, so that later versions can add some."""
+
+    #: What is being repaired; empty = nothing.
+    part: str = ""
+    #: It has no checkpoint to begin with.
+    wants_snapshot: bool = False
+    #: What was repaired in the last day, oldest first.
+    repaired: tuple[str, ...] = ()
+    #: It gives up at the next damage.
+    is_at_limit: bool = False

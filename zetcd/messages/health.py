@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import AlarmMember, Member
+from zetcd.messages.damage import RepairCondition
 from zetcd.scalars import Index, NodeID, Term
 
 
@@ -109,6 +110,7 @@ class NodeCondition(Message, frozen=True, tag=253):
     compared_time: int = 0
     #: None = it is no standby.
     standby: StandbyCondition | None = None
+    repair: RepairCondition = RepairCondition()
 
 
 class DowngradeProgress(Message, frozen=True, tag=199):
@@ -183,3 +185,5 @@ class ClusterView(Message, frozen=True, tag=254):
     reached: tuple[NodeID, ...] = ()
     #: The version that each member was last known to run.
     versions: tuple[tuple[NodeID, str], ...] = ()
+    #: Members whose last report said that they give up at the next damage.
+    at_damage_limit: tuple[NodeID, ...] = ()

@@ -340,6 +340,8 @@ class HeartbeatResp(Message, frozen=True, tag=138):
     counts_since: Index = 0
     #: The sender's ``leader-priority``; 0 while it could not take over quickly.
     priority: int = 0
+    #: The sender has its log, but no store: it needs a snapshot at this index or a later one; 0 = it does not.
+    wanted_snapshot: Index = 0
 
 
 class InstallSnapshot(Message, frozen=True, tag=139):

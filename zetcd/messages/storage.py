@@ -127,3 +127,5 @@ class ApplyState(Message, frozen=True, tag=157):
     applied_index: Index
     applied_term: Term
     conf_state: ConfState
+    #: It has found no whole checkpoint at this index or a later one; 0 = it has missed none.
+    missing_index: Index = 0

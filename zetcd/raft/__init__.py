@@ -52,6 +52,7 @@ Where to find what
     `recovery`     new logs that must not count yet    `log_hold`         the log kept for snapshots on their way
     `history`      which history a message belongs to; what happens when two meet
     `old_logs`     logs that others know to be outdated; `divergence`  committed entries that contradict the leader's
+    `refill`       a snapshot for a member that has its log, and no store
     `lone_member`  what leaves one member alone when the others are lost
     `fitness`      could this member lead, with its disk and its apply; `liveness`  do wal and apply answer
     `priority`     which of the fit members should lead

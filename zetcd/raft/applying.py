@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from zetcd.messages.raft import EntryType
 from zetcd.messages.storage import LogRead, StorageApply
-from zetcd.raft import membership
+from zetcd.raft import membership, refill
 from zetcd.raft.log_tail import entries_bytes, limit_bytes
 
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ class Applying:
     Invariant: ``bytes_total`` is the sum over ``sizes``, whose indexes ascend.
     """
 
-    __slots__ = ("bytes_total", "read", "read_low", "sizes", "snapshot_to_load")
+    __slots__ = ("bytes_total", "read", "read_low", "sizes", "snapshot_to_load", "wanted_snapshot")
 
     def __init__(self) -> None:
         """Start with nothing handed out."""
@@ -37,6 +37,8 @@ class Applying:
         self.read: LogReadResp | None = None
         #: Snapshot that apply has to become before it continues; None = none.
         self.snapshot_to_load: SnapshotMetadata | None = None
+        #: Apply gets nothing until a snapshot at this index or a later one is here (`refill`); 0 = it does.
+        self.wanted_snapshot: Index = 0
 
     def forget_batches(self) -> None:
         """Forget what was handed out: the apply that had it is gone."""
@@ -80,14 +82,16 @@ def take_storage_apply(r: Raft) -> tuple[StorageApply | None, SnapshotMetadata |
         return None, snapshot
     log = r.log
     log.applying = entries[-1].index
-    bytes_count = entries_bytes(entries)
-    r.applying.bytes_total += bytes_count
-    r.applying.sizes.append((log.applying, bytes_count))
     committed = log.committed
     for entry in entries:
         if entry.type == EntryType.CONF_CHANGE:
             membership.apply_change(r, entry)
             r.persistence.commit_wanted = entry.index
+    if r.applying.wanted_snapshot:
+        return None, snapshot
+    bytes_count = entries_bytes(entries)
+    r.applying.bytes_total += bytes_count
+    r.applying.sizes.append((log.applying, bytes_count))
     return StorageApply(tuple(entries), committed), snapshot
 
 
@@ -142,11 +146,17 @@ def resume(r: Raft, state: ApplyState) -> None:
     The membership is not taken back: what it contains (``conf_index``) is not applied to it twice.
     """
     log = r.log
+    handed = log.applying
     r.applying.forget_batches()
+    r.applying.wanted_snapshot = 0
     log.applied = state.applied_index
     log.applying = state.applied_index
     if state.applied_index < log.snapshot_index:
         # The entries it lacks are compacted, which happens only behind a snapshot.
         assert r.snapshot is not None, "the log is compacted without a snapshot"
-        r.applying.snapshot_to_load = r.snapshot
-        log.applying = r.snapshot.index
+        refill.load_or_ask(r, r.snapshot, state.missing_index)
+    elif state.applied_index > max(handed, r.conf_index):
+        # It has begun with a checkpoint that was fetched a moment ago, so some changes are never handed out.
+        r.conf_index = state.applied_index
+        r.open_changes = [index for index in r.open_changes if index > r.conf_index]
+        membership.switch_to(r, state.conf_state)

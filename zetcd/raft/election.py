@@ -24,6 +24,7 @@ from zetcd.raft import (
     proposal,
     quorum,
     recovery,
+    refill,
     replication,
 )
 from zetcd.raft.quorum import VoteResult
@@ -299,6 +300,7 @@ def _lead(r: Raft) -> None:
 def tick_leader_period(r: Raft) -> None:
     """Once every election timeout: check the quorum, repeat what was not answered, end transfers."""
     replication.offer_snapshots_again(r)
+    refill.offer(r)
     log_hold.review(r)
     old_logs.record_acknowledged(r)
     if r.options.check_quorum and not _hears_quorum(r):

@@ -131,6 +131,7 @@ def is_fit(r: Raft) -> bool:
     return (
         fitness.is_able
         and not r.life.is_mute
+        and not r.applying.wanted_snapshot
         and fitness.now >= fitness.unfit_until
         and fitness.lagging_ticks < r.options.election_ticks
     )
@@ -138,6 +139,8 @@ def is_fit(r: Raft) -> bool:
 
 def reason(r: Raft) -> str:
     """Return which measurement of the core speaks against this member; empty = none."""
+    if r.applying.wanted_snapshot:
+        return "it has no store, and waits for a snapshot"
     if r.fitness.now < r.fitness.unfit_until:
         return "too many writes wait for the log's disk"
     if r.fitness.lagging_ticks >= r.options.election_ticks:

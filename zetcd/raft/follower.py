@@ -6,7 +6,16 @@ from typing import TYPE_CHECKING
 
 from zetcd.messages.node import Role
 from zetcd.messages.raft import AppendResp, HeartbeatResp, SnapshotFailed
-from zetcd.raft import divergence, fitness, membership, old_logs, persistence, priority, recovery
+from zetcd.raft import (
+    divergence,
+    fitness,
+    membership,
+    old_logs,
+    persistence,
+    priority,
+    recovery,
+    refill,
+)
 
 if TYPE_CHECKING:
     from zetcd.messages.raft import Append, Heartbeat, InstallSnapshot, KnownLogs, SnapshotMetadata
@@ -105,6 +114,7 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
             agreed_index,
             log_id,
             priority=priority.offered(r),
+            wanted_snapshot=r.applying.wanted_snapshot,
         )
     )
 
@@ -114,7 +124,15 @@ def _answer_mutely(r: Raft, m: Heartbeat) -> None:
     if not m.admits_logs and not recovery.follow_without_admission(r, m):
         return
     answer = HeartbeatResp(
-        r.node_id, m.sender, r.term, 0, r.is_awaited, False, recovery.agreed_index(r), r.life.id
+        r.node_id,
+        m.sender,
+        r.term,
+        0,
+        r.is_awaited,
+        False,
+        recovery.agreed_index(r),
+        r.life.id,
+        wanted_snapshot=r.applying.wanted_snapshot,
     )
     r.messages.append(answer)
 
@@ -136,6 +154,8 @@ def handle_install_snapshot(r: Raft, m: InstallSnapshot) -> None:
     elif m.snapshot.index > log.committed:
         # The entries are here, so only the news that they are committed is new.
         log.commit_to(m.snapshot.index)
+    if refill.is_wanted(r, m.snapshot):
+        refill.load(r, m.snapshot)
     if not r.life.is_mute:
         persistence.send_accepted(r, AppendResp(r.node_id, m.sender, r.term, log.committed))
 

@@ -83,7 +83,7 @@ def count_since(r: Raft, index: Index) -> None:
     if not r.histories.stamp and not state.is_outdated:
         return
     r.old_logs.counts_since = index
-    if state.is_outdated:
+    if state.is_outdated and not r.old_logs.own_life.is_mute:
         r.life = r.persistence.handed_life = r.old_logs.own_life
     if state.counts_since != index or state.is_outdated:
         r.histories.state = replace(state, counts_since=index, is_outdated=False)

@@ -145,6 +145,8 @@ class RaftStart:
     applied_term: Term = 0
     #: The membership at ``applied_index``.
     conf_state: ConfState = field(default_factory=ConfState)
+    #: As in `ApplyState`.
+    missing_index: Index = 0
     #: Which log this is, and whether it may count.
     life: Life = field(default_factory=Life)
     #: Which history it belongs to.
@@ -164,6 +166,7 @@ class RaftStart:
             applied_index=apply.applied_index,
             applied_term=apply.applied_term,
             conf_state=apply.conf_state,
+            missing_index=apply.missing_index,
             life=wal.life,
             history=wal.history,
         )

@@ -76,6 +76,7 @@ class Progress:
         "silent_periods",
         "state",
         "steady_since",
+        "wanted_snapshot",
     )
 
     def __init__(self, *, next_index: Index, is_learner: bool, inflights: Inflights) -> None:
@@ -124,6 +125,8 @@ class Progress:
         self.log_read_low: Index = 0
         #: Index of the snapshot under way; 0 = none.
         self.pending_snapshot: Index = 0
+        #: As in its last `HeartbeatResp`.
+        self.wanted_snapshot: Index = 0
         #: The snapshot that was offered last.
         self.offered: SnapshotMetadata | None = None
         #: Entries above it are kept for the peer, which was sent a snapshot; 0 = none are.

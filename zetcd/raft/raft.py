@@ -42,6 +42,7 @@ from zetcd.raft import (
     proposal,
     read_only,
     recovery,
+    refill,
     replication,
 )
 from zetcd.raft.applying import Applying
@@ -198,7 +199,8 @@ class Raft:
     def _load_what_apply_lacks(self, start: RaftStart) -> None:
         """Begin with the snapshot, if the log does not reach back far enough for apply."""
         if start.applied_index < self.log.snapshot_index:
-            self.applying.snapshot_to_load = snapshot = start.snapshot
+            snapshot = start.snapshot
+            refill.load_or_ask(self, snapshot, start.missing_index)
             self.conf, self.conf_index = snapshot.conf_state, snapshot.index
 
     # --- views ----------------------------------------------------------------------------------

@@ -20,6 +20,7 @@ from zetcd.raft import (
     proposal,
     read_only,
     recovery,
+    refill,
     replication,
 )
 from zetcd.raft.raft import Raft, step, tick
@@ -163,7 +164,22 @@ class RawNode:
 
     def needs_snapshot(self, snapshot: SnapshotMetadata) -> bool:
         """Whether the bytes of ``snapshot`` must be at hand before its `InstallSnapshot` is stepped."""
-        return follower.needs_snapshot(self._raft, snapshot)
+        r = self._raft
+        return follower.needs_snapshot(r, snapshot) or refill.is_wanted(r, snapshot)
+
+    @property
+    def wants_snapshot(self) -> bool:
+        """Whether apply waits for a snapshot, though the log does not (`refill`)."""
+        return self._raft.applying.wanted_snapshot != 0
+
+    @property
+    def has_no_source(self) -> bool:
+        """Whether it waits for one in vain, because this member is the only voter."""
+        return refill.has_no_source(self._raft)
+
+    def checkpoint_due(self) -> Index:
+        """Return the index from which on a peer waits for a checkpoint of this leader; 0 = none does."""
+        return refill.checkpoint_due(self._raft)
 
     def report_snapshot(self, peer: NodeID, *, is_ok: bool) -> None:
         """Note how the transfer of a snapshot to ``peer`` ended."""

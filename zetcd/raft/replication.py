@@ -252,6 +252,7 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
     progress.recent_active = True
     progress.is_awaited = m.is_awaited
     progress.is_fit = m.is_fit
+    progress.wanted_snapshot = m.wanted_snapshot
     priority.note_answer(r, progress, m.priority)
     progress.is_probe_sent = False
     if progress.state is ProgressState.PROBE and progress.next_index <= m.agreed_index:

@@ -17,6 +17,7 @@ from zetcd.health.recent import Recent
 from zetcd.health.roster import roster_of
 from zetcd.health.verdict import Standby
 from zetcd.messages.cluster import AlarmAction, AlarmMember, AlarmRequest, AlarmType
+from zetcd.messages.damage import RepairCondition
 from zetcd.messages.health import ClusterView, NodeCondition, StoreSpace, WriteFailure
 from zetcd.messages.node import Figure
 from zetcd.messages.request_text import printable
@@ -64,6 +65,7 @@ class NodeHealth:
         self._compacts = bool(kept)
         self._gateway_failures = GatewayFailures()
         self._write_failures: tuple[WriteFailure, ...] = ()
+        self.repair = RepairCondition()
         self.archiver = ArchiverWatch(partial(read_summary, Path(config.wal_dir)))
         self.replicator = ReplicatorWatch()
 
@@ -105,6 +107,7 @@ class NodeHealth:
             traffic=traffic[1],
             compared_time=next((int(each.value) for each in samples if each.name == _COMPARED), 0),
             standby=self.replicator.condition(phase, now),
+            repair=self.repair,
         )
         self._view = (replace(view, own=replace(view.own, condition=condition)), now)
         return None if condition == view.own.condition else condition

@@ -38,6 +38,8 @@ from zetcd.membership import Found, Joining, are_same_places, names_in
 from zetcd.membership.joining import is_own_cluster
 from zetcd.messages.codec import decoder_of, encode
 from zetcd.name_lookup import NameLookups
+from zetcd.runtime.files.damaged_files import has_later_format
+from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.peers.member_query import ask_who_i_am, find_cluster
 from zetcd.runtime.peers.routes import PeerRoutes
 from zetcd.runtime.peers.tunnel import carry_in_thread
@@ -64,13 +66,18 @@ def identified(config: Config, stop: int, ask: Ask | None = None) -> Config | No
 
     Raises:
         CannotJoin: no running cluster takes this node in.
-        WalCorruption: the log does not say whose it is.
+        WalCorruption: a later release has written the log.
     """
     if _is_too_late_to_found(config):
         config = replace(config, initial_cluster_state="existing")
     if config.initial_cluster_state != "existing":
         return _founder(config, stop)
-    identity = log_identity(Path(config.wal_dir))
+    try:
+        identity = log_identity(Path(config.wal_dir))
+    except WalCorruption:
+        if has_later_format(OSFileSystem(), config.wal_dir):
+            raise
+        identity = None
     if identity is None:
         found = _ask_in_child(lambda: (ask or _ask)(config), stop)
         return None if found is None else _joined(config, found)
@@ -180,18 +187,20 @@ def log_identity(directory: Path) -> MemberIdentity | None:
     """Return whose log is in ``directory``; None: there is none.
 
     Raises:
-        WalCorruption: its first segment does not say so.
+        WalCorruption: no segment says so.
     """
     if not directory.is_dir():
         return None
     names = sorted(
         each.name for each in directory.iterdir() if parse_segment_name(each.name) is not None
     )
-    if not names:
-        return None
-    with (directory / names[0]).open("rb") as file:
-        header = decode_segment_header(file.read(SEGMENT_HEADER_BYTES), names[0])
-    return MemberIdentity(header.cluster_id, header.member_id)
+    for name in names:
+        with suppress(WalCorruption), (directory / name).open("rb") as file:
+            header = decode_segment_header(file.read(SEGMENT_HEADER_BYTES), name)
+            return MemberIdentity(header.cluster_id, header.member_id)
+    if names:
+        raise WalCorruption(f"no segment in {directory} has a header of a known format version")
+    return None
 
 
 def _ask(config: Config) -> Found:

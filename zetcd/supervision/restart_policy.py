@@ -154,6 +154,10 @@ class _Actor:
     is_ready: bool = False
     #: Times it has been started, minus one.
     restarts: int = -1
+    #: How many of those it had asked for, or a repair had.
+    planned_restarts: int = 0
+    #: It is being killed because it computes without end, or sleeps where it must not.
+    has_hung: bool = False
 
     @property
     def busy_seconds(self) -> float:
@@ -193,6 +197,7 @@ class RestartPolicy:
         self._kill: list[ActorKey] = []
         self._stop: Stop | None = None
         self._is_stopped = False
+        self._held: frozenset[ActorRole] = frozenset()
         #: The entry within which apply died last, and how often it did.
         self._failed_entry: Index = 0
         self._entry_failures = 0
@@ -231,6 +236,7 @@ class RestartPolicy:
         elif exit_code == ExitCode.RESTORE:
             # No failure: it starts again from a checkpoint.
             self._group_of[key].start_at = now
+            actor.planned_restarts += phase is not Phase.KILLED
         elif (key[0], exit_code) in _CAUSED_BY_FLOOD:
             self._restart_later(key, now)
         elif entry:
@@ -267,6 +273,8 @@ class RestartPolicy:
         for key, actor in self._actors.items():
             if actor.phase is Phase.RUNNING and (how := self._how_stuck(key, now)):
                 self._kill_actor(key, how)
+                seen = actor.last_seen
+                actor.has_hung = seen is None or not (seen.is_stopped or seen.waits_for_disk)
                 self._count_death(key, how, now, has_started=True)
             elif actor.phase is Phase.STARTING:
                 self._check_start(key, now)
@@ -305,6 +313,14 @@ class RestartPolicy:
             return config.password_silent_seconds_max
         return config.silent_seconds_max
 
+    def hold(self, roles: frozenset[ActorRole]) -> None:
+        """Kill the actors of these roles, and start none of them until a later call leaves them out."""
+        self._held = roles
+        for key, actor in self._actors.items():
+            if key[0] in roles and actor.phase in (Phase.STARTING, Phase.RUNNING):
+                self._kill_actor(key, "its files are being repaired")
+                actor.planned_restarts += 1
+
     def stop(self) -> None:
         """The member is to stop for another reason: start and kill nothing from now on."""
         self._is_stopped = True
@@ -338,10 +354,14 @@ class RestartPolicy:
             actor.heard_at = self._now
             actor.first_seen = actor.last_seen = None
             actor.restarts += 1
+            actor.has_hung = False
         return tuple(sorted(started))
 
     def _is_waiting(self, group: _Group) -> bool:
-        return all(self._actors[key].phase is Phase.WAITING for key in group.members)
+        return all(
+            self._actors[key].phase is Phase.WAITING and key[0] not in self._held
+            for key in group.members
+        )
 
     def _count_death(self, key: ActorKey, how: str, now: float, *, has_started: bool) -> None:
         """Give up if the group died too often, otherwise restart it after a pause."""
@@ -412,6 +432,14 @@ class RestartPolicy:
     def restarts(self, key: ActorKey) -> int:
         """Return how many times an actor has been started again."""
         return max(0, self._actors[key].restarts)
+
+    def failures(self, key: ActorKey) -> int:
+        """Return how many of those restarts were not planned."""
+        return max(0, self.restarts(key) - self._actors[key].planned_restarts)
+
+    def has_hung(self, key: ActorKey) -> bool:
+        """Say whether an actor was killed because it was stuck, though neither stopped nor waiting for a disk."""
+        return self._actors[key].has_hung
 
     def check(self) -> None:
         """Assert the invariants."""

@@ -19,7 +19,7 @@ import google_crc32c
 
 from zetcd.scalars import Index
 from zetcd.wal.record import EntriesRecord, Record, encode_record
-from zetcd.wal.segment import SEGMENT_HEADER_BYTES, SegmentHeader
+from zetcd.wal.segment import SECTOR_BYTES, SEGMENT_HEADER_BYTES, SegmentHeader
 
 #: Batches start at multiples of this and have such a length; also the length of a batch header.
 BATCH_ALIGNMENT_BYTES: Final = 64
@@ -33,7 +33,10 @@ END_MARK: Final = b"zetcdEND"
 TRAILER_BATCH_BYTES: Final = 128
 #: Longest batch: bounds what recovery reads at once, and keeps the length far from 32 bits.
 BATCH_BYTES_MAX: Final = 1 << 30
+#: The flags count from this bit on how many sectors of the batch hold nothing but zeros.
+ZERO_SECTORS_SHIFT: Final = 8
 
+_ZERO_SECTOR: Final = bytes(SECTOR_BYTES)
 _HEADER: Final = struct.Struct(">4sIQQQQIIII")
 _HEADER_END: Final = struct.Struct(">I4s")
 _PADDING: Final = tuple(bytes(count) for count in range(BATCH_ALIGNMENT_BYTES))
@@ -71,7 +74,7 @@ class BatchHeader(NamedTuple):
     #: Last index of the log after the batch.
     last_index: Index
     record_count: int
-    #: `BatchFlag`; version 0.1.0 wrote 0 and does not look at it.
+    #: `BatchFlag`, and a count from `ZERO_SECTORS_SHIFT` on; version 0.1.0 wrote 0 and does not look at it.
     flags: int
     #: Chain before and after this batch.
     previous_chain: int
@@ -147,6 +150,10 @@ def encode_batch(draft: BatchDraft, cursor: Cursor, *, last_index: Index, flags:
     ``last_index`` is that of the log after this batch.
     """
     first_index = min((r.first_index for r in draft.records if type(r) is EntriesRecord), default=0)
+    if _ZERO_SECTOR in draft.body:
+        flags |= (
+            zero_sectors(draft.body, cursor.offset + BATCH_ALIGNMENT_BYTES) << ZERO_SECTORS_SHIFT
+        )
     header = BatchHeader(
         length=draft.length,
         sequence=cursor.sequence,
@@ -159,6 +166,12 @@ def encode_batch(draft: BatchDraft, cursor: Cursor, *, last_index: Index, flags:
         chain=google_crc32c.extend(cursor.chain, draft.body),
     )
     return Batch(header, draft.body)
+
+
+def zero_sectors(content: bytes, offset: int) -> int:
+    """Return how many whole sectors are all zero in ``content``, which lies at ``offset`` of its file."""
+    starts = range(-offset % SECTOR_BYTES, len(content), SECTOR_BYTES)
+    return sum([content.startswith(_ZERO_SECTOR, start) for start in starts])
 
 
 def batch_bytes(batch: Batch, seed: int) -> bytes:

@@ -3,6 +3,7 @@
 Only the last batch may wait for its fdatasync, and what a lost sector leaves behind is zeros,
 because segments start out as zeros and every cut restores them. Hence a torn write has both marks:
 nothing valid comes after it, and at least one of its sectors (or its end) is missing, that is zero.
+Sectors of zeros that a client has stored are counted in the header, and do not look missing.
 A batch that is damaged and has all its sectors was written completely and changed later:
 corruption. It may have been acknowledged, so it is never cut.
 """
@@ -10,19 +11,19 @@ corruption. It may have been acknowledged, so it is never cut.
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from zetcd.wal.batch import (
     BATCH_ALIGNMENT_BYTES,
     BATCH_MAGIC,
+    ZERO_SECTORS_SHIFT,
     BatchHeader,
     Cursor,
     continuation_error,
     decode_batch_header,
+    zero_sectors,
 )
-from zetcd.wal.segment import SECTOR_BYTES, SegmentHeader
-
-_ZERO_SECTOR: Final = bytes(SECTOR_BYTES)
+from zetcd.wal.segment import SegmentHeader
 
 
 class Tail(IntEnum):
@@ -72,7 +73,7 @@ def classify_tail(rest: bytes, cursor: Cursor, segment: SegmentHeader, seed: int
     if reason:
         return TailVerdict(Tail.CORRUPT, reason)
     reach = rest[: header.length].ljust(header.length, b"\0")
-    if _is_sector_missing(reach, cursor.offset):
+    if _is_sector_missing(reach, header):
         return TailVerdict(
             Tail.TORN, f"batch {header.sequence} was not written completely", dirty_bytes
         )
@@ -120,15 +121,7 @@ def _is_later(header: BatchHeader, cursor: Cursor, position: int) -> bool:
     return header.offset == cursor.offset + position and header.sequence > cursor.sequence
 
 
-def _is_sector_missing(batch: bytes, offset: int) -> bool:
-    """Say whether the end of ``batch`` or the part of it in any sector of the disk is all zero."""
-    if batch[-1] == 0:
-        return True
-    position = 0
-    while position < len(batch):
-        end = min(position + SECTOR_BYTES - (offset + position) % SECTOR_BYTES, len(batch))
-        part = batch[position:end]
-        if part == _ZERO_SECTOR[: len(part)]:
-            return True
-        position = end
-    return False
+def _is_sector_missing(batch: bytes, header: BatchHeader) -> bool:
+    """Say whether the end of ``batch`` is zero, or more of its sectors are than were written so."""
+    written = header.flags >> ZERO_SECTORS_SHIFT
+    return batch[-1] == 0 or zero_sectors(batch, header.offset) > written

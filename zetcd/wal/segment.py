@@ -127,6 +127,21 @@ def decode_segment_header(sector: bytes, name: str) -> SegmentHeader:
     return header
 
 
+def is_of_later_release(sector: bytes) -> bool:
+    """Return whether a segment header has a format version that is not known, and no known one with damage."""
+    sector = sector.ljust(SEGMENT_HEADER_BYTES, b"\0")
+    magic, version, *fields = _FIELDS.unpack_from(sector)
+    if magic != MAGIC or version <= FORMAT_VERSIONS[-1]:
+        return False
+    (crc,) = _CRC.unpack_from(sector, _FIELDS.size)
+    end = _FIELDS.size + _CRC.size
+    for known in FORMAT_VERSIONS:
+        behind = sector[end : end + (known == CLUSTER_FORMAT_VERSION)]
+        if crc == google_crc32c.value(_FIELDS.pack(magic, known, *fields) + behind):
+            return False
+    return True
+
+
 def segment_name(number: int, first_index: Index) -> str:
     """Return the file name of a segment; names sort in log order."""
     return f"{number:08d}-{first_index:016x}.wal"

@@ -6,7 +6,6 @@ and recovered each time. What recovery returns is compared with what was there b
 
 from __future__ import annotations
 
-import os
 import random
 import re
 import shutil
@@ -23,7 +22,7 @@ from tests.robustness.checkers.hygiene import SECRET
 from tests.robustness.checkers.replay import check_replay
 from tests.robustness.faults.fault import Fault, Stage
 from zetcd.config import Config
-from zetcd.errors import ExitCode, WalCorruption
+from zetcd.errors import WalCorruption
 from zetcd.messages.raft import LogEntry
 from zetcd.mvcc.hash import HashKV
 from zetcd.runtime.files.durable import OSFileSystem
@@ -210,7 +209,7 @@ class FlippedBits(_LogFault):
     name = "log: flipped bits"
 
     def __init__(self) -> None:
-        self.expected_log = ("WalCorruption", "CORRUPTION", "Traceback (most")
+        self.expected_log = ("WalCorruption", "CORRUPTION", "damage found", "Traceback (most")
 
     def damage(self, copy: _LogCopy, stage: Stage) -> Iterator[str]:
         low, high = SEGMENT_HEADER_BYTES, copy.end
@@ -231,18 +230,16 @@ class FlippedBits(_LogFault):
         self._start_damaged(stage, node)
 
     def _start_damaged(self, stage: Stage, node: ArenaNode) -> None:
-        """A real member refuses to start with a damaged log, and starts with the mended one."""
+        """A real member replaces its damaged log by itself."""
         path = min(Path(node.config.wal_dir).glob("*.wal"))
         content = path.read_bytes()
         position = stage.rng.randrange(SEGMENT_HEADER_BYTES, SEGMENT_HEADER_BYTES + 2000)
         path.write_bytes(_flipped(content, position, 3))
-        code, said = node.run_refused()
-        stage.expect(code == ExitCode.CORRUPTION, f"started with {code} on a damaged log: {said}")
-        stage.expect("re-join" in said, "the refusal does not say how to re-join")
-        path.write_bytes(content)
-        os.sync()
         for each in stage.arena.nodes:
             each.start()
+        stage.expect(
+            stage.wait(lambda: "damage repaired" in node.log()), "the log was not replaced"
+        )
         stage.arena.wait_serving()
 
 

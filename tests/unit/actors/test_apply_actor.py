@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import signal
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -17,7 +16,7 @@ from tests.unit.actors.pressured_clock import PressuredClock
 from zetcd.actors import apply_actor
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL
 from zetcd.actors.apply.members import own_member
-from zetcd.actors.apply.store_failures import note_death, store_failed
+from zetcd.actors.apply.store_failures import distrust_store, store_failed
 from zetcd.actors.apply_actor import ApplyActor
 from zetcd.actors.run import ActorSetting
 from zetcd.apply import Applier, ApplierOptions
@@ -567,7 +566,7 @@ def test_a_full_map_is_larger_after_a_restart(idle: MemoryNode) -> None:
 
 def test_apply_begins_anew_when_a_reader_died_of_the_store(idle: MemoryNode) -> None:
     alone = Alone(idle)
-    note_death(idle.config, GATEWAY.role, -signal.SIGBUS)
+    distrust_store(idle.config)
     assert alone.supervisor.send(APPLY, ActorGone(GATEWAY.role, 0, 1))
     alone.actor.turn()
     assert (alone.actor.is_running, alone.actor.exit_code) == (False, ExitCode.RESTORE)

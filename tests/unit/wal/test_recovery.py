@@ -96,3 +96,13 @@ def test_an_intact_header_that_does_not_continue_the_log_is_corruption() -> None
     tail, reason = classified(encoded, START._replace(chain=1))
     assert tail is Tail.CORRUPT
     assert "does not continue" in reason
+
+
+def test_stored_zeros_do_not_make_a_flipped_bit_look_torn() -> None:
+    entries = (LogEntry(EntryType.NORMAL, 1, 1, bytes(2000) + b"d" * 2000),)
+    batch = encode_batch(draft_batch(list(entries_records(entries))), START, last_index=1)
+    encoded = bytearray(batch_bytes(batch, SEED))
+    encoded[3000] ^= 1
+    assert classified(encoded)[0] is Tail.CORRUPT
+    encoded[3072:3584] = bytes(512)
+    assert classified(encoded)[0] is Tail.TORN

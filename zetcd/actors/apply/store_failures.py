@@ -1,29 +1,23 @@
-"""What becomes of a store that fails: the next apply does not believe a damaged file.
+"""What an actor does that ends because of its files: it says so, and the supervisor repairs them.
 
-Log and checkpoints have everything that the file has, so a member with a damaged one recovers.
+A message might be lost with its process, so the report is a file in the runtime directory.
 """
 
 from __future__ import annotations
 
-import signal
+import os
+from contextlib import suppress
 from pathlib import Path
-from typing import Final
 
 import lmdb
 import structlog
 
 from zetcd.config import Config
 from zetcd.errors import ExitCode
-from zetcd.messages.node import ActorRole
+from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
+from zetcd.messages.damage import DamageFound, Part
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.failures import disk_failure, is_damage
-
-#: The actors that have no part of the store in memory.
-_WITHOUT_STORE: Final = frozenset(
-    {ActorRole.RAFT, ActorRole.WAL, ActorRole.PEER_TLS, ActorRole.PASSWORD, ActorRole.AUDIT}
-)
-#: How processes die of pages that are not there, or hold something else.
-_SIGNALS: Final = frozenset({signal.SIGBUS, signal.SIGSEGV, signal.SIGABRT})
 
 
 def store_failed(config: Config, error: lmdb.Error) -> ExitCode:
@@ -35,28 +29,39 @@ def store_failed(config: Config, error: lmdb.Error) -> ExitCode:
         return failure.exit_code
     log.error("actor stopped: the store must be opened again", error=str(error))
     if is_damage(error):
-        distrust_store(config, str(error))
+        leave_report(config, DamageFound(Part.STORE, str(error)))
     return ExitCode.FAILED
 
 
-def note_death(config: Config, role: ActorRole, exit_code: int) -> None:
-    """Distrust the store if an actor died as processes do that read a damaged file."""
-    if (role, -exit_code) == (ActorRole.GATEWAY, signal.SIGABRT):
-        # A native client can make libzmq do that, and must not cost the member its store each time.
-        return
-    if -exit_code in _SIGNALS and role not in _WITHOUT_STORE:
-        distrust_store(config, f"{role.name.lower()} died of {signal.Signals(-exit_code).name}")
+def leave_report(config: Config, damage: DamageFound) -> None:
+    """Leave a report for the supervisor, which reads it when this process has ended."""
+    with suppress(OSError):
+        _report_path(config, os.getpid()).write_bytes(encode(damage))
 
 
-def distrust_store(config: Config, reason: str) -> None:
+def take_report(config: Config, pid: int) -> DamageFound | None:
+    """Return and remove what the process ``pid`` has left; None = nothing."""
+    path = _report_path(config, pid)
+    try:
+        content = path.read_bytes()
+        path.unlink()
+        return decoder_of(DamageFound).decode(content)
+    except (OSError, *DECODE_ERRORS):
+        return None
+
+
+def _report_path(config: Config, pid: int) -> Path:
+    return Path(config.runtime_dir) / f"damage-{config.start_id:x}-{pid}"
+
+
+def distrust_store(config: Config) -> None:
     """Let the next apply rebuild the store from checkpoint and log."""
-    log = structlog.get_logger()
     try:
         lmdb_trust.distrust(Path(config.store_dir()))
+    except FileNotFoundError:
+        # It was removed: there is nothing left to distrust.
+        return
     except OSError as error:
-        log.error("the store may be damaged, and could not be marked as damaged", error=str(error))
-    else:
-        log.error(
-            "the store may be damaged: it will be rebuilt from a checkpoint and the log",
-            reason=reason,
+        structlog.get_logger().error(
+            "the store may be damaged, and could not be marked as damaged", error=str(error)
         )

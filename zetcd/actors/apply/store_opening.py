@@ -3,7 +3,8 @@
     LMDB file trusted?      yes: use it as it is; it says itself how far it is
                             no:  newest checkpoint whose digest is right, an older one if that is
                                  damaged, else an empty store; the log is replayed from there
-    checkpoint demanded?    one at the demanded index or above, or the member refuses to start
+    checkpoint demanded?    one at the demanded index or above, or else the best there is, and raft
+                            asks the leader for one (`zetcd.raft.refill`)
 
 A checkpoint may be newer than the local log. That is the same as an apply that was ahead of the log when
 the process ended: the missing entries come from the leader, and those applied already are skipped.
@@ -12,6 +13,7 @@ the process ended: the missing entries come from the leader, and those applied a
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Protocol, TypeVar
 
@@ -20,8 +22,9 @@ import structlog
 from zetcd.actors.apply.store_encryption import missing_for_rebuild
 from zetcd.apply import Identity, adopt
 from zetcd.config import Config
-from zetcd.errors import CorruptCheckpoint, DataDirMismatch, NothingToRestore
+from zetcd.errors import CorruptCheckpoint, DataDirMismatch
 from zetcd.keys.encryption import NO_KEYS, EncryptionKeys
+from zetcd.messages.damage import DamageFound, Part
 from zetcd.mvcc.backend import Backend
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
@@ -42,11 +45,22 @@ class OpenTables(Backend, Protocol):
 _Tables = TypeVar("_Tables", bound=OpenTables)
 
 
-def open_store(config: Config, keys: EncryptionKeys | None = None) -> LmdbBackend:
+@dataclass(slots=True)
+class Shortfall:
+    """What was not there when a store was opened."""
+
+    #: For the supervisor.
+    damaged: list[DamageFound] = field(default_factory=list)
+    #: For raft, as in `ApplyState`.
+    missing_index: Index = 0
+
+
+def open_store(
+    config: Config, keys: EncryptionKeys | None = None, shortfall: Shortfall | None = None
+) -> LmdbBackend:
     """Open the store for writing; nobody else may write it.
 
     Raises:
-        NothingToRestore: a checkpoint is needed, and there is none that is whole.
         MissingEncryptionKey: ``keys`` do not decrypt it, or what it would be made from again.
         lmdb.Error: LMDB could not open the file.
     """
@@ -57,7 +71,7 @@ def open_store(config: Config, keys: EncryptionKeys | None = None) -> LmdbBacken
     files = OSFileSystem()
     files.make_directory(config.store_dir())
     here = lmdb_trust.witness(Path(config.store_dir()))
-    backend = open_tables_of(config, files, here, open_tables)
+    backend = open_tables_of(config, files, here, open_tables, shortfall)
     lmdb_trust.add_sentinel(Path(config.store_dir()))
     names = CheckpointFiles(files, config.snapshot_dir(), config.cluster_id()).names()
     if error := missing_for_rebuild(backend, keys or NO_KEYS, names[-1].index if names else 0):
@@ -73,18 +87,21 @@ def open_store(config: Config, keys: EncryptionKeys | None = None) -> LmdbBacken
 
 
 def open_tables_of(
-    config: Config, files: FileSystem, here: str, open_tables: Callable[[Path], _Tables]
+    config: Config,
+    files: FileSystem,
+    here: str,
+    open_tables: Callable[[Path], _Tables],
+    shortfall: Shortfall | None = None,
 ) -> _Tables:
-    """Bring the store's file into the state that may be believed, and open it with ``open_tables``.
-
-    Raises:
-        NothingToRestore: a checkpoint is needed, and there is none that is whole.
-    """
+    """Bring the store's file into the state that may be believed, and open it with ``open_tables``."""
+    found = shortfall or Shortfall()
     directory = Path(config.store_dir())
     restored: list[CheckpointName] = []
 
     def restore(target: Path, least_index: Index) -> None:
-        name = restore_checkpoint(config, files, target, least_index)
+        name = restore_checkpoint(config, files, target, found.damaged)
+        if name is None or name.index < least_index:
+            found.missing_index = least_index
         if name is None:
             return
         restored.append(name)
@@ -107,33 +124,31 @@ def open_tables_of(
 
 
 def restore_checkpoint(
-    config: Config, filesystem: FileSystem, directory: Path, least_index: Index
+    config: Config, filesystem: FileSystem, directory: Path, damaged: list[DamageFound]
 ) -> CheckpointName | None:
-    """Put the newest whole checkpoint into an empty store directory.
+    """Put the newest whole checkpoint into an empty store directory, and add those passed over to ``damaged``.
 
     Returns:
-        Its name; None if there is none and none is needed (``least_index`` is 0).
+        Its name; None if there is none.
 
     Raises:
-        NothingToRestore: none at ``least_index`` or above is whole.
         DataDirMismatch: the newest one belongs to another history.
     """
-    log = structlog.get_logger()
     files = CheckpointFiles(filesystem, config.snapshot_dir(), config.cluster_id())
-    names = [name for name in files.names() if name.index >= least_index]
-    for name in reversed(names):
+    for name in reversed(files.names()):
         try:
             _refuse_foreign(config, files, name)
             files.restore(name, str(directory))
         except CorruptCheckpoint as error:
-            log.error("a checkpoint is damaged", checkpoint=str(name), error=str(error))
+            structlog.get_logger().error(
+                "a checkpoint is damaged", checkpoint=str(name), error=str(error)
+            )
+            damaged.append(DamageFound(Part.CHECKPOINT, str(error), str(name)))
         except FileNotFoundError:
             # A newer one has taken its place.
             continue
         else:
             return name
-    if least_index:
-        raise NothingToRestore(_how_to_rejoin(config, least_index, len(names)))
     return None
 
 
@@ -146,17 +161,3 @@ def _refuse_foreign(config: Config, files: CheckpointFiles, name: CheckpointName
             f"the checkpoint {files.path(str(name))} belongs to the history {theirs:016x}, but the log in "
             f"{config.wal_dir} to {own.id:016x}. Move the checkpoint out of that directory"
         )
-
-
-def _how_to_rejoin(config: Config, least_index: Index, damaged_count: int) -> str:
-    found = (
-        f"of the checkpoints there, {damaged_count} are damaged"
-        if damaged_count
-        else "there is none"
-    )
-    return (
-        f"the log begins after index {least_index}, so a checkpoint of that index or a later one is needed "
-        f"in {config.snapshot_dir()}, but {found}. This member cannot continue. To re-join: remove member "
-        f"{config.member_id():x} from the cluster, move its data directory away, and add the member "
-        f"again with an empty data directory"
-    )

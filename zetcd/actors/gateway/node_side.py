@@ -47,6 +47,7 @@ from zetcd.keys.encryption import read_keys
 from zetcd.membership import is_started
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder, encode
+from zetcd.messages.damage import Repairing
 from zetcd.messages.node import (
     ActorGone,
     ApplyBusy,
@@ -90,6 +91,7 @@ _Inbox = (
     | Shutdown
     | ActorGone
     | LeaderInfo
+    | Repairing
     | MemberTable
     | RoleChanged
     | AuthChanged
@@ -302,6 +304,9 @@ class GatewayActor(Actor, Generic[G]):
         if type(message) is LeaderInfo:
             self._on_leader_info(message, now)
             return
+        if type(message) is Repairing:
+            self._on_repairing(message)
+            return
         if type(message) is TrafficQuery:
             if self._traffic_report is None:
                 self._traffic_report = report_of(self._core, message.flows_max, now)
@@ -332,6 +337,15 @@ class GatewayActor(Actor, Generic[G]):
         self.follow_role()
         if record.phase is Phase.HELD:
             self.mailbox.send(APPLY, HoldConfirmed(record.attempt))
+
+    def _on_repairing(self, repairing: Repairing) -> None:
+        service = self._core.service
+        service.standing.repaired_part = repairing.part or ""
+        service.gate.changed()
+        if repairing.part and not self._is_published:
+            # Its store may know no members for a long time, and clients would wait for their refusal.
+            self._is_published = True
+            self.admit_clients()
 
     def _on_members(self, table: MemberTable, now: float) -> None:
         keys = self._core.service.encryption_keys

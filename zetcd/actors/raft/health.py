@@ -54,6 +54,7 @@ class HealthExchange:
         self._downgrade = DowngradeProgress(0, "")
         #: The newest report of each member, and when it came.
         self._reports: dict[NodeID, tuple[MemberReport, float]] = {}
+        self._at_damage_limit: set[NodeID] = set()
         self._next_report = 0.0
         self._committed = Recent(_BEHIND_SECONDS)
         #: The commit index, and when it last moved or nothing waited for it.
@@ -82,6 +83,9 @@ class HealthExchange:
         """Take the report of another member."""
         if any(each.id == report.id for each in self._peers.table.members()):
             self._reports[report.id] = (report, now)
+            self._at_damage_limit.discard(report.id)
+            if report.condition.repair.is_at_limit:
+                self._at_damage_limit.add(report.id)
 
     def changed(self, info: LeaderInfo) -> None:
         """Report at the next tick: the leader, the members or what this member may serve have changed."""
@@ -124,6 +128,7 @@ class HealthExchange:
             tuple(report for report, _ in self._reports.values() if report.id not in foreign),
             tuple(sorted({*heard, *connected}.difference(foreign))),
             tuple((each.id, each.release) for each in table.versions),
+            at_damage_limit=tuple(sorted(self._at_damage_limit)),
         )
 
     def _foreign(self, core: RawNode) -> dict[NodeID, str]:

@@ -12,6 +12,7 @@ import structlog
 
 from zetcd.actors.actor import APPLY, WAL
 from zetcd.config import Config
+from zetcd.messages.damage import Repairing
 from zetcd.messages.storage import LivenessAnswer, LivenessQuery
 from zetcd.raft.liveness import Liveness
 from zetcd.raft.raw_node import RawNode
@@ -37,6 +38,11 @@ class LivenessCheck:
         self.wal_pid = 0
         self._apply_pid = 0
         self._was_fit = True
+        self._repair = ""
+
+    def set_repairing(self, repairing: Repairing) -> None:
+        """Take the supervisor's word on a repair."""
+        self._repair = f"it repairs its {repairing.part}" if repairing.part else ""
 
     def answered(self, sender: Address, answer: LivenessAnswer) -> None:
         """Take the answer of wal or apply."""
@@ -54,7 +60,9 @@ class LivenessCheck:
             self._mailbox.send(WAL, LivenessQuery())
         if questions.apply:
             self._mailbox.send(APPLY, LivenessQuery())
-        reason = self._liveness.unfit_reason(self._is_wal_stopped, self._is_apply_busy)
+        reason = self._repair or self._liveness.unfit_reason(
+            self._is_wal_stopped, self._is_apply_busy
+        )
         core.set_fit(is_fit=not reason)
         if preferred := core.take_preferred():
             self._log.info("handing over to a higher leader-priority", to=f"{preferred:016x}")

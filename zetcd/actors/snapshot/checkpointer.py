@@ -96,6 +96,8 @@ class Checkpointer:
         self._log_size: LogSize | None = None
         #: `LogSize.checkpoint_floor`.
         self._floor: Index = 0
+        #: `CheckpointWanted.index`.
+        self.wanted_by_peer: Index = 0
         self._applied_index: Index = 0
         self._draft: CheckpointDraft | None = None
         self._draft_began = 0.0
@@ -203,7 +205,7 @@ class Checkpointer:
         )
         is_wanted = any(
             index < each <= self._applied_index
-            for each in (wanted_checkpoint(self._wal_dir), self._floor)
+            for each in (wanted_checkpoint(self._wal_dir), self._floor, self.wanted_by_peer)
         )
         if is_wanted or is_due(growth, self._options):
             self._begin(store, now)

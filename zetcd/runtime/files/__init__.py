@@ -4,6 +4,7 @@ How it works
     `durable` makes all system calls for data that must survive a loss of power.
     `log_storage` writes the log, `log_scan` and `log_reader` read it.
     `history_file` says which history the log belongs to.
+    `synced_end` notes how far it has been durable, and `damaged_files` moves damaged files aside.
     `log_tail` reads it beside a running member, and `archive_hold` keeps it until it is archived.
     `checkpoints` and `incoming_checkpoint` keep copies of the store. `runtime_directory` holds the actors' sockets;
     `given_directories` checks existing directories, and `etcd_files` recognises the files of an etcd.

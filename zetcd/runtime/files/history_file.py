@@ -2,6 +2,7 @@
 
 It is a file of its own because versions 0.1.0 and 0.2.0 leave it alone: a roll-back neither refuses nor loses it.
 It names the log id, so it says nothing about another log that an old version began in the same directory.
+It holds promises that no other member could give back, so there is a copy, which is read if it is damaged or missing.
 """
 
 from __future__ import annotations
@@ -18,6 +19,8 @@ from zetcd.runtime.files.durable import FileSystem
 
 HISTORY_NAME: Final = "history"
 HISTORY_DRAFT_NAME: Final = "history.tmp"
+_COPY_NAME: Final = "history.copy"
+_NAMES: Final = (HISTORY_NAME, _COPY_NAME)
 _MAGIC: Final = b"zetcdHI1"
 _CRC_BYTES: Final = 4
 _BYTES_MAX: Final = 1 << 16
@@ -46,19 +49,24 @@ def read_history_state(filesystem: FileSystem, directory: str, log_id: int) -> H
 def read_history_file(filesystem: FileSystem, directory: str) -> tuple[int, HistoryState]:
     """Return the log id and what is stored for it; raises as `read_history`."""
     path = f"{directory}/{HISTORY_NAME}"
+    content = _content(filesystem, path)
+    if not _is_whole(content):
+        copy = _content(filesystem, f"{directory}/{_COPY_NAME}")
+        if content is None and copy is None:
+            return 0, HistoryState()
+        content = copy
+    if content is None or not _is_whole(content):
+        raise WalCorruption(f"{path} fails its checksum or is missing, and so is its copy")
     try:
-        file = filesystem.open(path, is_read_only=True)
-    except FileNotFoundError:
-        return 0, HistoryState()
-    with closing(file):
-        content = file.pread(_BYTES_MAX, 0)
-    body = content[len(_MAGIC) : -_CRC_BYTES]
-    if content != _framed(body):
-        raise WalCorruption(f"{path} fails its checksum")
-    try:
-        return _decode(body)
+        return _decode(content[len(_MAGIC) : -_CRC_BYTES])
     except DECODE_ERRORS as error:
         raise WalCorruption(f"{path} does not decode: {error}") from None
+
+
+def has_equal_copies(filesystem: FileSystem, directory: str) -> bool:
+    """Return whether the file and its copy are the same; if not, both should be written again."""
+    first, second = (_content(filesystem, f"{directory}/{name}") for name in _NAMES)
+    return first == second
 
 
 def write_history_state(
@@ -69,23 +77,38 @@ def write_history_state(
     *,
     is_synced: bool = True,
 ) -> None:
-    """Replace the file: after a crash it is the old one or the new one."""
+    """Replace the file and its copy: after a crash each is the old one or the new one."""
     draft = f"{directory}/{HISTORY_DRAFT_NAME}"
     if HISTORY_DRAFT_NAME in filesystem.list_names(directory):
         filesystem.unlink(draft)
-    with closing(filesystem.open(draft, is_new=True)) as file:
-        file.pwrite(_framed(encode((log_id, state))), 0)
-        if is_synced:
-            file.fdatasync()
-    filesystem.rename(draft, f"{directory}/{HISTORY_NAME}")
+    for name in _NAMES:
+        with closing(filesystem.open(draft, is_new=True)) as file:
+            file.pwrite(_framed(encode((log_id, state))), 0)
+            if is_synced:
+                file.fdatasync()
+        filesystem.rename(draft, f"{directory}/{name}")
     if is_synced:
         filesystem.sync_directory(directory)
 
 
 def remove_history(filesystem: FileSystem, directory: str) -> None:
     """Remove what an earlier log has left."""
-    if HISTORY_NAME in filesystem.list_names(directory):
-        filesystem.unlink(f"{directory}/{HISTORY_NAME}")
+    for name in filesystem.list_names(directory):
+        if name in _NAMES:
+            filesystem.unlink(f"{directory}/{name}")
+
+
+def _content(filesystem: FileSystem, path: str) -> bytes | None:
+    try:
+        file = filesystem.open(path, is_read_only=True)
+    except FileNotFoundError:
+        return None
+    with closing(file):
+        return file.pread(_BYTES_MAX, 0)
+
+
+def _is_whole(content: bytes | None) -> bool:
+    return content is not None and content == _framed(content[len(_MAGIC) : -_CRC_BYTES])
 
 
 def _framed(body: bytes) -> bytes:

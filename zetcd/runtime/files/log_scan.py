@@ -70,9 +70,8 @@ def segment_names(filesystem: FileSystem, directory: str) -> list[str]:
 def corruption(where: str, reason: str, member_id: NodeID) -> WalCorruption:
     """Return the error that says where the log is damaged and how the member gets back."""
     return WalCorruption(
-        f"{where}: {reason}. Nothing was changed. This member must not continue with this log. "
-        f"To re-join: remove member {member_id:x} from the cluster, move its data directory away, "
-        f"and add the member again with an empty data directory"
+        f"{where}: {reason}. Member {member_id:x} must not continue with this log. "
+        "If other members serve, it re-joins by itself with a new one"
     )
 
 

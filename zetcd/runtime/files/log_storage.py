@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import pairwise, takewhile
 from typing import Final, NoReturn
@@ -22,7 +23,13 @@ from zetcd.messages.raft import HardState, HistoryState, Life, LogEntry, Snapsho
 from zetcd.messages.storage import StorageAppend, WalState
 from zetcd.runtime.files.disk_errors import described
 from zetcd.runtime.files.durable import File, FileSystem
-from zetcd.runtime.files.history_file import read_history_state, remove_history, write_history_state
+from zetcd.runtime.files.history_file import (
+    has_equal_copies,
+    read_history_file,
+    read_history_state,
+    remove_history,
+    write_history_state,
+)
 from zetcd.runtime.files.log_reader import LogReader, Segment
 from zetcd.runtime.files.log_scan import (
     PREPARED_NAME,
@@ -31,7 +38,9 @@ from zetcd.runtime.files.log_scan import (
     LogScan,
     SegmentBegin,
     SegmentEnd,
+    corruption,
 )
+from zetcd.runtime.files.synced_end import SyncedEnd
 from zetcd.scalars import Index, NodeID, Term
 from zetcd.wal.batch import (
     BATCH_BYTES_MAX,
@@ -80,6 +89,9 @@ class LogOptions:
     zeroed_bytes: int = 0
     #: Source of the segments' salts and of the id of a new log, 64 random bits each.
     salt: Callable[[], int] = lambda: secrets.randbits(64)
+    #: Returns a number that no copy of the locked directory has. The member itself gives it, and then notices
+    #: what the log has lost (`SyncedEnd`, `LogStorage.check_files`). None = a tool, which takes the log as it is.
+    place: Callable[[], int] | None = None
 
 
 class LogStorage:
@@ -100,6 +112,7 @@ class LogStorage:
         self._reader = LogReader(filesystem, directory, self._segments)
         self._file: File | None = None
         self._lock: File | None = None
+        self._synced: SyncedEnd | None = None
         #: In the segment being written: where the zeros end that this process has written ahead.
         self._zeroed_end = 0
         self._is_sync_due = False
@@ -120,7 +133,7 @@ class LogStorage:
         """Nothing was ever logged: this is the first start."""
         index = self._index
         is_empty = index.last_index == 0 and index.snapshot.index == 0
-        return is_empty and index.hard_state == HardState()
+        return is_empty and index.hard_state == HardState() and not self.history.is_outdated
 
     @property
     def last_index(self) -> Index:
@@ -248,6 +261,12 @@ class LogStorage:
         assert self._is_sync_due, "nothing was written"
         self._sync(self._current_file())
         self._is_sync_due = False
+        self._note_synced()
+
+    def _note_synced(self) -> None:
+        if self._synced is not None and not self._options.unsafe_no_fsync:
+            segment = self._segments[max(self._segments)]
+            self._synced.write(segment.seed, segment.end.offset)
 
     def _write_history(self, state: HistoryState) -> None:
         is_synced = not self._options.unsafe_no_fsync
@@ -475,6 +494,26 @@ class LogStorage:
         except OSError as error:
             self._fail(error)
 
+    def check_files(self) -> None:
+        """Check that no segment was removed or cut: what is written to such a file is not durable.
+
+        Raises:
+            WalCorruption: one was.
+        """
+        if self._synced is None:
+            return
+        names: list[str] = []
+        with suppress(FileNotFoundError):
+            names = self._filesystem.list_names(self._directory)
+        headers = [each.header for each in self._segments.values()]
+        if missing := sorted({each.name for each in headers}.difference(names)):
+            raise self._corruption(f"segment {missing[0]} was removed")
+        if self._current_file().size() < headers[-1].segment_bytes:
+            raise self._corruption(f"segment {headers[-1].name} was cut")
+
+    def _corruption(self, reason: str) -> WalCorruption:
+        return corruption(self._directory, reason, self._options.member_id)
+
     # --- recovery ------------------------------------------------------------------------------
 
     def recover(self) -> None:
@@ -490,6 +529,8 @@ class LogStorage:
             self._lock = self._filesystem.lock(f"{self._directory}/{LOCK_NAME}")
         except BlockingIOError:
             raise DataDirMismatch(f"{self._directory} is in use by another process") from None
+        if self._options.place is not None:
+            self._synced = SyncedEnd(self._filesystem, self._directory, self._options.place())
         is_durable = not self._options.unsafe_no_fsync
         scan = LogScan(self._filesystem, self._directory, is_durable)
         end: SegmentEnd | None = None
@@ -502,19 +543,46 @@ class LogStorage:
             elif type(event) is SegmentBegin:
                 self._adopt(event.header)
         if end is not None:
-            try:
-                self._index.check_recovered()
-            except WalCorruption as error:
-                raise scan.error(error.detail) from None
+            self._check_end(end, scan)
         self._settle_prepared(end)
         if end is None:
-            # What an earlier log of this member has promised is not known: it must not count yet.
-            self._index.life = Life(self._options.salt() or 1, is_mute=True)
-            remove_history(self._filesystem, self._directory)
-            self._begin(0, Cursor(0, 1, 0))
+            self._begin_log()
             return
         self.history = read_history_state(self._filesystem, self._directory, self.life.id)
         self._continue(end)
+        self._note_synced()
+        if self._synced is not None and not has_equal_copies(self._filesystem, self._directory):
+            # A member also starts if its disk is too full for that.
+            with suppress(OSError):
+                write_history_state(self._filesystem, self._directory, self.life.id, self.history)
+
+    def _check_end(self, end: SegmentEnd, scan: LogScan) -> None:
+        """Refuse a log that ends before something that it is known to have had."""
+        try:
+            self._index.check_recovered()
+        except WalCorruption as error:
+            raise scan.error(error.detail) from None
+        synced = self._synced
+        if synced is not None and (offset := synced.read(end.header.seed)) > end.cursor.offset:
+            raise scan.error(
+                f"the log ends here, but has been durable up to offset {offset}. If this is the only "
+                f"member and it shall continue without its last writes, remove {synced.path}"
+            )
+
+    def _begin_log(self) -> None:
+        """Begin a log. What an earlier one of this member has promised is not known: it must not count yet."""
+        self._index.life = Life(self._options.salt() or 1, is_mute=True)
+        before = HistoryState()
+        if self._synced is not None:
+            _, before = read_history_file(self._filesystem, self._directory)
+        if before.is_outdated:
+            # It takes the place of a damaged one (`set_log_aside`), whose store and checkpoints stay.
+            self._write_history(before)
+        elif before != HistoryState():
+            raise self._corruption("all segments are missing")
+        else:
+            remove_history(self._filesystem, self._directory)
+        self._begin(0, Cursor(0, 1, 0))
 
     def _settle_prepared(self, end: SegmentEnd | None) -> None:
         """Finish an interrupted cut, or remove what was prepared for one that was not made."""
@@ -600,12 +668,14 @@ class LogStorage:
 
     def _fail(self, error: OSError) -> NoReturn:
         self._has_failed = True
+        if isinstance(error, FileNotFoundError):
+            raise self._corruption(f"{error.filename} was removed") from error
         raise DiskFailed(f"the log in {self._directory}: {described(error)}") from error
 
     def close(self) -> None:
         """Close all files; the lock goes last."""
         self._reader.close()
-        for file in (self._file, self._lock):
+        for file in (self._synced, self._file, self._lock):
             if file is not None:
                 file.close()
         self._file = self._lock = None

@@ -8,13 +8,15 @@ The stamp in ``member/`` is written first. So its number is the log's or one mor
 The store is stamped at a stop only: it is a cache, and is believed elsewhere only after a clean stop.
 
 An earlier copy that is copied over the directories overwrites all stamps, and removes no file. So the log's stamp
-is also the *name* of an empty file, which outlives that.
+is also the *name* of an empty file, which outlives that. ``member/`` has such a file too.
+A stamp that fails its checksum, or is missing beside its empty file, was damaged: it is written again.
 """
 
 from __future__ import annotations
 
 import secrets
 import shlex
+import zlib
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -25,6 +27,7 @@ import structlog
 from zetcd.config.loading import holds_log
 from zetcd.errors import DataDirMismatch
 from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.history_file import HISTORY_NAME
 
 
 class Stamp(msgspec.Struct, frozen=True):
@@ -35,6 +38,13 @@ class Stamp(msgspec.Struct, frozen=True):
     number: int
     #: When and how this data began, for people.
     origin: str
+    #: Of the other fields; 0 = an earlier release wrote it.
+    checksum: int = 0
+
+    def summed(self) -> Stamp:
+        """Return it with its checksum."""
+        text = f"{self.id} {self.number} {self.origin}"
+        return msgspec.structs.replace(self, checksum=zlib.crc32(text.encode()))
 
     def __str__(self) -> str:
         """Return the name of the data for an error."""
@@ -91,7 +101,7 @@ def refuse_mixed_parts(parts: Parts) -> None:
         DataDirMismatch: they do not; the text names both sides and the ways on.
     """
     log, member = _read(parts.log_stamp), _read(parts.member_stamp)
-    if _DAMAGED in (log, member):
+    if _DAMAGED in (log, member) or _has_lost_a_stamp(parts, log, member):
         return
     check = _problem_with_log if holds_log(str(parts.wal_dir)) else _problem_without_log
     if problem := check(parts, log, member):
@@ -99,6 +109,23 @@ def refuse_mixed_parts(parts: Parts) -> None:
             f"{problem}. Nothing was changed. Unlike etcd, zetcd has its data in three directories, which "
             f"are copied, exchanged and removed together: {parts.member_dir}, {parts.wal_dir}, {parts.store_dir}"
         )
+
+
+def _has_lost_a_stamp(parts: Parts, log: Stamp | None, member: Stamp | None) -> bool:
+    """Return whether one part has no stamp, but an empty file that is named after the other one's."""
+    if log is None and member is not None:
+        return _named(parts.wal_dir, member).exists()
+    is_etcds = (parts.member_dir / "snap" / "db").exists()
+    return (
+        log is not None
+        and member is None
+        and not is_etcds
+        and _named(parts.member_dir, log).exists()
+    )
+
+
+def _named(directory: Path, stamp: Stamp) -> Path:
+    return directory / f"stamp-{stamp.id}-{stamp.number}"
 
 
 def is_overwritten(parts: Parts) -> bool:
@@ -114,6 +141,9 @@ def is_overwritten(parts: Parts) -> bool:
 
 def _problem_without_log(parts: Parts, log: Stamp | None, member: Stamp | None) -> str:
     """A log with a stamp and no segment is that of a first start that was interrupted."""
+    if log is not None and log == member and (parts.wal_dir / HISTORY_NAME).exists():
+        # The right directory has lost its segments: that is damage, which the log's recovery reports.
+        return ""
     is_foreign = member is not None and (log is None or log.id != member.id)
     if is_foreign or any(parts.member_dir.glob("snap/*.checkpoint")):
         left = f"{parts.member_dir} belongs to {member or 'a member that has run'}"
@@ -183,11 +213,12 @@ def _rm(*paths: Path) -> str:
 def _read(path: Path) -> Stamp | None:
     try:
         with path.open("rb") as file:
-            return msgspec.json.decode(file.read(_STAMP_BYTES_MAX), type=Stamp)
+            stamp = msgspec.json.decode(file.read(_STAMP_BYTES_MAX), type=Stamp)
     except FileNotFoundError:
         return None
     except (OSError, msgspec.DecodeError, UnicodeDecodeError):
         return _DAMAGED
+    return stamp.summed() if stamp.checksum in (0, stamp.summed().checksum) else _DAMAGED
 
 
 # --- stamping ---------------------------------------------------------------------------------------
@@ -241,11 +272,11 @@ def _advance(parts: Parts, log: Stamp) -> Stamp:
     stamp = msgspec.structs.replace(log, number=log.number + 1)
     _write(parts.member_stamp, stamp)
     _write(parts.log_stamp, stamp)
-    earlier = set(parts.wal_dir.glob(_NAMED_STAMPS))
-    named = parts.wal_dir / f"stamp-{stamp.id}-{stamp.number}"
-    named.touch(0o600)
-    for each in earlier - {named}:
-        each.unlink()
+    for directory in (parts.member_dir, parts.wal_dir):
+        earlier, named = set(directory.glob(_NAMED_STAMPS)), _named(directory, stamp)
+        named.touch(0o600)
+        for each in earlier - {named}:
+            each.unlink()
     OSFileSystem().sync_directory(str(parts.wal_dir))
     return stamp
 
@@ -256,7 +287,7 @@ def _write(path: Path, stamp: Stamp) -> None:
     draft.unlink(missing_ok=True)
     file = files.open(str(draft), is_new=True)
     try:
-        file.pwrite(msgspec.json.encode(stamp) + b"\n", 0)
+        file.pwrite(msgspec.json.encode(stamp.summed()) + b"\n", 0)
         file.fdatasync()
     finally:
         file.close()

@@ -128,7 +128,7 @@ def is_distrusted(directory: Path, files: FileSystem = _OS_FILES) -> bool:
 def required_index(directory: Path, files: FileSystem = _OS_FILES) -> Index:
     """Return the index that a checkpoint must have to take the file's place; 0 = any will do."""
     words = (_read(directory, files) or "").split()
-    return int(words[1]) if words[:1] == [_RESTORE] else 0
+    return int(words[-1]) if words[:1] == [_RESTORE] and words[-1].isdecimal() else 0
 
 
 def is_trusted(directory: Path, here: str, files: FileSystem = _OS_FILES) -> bool:
@@ -185,7 +185,7 @@ def _read(directory: Path, files: FileSystem) -> str | None:
     except FileNotFoundError:
         return None
     try:
-        return file.pread(_MARKER_BYTES_MAX, 0).decode("ascii")
+        return file.pread(_MARKER_BYTES_MAX, 0).decode("ascii", errors="replace")
     finally:
         file.close()
 

@@ -1,46 +1,27 @@
-"""Which deaths and errors make the next apply rebuild the store, and which stop the member."""
+"""Which errors are reported as damage, and which stop the member."""
 
 from __future__ import annotations
 
 import errno
-import signal
+import os
+from dataclasses import replace
 from pathlib import Path
 
 import lmdb
 import pytest
 
-from zetcd.actors.apply.store_failures import note_death, store_failed
+from zetcd.actors.apply.store_failures import distrust_store, store_failed, take_report
 from zetcd.config import Config, parse_config
 from zetcd.errors import ExitCode
-from zetcd.messages.node import ActorRole
 from zetcd.runtime.lmdb import trust as lmdb_trust
 
 
 @pytest.fixture
 def config(tmp_path: Path) -> Config:
-    config = parse_config(f'data-dir = "{tmp_path}"')
+    config = replace(parse_config(f'data-dir = "{tmp_path}"'), runtime_dir=str(tmp_path / "run"))
     lmdb_trust.open_directory(Path(config.store_dir()), "here")
+    Path(config.runtime_dir).mkdir(parents=True)
     return config
-
-
-def is_distrusted(config: Config) -> bool:
-    return lmdb_trust.is_distrusted(Path(config.store_dir()))
-
-
-@pytest.mark.parametrize(
-    ("role", "exit_code", "expected"),
-    [
-        (ActorRole.APPLY, -signal.SIGBUS, True),
-        (ActorRole.GATEWAY, -signal.SIGSEGV, True),
-        (ActorRole.WATCH, -signal.SIGABRT, True),
-        (ActorRole.APPLY, -signal.SIGKILL, False),
-        (ActorRole.APPLY, ExitCode.FAILED, False),
-        (ActorRole.RAFT, -signal.SIGBUS, False),
-    ],
-)
-def test_deaths(config: Config, role: ActorRole, exit_code: int, expected: bool) -> None:
-    note_death(config, role, exit_code)
-    assert is_distrusted(config) is expected
 
 
 @pytest.mark.parametrize(
@@ -60,12 +41,13 @@ def test_errors(
     error = kind("what LMDB says")
     error.code = code  # type: ignore[misc]
     assert store_failed(config, error) is exit_code
-    assert is_distrusted(config) is expected
+    assert (take_report(config, os.getpid()) is not None) is expected
+    assert take_report(config, os.getpid()) is None
 
 
-def test_a_store_without_a_directory_is_only_logged(config: Config, tmp_path: Path) -> None:
+def test_a_store_without_a_directory_is_left_alone(config: Config, tmp_path: Path) -> None:
     """Somebody removed it: there is nothing left to distrust."""
     (tmp_path / "db" / "trust").unlink()
     (tmp_path / "db").rmdir()
-    note_death(config, ActorRole.APPLY, -signal.SIGBUS)
+    distrust_store(config)
     assert not (tmp_path / "db").exists()

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from zetcd.actors.apply.store_opening import open_store, open_tables_of
+from zetcd.actors.apply.store_opening import Shortfall, open_store, open_tables_of
 from zetcd.apply import Identity, initialise
 from zetcd.config import Config
-from zetcd.errors import DataDirMismatch, NothingToRestore
+from zetcd.errors import DataDirMismatch
 from zetcd.messages.raft import History, HistoryState
 from zetcd.mvcc.state import load_state, save_state
 from zetcd.runtime.files.checkpoints import CheckpointFiles
@@ -109,13 +109,13 @@ def test_a_store_that_is_believed_is_not_restored_again(config: Config) -> None:
     backend.close()
 
 
-def test_a_demanded_checkpoint_that_is_not_there_stops_the_member(config: Config) -> None:
+def test_a_demanded_checkpoint_that_is_not_there_is_named_for_raft(config: Config) -> None:
     open_store(config).close()
     lmdb_trust.demand_checkpoint(Path(config.store_dir()), 8)
-    with pytest.raises(NothingToRestore, match="after index 8"):
-        open_store(config)
-    # Still demanded.
-    assert lmdb_trust.required_index(Path(config.store_dir())) == 8
+    shortfall = Shortfall()
+    backend = open_store(config, shortfall=shortfall)
+    assert (index_of(backend), shortfall.missing_index) == (7, 8)
+    backend.close()
 
 
 def test_a_checkpoint_of_another_cluster_is_not_taken(config: Config) -> None:

@@ -42,8 +42,11 @@ def test_a_new_log_removes_it() -> None:
     assert read_history(disk, "/wal") == History()
 
 
-def test_damage_is_found() -> None:
+def test_a_damaged_file_is_read_from_its_copy_unless_that_is_damaged_too() -> None:
     disk = with_history()
+    before = read_history(disk, "/wal")
     disk.open("/wal/history").pwrite(b"\xff", 20)
+    assert read_history(disk, "/wal") == before != History()
+    disk.open("/wal/history.copy").pwrite(b"\xff", 20)
     with pytest.raises(WalCorruption, match="/wal/history fails its checksum"):
         open_log(disk, "/wal", OPTIONS)

@@ -465,8 +465,8 @@ def test_the_error_says_where_and_how_to_rejoin(disk: MemoryFileSystem) -> None:
         segments(disk)[0],
         "offset 640",
         "index 1",
-        "remove member a1",
-        "empty data directory",
+        "Member a1",
+        "re-joins by itself",
     ):
         assert part in text
     assert caught.value.exit_code is ExitCode.CORRUPTION

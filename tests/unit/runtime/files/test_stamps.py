@@ -143,3 +143,14 @@ def test_a_damaged_stamp_is_written_again(tmp_path: Path) -> None:
     start(parts)
     refuse_mixed_parts(parts)
     assert parts.member_stamp.read_bytes() == parts.log_stamp.read_bytes()
+
+
+@pytest.mark.parametrize("name", ["member/stamp", "wal/log-stamp"])
+@pytest.mark.parametrize("is_removed", [False, True])
+def test_one_damaged_stamp_is_written_again(tmp_path: Path, name: str, *, is_removed: bool) -> None:
+    parts, path = stopped(tmp_path), tmp_path / name
+    path.write_bytes(path.read_bytes().replace(b'"number":2', b'"number":6'))
+    if is_removed:
+        path.unlink()
+    start(parts)
+    assert parts.member_stamp.read_bytes() == parts.log_stamp.read_bytes()

@@ -1,0 +1,85 @@
+"""Moves damaged files out of a member's way, and removes them when nobody needs them any more.
+
+    <data-dir>/damaged/<part>-<time>/     a store's file, or checkpoints
+    <wal-dir>/damaged/log-<time>/         the segments of a log
+
+Files are renamed, so this takes no room and no time. No process may have them open for writing.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Sequence
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from zetcd.errors import WalCorruption
+from zetcd.messages.raft import HistoryState
+from zetcd.runtime.files.durable import FileSystem, OSFileSystem
+from zetcd.runtime.files.history_file import read_history_file, write_history_state
+from zetcd.runtime.files.log_scan import PREPARED_NAME, segment_names
+from zetcd.wal.segment import SEGMENT_HEADER_BYTES, is_of_later_release
+
+DAMAGED_NAME: Final = "damaged"
+#: For this time the files of a finished repair are kept.
+_KEPT_SECONDS: Final = 7 * 86_400
+
+
+def set_aside(files: FileSystem, directory: str, names: Sequence[str], target: str) -> None:
+    """Move files of ``directory`` into ``target``, durably and in this order."""
+    for name in names:
+        files.make_directory(target)
+        files.rename(f"{directory}/{name}", f"{target}/{name}")
+        files.sync_directory(target)
+        files.sync_directory(directory)
+
+
+def set_log_aside(files: FileSystem, directory: str, target: str) -> None:
+    """Make room for a new log of the same history, which has no vote until a leader has admitted it.
+
+    The log is marked as outdated first, so what a crash leaves of it has no vote either.
+    """
+    files.make_directory(directory)
+    try:
+        log_id, state = read_history_file(files, directory)
+    except WalCorruption:
+        log_id, state = 0, HistoryState()
+    write_history_state(files, directory, log_id, replace(state, counts_since=0, is_outdated=True))
+    prepared = [name for name in files.list_names(directory) if name == PREPARED_NAME]
+    # The newest first: the trailer of each segment shows that the next one is missing.
+    set_aside(files, directory, [*prepared, *reversed(segment_names(files, directory))], target)
+
+
+def has_later_format(files: FileSystem, directory: str) -> bool:
+    """Return whether a later release has written to the log in ``directory``: that is no damage."""
+    with suppress(FileNotFoundError):
+        for name in segment_names(files, directory):
+            with closing(files.open(f"{directory}/{name}", is_read_only=True)) as file:
+                if is_of_later_release(file.pread(SEGMENT_HEADER_BYTES, 0)):
+                    return True
+    return False
+
+
+def remove_dispensable(parent: Path, now: float) -> list[Path]:
+    """Keep of each part only the newest files below ``parent``, for a week, while as much room is free.
+
+    Only while no repair is under way. Returns what was removed; ``now`` is in seconds since 1970.
+    """
+    kept = sorted(each for each in (parent / DAMAGED_NAME).glob("*-*") if each.is_dir())
+    newest = {each.name.partition("-")[0]: each for each in kept}.values()
+    removed = []
+    for each in kept:
+        is_old = each.stat().st_mtime < now - _KEPT_SECONDS
+        if each not in newest or is_old or not has_room_beside(each):
+            shutil.rmtree(each)
+            removed.append(each)
+    return removed
+
+
+def has_room_beside(directory: Path) -> bool:
+    """Return whether the disk could hold the files in ``directory`` once more."""
+    size = sum(each.stat().st_blocks * 512 for each in directory.iterdir())
+    return OSFileSystem().room(str(directory)) >= size

@@ -1,0 +1,59 @@
+"""Notes in the file ``synced`` how far the log has been durable, so that a lost end does not pass for a torn write.
+
+It is written after each fdatasync of the log, before anything is acknowledged, and is not synced itself. So it is
+exact unless the operating system has crashed. Then it may be old, but it never names a batch that was not durable.
+
+It counts for one segment in one place. A copy of a running member may have a newer note than log, and must start.
+"""
+
+from __future__ import annotations
+
+import struct
+from contextlib import closing, suppress
+from typing import Final
+
+from zetcd.runtime.files.durable import File, FileSystem
+
+SYNCED_NAME: Final = "synced"
+#: The offset, and the same mixed with the segment's seed and the place.
+_NOTE: Final = struct.Struct(">QQ")
+
+
+class SyncedEnd:
+    """The note of one log. A note that is missing or damaged says nothing."""
+
+    def __init__(self, filesystem: FileSystem, directory: str, place: int) -> None:
+        """Touch nothing yet; ``place`` is a number that no copy of the directory has."""
+        self.path = f"{directory}/{SYNCED_NAME}"
+        self._filesystem = filesystem
+        self._place = place
+        self._file: File | None = None
+
+    def read(self, seed: int) -> int:
+        """Return up to which offset the segment with ``seed`` has been durable; 0 = that is not known."""
+        try:
+            with closing(self._filesystem.open(self.path, is_read_only=True)) as file:
+                offset, mixed = _NOTE.unpack(file.pread(_NOTE.size, 0))
+        except (FileNotFoundError, struct.error):
+            return 0
+        return int(offset) if mixed == offset ^ seed ^ self._place else 0
+
+    def write(self, seed: int, offset: int) -> None:
+        """Note that the segment with ``seed`` is durable up to ``offset``."""
+        try:
+            (self._file or self._open()).pwrite(_NOTE.pack(offset, offset ^ seed ^ self._place), 0)
+        except OSError:
+            # The older note stays true. If the disk fails, the log's next write says so.
+            return
+
+    def _open(self) -> File:
+        with suppress(FileNotFoundError):
+            self._file = self._filesystem.open(self.path)
+        self._file = self._file or self._filesystem.open(self.path, is_new=True)
+        return self._file
+
+    def close(self) -> None:
+        """Close the file."""
+        if self._file is not None:
+            self._file.close()
+            self._file = None

@@ -1,0 +1,214 @@
+"""Does what `RepairPolicy` decides: moves files, keeps its ledger, and says what happens.
+
+The ledger is ``<data-dir>/damaged/repairs.json``. Who removes it makes the member forget its repairs.
+"""
+
+from __future__ import annotations
+
+import shutil
+import time
+from collections import Counter
+from collections.abc import Mapping
+from contextlib import closing, suppress
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from zetcd.actors.apply.store_failures import distrust_store
+from zetcd.config import Config
+from zetcd.messages.damage import DamageFound, Part
+from zetcd.messages.health import ClusterView
+from zetcd.messages.node import ActorRole, Figure
+from zetcd.metrics import sample
+from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
+from zetcd.runtime.files.damaged_files import (
+    DAMAGED_NAME,
+    has_later_format,
+    has_room_beside,
+    remove_dispensable,
+    set_aside,
+    set_log_aside,
+)
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.supervision.repair_policy import Found, Ledger, RepairPolicy, Seen
+from zetcd.telemetry import log as telemetry
+
+_FILES: Final = OSFileSystem()
+_WAY_OUT: Final = 'See "Damaged data" in docs/troubleshooting.md'
+_WITHOUT_REFILL: Final = ("0.1.0", "0.2.0", "0.3.0")
+_STORE_FILES: Final = (TABLES_NAME, "lock.mdb")
+_STORE_CHECK_SECONDS: Final = 1.0
+_CLEANUP_SECONDS: Final = 60.0
+
+
+def seen_of(apply: Mapping[str, str], raft: Mapping[str, str], view: ClusterView | None) -> Seen:
+    """Return what follows from the facts of the living apply and raft, and from that raft's view."""
+    has_store = "other_voters" in apply
+    return Seen(
+        int(apply["applied"]) if has_store else None,
+        int(apply["other_voters"]) if has_store else None,
+        None if view is None else view.own.serves_from,
+        raft.get("log") == "counts",
+        "wants_snapshot" in raft,
+        view is not None and _has_old_leader(view),
+    )
+
+
+def _has_old_leader(view: ClusterView) -> bool:
+    own = view.own
+    lead = next((each for each in view.reports if each.id == own.leader == each.leader), None)
+    if lead is None or lead.version not in _WITHOUT_REFILL:
+        return False
+    others = [each for each in lead.followers if each.id != own.id and not each.is_learner]
+    return all(each.is_heard and not each.is_recovering for each in others)
+
+
+class Repairs:
+    """The repairs of one member."""
+
+    def __init__(self, config: Config) -> None:
+        """Read the ledger."""
+        self._config = config
+        self._log = telemetry.get_logger()
+        self._path = Path(config.data_dir) / DAMAGED_NAME / "repairs.json"
+        has_others = config.initial_cluster_state == "existing" or len(config.initial_members()) > 1
+        self.policy = RepairPolicy(self._read(), has_others=has_others)
+        self._stored = msgspec.json.encode(self.policy.ledger)
+        self._counts: Counter[Part] = Counter()
+        self._next_store_check = self._next_cleanup = 0.0
+        self._was_store_missing = self._is_log_unknown = False
+
+    def report(self, found: Found, finder: ActorRole = ActorRole.SUPERVISOR) -> None:
+        """Take a report of damage."""
+        damage = found.damage
+        if damage.part is Part.CHECKPOINT and damage.file not in self._checkpoints():
+            return
+        if damage.part is Part.LOG and has_later_format(_FILES, self._config.wal_dir):
+            self._is_log_unknown = True
+            return
+        if not self._path.exists():
+            ledger = self.policy.ledger
+            ledger.repairs = [each for each in ledger.repairs if not each.is_done]
+        if not self.policy.found(found, time.time(), finder):
+            return
+        self._log.error("damage found", part=damage.part.value, reason=damage.reason)
+        self._counts[damage.part] += 1
+        if damage.part is Part.STORE:
+            distrust_store(self._config)
+        self._store_ledger()
+
+    def advance(self, seen: Seen, running: frozenset[ActorRole], now: float) -> str:
+        """Do what is due at the monotonic time ``now``; return why the member must stop, if it must.
+
+        Raises:
+            OSError: the disk refused to move the log.
+        """
+        if seen.applied is not None and now >= self._next_store_check:
+            self._next_store_check = now + _STORE_CHECK_SECONDS
+            self._check_store_files()
+        ledger = self.policy.ledger
+        if self._is_log_unknown:
+            return "the log has the format of a later version of zetcd; start that version"
+        steps = self.policy.step(seen, running, time.time())
+        for each in steps.set_aside:
+            self._set_aside(each)
+        for repair in steps.done:
+            seconds = round(time.time() - repair.began, 1)
+            self._log.info("damage repaired", part=repair.part.value, seconds=seconds)
+        self._store_ledger()
+        if self.policy.part is None and (steps.done or now >= self._next_cleanup):
+            self._next_cleanup = now + _CLEANUP_SECONDS
+            self._clean_up()
+        if ledger.gave_up:
+            return f"{steps.stop}. To try again on this machine, remove {self._path}. {_WAY_OUT}"
+        return f"{steps.stop}. {_WAY_OUT}" if steps.stop else ""
+
+    def metrics(self) -> tuple[Figure, ...]:
+        """Return the repairs for /metrics."""
+        repaired = self.policy.condition(time.time()).repaired
+        return (
+            *(sample("zetcd_damage_found_total", self._counts[each], each.value) for each in Part),
+            *(sample("zetcd_repairing", each is self.policy.part, each.value) for each in Part),
+            sample("zetcd_repairs_last_day", len(repaired)),
+        )
+
+    # --- files ----------------------------------------------------------------------------------
+
+    def _check_store_files(self) -> None:
+        """Notice a removal, which no reader does. A defragmentation exchanges the directory, so look twice."""
+        directory = Path(self._config.store_dir())
+        missing = [name for name in _STORE_FILES if not (directory / name).exists()]
+        if missing and self._was_store_missing:
+            self.report(Found(DamageFound(Part.STORE, f"{directory / missing[0]} was removed")))
+        self._was_store_missing = bool(missing) and not self._was_store_missing
+
+    def _checkpoints(self, from_index: int = 0) -> list[str]:
+        files = CheckpointFiles(_FILES, self._config.snapshot_dir(), self._config.cluster_id())
+        return [str(each) for each in files.names() if each.index >= from_index]
+
+    def _set_aside(self, found: Found) -> None:
+        config, damage = self._config, found.damage
+        parent = config.wal_dir if damage.part is Part.LOG else config.data_dir
+        target = f"{parent}/{DAMAGED_NAME}/{damage.part}-{datetime.now(UTC):%Y%m%dT%H%M%S.%fZ}"
+        if damage.part is Part.LOG:
+            set_log_aside(_FILES, config.wal_dir, target)
+        elif damage.part is Part.CHECKPOINT:
+            self._move(config.snapshot_dir(), [damage.file], target)
+        else:
+            self._set_store_aside(found, target)
+        kept = target if Path(target).exists() else ""
+        self._log.warning("repairing", part=damage.part.value, damaged_files=kept)
+
+    def _set_store_aside(self, found: Found, target: str) -> None:
+        config, suspect_from = self._config, found.damage.suspect_from
+        # Again: an apply that was starting may have vouched for it since the report.
+        distrust_store(config)
+        if suspect_from is not None:
+            self._move(config.snapshot_dir(), self._checkpoints(suspect_from), target)
+        if found.is_certain:
+            self._move(config.store_dir(), [TABLES_NAME], target)
+        with suppress(OSError):
+            if self.policy.has_others and not has_room_beside(Path(target)):
+                shutil.rmtree(target)
+
+    def _move(self, directory: str, names: list[str], target: str) -> None:
+        """Set files aside that may be gone; remove those that cannot be moved, as on another disk."""
+        for name in names:
+            if not Path(directory, name).exists():
+                continue
+            try:
+                set_aside(_FILES, directory, [name], target)
+            except OSError as error:
+                self._log.warning("cannot keep a damaged file", file=name, error=str(error))
+                Path(directory, name).unlink(missing_ok=True)
+
+    def _clean_up(self) -> None:
+        for parent in sorted({self._config.data_dir, self._config.wal_dir}):
+            with suppress(OSError):
+                for each in remove_dispensable(Path(parent), time.time()):
+                    self._log.info("removed damaged files", directory=str(each))
+
+    def _read(self) -> Ledger:
+        try:
+            return msgspec.json.decode(self._path.read_bytes(), type=Ledger)
+        except (OSError, msgspec.DecodeError, UnicodeDecodeError):
+            return Ledger()
+
+    def _store_ledger(self) -> None:
+        content = msgspec.json.encode(self.policy.ledger)
+        if content == self._stored:
+            return
+        self._stored = content
+        draft = self._path.with_suffix(".new")
+        try:
+            _FILES.make_directory(str(self._path.parent))
+            draft.unlink(missing_ok=True)
+            with closing(_FILES.open(str(draft), is_new=True)) as file:
+                file.pwrite(content, 0)
+                file.fdatasync()
+            draft.rename(self._path)
+            _FILES.sync_directory(str(self._path.parent))
+        except OSError as error:
+            self._log.warning("cannot note a repair", file=str(self._path), error=str(error))
