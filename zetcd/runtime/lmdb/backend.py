@@ -52,6 +52,7 @@ _SPARE_TRANSACTIONS: Final = 4
 #: A key and one of its values.
 Pair = tuple[bytes, bytes]
 
+_META: Final = int(Table.META)
 _TABLE_NAMES: Final = tuple(table.name.lower().encode() for table in Table)
 
 
@@ -75,8 +76,7 @@ class LmdbBackend:
             directory: Where the file is, or the file itself if ``is_file``.
             map_bytes: Most that the file may hold; less where address space is short, more if it holds more.
             readonly: Do not write tables; the reader is still noted in LMDB's lock file.
-            has_writer: False: nobody writes, so that the lock file is not needed and, with
-                ``readonly``, nothing in the directory is touched.
+            has_writer: False: nobody writes, so no lock file is used and, with ``readonly``, nothing is touched.
             is_file: ``directory`` is the LMDB file, whatever it is called.
             keys: Decrypt and encrypt values; None = there are none.
             has_values: False: values are not looked at, so their keys may be missing.
@@ -657,7 +657,7 @@ def _has_checksums(
     transaction: lmdb.Transaction[bytes], databases: tuple[lmdb._Database, ...]
 ) -> bool:
     """Return whether a store has checksums in the state that ``transaction`` sees."""
-    meta = databases[Table.META]
+    meta = databases[_META]
     if transaction.get(CHECKSUMS_KEY, None, meta) is not None:
         return True
     check_unmarked(transaction.get(STATE_KEY, None, meta))

@@ -51,7 +51,9 @@ _PART_SUFFIXES: Final = tuple([bytes([number + 1]) for number in range(PARTS_MAX
 _RECORD_KEY_BYTES: Final = 16
 #: A record that shares its page with others, even if it is encrypted.
 _SMALL_BYTES_MAX: Final = SHARED_BYTES_MAX - OVERHEAD_BYTES - CHECKSUM_BYTES
-_META: Final = int(Table.META)
+#: Every transaction needs them, and looking up a member of an enum is slow.
+_META: Final = Table.META
+_REV: Final = Table.REV
 
 
 def check_unmarked(state: bytes | None) -> None:
@@ -73,9 +75,9 @@ def encoded(
 ) -> EncodedTable:
     """Return a plain table of ``transaction`` with plain values; ``rows`` is how the file has it."""
     keys = keys if table in ENCRYPTED_TABLES else None
-    if has_checksums and table is Table.REV:
+    if has_checksums and table is _REV:
         return _History(rows, table, transaction, keys, has_checksums)
-    if has_checksums and table is Table.META:
+    if has_checksums and table is _META:
         return _Meta(rows, table, transaction, keys, has_checksums)
     return EncodedTable(rows, table, transaction, keys, has_checksums)
 
@@ -92,8 +94,8 @@ class EncodedTable:
         has_checksums: bool,
     ) -> None:
         """See `encoded`."""
-        self._rows = cast(WriteTable, rows)
-        self._number = int(table)
+        self._rows: WriteTable = rows  # type: ignore[assignment]  # readers call no change
+        self._number = table
         self._transaction = transaction
         self._keys = keys
         self._has_checksums = has_checksums
@@ -253,7 +255,7 @@ class EncodedTable:
         return decrypted
 
     def _damage_of(self, key: bytes, what: str) -> Exception:
-        return damage(f"table {Table(self._number).name.lower()}: row {key[:32].hex()} {what}")
+        return damage(f"table {self._number.name.lower()}: row {key[:32].hex()} {what}")
 
     # --- into the file --------------------------------------------------------------------------------
 
@@ -406,7 +408,7 @@ class _Meta(EncodedTable):
         if key in _LEGIBLE_KEYS:
             self._rows.put(key, value)
             key = _OWN + key
-        self._rows.put(key, self._stored(key, value))
+        self._rows.put(key, with_checksum(_META, key, value))
 
     def _append(self, key: bytes, value: bytes) -> None:
         self._put(key, value)

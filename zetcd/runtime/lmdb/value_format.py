@@ -45,12 +45,12 @@ _MARK: Final = bytes([COMPRESSED])
 
 def with_checksum(table: int, key: bytes, content: bytes) -> bytes:
     """Return ``content`` with its checksum."""
-    return content + _pack_checksum(extend(extend(table, key), content))
+    return content + _pack_checksum(extend(table, key + content))
 
 
 def is_intact(table: int, key: bytes, stored: bytes) -> bool:
     """Return whether `with_checksum` has made ``stored`` for this place."""
-    checksum: int = extend(extend(table, key), stored)
+    checksum: int = extend(table, key + stored)
     return checksum == _RESIDUE
 
 
