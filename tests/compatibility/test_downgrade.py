@@ -214,7 +214,10 @@ def test_no_release_executes_a_fenced_write(tmp_path: Path) -> None:
         wait_upgraded(node)
         write_fenced(node)
         with client_of(cluster) as client:
-            client.put(b"kept", b"")
+            # Compressed, cut into parts, and too large to be converted in one transaction.
+            for _ in range(12):
+                large = os.urandom(30_000).hex().encode()
+                client.put(b"kept", large)
         archive_once(node, archive)
         assert_not_restored(archive, "0.2.0", "cannot be decoded")
         assert_not_restored(archive, PREVIOUS_RELEASE, "needs zetcd 0.4.0 or later")
@@ -247,12 +250,17 @@ def test_no_release_executes_a_fenced_write(tmp_path: Path) -> None:
             shutil.rmtree(node.data_dir / "db", ignore_errors=True)
         restart(node, PREVIOUS_RELEASE)
         assert keys_of(node) == {b"kept"}
+        with client_of(cluster) as client:
+            assert client.get(b"kept").kvs[0].value == large
         archive_once(node, archive, PREVIOUS_RELEASE)
         assert node.stop() == 0
         code, said = run("zetcd", "check", node.config_path, release=PREVIOUS_RELEASE)
         assert code == 0, said
         restart(node)
         wait_upgraded(node)
+        wait_until(lambda: node.actor("apply-0").facts["checksums"] == "true", "it is converted")
+        with client_of(cluster) as client:
+            assert client.get(b"kept").kvs[0].value == large
 
 
 def test_a_downgrade_outlives_a_restart_until_it_is_cancelled(tmp_path: Path) -> None:

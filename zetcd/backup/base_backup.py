@@ -11,16 +11,18 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final, cast
 
-from zetcd.apply.tables import keep_only_key, load_encryption_keys
+from zetcd.apply.tables import awaits_conversion, keep_only_key, load_encryption_keys
 from zetcd.backup.points import RestorePoint
 from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import StoredArchive
 from zetcd.backup.restore import replayed
 from zetcd.config.tree import MAP_BYTES_MIN
+from zetcd.keys.encryption import EncryptionKeys
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
+from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.lmdb.encoded_table import ENCRYPTED_TABLES, EncodedTable
 from zetcd.scalars import Revision
 
@@ -56,7 +58,7 @@ def write_base(
         store, compacted = Path(name) / "store", Path(name) / "compacted"
         store.mkdir()
         with closing(replayed(archive, point, store, progress)) as replay:
-            revision = replay.state.current_revision
+            revision, keys = replay.state.current_revision, replay.backend.keys
             if is_renewed := _use_one_key(replay, progress):
                 # Free pages still hold what the old keys encrypted.
                 compacted.mkdir()
@@ -64,10 +66,30 @@ def write_base(
         if is_renewed:
             shutil.rmtree(store)
             store = compacted
+        convert_for_downgrade(store, keys)
         files = CheckpointFiles(OSFileSystem(), str(Path(name) / "base"), archive.cluster_id)
         with closing(LmdbBackend(store, map_bytes=MAP_BYTES_MIN, has_values=False)) as backend:
             info = files.make(LmdbSource(backend, map_bytes=MAP_BYTES_MIN))
         return revision, archive.put_base(files, info.name)
+
+
+def convert_for_downgrade(directory: Path, keys: EncryptionKeys | None) -> None:
+    """Let the previous release read a store that was replayed into a downgrade.
+
+    Raises:
+        OSError: there is no room for a copy of it.
+    """
+    backend = LmdbBackend(directory, map_bytes=MAP_BYTES_MIN, keys=keys)
+    with closing(DefragmentableStore(backend, directory, MAP_BYTES_MIN)) as store:
+        with store.read() as transaction:
+            if not awaits_conversion(transaction):
+                return
+        store.next_has_checksums = False
+        store.begin_defragmentation()
+        while (failure := store.defragment_step()) is None:
+            pass
+        if failure:
+            raise OSError(failure)
 
 
 def _use_one_key(replay: ArchiveReplay, progress: Progress) -> bool:

@@ -17,7 +17,7 @@ from typing import NamedTuple, Protocol
 
 import structlog
 
-from zetcd.apply.tables import awaits_conversion
+from zetcd.apply.tables import awaits_conversion, load_cluster_version
 from zetcd.config import Config
 from zetcd.errors import CorruptCheckpoint
 from zetcd.messages.snapshot import CheckpointMark, CheckpointMarked, CheckpointsKept, LogSize
@@ -188,6 +188,7 @@ class Checkpointer:
             return
         with store.read() as transaction:
             self._applied_index = load_state(transaction).consistent_index
+            version = load_cluster_version(transaction)[0]
             if awaits_conversion(transaction):
                 # A downgrade takes the next checkpoint for one that the previous release can read.
                 return
@@ -209,6 +210,13 @@ class Checkpointer:
         )
         if is_wanted or is_due(growth, self._options):
             self._begin(store, now)
+            with store.read() as transaction:
+                has_changed = load_cluster_version(transaction)[0] != version
+            if has_changed and self._draft is not None:
+                # It may be of a store that awaits its conversion.
+                self._draft.close()
+                self._draft = None
+                self._files.discard_draft()
 
     def _newest_info(self) -> CheckpointInfo | None:
         """Return the newest checkpoint whose description can be read."""

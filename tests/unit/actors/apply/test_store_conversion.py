@@ -21,6 +21,7 @@ from zetcd.apply.tables import (
     mark_schema,
     save_cluster_version,
 )
+from zetcd.backup.base_backup import convert_for_downgrade
 from zetcd.messages.cluster import ClusterVersion
 from zetcd.messages.codec import decoder_of
 from zetcd.mvcc.backend import Table
@@ -151,3 +152,15 @@ def test_neither_kind_of_copy_hides_damage(tmp_path):
         scene.begin()
         with pytest.raises(lmdb.CorruptedError, match="does not match its checksum"):
             store.defragment_step()
+
+
+def test_a_base_backup_that_is_made_during_a_downgrade_has_no_checksums(tmp_path):
+    with opened(tmp_path / "db", None) as store:
+        scene = Scene(store, is_large=False)
+        scene.set_version(UPGRADED)
+        scene.begin()
+        scene.set_version(DOWNGRADED)
+    convert_for_downgrade(tmp_path / "db", None)
+    with opened(tmp_path / "db", None) as scene.store:
+        assert scene.format() == (False, False, 5)
+        scene.assert_whole()
