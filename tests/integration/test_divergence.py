@@ -111,3 +111,14 @@ def test_a_comparison_without_a_member_is_not_passed(cluster: Cluster) -> None:
     assert alarms(leader) == ()
     away.start_serving()
     wait_passed(cluster)
+
+
+def test_a_member_that_differs_is_repaired_while_the_others_write(cluster: Cluster) -> None:
+    wait_passed(cluster)
+    leader = cluster.leader()
+    start_with_other_digests(cluster.followers()[:1])
+    wait_until(lambda: checks(leader, "different"), "the difference is found")
+    with Client(leader.endpoint, timeout=10.0) as client:
+        client.put(b"a", b"1")
+    wait_passed(cluster)
+    assert alarms(leader) == ()
