@@ -601,6 +601,8 @@ def test_a_store_that_lmdb_cannot_open_is_rebuilt(idle: MemoryNode) -> None:
     with pytest.raises(lmdb.InvalidError) as caught:
         apply_actor.build(setting)
     assert store_failed(idle.config, caught.value) is ExitCode.FAILED
+    # The supervisor does this when it finds the report.
+    distrust_store(idle.config)
     actor, _ = apply_actor.build(setting)
     assert dict(actor.facts())["applied"] == "0"
     actor.close()

@@ -20,9 +20,12 @@ import zmq
 
 from tests.ports import free_port
 from zetcd.actors.actor import APPLY, RAFT, SUPERVISOR, WAL
+from zetcd.actors.apply.store_failures import take_report
+from zetcd.config import load_config
 from zetcd.errors import ExitCode
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder
+from zetcd.messages.damage import Part
 from zetcd.messages.node import (
     ActorReport,
     ActorRole,
@@ -121,15 +124,17 @@ def test_a_directory_that_cannot_be_used_is_a_matter_of_the_disk(node: Node) -> 
     assert "Traceback" not in said
 
 
-def test_a_store_that_lmdb_does_not_accept_is_not_believed_again(node: Node) -> None:
+def test_a_store_that_lmdb_does_not_accept_is_reported_as_damaged(node: Node) -> None:
     store = node.data_dir / "db"
     store.mkdir()
     (store / "trust").write_text("clean")
     (store / "data.mdb").write_bytes(b"no such thing" * 1000)
-    code, said = node.run(APPLY)
-    assert code == ExitCode.FAILED, said
-    assert "it will be rebuilt from a checkpoint and the log" in said
-    assert (store / "trust").read_text() == "restore 0"
+    with node.start(APPLY) as process:
+        _, said = process.communicate(timeout=PATIENCE_SECONDS)
+    assert process.returncode == ExitCode.FAILED, said
+    report = take_report(load_config(str(node.config_file)), process.pid)
+    assert report.part is Part.STORE
+    assert "MDB_INVALID" in report.reason
     assert "Traceback" not in said
 
 
