@@ -66,6 +66,7 @@ _GROUPS = {
     "tests/console/": "console",
     "tests/compatibility/": "releases",
     "tests/robustness/": "robustness",
+    f"{_REAL}/test_repair.py": "repair",
     f"{_REAL}/etcd_api/test_kv.py": "etcd API",
     f"{_REAL}/etcd_api/test_http.py": "etcd API",
 }

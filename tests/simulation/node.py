@@ -145,8 +145,10 @@ class SimulatedNode:
         #: Names were removed since the disk was last looked at.
         self._is_removal_unseen = False
         self._store_file = StoreFile()
-        #: Bytes of one step of a checkpoint.
-        self._slice_bytes = self._rng.choice((2048, 16384, 1 << 20))
+        #: Bytes of one step of a checkpoint. Each step rests as if it were full, so that rest must be short.
+        self._slice_bytes = min(
+            self._rng.choice((2048, 16384, 1 << 20)), config.snapshot.write_bytes_per_second // 4
+        )
         self._boot = 0
         #: Seconds that one turn of wal takes, at most.
         self.disk_seconds = 0.002

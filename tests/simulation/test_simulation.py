@@ -34,6 +34,8 @@ _KINDS = (
     "copy",
     "crash",
     "cut",
+    "damaged log",
+    "damaged store",
     "died",
     "fetched",
     "joined",
