@@ -1,4 +1,4 @@
-# What the objects are named after. Empty = the release, and RELEASE-zetcd-operator in a subchart.
+# What the objects are named after. Empty = the release, and RELEASE-zetcd-operator in a subchart with `enabled`.
 fullnameOverride: ""
 
 image:

@@ -1,6 +1,6 @@
 # docs/kubernetes.md and docs/platforms.md explain these. Unknown keys are refused, except `enabled`, for a parent chart.
 
-# What the objects are named after. Empty = the release, and RELEASE-zetcd in a subchart. It cannot change later.
+# What the objects are named after. Empty = the release, and RELEASE-zetcd in a subchart with `enabled`. It cannot change later.
 fullnameOverride: ""
 
 # 1, 3, 5 or 7. It cannot change later.

@@ -87,10 +87,12 @@ def test_another_name_is_used_everywhere():
 def test_members_that_have_the_name_of_the_release_never_get_another(parent, apiserver):
     (parent / "templates/service.yaml").unlink()
     values = {"tls": PROVIDED}
-    assert 'set fullnameOverride, to "main" if' in template(chart=parent, zetcd=values).stderr
-    assert "StatefulSet/main-zetcd" in objects_of(template(apiserver, parent, zetcd=values))
+    enabled = values | {"enabled": True}
+    for seen in (None, apiserver):
+        assert "StatefulSet/main" in objects_of(template(seen, parent, zetcd=values))
+        assert "StatefulSet/main-zetcd" in objects_of(template(seen, parent, zetcd=enabled))
     install(apiserver, render(**values))
-    assert "StatefulSet/main" in objects_of(template(apiserver, parent, zetcd=values))
+    assert "StatefulSet/main" in objects_of(template(apiserver, parent, zetcd=enabled))
     renamed = template(apiserver, fullnameOverride="other", **values)
     assert "another name would make an empty cluster" in renamed.stderr
 

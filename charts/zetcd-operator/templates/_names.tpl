@@ -1,5 +1,5 @@
-{{/* What the objects are named after. A subchart leaves the name of the release to its parent. */}}
+{{/* What the objects are named after. A subchart leaves the name of the release to its parent; the values of 0.3.0 had no `enabled`. */}}
 {{- define "zetcd-operator.name" -}}
-{{- $isSubchart := contains "/charts/" .Template.BasePath }}
+{{- $isSubchart := and (contains "/charts/" .Template.BasePath) (hasKey .Values "enabled") }}
 {{- .Values.fullnameOverride | default ($isSubchart | ternary (printf "%s-%s" .Release.Name (lower .Chart.Name)) .Release.Name) }}
 {{- end }}

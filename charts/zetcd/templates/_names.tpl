@@ -15,16 +15,15 @@
 {{- end }}
 {{- end }}
 
-{{/* What all objects are named after. A subchart leaves the name of the release to its parent, unless it has it already. */}}
+{{/*
+What all objects are named after. A subchart leaves the name of the release to its parent, unless it has it already.
+Values without `enabled` may be those of the chart 0.3.0, which refused that key and took the release's name.
+*/}}
 {{- define "zetcd.name" -}}
 {{- if not (hasKey . "zetcdName") }}
   {{- $name := .Values.fullnameOverride | default .Release.Name }}
-  {{- if and (contains "/charts/" .Template.BasePath) (not .Values.fullnameOverride) (not (include "zetcd.hasReleaseName" .)) }}
-    {{- /* Values with `enabled` are not those of the chart 0.3.0, which refused it and took the release's name. */}}
+  {{- if and (contains "/charts/" .Template.BasePath) (hasKey .Values "enabled") (not .Values.fullnameOverride) (not (include "zetcd.hasReleaseName" .)) }}
     {{- $name = printf "%s-%s" .Release.Name (lower .Chart.Name) }}
-    {{- if not (or (hasKey .Values "enabled") (include "zetcd.seesCluster" .)) }}
-      {{- fail (printf "without a cluster Helm cannot see which name the members have: set fullnameOverride, to %q if the chart 0.3.0 has installed them, else for example to %q" .Release.Name $name) }}
-    {{- end }}
   {{- end }}
   {{- $_ := set . "zetcdName" $name }}
 {{- end }}
