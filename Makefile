@@ -255,10 +255,10 @@ console-pictures: $(VENV)/.dev-stamp ## take pictures of every page of the conso
 	@exec $(BIN)/python -m tests.console.pictures
 
 .PHONY: charts
-charts: $(VENV)/.dev-stamp ## check the Helm charts and shell scripts (part of `make test-all`; micromamba installs helm and shellcheck)
+charts: $(VENV)/.dev-stamp ## check the Helm charts and shell scripts (part of `make test-all`; micromamba installs helm, shellcheck and lua)
 	@export PATH="$$PATH:$(CURDIR)/build/helm/bin"
-	{ command -v helm && command -v shellcheck; } >/dev/null ||
-	  micromamba create -y -q -p "$(CURDIR)/build/helm" -c conda-forge kubernetes-helm shellcheck
+	{ command -v helm && command -v shellcheck && command -v lua; } >/dev/null ||
+	  micromamba create -y -q -p "$(CURDIR)/build/helm" -c conda-forge kubernetes-helm shellcheck lua
 	exec $(BIN)/python -m pytest -m charts tests/charts $(PYTEST)
 
 .PHONY: test-kubernetes
