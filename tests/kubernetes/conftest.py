@@ -5,11 +5,15 @@ They use the rig that `python -m tests.kubernetes up` has left running. Otherwis
 
 import os
 import signal
+import tarfile
 from contextlib import ExitStack, contextmanager
+from pathlib import Path
 from typing import NamedTuple
 
 import pytest
 
+from tests.compatibility.record import PREVIOUS_RELEASE, RELEASES
+from tests.compatibility.released import open_archive
 from tests.kubernetes.rig.cluster import NODES, Rig, obstacle
 from tests.kubernetes.rig.downloads import locked
 from tests.kubernetes.rig.namespace import Namespace
@@ -61,6 +65,22 @@ def rig(session_rig, request):
 @pytest.fixture
 def image(rig):
     return os.environ.get("ZETCD_RIG_IMAGE") or rig.load_image()
+
+
+class Previous(NamedTuple):
+    charts: Path
+    image: str
+
+
+@pytest.fixture
+def previous(rig, tmp_path):
+    """Return the charts and the image of the previous release, made from its commit."""
+    sources = tmp_path / "previous"
+    with open_archive(revision=RELEASES[PREVIOUS_RELEASE]) as archive:
+        archive.extraction_filter = getattr(tarfile, "fully_trusted_filter", None)
+        archive.extractall(sources)
+    image = rig.load_image(rig.images.released(PREVIOUS_RELEASE, sources))
+    return Previous(sources / "charts", image)
 
 
 @pytest.fixture

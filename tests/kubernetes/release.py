@@ -9,8 +9,8 @@ CHART = "charts/zetcd"
 
 
 class Release:
-    def __init__(self, namespace, image, name="main", replicas=3):
-        self.namespace = namespace
+    def __init__(self, namespace, image, name="main", replicas=3, chart=CHART):
+        self.namespace, self._chart = namespace, chart
         self.name = name
         self.pods = [f"{name}-{each}" for each in range(replicas)]
         self.endpoints = [
@@ -29,7 +29,7 @@ class Release:
         """Install or upgrade it with these values only; return how helm ended."""
         return self.namespace.rig.run(
             *("helm", "upgrade", "--install", f"--namespace={self.namespace.name}"),
-            *(self.name, CHART, *options, "--values=-"),
+            *(self.name, self._chart, *options, "--values=-"),
             stdin=json.dumps(self._values | values),
             check=False,
         )
@@ -58,6 +58,10 @@ class Release:
     def leader(self):
         members = json.loads(self.zetcdctl("status", "--write-out=json"))["members"]
         return next(each["name"] for each in members if each["is_leader"])
+
+    def versions(self):
+        members = json.loads(self.zetcdctl("status", "--write-out=json"))["members"]
+        return {each["version"] for each in members}
 
     def uids(self):
         return {

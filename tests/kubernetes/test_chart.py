@@ -11,10 +11,12 @@ from datetime import datetime
 
 import pytest
 
+from tests.compatibility.record import PREVIOUS_RELEASE
 from tests.kubernetes.release import CHART, Release
 from tests.kubernetes.rig.network import address_of
 from tests.kubernetes.rig.waiting import until
 from tests.ports import free_port
+from zetcd import __version__
 
 pytestmark = pytest.mark.kubernetes
 
@@ -59,6 +61,7 @@ def test_three_members_survive_a_lost_pod_a_lost_volume_and_an_upgrade(main, nam
     volume = namespace.get("pvc", "data-main-1")["spec"]["volumeName"]
     survive(main, client, "volume deleted", lambda: main.delete_volumes("main-1"))
     assert namespace.get("pvc", "data-main-1")["spec"]["volumeName"] != volume
+    survive(main, client, "and again", lambda: main.delete_volumes("main-1"))
 
     before, secret = main.uids(), namespace.get("secret", "main-server")["data"]
     survive(main, client, "upgrade", lambda: main.install(config={"snapshot-count": 2_000_000}))
@@ -66,6 +69,30 @@ def test_three_members_survive_a_lost_pod_a_lost_volume_and_an_upgrade(main, nam
     assert namespace.get("secret", "main-server")["data"] == secret
     assert main.zetcdctl("member", "list") == members
     client.check()
+
+
+def test_chart_and_members_of_the_previous_release_go_up_back_and_up_again(
+    main, namespace, previous, writer
+):
+    shared_claim(namespace)
+    values = {"backup": {"to": "/backups", "claim": "backups"}}
+    earlier = Release(namespace, previous.image, chart=previous.charts / "zetcd").install(**values)
+    client = writer(main.endpoints, main.tls())
+    client.await_writes()
+    secret = namespace.get("secret", "main-server")["data"]
+
+    survive(main, client, "upgrade", lambda: main.install(**values))
+    assert main.versions() == {__version__}
+    main.zetcdctl("downgrade", "enable", PREVIOUS_RELEASE.rpartition(".")[0])
+    survive(main, client, "roll-back", lambda: earlier.install(**values))
+    assert main.versions() == {PREVIOUS_RELEASE}
+    survive(main, client, "second upgrade", lambda: main.install(**values))
+    assert main.versions() == {__version__}
+
+    assert namespace.get("secret", "main-server")["data"] == secret
+    client.check()
+    prove = ("zetcd", "backup", "prove", "/backups", "--wait=120s")
+    namespace.kubectl("exec", "main-0", "-c", "backup", "--", *prove)
 
 
 def served_certificate(release, pod):
@@ -143,13 +170,7 @@ def test_a_node_is_drained_and_another_loses_power_and_is_deleted(
     client.check()
 
 
-def test_a_lost_quorum_continues_from_the_survivors_snapshot(
-    main, namespace, writer, rig, tmp_path
-):
-    main.install()
-    client = writer(main.endpoints, main.tls())
-    client.await_writes(20)
-    client.check()
+def lose_two_volumes(namespace):
     # At once, so that neither is refilled before the other is lost.
     namespace.kubectl("scale", "statefulset/main", "--replicas=1")
     namespace.kubectl("delete", "pvc", "data-main-1", "data-main-2")
@@ -159,6 +180,8 @@ def test_a_lost_quorum_continues_from_the_survivors_snapshot(
     until(lambda: diagnosis.search(namespace.kubectl(*log, check=False)), "the diagnosis")
     until(lambda: namespace.ready_pods() == [], "no member to be ready")
 
+
+def restore_the_survivors_snapshot(main, namespace, rig, tmp_path):
     main.zetcdctl("snapshot", "save", "/tmp/snapshot.db")
     namespace.kubectl("cp", "main-0:/tmp/snapshot.db", tmp_path / "snapshot.db")
     namespace.helm("uninstall", "main")
@@ -173,8 +196,23 @@ def test_a_lost_quorum_continues_from_the_survivors_snapshot(
         )
     rig.run("bash", "-euc", re.search(r"for pod in .*?done", notes, re.DOTALL)[0], cwd=tmp_path)
     main.await_members()
-    # With the certificate of the former release.
-    client.check()
+
+
+def test_each_lost_quorum_continues_from_the_survivors_snapshot(
+    main, namespace, writer, rig, tmp_path
+):
+    main.install()
+    # The certificate of the first release stays valid.
+    tls, clients = main.tls(), []
+    for _ in range(2):
+        clients.append(writer(main.endpoints, tls))
+        clients[-1].await_writes(20)
+        clients[-1].check()
+        lose_two_volumes(namespace)
+        restore_the_survivors_snapshot(main, namespace, rig, tmp_path)
+        for each in clients:
+            each.check()
+        main.install()
 
 
 def shared_claim(namespace, volume=None):
@@ -190,7 +228,7 @@ def shared_claim(namespace, volume=None):
     )
 
 
-def test_a_deleted_namespace_comes_back_from_the_encrypted_archive(
+def test_a_deleted_namespace_comes_back_twice_from_the_encrypted_archive(
     main, namespace, writer, rig, tmp_path
 ):
     (tmp_path / "keys").write_text(rig.run("openssl", "rand", "-base64", "32").stdout)
@@ -214,20 +252,23 @@ def test_a_deleted_namespace_comes_back_from_the_encrypted_archive(
         )
 
     install()
-    client = writer(main.endpoints, main.tls())
-    client.await_writes(20)
-    client.stop()
-    volume = namespace.get("pvc", "backups")["spec"]["volumeName"]
-    # Without this label, the rig does not remove it.
-    rig.kubectl("label", "pv", volume, "rig-")
-    namespace.delete()
+    volume, restore = namespace.get("pvc", "backups")["spec"]["volumeName"], {"archive": "/backups"}
+    for _ in range(2):
+        client = writer(main.endpoints, main.tls())
+        client.await_writes(20)
+        client.stop()
+        # Without this label, the rig does not remove it.
+        rig.kubectl("label", "pv", volume, "rig-")
+        namespace.delete()
 
-    namespace.create()
-    rig.kubectl("patch", "pv", volume, "--patch", json.dumps({"spec": {"claimRef": None}}))
-    install(volume, restore={"archive": "/backups"})
-    rig.kubectl("label", "pv", volume, "rig=shared")
-    client.tls = main.tls()
-    client.check()
+        namespace.create()
+        rig.kubectl("patch", "pv", volume, "--patch", json.dumps({"spec": {"claimRef": None}}))
+        install(volume, restore=restore)
+        rig.kubectl("label", "pv", volume, "rig=shared")
+        client.tls = main.tls()
+        client.check()
+        # From now on the archive has several clusters.
+        restore["cluster"] = json.loads(main.zetcdctl("status", "--write-out=json"))["cluster_id"]
     native = (f"--endpoints=tcp://main.{namespace.name}.svc:2382", "--command-timeout=60s")
     keys, last = ("--cacert=members.pub", "--key=shop.key"), client.acknowledged[-1].key
     assert last in rig.run("zetcdctl", *native, *keys, "get", last, cwd=tmp_path).stdout

@@ -2,16 +2,12 @@
 
 import pytest
 
-from tests.kubernetes.operator.managed import Managed, Operator
+from tests.kubernetes.operator.managed import Managed, Operator, install_definitions
 
 
 @pytest.fixture(scope="session")
 def definitions(session_rig):
-    rendered = session_rig.run("helm", "template", "charts/zetcd-crds").stdout
-    session_rig.kubectl(
-        "apply", "--server-side", "--force-conflicts", "--filename=-", stdin=rendered
-    )
-    session_rig.kubectl("wait", "--for=condition=Established", "crd/etcdclusters.zetcd.dev")
+    install_definitions(session_rig)
 
 
 @pytest.fixture

@@ -7,12 +7,22 @@ import time
 
 from tests.kubernetes.operator.witness import Witness
 from tests.kubernetes.rig.namespace import is_ready
+from tests.kubernetes.rig.programs import PROJECT
 from tests.kubernetes.rig.waiting import until
+from zetcd import __version__
 
+#: Another version for the spec, which restarts the members with the same image.
+NEXT_VERSION = f"{__version__.rpartition('.')[0]}.99"
 #: The waits of the rules, so that stories are short.
 WAITS = {"settle": "3s", "overlap": "2s", "resync": "5s"}
 #: Three nodes of a small machine take many such members.
 SMALL = {"resources": {"requests": {"cpu": "10m", "memory": "64Mi"}}}
+
+
+def install_definitions(rig, charts=PROJECT / "charts"):
+    rendered = rig.run("helm", "template", charts / "zetcd-crds").stdout
+    rig.kubectl("apply", "--server-side", "--force-conflicts", "--filename=-", stdin=rendered)
+    rig.kubectl("wait", "--for=condition=Established", "crd/etcdclusters.zetcd.dev")
 
 
 def install_chart(namespace, **values):
@@ -65,7 +75,8 @@ class Managed:
         self.witness = Witness(namespace, scratch)
 
     def resource(self, name="main", **spec):
-        base = {"version": "0.3.0", "image": self._image, "storage": {"size": "4Gi"}, "pod": SMALL}
+        base = {"version": __version__, "image": self._image}
+        base |= {"storage": {"size": "4Gi"}, "pod": SMALL}
         head = {"apiVersion": "zetcd.dev/v1alpha1", "kind": "EtcdCluster"}
         return head | {"metadata": {"name": name}, "spec": base | spec}
 

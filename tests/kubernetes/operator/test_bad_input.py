@@ -11,6 +11,7 @@ import pytest
 from tests.kubernetes.operator.test_members import started
 from tests.kubernetes.operator.test_restores import BACKUP
 from tests.kubernetes.rig.waiting import until
+from zetcd import __version__
 
 pytestmark = pytest.mark.kubernetes
 
@@ -73,7 +74,7 @@ def test_refused_specs_a_broken_version_edits_by_hand_and_a_pause(main, namespac
     old = main.uids()
     for wrong, undo, advice in [
         ({"config": "snapshot-cuont = 5"}, {"config": None}, "snapshot-count"),
-        ({"version": "0.5.0"}, {"version": "0.3.0"}, "one minor version at a time"),
+        ({"version": "0.99.0"}, {"version": __version__}, "one minor version at a time"),
         ({"encryption": {"keys": {"name": "none"}}}, {"encryption": None}, "the Secret none"),
         (
             {"pod": {"labels": {"a b": "c"}}},

@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from tests.kubernetes.operator.managed import NEXT_VERSION
 from tests.kubernetes.operator.test_members import started
 from tests.kubernetes.operator.test_restores import BACKUP, archive_claim, restored
 
@@ -69,7 +70,7 @@ def test_a_lost_volume_an_upgrade_and_a_restore_keep_users_and_limits(
         lambda: main.delete_volumes(main.status["leader"]),
         lambda pods: main.uids(pods) != old,
     )
-    main.survive(client, "upgrade", lambda: main.edit(version="0.3.1"))
+    main.survive(client, "upgrade", lambda: main.edit(version=NEXT_VERSION))
     client.stop()
     mark = ("zetcd", "backup", "mark", "/backup/prod", "last", "--wait=120s")
     main.kubectl("exec", "main-0", "--container=backup", "--", *mark)

@@ -4,7 +4,7 @@ from datetime import datetime
 
 import pytest
 
-from tests.kubernetes.operator.managed import install_chart
+from tests.kubernetes.operator.managed import NEXT_VERSION, install_chart
 from tests.kubernetes.operator.witness import is_ending, mark
 from tests.kubernetes.rig.waiting import until
 
@@ -51,8 +51,8 @@ def test_a_lost_pod_a_lost_volume_an_upgrade_and_a_new_authority(main, writer):
     assert main.members()["main-1"]["id"] == members["main-1"]["id"]
 
     old = main.uids()
-    status = main.survive(client, "upgrade", lambda: main.edit(version="0.3.1"))
-    assert status["version"] == "0.3.1"
+    status = main.survive(client, "upgrade", lambda: main.edit(version=NEXT_VERSION))
+    assert status["version"] == NEXT_VERSION
     assert not old & main.uids()
 
     old, authority = main.uids(), (main.tls() / "ca.crt").read_text()

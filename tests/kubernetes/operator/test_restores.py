@@ -36,7 +36,7 @@ def value(main, key):
 
 
 @pytest.mark.usefixtures("operator")
-def test_a_restore_to_a_second_and_its_undo(main, namespace, writer):
+def test_two_restores_to_a_second_and_their_undo(main, namespace, writer):
     namespace.apply(archive_claim())
     client = started(main, writer, backup=BACKUP)
     main.await_condition("BackedUp", "BackedUp")
@@ -66,12 +66,15 @@ def test_a_restore_to_a_second_and_its_undo(main, namespace, writer):
     assert value(main, "greeting") == "after"
     client.check(main.endpoints)
 
+    status = restored(main, lambda: main.edit(restore={"id": "oops-again", "at": at, "from": None}))
+    assert value(main, "greeting") == "before"
+    restored(main, lambda: main.type(status["keptVolumes"][0]["command"]))
+    assert value(main, "greeting") == "after"
+    client.check(main.endpoints)
 
-def test_a_lost_quorum_a_deleted_resource_and_a_lost_namespace(
-    main, namespace, operator, writer, new_namespace, new_operator, new_main
-):
-    namespace.apply(archive_claim())
-    client = started(main, writer, backup=BACKUP)
+
+def lose_quorum(main):
+    """Delete the volumes of all followers; return the choices of the archive and of the survivor."""
     survivor = main.status["leader"]
     main.delete_volumes(*(set(main.members()) - {survivor}))
     status = main.await_status(
@@ -82,10 +85,19 @@ def test_a_lost_quorum_a_deleted_resource_and_a_lost_namespace(
         "restore prod",
         f"continue from {survivor}",
     ]
-    from_archive, from_survivor = status["recoveryChoices"]
-    assert "revision 1 to " in main.type(from_archive["check"])
-    restored(main, lambda: main.type(from_survivor["command"]))
-    client.await_writes()
+    return status["recoveryChoices"]
+
+
+def test_two_lost_quorums_a_deleted_resource_and_a_lost_namespace(
+    main, namespace, operator, writer, new_namespace, new_operator, new_main
+):
+    namespace.apply(archive_claim())
+    client = started(main, writer, backup=BACKUP)
+    for _ in range(2):
+        from_archive, from_survivor = lose_quorum(main)
+        assert "revision 1 to " in main.type(from_archive["check"])
+        restored(main, lambda choice=from_survivor: main.type(choice["command"]))
+        client.await_writes()
 
     with main.witness.pods_may_stop():
         main.kubectl("delete", "zetcd", "main")

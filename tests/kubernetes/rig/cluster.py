@@ -189,9 +189,9 @@ class Rig:
 
     # --- images -----------------------------------------------------------------------------------
 
-    def load_image(self):
-        """Build zetcd's image if the sources have changed, give it to the nodes, and return its name."""
-        name = self.images.zetcd()[0]
+    def load_image(self, name=None):
+        """Give the nodes an image, and return its name; by default, that of the sources as they are now."""
+        name = name or self.images.zetcd()[0]
         all_at_once(lambda node: self._import(node, name), self._running_nodes())
         return name
 

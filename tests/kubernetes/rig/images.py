@@ -27,6 +27,10 @@ _CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _ARCHIVES_KEPT = 8
 
 
+def _compiles():
+    return os.environ.get("ZETCD_RIG_COMPILE", "0")
+
+
 class Images:
     def __init__(self, downloads):
         self.directory = downloads / "images"
@@ -61,7 +65,7 @@ class Images:
 
     def zetcd(self):
         """Return the image of the sources as they are now, and its variant for kubeadm."""
-        compiles = os.environ.get("ZETCD_RIG_COMPILE", "0")
+        compiles = _compiles()
         digest = hashlib.sha256(compiles.encode())
         for file in sorted(file for each in _SOURCES for file in PROJECT.glob(each)):
             if file.suffix != ".pyc":
@@ -78,6 +82,14 @@ class Images:
         for old in sorted(self.directory.glob("*zetcd*"), key=os.path.getmtime)[:-_ARCHIVES_KEPT]:
             old.unlink()
         return plain, variant
+
+    def released(self, release, sources):
+        """Return the image of a release, from the directory with its sources."""
+        name = f"{REGISTRY}/zetcd:{release}"
+        self._base()
+        script = f"make -C /project image COMPILE={_compiles()} BASE={_BASE}"
+        self._build(name, script, {"/project": (sources, "ro")})
+        return name
 
     def export(self, name):
         """Write the archive of an image that is built already."""

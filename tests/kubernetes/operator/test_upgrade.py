@@ -1,0 +1,88 @@
+"""Definitions, operator and members of the previous release are upgraded and rolled back, while a client writes."""
+
+import json
+
+import pytest
+
+from tests.compatibility.record import PREVIOUS_RELEASE
+from tests.kubernetes.operator.managed import WAITS, install_definitions
+from tests.kubernetes.operator.test_restores import BACKUP, archive_claim, restored
+from tests.kubernetes.rig.programs import PROJECT
+from tests.kubernetes.rig.waiting import SECONDS
+from zetcd import __version__
+
+pytestmark = pytest.mark.kubernetes
+
+
+@pytest.fixture
+def earlier_definitions(rig, nodes, definitions, previous):  # noqa: ARG001
+    """All stories share the definitions, so this one has the rig alone, as if it hurt its nodes."""
+    install_definitions(rig, previous.charts)
+    yield
+    install_definitions(rig)
+
+
+def install_operator(main, charts, image):
+    """Install that operator, and wait until it has written the status again."""
+    repository, _, tag = image.rpartition(":")
+    values = {"ownNamespaceOnly": True, "replicas": 1, "waits": WAITS}
+    values["image"] = {"repository": repository, "tag": tag}
+    chart = ("operator", charts / "zetcd-operator", "--values=-", "--wait", f"--timeout={SECONDS}s")
+    main.namespace.helm("upgrade", "--install", *chart, stdin=json.dumps(values))
+    for pod in main.namespace.list("pods", "app.kubernetes.io/name=zetcd-operator"):
+        if "deletionTimestamp" in pod["metadata"]:
+            name = f"pod/{pod['metadata']['name']}"
+            main.kubectl("wait", "--for=delete", name, f"--timeout={SECONDS}s")
+    if main.namespace.get("zetcd", "main"):
+        forget = '--patch={"status":{"observedGeneration":0}}'
+        main.kubectl("patch", "zetcd", "main", "--subresource=status", "--type=merge", forget)
+        main.await_status(lambda status: status["state"] == "Ready", "its first report")
+
+
+def versions_of(main):
+    """Return the versions of the programs that run, as the members name them."""
+    members = json.loads(main.zetcdctl("status", "--write-out=json"))["members"]
+    return {each["version"] for each in members}
+
+
+@pytest.mark.usefixtures("earlier_definitions")
+def test_operator_and_members_go_up_back_and_up_again(main, namespace, image, previous, writer):
+    def change_operator(charts, operator):
+        pods, volumes = main.uids(), main.status["volumes"]
+        install_operator(main, charts, operator)
+        assert (main.uids(), main.status["volumes"]) == (pods, volumes)
+
+    def change_members(version, members):
+        main.survive(client, f"to {version}", lambda: main.edit(version=version, image=members))
+        assert versions_of(main) == {version}
+
+    namespace.apply(archive_claim())
+    install_operator(main, previous.charts, previous.image)
+    main.create(version=PREVIOUS_RELEASE, image=previous.image, backup=BACKUP)
+    main.await_ready()
+    client = writer([*main.endpoints, main.service], main.tls())
+    client.await_writes()
+
+    install_definitions(namespace.rig)
+    change_operator(PROJECT / "charts", image)
+    change_members(__version__, image)
+
+    main.zetcdctl("downgrade", "enable", PREVIOUS_RELEASE.rpartition(".")[0])
+    change_members(PREVIOUS_RELEASE, previous.image)
+    change_operator(previous.charts, previous.image)
+    old = main.uids()
+    main.survive(
+        client,
+        "volume deleted",
+        lambda: main.delete_volumes("main-1"),
+        lambda p: main.uids(p) != old,
+    )
+
+    change_operator(PROJECT / "charts", image)
+    change_members(__version__, image)
+    client.check(main.endpoints)
+
+    mark = ("zetcd", "backup", "mark", "/backup/prod", "last", "--wait=120s")
+    main.kubectl("exec", "main-0", "--container=backup", "--", *mark)
+    restored(main, lambda: main.edit(restore={"id": "across-versions"}))
+    assert client.missing(main.endpoints) == []
