@@ -12,6 +12,7 @@ from zetcd.health.words import argument, counted, label
 from zetcd.messages.health import MemberReport
 from zetcd.messages.request_text import printable
 
+REPAIRING: Final = "member-repairing"
 _RUNBOOK: Final = '"Damaged data" in docs/troubleshooting.md'
 
 
@@ -43,7 +44,7 @@ def _repairing(member: MemberHealth, report: MemberReport, roster: Roster) -> Fi
             Step(f"Keep all data directories. If no member is left, follow {_RUNBOOK}."),
         )
         text += " It needs another member's data, and no leader has them."
-        return Finding("member-repairing", Severity.CRITICAL, text, steps, (member.id,))
+        return Finding(REPAIRING, Severity.CRITICAL, text, steps, (member.id,))
     if repair.wants_snapshot:
         text += " It gets a snapshot from the leader."
     elif report.is_recovering:
@@ -55,7 +56,7 @@ def _repairing(member: MemberHealth, report: MemberReport, roster: Roster) -> Fi
         Step("Wait, and stop no other member meanwhile."),
         Step(f"The log of {name} says what was damaged:", READ_LOG),
     )
-    return Finding("member-repairing", Severity.WARNING, text, steps, (member.id,))
+    return Finding(REPAIRING, Severity.WARNING, text, steps, (member.id,))
 
 
 def _has_source(report: MemberReport, roster: Roster) -> bool:

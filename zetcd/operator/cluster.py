@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from zetcd.config.membership_id import member_id_of
 from zetcd.health.assessment import most_informed
+from zetcd.health.repairs import REPAIRING
 from zetcd.health.verdict import MemberHealth, Verdict, Writes, quorum_of
 from zetcd.messages.cluster import Member
 from zetcd.operator.actions import CreateClaim, MarkClaim, Save, State
@@ -189,6 +190,12 @@ class Cluster:
         is_doomed = (claim is None or claim.is_lost) and self.voter_count <= 2
         is_misplaced = claim is not None and wanted not in ("", claim.class_name)
         return is_doomed or is_misplaced or (replica.pod is not None and replica.pod.is_to_replace)
+
+    def is_repairing(self, replica: Replica) -> bool:
+        """Return whether a member repairs damaged files by itself. A restart would make it begin again."""
+        findings = self.verdict.findings if self.verdict else ()
+        ids = (e for each in findings if each.code == REPAIRING for e in each.members)
+        return replica.health is not None and replica.health.id in ids
 
     def is_steady(self, replica: Replica) -> bool:
         """Return whether a member counts, and has been ready for the settling time."""

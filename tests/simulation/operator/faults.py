@@ -64,6 +64,14 @@ def crash_loop(run, name):
     fail(run, name, 6, "actors died too often")
 
 
+def damage_store(run, name, seconds=None):
+    """The member finds it, and repairs it by itself."""
+    process = run.model.processes.get(run.model.pods[name].uid)
+    require(process and process.disk.history, "it has no store")
+    require(len(process.disk.history.voters) >= 3, "it has no others")
+    process.disk.repair_seconds = seconds or run.random.choice([5, 60, 700])
+
+
 def corrupt(run, name):
     process = run.model.processes.get(run.model.pods[name].uid)
     require(
@@ -177,6 +185,7 @@ def days_pass(run):
 _OF_A_POD = (
     *(delete_pod, drain, kubelet_evicts, delete_claim, lose_volume, fail, fail_writes, crash_loop),
     *(corrupt, cut_node, delete_node, annotate, remove_by_hand, remove_claim_by_force),
+    damage_store,
 )
 _OTHERS = (
     *(add_by_hand, nodes_return, restart_all, delete_objects, remove_record),

@@ -130,6 +130,8 @@ class Model:
             disk = self.processes[pod.uid].disk if pod.uid in self.processes else Disk()
             is_ready = self.is_up(pod.node) and bool(disk.history and disk.history.leader)
             is_ready = is_ready and disk.member_id in disk.history.voters and not disk.is_recovering
+            disk.repair_seconds = max(disk.repair_seconds - seconds, 0)
+            is_ready = is_ready and not disk.repair_seconds
             if is_ready and self.spec.backup and pod.uid not in self.copied_pods:
                 self.archived[disk.history] = self.now
             if is_ready != pod.is_ready:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from zetcd.health import assess
 from zetcd.health.verdict import quorum_of
 from zetcd.messages.cluster import AlarmMember, Member
+from zetcd.messages.damage import RepairCondition
 from zetcd.messages.health import ClusterView, Follower, MemberReport, NodeCondition
 
 
@@ -50,6 +51,8 @@ class Disk:
     member_id: int = 0
     writes: int = 0
     is_recovering: bool = False
+    #: How long its member still needs to repair the store; a restart does not end that.
+    repair_seconds: float = 0
     #: The code and error with which every member on it ends.
     failure: tuple[int, str] | None = None
 
@@ -115,7 +118,12 @@ def verdict_of(process: Process, connected: list[Process], now: float):
             "0.3.0",
             leader=history.leader,
             is_recovering=each.disk.is_recovering,
-            condition=NodeCondition(tuple(history.alarms), history.store_bytes, each.quota),
+            condition=NodeCondition(
+                tuple(history.alarms),
+                history.store_bytes,
+                each.quota,
+                repair=RepairCondition("store" if each.disk.repair_seconds else ""),
+            ),
             followers=followers if each.disk.member_id == history.leader else (),
             history=history.id,
         )

@@ -1,5 +1,7 @@
 """Each rule of `decide`, on worlds that the simulator's model produces. The invariants are checked throughout."""
 
+import re
+
 import pytest
 from msgspec.structs import replace
 
@@ -170,6 +172,19 @@ def test_a_lost_or_damaged_volume_is_refilled_under_the_old_id(run, fault):
     run.settle()
     assert run.model.served.members == members
     assert run.model.claims[run.model.pods["main-1"].claim].uid != volume
+    check_reached(run)
+
+
+@pytest.mark.parametrize("change", [{}, {"config": "metrics = 'extensive'"}])
+def test_a_member_that_repairs_itself_is_left_alone_and_an_update_waits(run, change):
+    volumes = {each.uid for each in run.model.claims.values()}
+    faults.damage_store(run, "main-1", seconds=DAY)
+    run.edit(**change)
+    assert actions_within(run, 3600, (a.EvictPod, a.DeletePod, a.MarkClaim, a.RemoveMember)) == []
+    assert re.search("main-1 (repairs|has repaired) its damaged files", run.status["next"])
+    run.passes(DAY, 3600)
+    run.settle()
+    assert {each.uid for each in run.model.claims.values()} == volumes
     check_reached(run)
 
 

@@ -54,13 +54,13 @@ def damage_of(cluster: Cluster, replica: Replica) -> str:
     former = (each.retired for each in cluster.world.claims if each.member == replica.name)
     if cluster.now - max(former) < cluster.waits.patience:
         return ""  # It has just been refilled. To repeat that at once would only use up volumes.
-    if corruption_of(cluster, replica):
+    if corruption_of(cluster, replica) and not cluster.is_repairing(replica):
         return "the alarm CORRUPT names it"
     if pod is None or pod.is_running:
         return ""
     # Another version may refuse a log that is intact.
     if pod.exit_code == ExitCode.CORRUPTION and pod.version == cluster.record.applied.version:
-        return "its log is damaged"
+        return "it does not repair its damaged files"
     is_failing = pod.exit_code == ExitCode.DISK and pod.restarts and not is_disk_full(pod)
     return "writes to its volume fail" if is_failing else ""
 

@@ -225,6 +225,9 @@ def update(cluster: Cluster) -> Step | None:
         return None
     chosen = min(outdated, key=lambda e: (e.counts, e.name == cluster.leader), default=None)
     for each in cluster.replicas:
+        if cluster.is_repairing(each):
+            text = f"continue the update when {each.name} has repaired its damaged files"
+            return notice(State.UPDATING, text)
         is_next = each is chosen and each.pod is not None and not each.pod.is_terminating
         if not is_next and not cluster.is_steady(each):
             if not each.counts and cluster.has_lasted(each.pod, cluster.waits.patience):

@@ -36,11 +36,11 @@ def survivors(cluster: Cluster) -> list[Replica]:
 
 
 def usable_survivors(cluster: Cluster) -> list[Replica]:
-    """Return the survivors that the cluster can continue from: their volumes are neither empty nor being deleted."""
+    """Return the survivors to continue from: their volumes are not empty, damaged or being deleted."""
     return [
         each
         for each in survivors(cluster)
-        if each.claim and not each.claim.is_lost
+        if each.claim and not each.claim.is_lost and not cluster.is_repairing(each)
         if each.answers or not (each.pod and each.pod.exit_code == ExitCode.JOIN)
     ]
 
@@ -169,6 +169,9 @@ def unknown_members(cluster: Cluster) -> Step | None:
         text = f"the member at {urls} is not the operator's. To remove it: zetcdctl member remove {each.id:x}"
         return notice(State.DEGRADED, text)
     for replica in cluster.voters:
+        if cluster.is_repairing(replica):
+            text = f"{replica.name} repairs its damaged files by itself"
+            return notice(cluster.activity or State.DEGRADED, text)
         if not replica.counts:
             is_filled = replica.health and replica.health.state is MemberState.RECOVERING
             why = ": the leader copies the store to it" if is_filled else ""
