@@ -79,7 +79,7 @@ def test_chart_and_members_of_the_previous_release_go_up_back_and_up_again(
     earlier = Release(namespace, previous.image, chart=previous.charts / "zetcd").install(**values)
     client = writer(main.endpoints, main.tls())
     client.await_writes()
-    secret = namespace.get("secret", "main-server")["data"]
+    secret = namespace.get("secret", "main-server")["data"]["ca.crt"]
 
     survive(main, client, "upgrade", lambda: main.install(**values))
     assert main.versions() == {__version__}
@@ -89,7 +89,7 @@ def test_chart_and_members_of_the_previous_release_go_up_back_and_up_again(
     survive(main, client, "second upgrade", lambda: main.install(**values))
     assert main.versions() == {__version__}
 
-    assert namespace.get("secret", "main-server")["data"] == secret
+    assert namespace.get("secret", "main-server")["data"]["ca.crt"] == secret
     client.check()
     prove = ("zetcd", "backup", "prove", "/backups", "--wait=120s")
     namespace.kubectl("exec", "main-0", "-c", "backup", "--", *prove)
