@@ -25,6 +25,7 @@ from zetcd.actors.snapshot.checkpointer import (
 from zetcd.actors.snapshot.client_snapshots import Backups
 from zetcd.actors.snapshot.divergence_check import DivergenceCheck
 from zetcd.actors.snapshot.replaced_stores import ReplacedStores
+from zetcd.actors.snapshot.scrubber import Scrubber
 from zetcd.actors.snapshot.space_watch import SpaceWatch
 from zetcd.actors.snapshot.transfer import SnapshotTransfer, listen_url
 from zetcd.config import Config
@@ -121,6 +122,7 @@ class SnapshotActor(Actor):
         lanes: SnapshotLanes | None = None,
         pauses: CheckpointPauses = PAUSES,
         removals: GradualFileSystem | None = None,
+        is_scrubbing: bool = False,
     ) -> None:
         """Start without a store: apply may be about to rebuild it.
 
@@ -134,6 +136,7 @@ class SnapshotActor(Actor):
             lanes: What both use at the peer ports.
             pauses: Between the steps of checkpoints.
             removals: The file system of ``files``, if it frees blocks in steps.
+            is_scrubbing: Search the files for damage. That is paced by processor time, which a simulation lacks.
         """
         super().__init__(setting.mailbox, setting.clock)
         self._open_store = open_store
@@ -176,6 +179,9 @@ class SnapshotActor(Actor):
         )
         self._replaced = ReplacedStores(Path(config.store_dir()), self._removals)
         self._sweep = Sweep(Path(config.store_dir()) / TABLES_NAME)
+        self._scrubber = Scrubber(
+            config, files, clock=clock, report=self.report_damage, is_on=is_scrubbing
+        )
         self.is_ready = True
 
     def neighbour_started(self, neighbour: Address) -> None:
@@ -184,6 +190,7 @@ class SnapshotActor(Actor):
             self._close_store()
         elif neighbour == WAL:
             self._checkpointer.wal_started()
+            self._scrubber.log_size(None, self.clock.now())
         elif neighbour == RAFT:
             self._transfer.raft_started()
         elif neighbour.role in GATEWAY_ROLES:
@@ -204,6 +211,7 @@ class SnapshotActor(Actor):
             self._space.disarm(message)
         elif isinstance(message, LogSize):
             self._checkpointer.log_size(message)
+            self._scrubber.log_size(message, now)
         elif isinstance(message, CheckpointWanted):
             self._checkpointer.wanted_by_peer = message.index
         elif isinstance(message, SnapshotFetch):
@@ -240,6 +248,8 @@ class SnapshotActor(Actor):
         self._replaced.advance(now)
         self._removals.advance(now)
         self._sweep.advance(now)
+        self._scrubber.set_store(backend, now)
+        self._scrubber.advance(now)
 
     def wait_seconds(self, now: float) -> float:
         """Return the seconds until the next slice or timer."""
@@ -250,6 +260,7 @@ class SnapshotActor(Actor):
             self._compaction.wake_at(),
             self._removals.wake_at(),
             self._replaced.wake_at(),
+            self._scrubber.wake_at(),
             self._space.wake_at(),
             self._sweep.wake_at(),
             self._transfer.wake_at(),
@@ -274,6 +285,7 @@ class SnapshotActor(Actor):
             sample(_GIVEN_UP, self._transfer.failed_count, "received snapshot"),
             *self._check.metrics(),
             *self._space.metrics(),
+            *self._scrubber.metrics(),
         )
 
     def facts(self) -> tuple[tuple[str, str], ...]:
@@ -294,6 +306,7 @@ class SnapshotActor(Actor):
         """Give up what is under way and close the store."""
         self._backups.close()
         self._checkpointer.close()
+        self._scrubber.close()
         self._transfer.close()
         if self._lanes is not None:
             self._lanes.close()
@@ -338,5 +351,6 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
         fetcher=LaneFetcher(lanes, fetcher),
         lanes=lanes,
         removals=filesystem,
+        is_scrubbing=True,
     )
     return actor, (listener, fetcher)

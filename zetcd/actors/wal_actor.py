@@ -390,6 +390,7 @@ class WalActor(Actor):
             storage.snapshot.index,
             storage.bytes_since_mark,
             self._format.checkpoint_floor,
+            storage.segment_ends(),
         )
         self.mailbox.send(SNAPSHOT, size)
 

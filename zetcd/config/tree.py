@@ -197,6 +197,7 @@ class Config:
     )
 
     #: Time within which the leader compares the members; ``"0s"`` = never (etcd's default).
+    #: Also the least time between the beginnings of two rounds of scrubbing; a minute if it is 0.
     corrupt_check_time: float = setting(
         60.0, "a member that diverged must not serve for long", low=0, high=86_400, is_duration=True
     )

@@ -25,6 +25,8 @@ class LogSize(Message, frozen=True, tag=220):
     bytes_since_mark: int
     #: A downgrade needs a checkpoint at this index or a later one, and no earlier one may stay; 0 = there is none.
     checkpoint_floor: Index = 0
+    #: The name of each segment, and the offset up to which it has been written.
+    segments: tuple[tuple[str, int], ...] = ()
 
 
 class CheckpointMark(Message, frozen=True, tag=221):

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import struct
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from zetcd.mvcc.backend import ReadTransaction, Table, WriteTransaction
@@ -135,12 +135,6 @@ class KeyBlocks:
     def _is_empty(self, position: int, revision: Revision | None) -> bool:
         is_known = revision is None or self._changed[position] <= revision
         return is_known and self._live[position] == 0
-
-    def counted(self) -> Iterator[tuple[bytes, bytes | None, int]]:
-        """Yield begin, end and number of live keys of each block that was counted."""
-        for position, live in enumerate(self._live):
-            if live != UNCOUNTED:
-                yield self._starts[position], self._end(position), live
 
     def _end(self, position: int) -> bytes | None:
         """Return where a block ends; None = with the last key."""

@@ -41,11 +41,6 @@ class Scrub:
         self._rows_expected = 0
 
     @property
-    def table(self) -> Table:
-        """The table that the next step walks over."""
-        return self._checks[min(self._position, len(self._checks) - 1)].table
-
-    @property
     def progress(self) -> float:
         """About which share of the rows has been checked, from 0 to 1."""
         rows = sum([check.rows for check in self._checks])
@@ -61,11 +56,14 @@ class Scrub:
         check = self._checks[self._position]
         try:
             is_last = check.step(transaction, self._slice_rows)
-        except _UNDECODABLE as error:
-            check.found(f"a row cannot be decoded: {type(error).__name__}")
+        except _UNDECODABLE:
+            check.give_up("a row cannot be decoded")
             is_last = True
         self._position += is_last
-        return self._position == len(self._checks) or len(self.findings) >= FINDINGS_MAX
+        if len(self.findings) >= FINDINGS_MAX:
+            check.give_up("the round ends here, after many findings")
+            return True
+        return self._position == len(self._checks)
 
 
 def scrub_whole(transaction: ReadTransaction) -> list[Finding]:

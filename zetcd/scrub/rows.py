@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import struct
 from collections.abc import Iterator
 from itertools import islice
 from typing import Final, NamedTuple
@@ -20,6 +21,8 @@ class Finding(NamedTuple):
 
     table: Table
     text: str
+    #: The rest of the table was not read.
+    is_final: bool = False
 
     def __str__(self) -> str:
         return f"table {self.table.name.lower()}: {self.text}"
@@ -42,6 +45,10 @@ class Check:
     def found(self, text: str, table: Table | None = None) -> None:
         """Note damage of ``table``; None = of the one that is checked."""
         self.findings.append(Finding(self.table if table is None else table, text))
+
+    def give_up(self, text: str) -> None:
+        """Note damage that ends this check."""
+        self.findings.append(Finding(self.table, text, is_final=True))
 
 
 class Walk(Check):
@@ -73,13 +80,16 @@ class Walk(Check):
         for count, row in enumerate(self._rows(transaction, rows_max + 1)):
             place = row if has_many else (row[0], b"")
             if place < least or place == before:
-                self.found(f"the rows after the first {self.rows} are out of order")
+                self.give_up(f"the rows after the first {self.rows} are out of order")
                 return True
             if count == rows_max or bytes_left <= 0:
                 self._next = place
                 return row[0] > last_key
             least = before = place
-            bytes_left -= self.visit(row[0], row[1])
+            try:
+                bytes_left -= self.visit(row[0], row[1])
+            except struct.error:
+                self.found(f"row {self.rows + 1} cannot be decoded")
             self.rows += 1
         return True
 

@@ -54,6 +54,8 @@ OF_TROUBLE = {
     "zetcd_fenced_writes_total",
     "zetcd_fences_total",
     "zetcd_gateway_refusals_total",
+    "zetcd_scrub_findings_total",
+    "zetcd_scrub_progress_ratio",
     # `tests/unit/gateway/auth/test_limits.py` looks at it.
     "zetcd_limits_refused_total",
     # `test_readiness.py` promotes a learner.

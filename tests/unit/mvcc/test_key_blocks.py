@@ -63,5 +63,5 @@ def test_empty_blocks_at_the_ends_are_left_out(start, stop, revision, expected) 
 
 
 def test_counts_of_another_entry_are_not_believed() -> None:
-    assert list(blocks_of(4).counted()) == []
-    assert len(list(blocks_of(5).counted())) == 4
+    assert blocks_of(4).whole(FIRST, None, None) == (0, FIRST, None)
+    assert blocks_of(5).whole(FIRST, None, None)[0] > 0

@@ -92,5 +92,5 @@ def test_a_round_stops_at_many_findings_and_says_how_far_it_is():
     with backend.read() as transaction:
         while not scrub.step(transaction):
             pass
-    assert len(scrub.findings) == FINDINGS_MAX
+    assert [each.is_final for each in scrub.findings] == [False] * FINDINGS_MAX + [True]
     assert 0.1 < scrub.progress < 0.9

@@ -6,7 +6,7 @@ How it works
 
         log          every segment, batch, record, checksum and link; indexes and terms ascend
         checkpoints  each file against its digest; the one that the log's mark names must be there
-        store        every page can be read
+        store        every row can be read, and the tables agree with each other (`zetcd.scrub`)
         replay       a checkpoint (or nothing) and the log, executed into a temporary store
         hash         HashKV of both at the same revision
         table …      every key and value of both, side by side

@@ -26,7 +26,7 @@ from zetcd.mvcc.compaction import compact_step, is_compacting
 from zetcd.mvcc.revision import pack_key
 from zetcd.mvcc.state import StoreState, load_state, save_state
 from zetcd.offline.check.checkpoints import Checkpoints
-from zetcd.offline.check.comparison import check_counts, compare_table
+from zetcd.offline.check.comparison import compare_table
 from zetcd.offline.check.log_check import (
     LogContent,
     Progress,
@@ -38,12 +38,19 @@ from zetcd.offline.check.log_check import (
 from zetcd.offline.check.member_lock import MemberPaths, held_still
 from zetcd.offline.check.plan import Comparison, Plan, plan_replay
 from zetcd.offline.check.replay import Replay, hash_of
-from zetcd.offline.check.report import CheckedPart, CheckReport, CheckResult, verdict_of
-from zetcd.offline.check.store import open_store, probe
+from zetcd.offline.check.report import (
+    DIFFERENCES_MAX,
+    CheckedPart,
+    CheckReport,
+    CheckResult,
+    verdict_of,
+)
+from zetcd.offline.check.store import open_store, scrub_apart
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.scalars import Revision
+from zetcd.scrub import Finding, scrub_whole
 
 #: Records of history removed from a copy in one transaction.
 _RECORDS_PER_STEP: Final = 10_000
@@ -88,6 +95,8 @@ class _Check:
     scratch: Path
     stack: ExitStack
     parts: list[CheckedPart] = field(default_factory=list)
+    #: What scrubbing has found in the store.
+    findings: list[Finding] = field(default_factory=list)
 
     def run(self) -> CheckReport:
         log = self._log()
@@ -147,10 +156,16 @@ class _Check:
             self.parts.append(CheckedPart("store", CheckResult.SKIPPED, reason))
             return None
         self.options.progress("store pages", 0, 1)
-        damage = probe(directory)
+        scrubbed = scrub_apart(directory)
         self.options.progress("store pages", 1, 1)
-        if damage:
-            self.parts.append(CheckedPart("store", CheckResult.CORRUPT, damage))
+        if isinstance(scrubbed, str):
+            self.parts.append(CheckedPart("store", CheckResult.CORRUPT, scrubbed))
+            return None
+        self.findings = scrubbed
+        if scrubbed:
+            self.parts.append(_findings_part("scrub", scrubbed))
+        if any(each.is_final for each in scrubbed):
+            # What it has not read may end this process.
             return None
         try:
             store = open_store(directory)
@@ -205,6 +220,12 @@ class _Check:
             self.parts.append(CheckedPart("comparison", verdict, plan.reason))
         replay.advance(plan.end_index)
         state, name = replay.state, plan.base.name or "the empty store"
+        with replay.backend.read() as transaction:
+            # Earlier releases copied the damage of a store into their checkpoints.
+            inherited = scrub_whole(transaction) if plan.base.name else []
+        if inherited:
+            self.parts.append(_findings_part("replay", inherited))
+            return
         facts: dict[str, int | str] = {
             "from_index": plan.base.index,
             "index": state.consistent_index,
@@ -247,7 +268,11 @@ class _Check:
         with store.read() as found, replay.backend.read() as expected:
             for number, table in enumerate(tables):
                 self.options.progress("compared tables", number, len(tables))
-                parts.append(_compared(table, found, expected, stop))
+                parts.append(
+                    _compared(table, found, expected, stop)
+                    if table is not Table.COUNT
+                    else _counts_part(found, self.findings)
+                )
         self.options.progress("compared tables", len(tables), len(tables))
         self.parts.append(_hash_part(store, replay.backend, revision))
         self.parts.extend(parts)
@@ -257,14 +282,29 @@ def _compared(
     table: Table, found: ReadTransaction, expected: ReadTransaction, stop: bytes | None
 ) -> CheckedPart:
     try:
-        if table is Table.COUNT:
-            # How keys are divided into blocks depends on when a member has counted them.
-            return check_counts(found)
         return compare_table(table, found, expected, stop)
     except (lmdb.Error, struct.error) as error:
         return CheckedPart(
             f"table {table.name.lower()}", CheckResult.CORRUPT, f"cannot be read: {error}"
         )
+
+
+def _findings_part(name: str, findings: list[Finding]) -> CheckedPart:
+    shown = tuple(map(str, findings[:DIFFERENCES_MAX]))
+    facts: dict[str, int | str] = {"differences": len(findings)}
+    return CheckedPart(name, CheckResult.CORRUPT, "the tables contradict each other", facts, shown)
+
+
+def _counts_part(store: ReadTransaction, findings: list[Finding]) -> CheckedPart:
+    """Say what scrubbing has found. A replay cannot tell: each member divides its keys into blocks by itself."""
+    wrong = [each.text for each in findings if each.table is Table.COUNT]
+    blocks = store.table(Table.COUNT).count()
+    facts: dict[str, int | str] = {"keys": blocks, "differences": len(wrong)}
+    name = f"table {Table.COUNT.name.lower()}"
+    if not wrong:
+        return CheckedPart(name, CheckResult.OK, f"{blocks} counts, all of them right", facts)
+    summary = f"{len(wrong)} of {blocks} counts are wrong"
+    return CheckedPart(name, CheckResult.CORRUPT, summary, facts, tuple(wrong[:DIFFERENCES_MAX]))
 
 
 def _state_of(backend: Backend) -> StoreState:

@@ -21,10 +21,10 @@ from zetcd.apply.tables import (
     is_same_store,
 )
 from zetcd.mvcc.backend import MULTI_VALUE_TABLES, ReadTable, ReadTransaction, Table
-from zetcd.mvcc.key_blocks import COUNTED_AT_KEY, KeyBlocks, live_count
+from zetcd.mvcc.key_blocks import COUNTED_AT_KEY
 from zetcd.mvcc.record import decode_record, unpack_header
 from zetcd.mvcc.revision import TOMBSTONE, decode_entry, unpack_key
-from zetcd.mvcc.state import STATE_KEY, load_state, unpack_state
+from zetcd.mvcc.state import STATE_KEY, unpack_state
 from zetcd.offline.check.report import DIFFERENCES_MAX, CheckedPart, CheckResult
 
 #: Characters of a key or of bytes without a better form.
@@ -106,25 +106,6 @@ def _meta_differs(key: bytes, found: list[bytes], expected: list[bytes]) -> bool
     if key == STATE_KEY:
         return _state(found[0]) != _state(expected[0])
     return key != IDENTITY_KEY or not is_same_store(found[0], expected[0])
-
-
-def check_counts(store: ReadTransaction) -> CheckedPart:
-    """Compare the counts of live keys that the member keeps with what is there."""
-    blocks = KeyBlocks()
-    blocks.refresh(store, load_state(store))
-    index, blocks_count = store.table(Table.INDEX), 0
-    wrong: list[str] = []
-    for start, end, live in blocks.counted():
-        blocks_count += 1
-        found = live_count([entry for _, entry in index.scan(start, end)])
-        if found != live:
-            wrong.append(f"keys from {_shown(start)}: {live} counted, {found} there")
-    facts: dict[str, int | str] = {"keys": blocks_count, "differences": len(wrong)}
-    name = f"table {Table.COUNT.name.lower()}"
-    if not wrong:
-        return CheckedPart(name, CheckResult.OK, f"{blocks_count} counts, all of them right", facts)
-    summary = f"{len(wrong)} of {blocks_count} counts are wrong"
-    return CheckedPart(name, CheckResult.CORRUPT, summary, facts, tuple(wrong[:DIFFERENCES_MAX]))
 
 
 # --- words -----------------------------------------------------------------------------------

@@ -1,8 +1,8 @@
 """Opens a member's store for reading without touching anything beside it.
 
 A damaged LMDB file does not raise errors only: LMDB maps it into memory, so a wrong page number or
-a file that was cut short can end the process. Hence a process of its own reads everything once
-before this one does.
+a file that was cut short can end the process. Hence a process of its own scrubs it
+before this one reads it.
 """
 
 from __future__ import annotations
@@ -10,15 +10,17 @@ from __future__ import annotations
 import signal
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 from typing import Final
 
 import lmdb
+import msgspec
 
-from zetcd.errors import NotCapable
+from zetcd.errors import MissingEncryptionKey, NotCapable
 from zetcd.keys.encryption import keys_of_environment
-from zetcd.mvcc.backend import MULTI_VALUE_TABLES, Table
 from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.scrub import Finding, scrub_whole
 
 #: LMDB takes what the file itself says if that is more.
 _MAP_BYTES: Final = 1024 * 1024
@@ -43,28 +45,12 @@ def open_store(directory: Path, *, has_values: bool = True) -> LmdbBackend:
     )
 
 
-def read_everything(directory: Path) -> int:
-    """Read every key and value of every table; return the bytes read."""
-    backend = open_store(directory, has_values=False)
-    size = 0
-    try:
-        with backend.read() as transaction:
-            for table in Table:
-                opened = transaction.table(table)
-                for key, value in opened.scan(b"", None):
-                    values = opened.values(key) if table in MULTI_VALUE_TABLES else [value]
-                    size += len(key) + sum(map(len, values))
-    finally:
-        backend.close()
-    return size
-
-
-def probe(directory: Path) -> str:
-    """Return what is wrong with the file, empty if every page of it can be read."""
+def scrub_apart(directory: Path) -> list[Finding] | str:
+    """Return what scrubbing finds, or why the file cannot be read."""
     command = [sys.executable, "-m", "zetcd.offline.check.store", str(directory)]
     done = subprocess.run(command, capture_output=True, check=False, text=True)  # noqa: S603
     if done.returncode == 0:
-        return ""
+        return msgspec.json.decode(done.stdout, type=list[Finding])
     if done.returncode < 0:
         name = signal.Signals(-done.returncode).name
         return f"the file is damaged: reading it ended the reader with {name}"
@@ -72,12 +58,25 @@ def probe(directory: Path) -> str:
     return f"the file is damaged: {lines[-1] if lines else 'it cannot be read'}"
 
 
+def probe(directory: Path) -> str:
+    """Return what is wrong with the store, empty = nothing."""
+    scrubbed = scrub_apart(directory)
+    if isinstance(scrubbed, str):
+        return scrubbed
+    return f"the file is damaged: {scrubbed[0]}" if scrubbed else ""
+
+
 def _main(directory: str) -> int:
     try:
-        read_everything(Path(directory))
+        with closing(open_store(Path(directory))) as store, store.read() as transaction:
+            findings = scrub_whole(transaction)
+    except MissingEncryptionKey:
+        # No damage. The caller gets the same error when it opens the store.
+        findings = []
     except (lmdb.Error, NotCapable) as error:
         sys.stderr.write(f"{error}\n")
         return _DAMAGED
+    sys.stdout.write(msgspec.json.encode(findings).decode())
     return 0
 
 

@@ -6,7 +6,8 @@ Memory is bounded by one window, or by one batch if that is longer.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
+from contextlib import closing
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple, TypeAlias
 
@@ -26,6 +27,8 @@ from zetcd.wal.segment import (
 
 #: Bytes that a scan reads at once.
 WINDOW_BYTES: Final = 1024 * 1024
+#: Bytes that `verify_segment` reads at once: some milliseconds, if the batches are small.
+_VERIFIED_BYTES: Final = 128 * 1024
 #: Name under which a segment is prepared; part of the log once the trailer that names it is written.
 PREPARED_NAME: Final = "next.tmp"
 
@@ -78,6 +81,32 @@ def corruption(where: str, reason: str, member_id: NodeID) -> WalCorruption:
 def read_padded(file: File, size: int, offset: int) -> bytes:
     """Return ``size`` bytes; what is missing because the file was cut short reads as zeros."""
     return file.pread(size, offset).ljust(size, b"\0")
+
+
+def verify_segment(
+    filesystem: FileSystem, directory: str, name: str, end: int
+) -> Generator[None, None, None]:
+    """Verify the batches that a running member has written up to offset ``end``; yield before each read.
+
+    Raises:
+        WalCorruption: one is damaged or missing.
+        OSError: the file cannot be read.
+    """
+    with closing(filesystem.open(f"{directory}/{name}", is_read_only=True)) as file:
+        header = decode_segment_header(read_padded(file, SEGMENT_HEADER_BYTES, 0), name)
+        seed, cursor = header.seed, start_of(header)
+        window, base = b"", cursor.offset
+        while cursor.offset < end:
+            scan = next_batch(window, base, cursor, header, seed)
+            if scan.stop is Stop.MORE:
+                yield
+                size = max(_VERIFIED_BYTES, scan.needed_bytes)
+                window, base = read_padded(file, size, cursor.offset), cursor.offset
+            elif scan.batch is None:
+                reason = scan.reason or f"batch {cursor.sequence} is missing"
+                raise WalCorruption(f"segment {name}, offset {cursor.offset}: {reason}")
+            else:
+                cursor = scan.batch.end
 
 
 @dataclass(slots=True)

@@ -179,6 +179,10 @@ class LogStorage:
         """Bytes of all batches on disk."""
         return sum(segment.end.offset for segment in self._segments.values())
 
+    def segment_ends(self) -> tuple[tuple[str, int], ...]:
+        """Return the name of each segment, and the offset behind its last batch."""
+        return tuple([(each.header.name, each.end.offset) for each in self._segments.values()])
+
     def state(self) -> WalState:
         """Return what raft needs to know of the log; reads the newest entries from disk."""
         index = self._index
@@ -497,6 +501,8 @@ class LogStorage:
     def check_files(self) -> None:
         """Check that no segment was removed or cut: what is written to such a file is not durable.
 
+        A damaged file of the history is written again.
+
         Raises:
             WalCorruption: one was.
         """
@@ -510,6 +516,17 @@ class LogStorage:
             raise self._corruption(f"segment {missing[0]} was removed")
         if self._current_file().size() < headers[-1].segment_bytes:
             raise self._corruption(f"segment {headers[-1].name} was cut")
+        if self.history != HistoryState():
+            with suppress(OSError):
+                self._renew_history()
+
+    def _renew_history(self) -> None:
+        filesystem, directory = self._filesystem, self._directory
+        with suppress(WalCorruption):
+            is_right = read_history_file(filesystem, directory)[1] == self.history
+            if is_right and has_equal_copies(filesystem, directory):
+                return
+        write_history_state(filesystem, directory, self.life.id, self.history)
 
     def _corruption(self, reason: str) -> WalCorruption:
         return corruption(self._directory, reason, self._options.member_id)

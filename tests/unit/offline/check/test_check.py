@@ -96,7 +96,7 @@ def test_a_lost_record_an_invented_one_and_a_lease_are_found(files: MemberFiles)
     files.put_into_store(Table.ALARM, b"x", b"y")
     report = check_member(files.paths)
     corrupt = [part.name for part in report.parts if part.verdict is CheckResult.CORRUPT]
-    assert corrupt == ["hash", "table rev", "table lease", "table member", "table alarm"]
+    assert corrupt == ["scrub", "hash", "table rev", "table lease", "table member", "table alarm"]
     assert (
         part_of(report, "table rev").differences[0].startswith("revision 10.0: store has nothing")
     )
@@ -130,7 +130,17 @@ def test_a_wrong_count_of_keys_is_named(files: MemberFiles) -> None:
     files.put_into_store(Table.COUNT, FIRST, BLOCK.pack(1_000, 1, 1))
     part = part_of(check_member(files.paths), "table count")
     assert part.summary == "1 of 1 counts are wrong"
-    assert part.differences[0].startswith("keys from '\\x00': 1000 counted, ")
+    assert part.differences[0].startswith("block 1: 1000 keys counted, ")
+
+
+def test_a_flipped_bit_in_the_index_is_found_without_the_log(files: MemberFiles) -> None:
+    store = files.paths.store_dir / "data.mdb"
+    store.write_bytes(store.read_bytes().replace(b"key 17\xff\xff", b"key 1w\xff\xff"))
+    for segment in files.segments():
+        segment.unlink()
+    report = check_member(files.paths)
+    assert report.verdict is CheckResult.CORRUPT
+    assert part_of(report, "scrub").differences[0] == "table index: revision 24.0 has no entry"
 
 
 def test_only_the_first_differences_are_spelled_out(files: MemberFiles) -> None:

@@ -61,6 +61,16 @@ def test_a_removed_segment_is_noticed_while_the_log_is_open() -> None:
         log.check_files()
 
 
+@pytest.mark.parametrize("names", [["history"], ["history.copy"], ["history", "history.copy"]])
+def test_a_damaged_history_is_written_again_while_the_log_is_open(names: list[str]) -> None:
+    disk, log = written()
+    whole = disk.content_of("/wal/history")
+    for name in names:
+        disk.replace_content(f"/wal/{name}", whole[:-1])
+    log.check_files()
+    assert disk.content_of("/wal/history") == disk.content_of("/wal/history.copy") == whole
+
+
 def test_no_crash_of_the_replacement_leaves_a_shorter_log_that_counts() -> None:
     outcomes = set()
     for calls in range(1, 45):
