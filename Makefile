@@ -170,7 +170,7 @@ test-all: ## run everything that CI runs, in about an hour
 
 .PHONY: test-long
 test-long: ## run what is too long for CI, for several hours, before a release: planted bugs, every fault, search, lives, fuzzing, S3, built clients, Kubernetes
-	@for target in mutants robustness search lifecycle cutovers test-load fuzz test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
+	@for target in mutants robustness damage search lifecycle cutovers test-load fuzz test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
 
 .PHONY: fresh
 fresh: ## run the README's commands on bare Debians, as root (DEBIAN=trixie PYTEST=tests/unit is the short form)
@@ -213,6 +213,10 @@ lifecycle: $(VENV)/.dev-stamp ## run real clusters through random tasks and acci
 .PHONY: cutovers
 cutovers: $(VENV)/.dev-stamp ## move from real etcd clusters under load, with random kills (SEED=n replays one, COUNT=n from there)
 	@exec $(BIN)/python -m tests.robustness.cutover --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,50))
+
+.PHONY: damage
+damage: $(VENV)/.dev-stamp ## damage the files of members under load, and check that they repair them (SEED=n replays one, COUNT=n from there)
+	@exec $(BIN)/python -m tests.robustness.damage --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,200))
 
 .PHONY: test-load
 test-load: $(VENV)/.dev-stamp ## run the same bursts and a rolling restart on etcd and on zetcd, and compare waits and memory (MATCH=leases)

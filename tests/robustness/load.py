@@ -76,8 +76,9 @@ class Counters:
 class Load:
     """The clients of one round."""
 
-    def __init__(self, members: dict[str, str], seed: int) -> None:
-        """Prepare; ``members`` maps names to endpoints."""
+    def __init__(self, members: dict[str, str], seed: int, slowdown: int = 1) -> None:
+        """Prepare; ``members`` maps names to endpoints, and ``slowdown`` multiplies the pauses."""
+        self._pause_seconds_max = slowdown * _PAUSE_SECONDS_MAX
         self.members = members
         self.history = History()
         self.counters = Counters()
@@ -121,6 +122,16 @@ class Load:
         if self._varied is not None:
             # None may be under way when the hashes of the members are compared.
             self._varied.spared.add(CompactionRequest)
+
+    def compact(self) -> None:
+        """Compact what all watchers have seen."""
+
+        async def ask(revision: Revision) -> None:
+            async with self._client(list(self.members.values())) as client:
+                await self.perform(client, self._new_client_number(), CompactionRequest(revision))
+
+        if revision := min(each.revision for each in self.history.watches):
+            self._thread.call(ask(revision))
 
     def stop(self) -> None:
         """End the load; every operation has its outcome when this returns."""
@@ -234,8 +245,8 @@ class Load:
                 if isinstance(response, RangeResponse):
                     seen.update((kv.key, kv.mod_revision) for kv in response.kvs)
                 # A refusal comes at once, and is not to be asked for as fast as possible.
-                pause = rng.uniform(0, _PAUSE_SECONDS_MAX) if response is not None else 0.05
-                await asyncio.sleep(pause)
+                pause = rng.uniform(0, self._pause_seconds_max)
+                await asyncio.sleep(pause if response is not None else max(pause, 0.05))
 
     async def _read(self, endpoint: str) -> None:
         """Read from one member only, without ever waiting for a write: a stale answer shows at once."""
@@ -245,7 +256,7 @@ class Load:
             while not self._is_ending:
                 key = PREFIX + b"key/%02d" % rng.randrange(_KEYS)
                 await self.perform(client, number, RangeRequest(key))
-                await asyncio.sleep(rng.uniform(0, 2 * _PAUSE_SECONDS_MAX))
+                await asyncio.sleep(rng.uniform(0, 2 * self._pause_seconds_max))
 
     async def _lease(self, endpoints: Sequence[str]) -> None:
         """Take leases with keys, renew them for a while, then give them up or revoke them."""
@@ -253,7 +264,7 @@ class Load:
         rng = random.Random(number)
         async with self._client(endpoints) as client:
             while not self._is_ending:
-                await asyncio.sleep(0.05)
+                await asyncio.sleep(max(0.05, self._pause_seconds_max))
                 if not self._grants_leases:
                     continue
                 granted = await self.perform(client, number, LeaseGrantRequest(_LEASE_TTL_SECONDS))

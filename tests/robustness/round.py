@@ -19,6 +19,7 @@ from typing import Final
 from tests.robustness.arena import Arena
 from tests.robustness.changes import Changes, Timeline, changes_of
 from tests.robustness.checkers.cluster_facts import check_cluster_facts
+from tests.robustness.checkers.damaged_reads import incomplete_reads
 from tests.robustness.checkers.durability import origins_of
 from tests.robustness.checkers.hygiene import Footprint, check_footprints, check_log
 from tests.robustness.checkers.lease_guarantees import check_all_gone, check_leases
@@ -138,7 +139,7 @@ class _Round:
         setting.programs = programs
         with Arena(directory, setting, self._report.seed) as arena:
             self._fault.prepare(arena)
-            load = Load(arena.members, self._report.seed)
+            load = Load(arena.members, self._report.seed, self._fault.slowdown)
             stage = Stage(arena, load, random.Random(self._report.seed), directory)
             try:
                 load.start()
@@ -169,7 +170,7 @@ class _Round:
         rate = stage.load.counters.successes / TRAFFIC_SECONDS
         at_all = all(stage.load.writes_at(name) for name in stage.arena.members)
         self._report.reason = f"{rate:.0f} operations/s before the fault"
-        return rate >= TRAFFIC_PER_SECOND_MIN and at_all
+        return rate >= TRAFFIC_PER_SECOND_MIN / self._fault.slowdown and at_all
 
     def _vary(self, stage: Stage) -> None:
         """Start the varied clients, and let them meet a healthy cluster first."""
@@ -241,6 +242,9 @@ class _Round:
             self._check("linearizability", check_linearizability(timeline))
             return
         timeline = Timeline(operations, changes)
+        if incomplete := incomplete_reads(timeline, stage.damaged_stores):
+            stage.note(f"{len(incomplete)} reads of a damaged index had missing or older keys")
+            timeline = Timeline([each for each in operations if each not in incomplete], changes)
         origins = origins_of(timeline)
         members = [node.config.member_id() for node in stage.arena.nodes]
         self._check("linearizability", check_linearizability(timeline))

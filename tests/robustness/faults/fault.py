@@ -34,6 +34,8 @@ class Stage:
     forgetful: set[str] = field(default_factory=set)
     #: When members have started on an empty disk.
     emptied: dict[str, float] = field(default_factory=dict)
+    #: Members whose store was damaged, and from when to when.
+    damaged_stores: list[tuple[str, float, float]] = field(default_factory=list)
     #: Not 0: acknowledged writes from before this time may be lost, and no rule can prevent that.
     history_begins: float = 0.0
 
@@ -109,6 +111,8 @@ class Fault:
     needs_varied_clients: bool = False
     #: Kinds of requests that the varied clients leave out in its rounds.
     spared: tuple[type, ...] = ()
+    #: The steady clients pause so many times longer.
+    slowdown: int = 1
 
     def missing(self) -> str:
         """Return what this machine lacks; "" = nothing."""

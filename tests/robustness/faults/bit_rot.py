@@ -1,0 +1,257 @@
+"""Seeded damage anywhere in one member's directory, which the cluster must repair without a command."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import os
+import random
+import re
+import shutil
+import time
+import urllib.request
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Final
+
+from tests.integration.cluster import PATIENCE_SECONDS, wait_until
+from tests.logs import json_lines
+from tests.robustness.arena import Arena, ArenaNode, ArenaSetting
+from tests.robustness.checkers.hygiene import SECRET
+from tests.robustness.faults.fault import Fault, Stage
+from zetcd.client import Client, put
+from zetcd.health import Status
+from zetcd.messages.kv import TxnRequest
+
+_SETTINGS: Final = """
+corrupt-check-time = "1s"
+max-request-bytes = 65536
+[gateway]
+batch-bytes-max = 4096
+[wal]
+segment-bytes = 262144
+"""
+#: Keys that are written once, and that no client reads: only the scrubber comes across their damage.
+_COLD_KEYS: Final = 400
+_COLD_SIZES: Final = (10, 10, 10, 100, 100, 100, 100, 500, 3_000, 9_000)
+#: The patterns of each kind of file, and how often it is drawn. "" = all other files.
+_TARGETS: Final = {"db/data.mdb": 9, "wal/*.wal": 4, "member/snap/*.checkpoint": 3, "": 4}
+_INTACT_AT: Final = re.compile(r"^zetcd_scrub_last_round_time_seconds\S* (\S+)$", re.MULTILINE)
+_POLL_SECONDS: Final = 0.3
+
+#: Damages a member's directory; returns the files and what has happened to each.
+Harm = Callable[[Path, random.Random], dict[Path, str]]
+
+
+# --- what happens to a file --------------------------------------------------------------------------
+
+
+def _write(path: Path, offset: int, content: bytes) -> None:
+    with path.open("r+b", buffering=0) as file:
+        file.seek(offset)
+        file.write(content)
+
+
+def _flip(path: Path, used: int, rng: random.Random) -> str:
+    offsets = sorted({rng.randrange(used) for _ in range(rng.choice([1, 4, 16]))})
+    for offset in offsets:
+        with path.open("rb") as file:
+            byte = os.pread(file.fileno(), 1, offset) or b"\0"
+        _write(path, offset, bytes([byte[0] ^ 1 << rng.randrange(8)]))
+    return f"bits flip at {offsets}"
+
+
+def _block(used: int, rng: random.Random) -> tuple[int, int]:
+    size = rng.choice([512, 4096, 4096, 16_384])
+    offset = rng.randrange(used) // size * size
+    return offset, min(size, used - offset)
+
+
+def _zero(path: Path, used: int, rng: random.Random) -> str:
+    offset, size = _block(used, rng)
+    _write(path, offset, bytes(size))
+    return f"{size} bytes are zeroed at {offset}"
+
+
+def _misplace(path: Path, used: int, rng: random.Random) -> str:
+    """A block of the same file, or of a neighbour if this one has no other."""
+    offset, size = _block(used, rng)
+    neighbours = [each for each in _files(path.parent) if each != path and each.stat().st_size]
+    source = path if used > 2 * size or not neighbours else rng.choice(neighbours)
+    content = source.read_bytes().rstrip(b"\0") or b"\0"
+    start = rng.randrange(len(content)) // size * size
+    _write(path, offset, content[start : start + size])
+    return f"{size} bytes at {offset} are those of {source.name} at {start}"
+
+
+def _cut(path: Path, used: int, rng: random.Random) -> str:
+    size = rng.choice([0, rng.randrange(used), rng.randrange(used) // 4096 * 4096])
+    os.truncate(path, size)
+    return f"cut to {size} bytes"
+
+
+def _remove(path: Path, _used: int, _rng: random.Random) -> str:
+    path.unlink()
+    return "removed"
+
+
+def _files(directory: Path) -> list[Path]:
+    return sorted(each for each in directory.rglob("*") if each.is_file())
+
+
+def _is_small(path: Path) -> bool:
+    return not any(path.match(pattern) for pattern in _TARGETS if pattern)
+
+
+def harm_anything(directory: Path, rng: random.Random) -> dict[Path, str]:
+    """Damage one file, or two."""
+    done: dict[Path, str] = {}
+    count = rng.choice([1, 1, 1, 2])
+    while len(done) < count:
+        [pattern] = rng.choices(list(_TARGETS), list(_TARGETS.values()))
+        [harm] = rng.choices([_flip, _zero, _misplace, _cut, _remove], [3, 3, 3, 1, 1])
+        found = sorted(directory.glob(pattern)) if pattern else filter(_is_small, _files(directory))
+        # A running member replaces files. What is drawn next does not depend on what there is.
+        own = random.Random(rng.random())
+        with contextlib.suppress(FileNotFoundError, IndexError):
+            path = own.choice([each for each in found if each not in done])
+            used = max(1, len(path.read_bytes().rstrip(b"\0")))
+            done[path] = harm(path, used, own)
+    return done
+
+
+def harm_index(directory: Path, _rng: random.Random) -> dict[Path, str]:
+    """Flip one bit of a key in the index, so that the keys stay in order. Its entry begins with 0xFF."""
+    path = directory / "db" / "data.mdb"
+    for match in re.finditer(rb"cold/0009(?=\xff\xff)", path.read_bytes()):
+        _write(path, match.end() - 1, b";")
+    return {path: "a bit of a key in the index flips"}
+
+
+# --- the fault ---------------------------------------------------------------------------------------
+
+
+class BitRot(Fault):
+    """One cluster, and a round of damage and repair for each seed."""
+
+    row = 15
+    slowdown = 20
+
+    def __init__(
+        self,
+        seeds: Sequence[int],
+        key_file: Path | None,
+        say: Callable[[str], object],
+        *,
+        begins_with_index: bool = False,
+    ) -> None:
+        """``key_file`` is written if the disks are to be encrypted; ``say`` is told of each round."""
+        self.name = "bit rot" + (", encrypted" if key_file else "")
+        self._seeds, self._key_file, self._say = seeds, key_file, say
+        self._begins_with_index = begins_with_index
+        self._cold: dict[bytes, bytes] = {}
+
+    def setting(self, directory: Path) -> ArenaSetting:
+        if self._key_file is None:
+            return ArenaSetting(extra=_SETTINGS)
+        self._key_file.write_bytes(base64.b64encode(b"k" * 32))
+        return ArenaSetting(extra=f'encryption-key-file = "{self._key_file}"{_SETTINGS}')
+
+    def prepare(self, arena: Arena) -> None:
+        """Wait for checksums and encryption, and write values of all formats."""
+        for node in arena.nodes:
+            wait_until(lambda node=node: self._is_converted(node), f"{node.name} is converted")
+        rng = random.Random(0)
+        for number in range(_COLD_KEYS):
+            size = rng.choice(_COLD_SIZES)
+            filling = rng.choice([rng.randbytes(size), rng.randbytes(size // 8) * 8])
+            self._cold[b"cold/%04d" % number] = SECRET.encode() + filling
+        puts = [put(key, value) for key, value in self._cold.items()]
+        with Client(arena.endpoints, timeout=PATIENCE_SECONDS) as client:
+            for start in range(0, len(puts), 5):
+                client.call_any(TxnRequest(success=tuple(puts[start : start + 5])))
+
+    def _is_converted(self, node: ArenaNode) -> bool:
+        facts = node.actor("apply-0").facts
+        is_encrypted = self._key_file is None or facts.get("encryption_percent") == "100"
+        is_alone = not list(node.data_dir.glob("db.*"))
+        return facts.get("checksums") == "true" and is_encrypted and is_alone
+
+    def inject(self, stage: Stage) -> None:
+        if self._begins_with_index:
+            found = self._round(stage, stage.arena.arena_leader(), "running", harm_index, 0)
+            stage.expect(found == ["store"], f"a flipped bit in the index was found as {found}")
+        for seed in self._seeds:
+            rng = random.Random(f"member {seed}")
+            leader = stage.arena.arena_leader()
+            node = rng.choice([leader, *stage.arena.arena_nodes])
+            state = rng.choice(["running", "running", "running", "stopped", "killed"])
+            self._round(stage, node, state, harm_anything, seed)
+
+    def _round(self, stage: Stage, node: ArenaNode, state: str, harm: Harm, seed: int) -> list[str]:
+        """Return the parts that the member has found damaged."""
+        began, lines = time.monotonic(), len(json_lines(node.log_path))
+        stage.forgetful.add(node.name)
+        if state == "stopped":
+            assert node.stop() == 0, f"{node.name} did not stop cleanly before seed {seed}"
+        elif state == "killed":
+            node.kill()
+        # It would give up at the fourth damage.
+        for parent in (node.data_dir, Path(node.config.wal_dir)):
+            shutil.rmtree(parent / "damaged", ignore_errors=True)
+        done = harm(node.data_dir, random.Random(seed))
+        stage.strikes += 1
+        what = "; ".join(f"{path.relative_to(node.data_dir)}: {how}" for path, how in done.items())
+        self._say(f"seed {seed}: {node.name}, {state}: {what}")
+        if not node.is_running:
+            node.start()
+        _wait_intact(stage, node, f"seed {seed}")
+        if state == "running" and any(map(_is_small, done)):
+            # Most of those are read only at a start.
+            node.kill() if seed % 2 else node.stop()
+            node.start()
+            _wait_intact(stage, node, f"the start after seed {seed}")
+        if any(path.match("db/data.mdb") for path in done):
+            stage.damaged_stores.append((node.name, began, time.monotonic()))
+        self._check_cold_keys(node, seed)
+        stage.load.compact()
+        said = json_lines(node.log_path)[lines:]
+        found = [each["part"] for each in said if each["event"] == "damage found"]
+        self._say(f"    found: {', '.join(found) or 'nothing'}; {time.monotonic() - began:.0f} s")
+        return found
+
+    def _check_cold_keys(self, node: ArenaNode, seed: int) -> None:
+        with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
+            stored = {kv.key: kv.value for kv in client.get_prefix(b"cold/").kvs}
+        assert stored == self._cold, f"{node.name} has other cold keys after seed {seed}"
+
+
+def _wait_intact(stage: Stage, node: ArenaNode, after: str) -> None:
+    """Wait until the member has scrubbed all its files without a finding, writes, and the cluster is healthy."""
+    since, deadline = time.time(), time.monotonic() + PATIENCE_SECONDS
+    writes = stage.load.writes_at(node.name)
+    while lacking := _lacking(stage, node, since, writes):
+        assert time.monotonic() < deadline, f"after {after}: {lacking}"
+        stage.hold(_POLL_SECONDS)
+
+
+def _lacking(stage: Stage, node: ArenaNode, since: float, writes: int) -> str:
+    for each in stage.arena.nodes:
+        each.assert_running()
+    if stage.load.writes_at(node.name) <= writes:
+        return f"no write at {node.name}"
+    try:
+        with urllib.request.urlopen(
+            f"http://127.0.0.1:{node.client_port}/metrics", timeout=5
+        ) as got:
+            metrics = got.read().decode()
+    except OSError as error:
+        return f"no metrics of {node.name}: {error}"
+    if min(map(float, _INTACT_AT.findall(metrics)), default=0) < since:
+        return f"{node.name} has not scrubbed everything: {_INTACT_AT.findall(metrics)}"
+    for each in stage.arena.nodes:
+        status = each.status()
+        verdict = None if status is None else status.verdict
+        if verdict is None or verdict.status is not Status.HEALTHY:
+            return f"the verdict of {each.name} is {verdict}"
+    return ""
