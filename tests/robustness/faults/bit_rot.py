@@ -79,7 +79,10 @@ def _misplace(path: Path, used: int, rng: random.Random) -> str:
     neighbours = [each for each in _files(path.parent) if each != path and each.stat().st_size]
     source = path if used > 2 * size or not neighbours else rng.choice(neighbours)
     content = source.read_bytes().rstrip(b"\0") or b"\0"
-    start = rng.randrange(len(content)) // size * size
+    starts = [
+        each for each in range(0, len(content), 4096 if size > 512 else 512) if each != offset
+    ]
+    start = rng.choice(starts or [0])
     _write(path, offset, content[start : start + size])
     return f"{size} bytes at {offset} are those of {source.name} at {start}"
 

@@ -1,0 +1,35 @@
+"""A few rounds of damage on one encrypted cluster; `make damage` runs many."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.robustness.changes import Timeline
+from tests.robustness.checkers.damaged_reads import incomplete_reads
+from tests.robustness.damage import run_seeds
+from tests.robustness.round import Verdict
+from tests.robustness.test_checkers import A, done, header, kv, written
+from zetcd.messages.kv import RangeRequest, RangeResponse
+
+
+@pytest.mark.robustness
+@pytest.mark.integration
+@pytest.mark.timeout(300)
+def test_a_flipped_bit_in_the_index_and_seeded_damage_are_repaired(tmp_path: Path) -> None:
+    report = run_seeds([28, 29], tmp_path, print, begins_with_index=True)
+    assert report.verdict is Verdict.PASSED, "\n".join([report.reason, *report.violations])
+    assert report.strikes == 3
+
+
+def test_damage_explains_missing_and_older_keys_but_no_wrong_value() -> None:
+    def read(*kvs, at=1.0, member="node0"):
+        response = RangeResponse(header(3), kvs=kvs, count=len(kvs))
+        return done(RangeRequest(A), response, at, member=member)
+
+    explained = [read(), read(kv(A, b"old", 2))]
+    others = [read(kv(A, b"new", 3)), read(kv(A, b"ne!", 3)), read(at=3.0), read(member="node1")]
+    changes = {2: (written(A, b"old", 2),), 3: (written(A, b"new", 3),)}
+    timeline = Timeline(explained + others, changes)
+    assert incomplete_reads(timeline, [("node0", 0.0, 2.0)]) == explained
