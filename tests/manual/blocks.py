@@ -63,3 +63,13 @@ def other_chapters(page: str) -> dict[str, list[Block]]:
     """Return the chapters of ``page`` that `ORDER` does not name."""
     on_page = chapters((DOCS / page).read_text())
     return {title: blocks for title, blocks in on_page.items() if (page, title) not in ORDER}
+
+
+def standby_chapters() -> dict[str, list[Block]]:
+    """Return the blocks that are typed on machines with a running etcd, by chapter, in the order of typing."""
+    move, region = (chapters((DOCS / page).read_text()) for page in ("migrate.md", "standby.md"))
+    order = [*move][: [*move].index("Go back to etcd")]
+    # The way back ends the primary, which is the disaster.
+    order += ["Set up", "Exchange the roles", "Go back to etcd", "After a disaster"]
+    assert set(region) <= set(order)
+    return {title: (move | region)[title] for title in order}

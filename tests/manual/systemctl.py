@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What the manual asks of systemd, on machines that have none: starts services as their units say.
 
-Understands start, stop, restart, reload, enable, daemon-reload, is-enabled and is-active, and `journalctl -u`.
+Understands start, stop, restart, reload, enable, disable, daemon-reload, is-enabled and is-active, and `journalctl -u`.
 The service is run with the unit's user, directories and limits, and `start` returns when it has said READY=1.
 """
 
@@ -30,6 +30,12 @@ def unit(name: str) -> configparser.SectionProxy:
     return parser["Service"]
 
 
+def variables(service: configparser.SectionProxy) -> dict[str, str]:
+    file = Path(service.get("EnvironmentFile", "").removeprefix("-"))
+    lines = file.read_text().splitlines() if file.is_file() else []
+    return dict(line.split("=", 1) for line in lines if "=" in line and line[0] != "#")
+
+
 def start(name: str) -> int:
     if is_active(name):
         return 0
@@ -54,7 +60,8 @@ def start(name: str) -> int:
             process = subprocess.Popen(
                 shlex.split(service["ExecStart"]),
                 cwd="/",
-                env={"PATH": os.environ["PATH"], "NOTIFY_SOCKET": str(address)},
+                env={"PATH": os.environ["PATH"], "NOTIFY_SOCKET": str(address)}
+                | variables(service),
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -121,6 +128,7 @@ def main() -> int:
     verbs["is-enabled"] = [lambda name: 0 if (UNITS / f"{name}.service").exists() else 1]
     verbs["reload"] = [lambda name: os.kill(main_pid(name), signal.SIGHUP) or 0]
     verbs["enable"] = [start] if "--now" in sys.argv else []
+    verbs["disable"] = [stop] if "--now" in sys.argv else []
     return max((act(name) for act in verbs.get(verb, []) for name in services), default=0)
 
 

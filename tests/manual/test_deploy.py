@@ -94,6 +94,7 @@ def test_systemd_understands_the_units(tmp_path: Path) -> None:
     for unit in (
         "zetcd.service",
         "zetcd-archive.service",
+        "zetcd-standby.service",
         "zetcd-backup.service",
         "zetcd-backup.timer",
         "zetcd-backup-proof.service",

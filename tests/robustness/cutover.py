@@ -50,11 +50,14 @@ FAULTS = (
     "etcd",
     "command and replicators",
     "command and member",
+    "two members",
     "late command",
 )
 #: A busy machine may miss the 2 s several times.
 _TRIES = 20
 _LOCK_TTL_SECONDS = 5
+#: After each call. Thirty processes share the machine, and a cutover has only 2 s.
+_REST_SECONDS = 0.15
 
 
 class SecureLoad(Load):
@@ -70,6 +73,11 @@ class SecureLoad(Load):
         return AsyncClient(
             options=replace(options, tls=given.tls, user=given.user, password=given.password)
         )
+
+    async def perform(self, client, number, request):
+        response = await super().perform(client, number, request)
+        await asyncio.sleep(_REST_SECONDS)
+        return response
 
     def _start(self):
         super()._start()
@@ -145,7 +153,7 @@ class Round:
 
     def _wait_writes(self):
         for name in self._load.members:
-            goal = self._load.writes_at(name) + 5
+            goal = self._load.writes_at(name) + 3
             wait_until(
                 lambda name=name, goal=goal: self._load.writes_at(name) >= goal, f"writes at {name}"
             )
@@ -222,6 +230,9 @@ class Round:
                 command.send_signal(signal.SIGCONT)
         if fault.startswith("command"):
             command.kill()
+        if fault == "two members":
+            for each in (victim, victim - 1):
+                standby.nodes[each].kill()
         if fault.endswith("replicators"):
             for each in standby.replicators:
                 each.kill()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from tests.manual.blocks import DOCS, operators_chapters
+from tests.manual.blocks import DOCS, operators_chapters, standby_chapters
 from tests.manual.commands import commands_in, texts_of
 
 ROOT = Path(__file__).parents[2]
@@ -16,16 +16,14 @@ ELSEWHERE = {
     "zetcd operator": "tests/kubernetes/operator/managed.py",
     "zetcd etcd --config-file": "tests/integration/launcher/test_one_member.py",
     "zetcdutl import": "tests/unit/utl/test_import.py",
-    "zetcd standby cutover": "tests/robustness/cutover.py",
-    "zetcd standby run": "tests/integration/standby/scene.py",
-    "zetcdutl snapshot restore --standby": "tests/integration/standby/scene.py",
     "zetcdutl dismiss-history": "tests/integration/test_histories.py",
 }
 
 
 def typed():
     """Return the commands of the manual's blocks, of its units, and of what tests/manual types besides."""
-    texts = [block.script for blocks in operators_chapters().values() for block in blocks]
+    chapters = [*operators_chapters().values(), *standby_chapters().values()]
+    texts = [block.script for blocks in chapters for block in blocks]
     scripts = [*ROOT.glob("tests/manual/on_call*.sh"), ROOT / "deploy/zetcd-backup"]
     texts += [each.read_text() for each in (*scripts, *ROOT.glob("deploy/*.service"))]
     texts += texts_of(ROOT / "tests/manual/test_manual.py")

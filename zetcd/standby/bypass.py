@@ -95,4 +95,4 @@ def _foreign_name(pid: int) -> str:
     except OSError:
         return ""
     is_ours = name.startswith("zetcd:") or b"zetcd\0standby\0" in arguments
-    return "" if is_ours else name
+    return "" if is_ours or pid == os.getpid() else name

@@ -63,7 +63,7 @@ def of_source(fence: Fence, member: MemberSocket, status: StandbyStatus) -> Iter
     """Yield alarms and lag; raises `SourceError`."""
     state = fence.state()
     for each in state.obstacles:
-        yield f"{each.capitalize()}. Resolve that first."
+        yield f"{each[0].upper()}{each[1:]}. Resolve that first."
     if state.fences:
         yield (
             f"The source is still fenced by attempt {state.fences[0]}. A replicator lifts the fences up to "

@@ -296,31 +296,30 @@ class Cutover:
     # --- after the decision ---------------------------------------------------------------------------
 
     def _finish(self) -> None:
-        revision = self._status.record.revision
+        revision, unsettled = self._status.record.revision, ""
+        rest = "Make sure that its source is a standby, or stopped for good."
         try:
-            is_zetcd = self._fence.is_zetcd()
-            unsettled = self._settle(0) if is_zetcd else ""
-            found = proof.compare(self._source, self._fence, self._member, revision)
+            if not self._fence.is_zetcd():
+                rest = "Now stop etcd on every machine, for good."
+            elif not (unsettled := self._settle(0)):
+                rest = "The source is its standby."
+            self._prove_again(revision)
         except _FAILURES as error:
             self._step(7, "Prove", f"not possible any more: {_text(error)}")
-            self._say("Done. This cluster is the primary.")
-            return
+        if unsettled:
+            raise NotDone(
+                f"This cluster serves, but the source is no standby yet: {unsettled}. {_AGAIN}"
+            )
+        self._say(f"Done. This cluster is the primary. {rest}")
+
+    def _prove_again(self, revision: int) -> None:
+        found = proof.compare(self._source, self._fence, self._member, revision)
         if found.difference:
             raise NotDone(
                 f"This cluster serves, but differs from its source at revision {revision}: {found.difference}. "
                 "Keep the source's data, and take a snapshot of both."
             )
         self._step(7, "Prove", f"{found.equal_keys:,} keys are equal at revision {revision}")
-        if unsettled:
-            raise NotDone(
-                f"This cluster serves, but the source is no standby yet: {unsettled}. {_AGAIN}"
-            )
-        rest = (
-            "The source is its standby."
-            if is_zetcd
-            else "Now stop etcd on every machine, for good."
-        )
-        self._say(f"Done. This cluster is the primary. {rest}")
 
 
 #: What is shown when a step is reached.

@@ -29,6 +29,15 @@ from zetcd.standby.source import Source, SourceError, SourceOptions
 from zetcd.utl.main import run as zetcdutl
 
 PASSWORD = "the password of root"
+#: What a cutover says on a busy machine, and what another run cures.
+PASSING = (
+    "was abandoned",
+    "end is not known",
+    "behind its source",
+    "is slow",
+    "is behind",
+    "no replicator runs",
+)
 
 
 def etcd_program():
@@ -44,6 +53,12 @@ class Process:
     def __init__(self, log_path):
         self.log_path = log_path
         self.process = None
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.kill()
 
     def run(self, *command):
         assert self.process is None

@@ -139,7 +139,10 @@ class _Search:
         writer = self._writers.get(events[0].kv.value)
         if writer is None:
             return ""
-        return f", whose value is of a write that is {writer.outcome.value} and not done here"
+        error = f" ({writer.error!r})" if writer.error else ""
+        return (
+            f", whose value is of a write that is {writer.outcome.value} and not done here{error}"
+        )
 
 
 def _fences(timeline: Timeline) -> dict[Operation, Revision]:

@@ -1,0 +1,267 @@
+"""What keeps a cutover from starting or ending, and two zetcd clusters that exchange their roles.
+
+The commands run in this process, so that a test can act between two of their steps.
+"""
+
+from __future__ import annotations
+
+import socket
+import subprocess
+import sys
+from contextlib import closing, suppress
+from dataclasses import replace
+
+import pytest
+
+from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
+from tests.integration.standby.scene import PASSING, Etcd, Process, Standby, Zetcd
+from zetcd.client import Client
+from zetcd.client.watch_stream import WatchCompacted
+from zetcd.errors import IsStandby
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.membership.cutover import FORCED_REVISIONS
+from zetcd.messages.lease import LeaseKeepAliveRequest
+from zetcd.messages.standby import Phase, SwitchAction, SwitchRequest
+from zetcd.runtime.standby_socket import MemberSocket
+from zetcd.standby import proof, readiness
+from zetcd.standby.cutover import Lift
+from zetcd.standby.fence import Fence
+from zetcd.standby.source import Source, SourceError
+from zetcd.standby.takeover import Cutover, NotDone, promote
+
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(900)]
+
+STANDBY = (sys.executable, "-m", "zetcd", "standby")
+
+
+def cut_over(config, options, *, check=False, after=("", None)):
+    """Return what a cutover says. ``after``: the beginning of a line, and what happens when it is shown."""
+    lines = []
+
+    def say(line):
+        lines.append(line)
+        if after[1] and line.startswith(after[0]):
+            after[1]()
+
+    try:
+        with closing(Cutover(config, options, say)) as cutover:
+            (cutover.check if check else cutover.run)()
+    except NotDone as error:
+        lines.append(f"Error: {error}")
+    return "\n".join(lines)
+
+
+def expect(text, *arguments, **options):
+    """Repeat a cutover that a busy machine has kept from saying ``text``."""
+    for _ in range(20):
+        said = cut_over(*arguments, **options)
+        if text in said or not any(each in said for each in PASSING):
+            break
+    assert text in said
+    return said
+
+
+def typed(*line):
+    done = subprocess.run(
+        line, capture_output=True, text=True, timeout=2 * PATIENCE_SECONDS, check=False
+    )
+    return done.returncode, done.stdout + done.stderr
+
+
+def alarm(source, action):
+    request = pb.AlarmRequest(action=action, memberID=1, alarm="NOSPACE")
+    source.call("Maintenance/Alarm", request, pb.AlarmResponse, PATIENCE_SECONDS)
+
+
+def test_what_is_in_the_way_of_a_cutover_from_etcd(tmp_path, monkeypatch):
+    flags = [f"--quota-backend-bytes={64 * 1024**2}"]
+    with (
+        Etcd(tmp_path / "etcd", is_secure=True, flags=flags) as etcd,
+        Standby(tmp_path / "zetcd", etcd) as standby,
+    ):
+        (old,), (node,) = etcd.members, standby.nodes
+        etcd.client.put(b"key", b"value")
+        standby.wait_following()
+        code, said = typed(*standby.command("cutover", "--check"))
+        assert code == 1
+        assert "Nothing was changed" in said
+        assert "Set [standby] pass-to" in said
+        assert f"Clients of {old.url} bypass the standby" in said
+
+        standby.pass_through()
+        standby.wait_following()
+        direct = Source(replace(etcd.options, endpoints=(old.hidden_url,)))
+        with direct, closing(MemberSocket(node.config)) as member:
+            fence = Fence(direct, member.ask(SwitchRequest(), PATIENCE_SECONDS))
+            the_check_lists_all(etcd, node.config, direct, fence, monkeypatch)
+            a_dead_command_is_cleared_away(member, fence)
+            attempts_that_fail_leave_etcd_as_it_was(etcd, node.config, member, fence)
+            revision = etcd.client.put(b"last", b"at etcd").header.revision
+            standby.wait_caught_up()
+            assert proof.compare(direct, fence, member, revision) == (2, "")
+
+        expect("Ready for a cutover", node.config, etcd.options, check=True)
+        said = expect("Now stop etcd", node.config, etcd.options)
+        assert f"7/7 Prove   2 keys are equal at revision {revision}" in said
+        etcd.kill()
+        code, said = typed(*standby.command("cutover"))
+        assert (code, "Done. This cluster is the primary." in said) == (0, True), said
+        assert etcd.client.get(b"last").kvs[0].value == b"at etcd"
+
+
+def the_check_lists_all(etcd, config, direct, fence, monkeypatch):
+    (old,) = etcd.members
+    said = cut_over(config, replace(etcd.options, password="wrong"))
+    assert "The source refuses the replicator" in said
+    assert "a user with the role root" in said
+
+    elsewhere = etcd.authority.issue("elsewhere", addresses=("127.0.0.9",))
+    other = config_with(config, cert_file=str(elsewhere.certificate), key_file=str(elsewhere.key))
+    fence.send(7, PATIENCE_SECONDS)
+    alarm(direct, "ACTIVATE")
+    with socket.create_connection(("127.0.0.1", old.hidden_port)) as connection:
+        stranger = subprocess.Popen(["cat"], stdin=subprocess.PIPE, pass_fds=[connection.fileno()])
+    with stranger, monkeypatch.context() as patch:
+        # As if it were a full etcd 3.5.
+        patch.setattr(readiness, "_WEAK_FENCE", ("3.",))
+        patch.setattr(readiness, "_NEAR_QUOTA", 0.0)
+        said = cut_over(other, etcd.options)
+    for text in (
+        "Nothing was changed",
+        f"cat (pid {stranger.pid}) is connected to etcd's port {old.hidden_port} and bypasses",
+        "still fenced by attempt 7",
+        "The source has the alarm NOSPACE",
+        "of its quota of 64 MiB, and its alarm NOSPACE would lift the fence. Compact and",
+        "would refuse this member's certificate",
+    ):
+        assert text in said
+    alarm(direct, "DEACTIVATE")
+    fence.send(Lift(7), PATIENCE_SECONDS)
+
+
+def config_with(config, **files):
+    security = replace(config.client_transport_security, **files)
+    return replace(config, client_transport_security=security)
+
+
+def hold(member, fence):
+    """Do what a command does first; return its attempt."""
+    attempt = member.ask(SwitchRequest(), PATIENCE_SECONDS).record.attempt + 1
+    member.ask(SwitchRequest(SwitchAction.HOLD, attempt, fence.peer), PATIENCE_SECONDS)
+    return attempt
+
+
+def wait_open(member):
+    def is_open():
+        return member.ask(SwitchRequest(), PATIENCE_SECONDS).record.phase is Phase.OPEN
+
+    wait_until(is_open, "the attempt is abandoned")
+
+
+def a_dead_command_is_cleared_away(member, fence):
+    """Its alarm arrives when the replicator has abandoned its hold."""
+    attempt = hold(member, fence)
+    wait_open(member)
+    fence.send(attempt, PATIENCE_SECONDS)
+    wait_until(lambda: not fence.state(PATIENCE_SECONDS).fences, "the alarm is disarmed")
+
+
+def attempts_that_fail_leave_etcd_as_it_was(etcd, config, member, fence):
+    def faster_command():
+        attempt = hold(member, fence)
+        for action in (SwitchAction.ABANDON, SwitchAction.RESUME):
+            member.ask(SwitchRequest(action, attempt, fence.peer), PATIENCE_SECONDS)
+
+    said = expect(
+        "Another cutover is under way", config, etcd.options, after=("2/7", faster_command)
+    )
+    assert "This one has changed nothing" in said
+
+    def overdue():
+        wait_open(member)
+
+    said = expect("The source serves as before", config, etcd.options, after=("4/7", overdue))
+    assert "6/7" not in said
+    wait_until(lambda: not fence.state(PATIENCE_SECONDS).fences, "the alarm is disarmed")
+
+
+def test_two_clusters_exchange_their_roles_and_one_is_lost(tmp_path):
+    with (
+        Cluster(tmp_path / "east", 1) as east,
+        Standby(tmp_path / "west", Zetcd(east)) as west,
+        Process(tmp_path / "replicator.log") as replicator,
+    ):
+        (first,), (second,) = east.nodes, west.nodes
+        from_east, from_west = Zetcd(east).options, Zetcd(west).options
+        replicator.run(*STANDBY, "run", first.config_path, *Zetcd(west).source_flags())
+        with Client(first.endpoint, timeout=PATIENCE_SECONDS) as a, west.client() as b:
+            lease = a.lease_grant(600).id
+            revision = a.put(b"lock", b"east", lease=lease).header.revision
+            west.wait_following()
+            said = cut_over(second.config, from_west)
+            assert "not seeded from this source" in said
+            assert "Correct --from" in said
+            assert "is no standby" in cut_over(first.config, from_west)
+
+            with a.watch(b"key") as at_east, b.watch(b"key") as at_west:
+                expect("The source is its standby.", second.config, from_east)
+                assert b.keep_alive_once(lease).ttl == 600
+                assert b.put(b"key", b"west").header.revision == revision + 1
+                with pytest.raises(IsStandby):
+                    a.put(b"key", b"refused")
+
+                expect("The source is its standby.", first.config, from_west)
+                assert a.put(b"key", b"east", prev_kv=True).prev_kv.value == b"west"
+                assert a.keep_alive_once(lease).ttl == 600
+                for watch in (at_east, at_west):
+                    assert values_of(watch, 2) == [b"west", b"east"]
+
+            replicator.kill()
+            with closing(MemberSocket(first.config)) as member, Source(from_west) as source:
+                # A cutover to the west has got so far when the regions lose each other.
+                west.replicators[0].kill()
+                record = member.ask(SwitchRequest(), PATIENCE_SECONDS).record
+                held = SwitchRequest(SwitchAction.HOLD, record.attempt + 1, record.peer)
+                member.ask(held, PATIENCE_SECONDS)
+                a_disaster_tells_everybody(second, b, source, lease, revision + 2)
+            promote(first.config, print, loses_writes=True)
+            assert a.put(b"key", b"freed").header.revision > FORCED_REVISIONS
+
+
+def values_of(watch, count):
+    values = []
+    while len(values) < count:
+        values += [each.kv.value for each in watch.next(timeout=PATIENCE_SECONDS).events]
+    return values
+
+
+def a_disaster_tells_everybody(node, client, source, lease, revision):
+    line = (*STANDBY, "promote", node.config_path)
+    code, said = typed(*line)
+    assert code == 1
+    assert f"This cluster has revision {revision}." in said
+    assert "Nothing was changed" in said
+
+    request = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"lock"))
+    stream = source.stream("Watch/Watch", request, pb.WatchResponse, ends=False)
+    assert stream.next(PATIENCE_SECONDS).created
+    with (
+        client.watch(b"lock") as watch,
+        socket.create_connection(("127.0.0.1", node.client_port), PATIENCE_SECONDS) as idle,
+    ):
+        idle.sendall(b"GET /version HTTP/1.1\r\nHost: west\r\n\r\n")
+        assert idle.recv(65536)
+        code, said = typed(*line, "--lose-writes")
+        assert (code, "Promoted" in said) == (0, True), said
+        with pytest.raises(WatchCompacted):
+            watch.next(timeout=PATIENCE_SECONDS)
+        with pytest.raises(SourceError):
+            stream.next(PATIENCE_SECONDS)
+        with suppress(ConnectionResetError):
+            while idle.recv(65536):
+                continue
+    assert client.call_any(LeaseKeepAliveRequest(lease)).ttl <= 0
+    assert client.put(b"key", b"alone").header.revision > FORCED_REVISIONS
+    lines = []
+    promote(node.config, lines.append, loses_writes=True)
+    assert lines == ["This cluster is the primary already."]

@@ -1,0 +1,52 @@
+"""Why an attempt ends. `tests/search/test_cutover.py` has the orders of events."""
+
+from __future__ import annotations
+
+import pytest
+
+from zetcd.messages.cluster import Member
+from zetcd.messages.standby import Outcome, Phase, StandbyRecord, StandbyStatus
+from zetcd.standby.cutover import Attempt, SourceState, Step, begin, settle
+
+
+def status(outcome=Outcome.DONE, **record):
+    held = StandbyRecord(**{"is_standby": True, "attempt": 1, "phase": Phase.HELD} | record)
+    return StandbyStatus(outcome, "why", held, 9, 0, 1, 1, 1, (Member(1, "a"), Member(2, "b")))
+
+
+def test_an_attempt_names_the_member_that_does_not_confirm():
+    waiting = Attempt(1, 7, Step.CONFIRM).after(status(confirmed=(1,)))
+    assert (waiting.step, waiting.reason) == (Step.CONFIRM, "no confirmation from b")
+    assert waiting.after(status(confirmed=(1, 2))).step is Step.FENCE
+
+
+@pytest.mark.parametrize(
+    ("outcome", "is_second"), [(Outcome.REFUSED, True), (Outcome.UNKNOWN, False)]
+)
+def test_only_a_refused_hold_is_left_to_another_command(outcome, is_second):
+    ended = Attempt(1, 7).after(status(outcome))
+    assert (ended.step, ended.is_second) == (Step.END, is_second)
+
+
+@pytest.mark.parametrize(
+    ("state", "reason"),
+    [
+        (SourceState(9), "the fence is not in place"),
+        (SourceState(10, (1,)), "moved from revision 9 to 10"),
+        (SourceState(9, (1,), ("NOSPACE",)), "NOSPACE"),
+    ],
+)
+def test_a_source_that_is_not_as_it_was_fenced_ends_the_attempt(state, reason):
+    ended = Attempt(1, 7, Step.VERIFY, last=9).after(state)
+    assert ended.step is Step.END
+    assert reason in ended.reason
+
+
+def test_no_attempt_begins_behind_the_fence_of_another():
+    record = StandbyRecord(is_standby=True, peer=7, attempt=2)
+    assert begin(record, SourceState(9, attempt=4)) == Attempt(5, 7)
+    assert begin(record, SourceState(9, (3,), attempt=3)) is None
+
+
+def test_a_forced_promotion_leaves_the_source_held():
+    assert settle(StandbyRecord(attempt=1, revision=9, is_forced=True), (1,)) == ()
