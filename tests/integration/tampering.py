@@ -1,11 +1,15 @@
-"""Damage to the store of a stopped member, as bit rot or a hand on the file would do it."""
+"""Damage to the files of a stopped member, as bit rot or a hand on the file would do it."""
 
 from __future__ import annotations
 
 from contextlib import closing
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from tests.integration.cluster import Node
+from tests.integration.test_restart_paths import open_wal
+from zetcd.messages.storage import StorageAppend
 from zetcd.mvcc.backend import Table
 from zetcd.mvcc.record import HEADER_BYTES
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -21,6 +25,21 @@ def change_value(node: Node, value: bytes) -> None:
                 table.put(key, record[:-1] + b"!")
                 return
     raise AssertionError(f"{node.name} holds no {value!r}")
+
+
+def change_entry(node: Node, value: bytes) -> None:
+    """Write a log that is still whole again, with right checksums and another last byte of ``value``."""
+    with closing(open_wal(node)) as log:
+        state, entries = log.state(), log.read(1, log.last_index + 1, bytes_max=1 << 30)
+    changed = tuple(
+        replace(each, data=bytes(each.data).replace(value, value[:-1] + b"!")) for each in entries
+    )
+    assert changed != entries, f"{node.name} has logged no {value!r}"
+    for segment in Path(node.config.wal_dir).glob("*.wal"):
+        segment.unlink()
+    with closing(open_wal(node)) as log:
+        log.append([StorageAppend((), life=state.life)])
+        log.append([StorageAppend(changed, state.hard_state, history=state.history)])
 
 
 def discard_store(node: Node) -> None:

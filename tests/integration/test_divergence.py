@@ -1,7 +1,8 @@
-"""Members whose digests differ are found within a check interval."""
+"""Members whose digests differ are found within a check interval, and repaired if the others agree."""
 
 from __future__ import annotations
 
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -11,7 +12,15 @@ from pathlib import Path
 import pytest
 
 from tests.integration.cluster import Cluster, Node, client_of, wait_until
-from zetcd.apply.running_digest import RunningDigest
+from tests.integration.tampering import change_entry, change_value, discard_store
+from tests.integration.test_restart_paths import (
+    events,
+    frequent,
+    put_many,
+    settled_content,
+    write_until_checkpoints,
+)
+from zetcd.apply.running_digest import RunningDigest, load_digest
 from zetcd.client import Client
 from zetcd.errors import Corrupt
 from zetcd.messages.cluster import AlarmMember, AlarmType
@@ -63,18 +72,28 @@ def assert_refuses_writes(node: Node) -> None:
         assert client.get(b"key1").kvs[0].value == b"value1"
 
 
+def has_digest(node: Node) -> bool:
+    store = LmdbBackend(Path(node.config.store_dir()), map_bytes=0, readonly=True)
+    with closing(store), store.read() as transaction:
+        return load_digest(transaction, load_state(transaction).consistent_index) is not None
+
+
+def change_digest(node: Node, number: int) -> None:
+    backend = LmdbBackend(Path(node.config.store_dir()), map_bytes=node.config.map_bytes())
+    with closing(backend), backend.write() as transaction:
+        state = load_state(transaction)
+        digest = RunningDigest(transaction, state.consistent_index)
+        digest.effects.total = number
+        digest.end_entry(state.consistent_index, state.current_revision)
+        digest.save(transaction)
+
+
 def start_with_other_digests(nodes: list[Node]) -> None:
     """Restart members as if each had executed the log in another way."""
     for node in nodes:
         assert node.stop() == 0
     for number, node in enumerate(nodes, start=1):
-        backend = LmdbBackend(Path(node.config.store_dir()), map_bytes=node.config.map_bytes())
-        with closing(backend), backend.write() as transaction:
-            state = load_state(transaction)
-            digest = RunningDigest(transaction, state.consistent_index)
-            digest.effects.total = number
-            digest.end_entry(state.consistent_index, state.current_revision)
-            digest.save(transaction)
+        change_digest(node, number)
     for node in nodes:
         node.start()
 
@@ -113,12 +132,54 @@ def test_a_comparison_without_a_member_is_not_passed(cluster: Cluster) -> None:
     wait_passed(cluster)
 
 
-def test_a_member_that_differs_is_repaired_while_the_others_write(cluster: Cluster) -> None:
+def test_a_leader_that_differs_hands_over_and_refills_without_its_checkpoint(
+    tmp_path: Path,
+) -> None:
+    # Only the first member compares, so nothing is found until it leads.
+    checking = {each: f'corrupt-check-time = "{int(each == 0)}s"\n' for each in range(3)}
+    extra_of = {each: text + frequent() for each, text in checking.items()}
+    with Cluster(tmp_path, extra_of=extra_of) as cluster:
+        odd, other, _ = cluster.nodes
+        cluster.move_leader(other)
+        with Client(odd.endpoint, timeout=10.0) as client:
+            client.put(b"key", b"right")
+        wait_until(lambda: has_digest(odd), "the digest has begun")
+        assert odd.stop() == 0
+        change_value(odd, b"right")
+        change_digest(odd, 1)
+        odd.start_serving()
+        write_until_checkpoints(odd, 1, other.endpoint)
+        assert settled_content(odd) != settled_content(other)
+        with Client(other.endpoint, timeout=10.0) as client:
+            client.move_leader(odd.config.member_id())
+        wait_until(lambda: events(odd, "damage repaired"), "it has repaired its store")
+        assert cluster.leader() is not odd
+        put_many(other.endpoint, 1)
+        assert settled_content(odd) == settled_content(other)
+        assert alarms(other) == ()
+        assert list(odd.data_dir.glob("damaged/store-*/*.checkpoint"))
+
+
+def test_a_member_that_differs_after_a_replay_raises_the_alarm_and_keeps_its_log(
+    cluster: Cluster,
+) -> None:
     wait_passed(cluster)
-    leader = cluster.leader()
-    start_with_other_digests(cluster.followers()[:1])
-    wait_until(lambda: checks(leader, "different"), "the difference is found")
-    with Client(leader.endpoint, timeout=10.0) as client:
-        client.put(b"a", b"1")
+    leader, odd = cluster.leader(), cluster.followers()[0]
+    assert odd.stop() == 0
+    change_entry(odd, b"value49")
+    discard_store(odd)
+    odd.start()
+    alarm = AlarmMember(odd.config.member_id(), AlarmType.CORRUPT)
+    wait_until(lambda: alarms(leader) == (alarm,), "the alarm names it")
+    assert_refuses_writes(leader)
+    assert events(odd, "damage found")
+    (segment,) = Path(odd.config.wal_dir).glob("*.wal")
+    assert b"value4!" in segment.read_bytes()
+    wait_until(lambda: "Members that differ" in zetcdctl(leader, "status"), "the way out is named")
+    odd.kill()
+    shutil.rmtree(odd.data_dir)
+    odd.start_serving()
+    zetcdctl(leader, "alarm", "disarm")
+    put_many(leader.endpoint, 1)
     wait_passed(cluster)
-    assert alarms(leader) == ()
+    assert settled_content(odd) == settled_content(leader)
