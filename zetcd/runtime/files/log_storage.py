@@ -270,7 +270,10 @@ class LogStorage:
     def _note_synced(self) -> None:
         if self._synced is not None and not self._options.unsafe_no_fsync:
             segment = self._segments[max(self._segments)]
-            self._synced.write(segment.seed, segment.end.offset)
+            try:
+                self._synced.write(segment.seed, segment.end.offset)
+            except OSError as error:
+                self._fail(error)
 
     def _write_history(self, state: HistoryState) -> None:
         is_synced = not self._options.unsafe_no_fsync

@@ -8,6 +8,7 @@ It counts for one segment in one place. A copy of a running member may have a ne
 
 from __future__ import annotations
 
+import errno
 import struct
 from contextlib import closing, suppress
 from typing import Final
@@ -42,9 +43,10 @@ class SyncedEnd:
         """Note that the segment with ``seed`` is durable up to ``offset``."""
         try:
             (self._file or self._open()).pwrite(_NOTE.pack(offset, offset ^ seed ^ self._place), 0)
-        except OSError:
-            # The older note stays true. If the disk fails, the log's next write says so.
-            return
+        except OSError as error:
+            # The older note stays true, and a member must start on a full disk.
+            if error.errno not in (errno.ENOSPC, errno.EDQUOT):
+                raise
 
     def _open(self) -> File:
         with suppress(FileNotFoundError):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import time
 from contextlib import suppress
 from dataclasses import replace
@@ -10,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.doubles.files import MemoryFileSystem
-from zetcd.errors import WalCorruption
+from zetcd.errors import DiskFailed, WalCorruption
 from zetcd.messages.raft import EntryType, HardState, History, HistoryState, Life, LogEntry
 from zetcd.messages.storage import StorageAppend
 from zetcd.runtime.files.damaged_files import has_later_format, remove_dispensable, set_log_aside
@@ -51,6 +52,18 @@ def test_a_torn_write_is_cut_even_if_the_note_has_reached_the_disk() -> None:
     log.write([StorageAppend((LogEntry(EntryType.NORMAL, 2, 9, b"torn"),))])
     left = disk.crash(lambda path, _: path.endswith("synced"), names_kept=99)
     assert open_log(left, "/wal", OPTIONS).last_index == 8
+
+
+def test_a_note_that_finds_no_room_is_left_out_and_any_other_error_stops_the_log() -> None:
+    disk, log = written()
+    log.write([StorageAppend(hard_state=HardState(3))])
+    disk.fail_call(2, errno.ENOSPC)
+    log.sync()
+    disk.before_call = None
+    log.write([StorageAppend(hard_state=HardState(4))])
+    disk.fail_call(2, errno.EIO)
+    with pytest.raises(DiskFailed):
+        log.sync()
 
 
 def test_a_removed_segment_is_noticed_while_the_log_is_open() -> None:
