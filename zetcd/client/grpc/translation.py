@@ -44,6 +44,7 @@ from zetcd.errors import (
     RetryClass,
     SnapshotUnavailable,
     UserEmpty,
+    WaitedForLeader,
 )
 from zetcd.http2.codes import GrpcStatus
 from zetcd.messages.auth import (
@@ -148,6 +149,9 @@ def error_body(status: GrpcStatus, *, is_untouched: bool = False) -> ErrorBody:
             text, detail = known.text, rest
     if is_untouched:
         retry = RetryClass.SAFE
+    elif known is WaitedForLeader:
+        # A server ends any call at its deadline with this text, also a write that it then executes.
+        retry = RetryClass.AMBIGUOUS
     elif known is not None:
         retry = known.retry
     else:
