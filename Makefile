@@ -211,8 +211,9 @@ lifecycle: $(VENV)/.dev-stamp ## run real clusters through random tasks and acci
 	@exec $(BIN)/python -m tests.lifecycle --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,20)) $(if $(STEPS),--steps $(STEPS))
 
 .PHONY: cutovers
-cutovers: $(VENV)/.dev-stamp ## move from real etcd clusters under load, with random kills (SEED=n replays one, COUNT=n from there)
-	@exec $(BIN)/python -m tests.robustness.cutover --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,50))
+cutovers: $(VENV)/.dev-stamp ## move from real etcd clusters: by the manual, then under load with random kills (SEED=n replays one, COUNT=n from there)
+	@$(if $(SEED)$(COUNT),,$(BIN)/python -m pytest -m cutovers tests/manual/test_migrate.py)
+	exec $(BIN)/python -m tests.robustness.cutover --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,50))
 
 .PHONY: damage
 damage: $(VENV)/.dev-stamp ## damage the files of members under load, and check that they repair them (SEED=n replays one, COUNT=n from there)

@@ -19,7 +19,12 @@ settings.register_profile("nightly", max_examples=5_000, **_SHARED)  # type: ign
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "dev"))
 
 #: A marker, and the word in ``-m`` without which its tests are left out.
-_ONLY_IF_ASKED = {"built": "clients", "charts": "charts", "kubernetes": "kubernetes"}
+_ONLY_IF_ASKED = {
+    "built": "clients",
+    "charts": "charts",
+    "cutovers": "cutovers",
+    "kubernetes": "kubernetes",
+}
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

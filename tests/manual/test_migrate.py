@@ -13,7 +13,7 @@ from tests.manual.machines import HOME, Machine
 from tests.manual.test_manual import CHAPTERS, MEMBERS, ROOT, type_block
 from tests.manual.test_roll_back import send_wheel
 
-pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.integration, pytest.mark.cutovers, pytest.mark.timeout(2400)]
 
 _START_ETCD = """
 useradd --system etcd || true
@@ -101,6 +101,7 @@ def test_a_running_etcd_is_replaced_and_comes_back(
         )
 
     for title, blocks in standby_chapters().items():
+        print(title)
         for block in blocks:
             type_patiently(cluster, block)
         if title == "After a disaster":
