@@ -23,6 +23,7 @@ from zetcd.health.standby import Obstacle, explained
 from zetcd.membership.cutover import passes_through
 from zetcd.messages.kv import Event, EventType, KeyValue
 from zetcd.messages.standby import KeysQuery, Outcome, StandbyQuery, StandbyStatus, SwitchRequest
+from zetcd.runtime.processes.service_notify import notify
 from zetcd.runtime.processes.stop_signals import arrived, stop_signals
 from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.scalars import LeaseID, Revision
@@ -68,7 +69,7 @@ class Replicator:
         self._is_root = False
         self._caretaker = Caretaker()
 
-    def run(self) -> bool:
+    def run(self, notify_socket: str = "") -> bool:
         """Return True after SIGTERM or SIGINT, and False when a defect has ended a thread."""
         tasks: dict[str, tuple[Task, float]] = {
             "watch": (self._watch, _TICK_SECONDS),
@@ -86,6 +87,7 @@ class Replicator:
             self._log.info("started", source=",".join(self._options.endpoints))
             for each in threads:
                 each.start()
+            notify(notify_socket, "READY=1")
             while all(each.is_alive() for each in threads):
                 self._report()
                 if select.select([signals], [], [], _POLL_SECONDS)[0] and arrived(signals):
@@ -116,7 +118,8 @@ class Replicator:
         member, failures = MemberSocket(self._config), 0
         while True:
             pass_to = self._pass_to()
-            with Source(self._options, pass_to) as source:
+            host = self._options.host_of(self._config.advertise_client_urls)
+            with Source(self._options, pass_to, host) as source:
                 while pass_to == self._pass_to():
                     failures = 0 if self._attempt(name, task, source, member) else failures + 1
                     sleep(max(pause, min(failures * _TICK_SECONDS / 2, 2.0)))

@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final, Generic, Self, TypeVar
+from urllib.parse import urlsplit
 
 from google.protobuf.message import DecodeError, Message
 
@@ -45,6 +46,12 @@ class SourceOptions:
     user: str = ""
     password: str = field(default="", repr=False)
 
+    def host_of(self, advertised: Sequence[str]) -> str:
+        """Return the name in the certificate of the member at ``pass-to``, whose URLs the standby's has taken."""
+        named = [parse_web_address(each).host for each in self.endpoints]
+        own = [urlsplit(each).hostname or "" for each in advertised if each.startswith("https://")]
+        return next(each for each in [*filter(named.__contains__, own), *own, *named] if each)
+
 
 class SourceError(Exception):
     """A call has failed. With UNAVAILABLE and DEADLINE_EXCEEDED, its outcome is unknown."""
@@ -58,13 +65,14 @@ class SourceError(Exception):
 class Source:
     """One connection to the source, made by the first call. After it is lost, the next call tries the next member."""
 
-    def __init__(self, options: SourceOptions, pass_to: str = "") -> None:
+    def __init__(self, options: SourceOptions, pass_to: str = "", host: str = "") -> None:
         """Connect to nothing yet.
 
         Args:
             options: where the source is.
             pass_to: ``host:port`` of the member on this machine. It is tried first, also after a loss elsewhere,
-                because a hold closes the other ways. Its certificate must be valid for the first endpoint.
+                because a hold closes the other ways.
+            host: what that member's certificate is valid for; see `SourceOptions.host_of`.
 
         Raises:
             InvalidArgument: an endpoint or a file of ``options`` cannot be used.
@@ -78,7 +86,7 @@ class Source:
         for each in addresses:
             if pass_to:
                 direct = parse_web_address(f"{addresses[0].scheme}://{pass_to}")
-                self._ways.append((direct, addresses[0].host))
+                self._ways.append((direct, host or addresses[0].host))
             self._ways.append((each, each.host))
         self._link: tuple[Carrier, Connection] | None = None
         self._arrived: dict[int, deque[Received | Ended]] = {}

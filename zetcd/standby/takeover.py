@@ -98,7 +98,7 @@ class Cutover:
         if not pass_to or (record.is_standby and not passes_through(record)):
             return options
         first = parse_web_address(options.endpoints[0])
-        tls = replace(options.tls, server_name=first.host)
+        tls = replace(options.tls, server_name=options.host_of(self._config.advertise_client_urls))
         return replace(options, endpoints=(f"{first.scheme}://{pass_to}",), tls=tls)
 
     def check(self) -> None:
@@ -133,6 +133,12 @@ class Cutover:
             raise NotDone(
                 "This cluster is a primary. Run the cutover beside a member of its standby."
             )
+
+    def _refuse_second(self) -> None:
+        """Name the cause of a failure if it is the hold of another command."""
+        with suppress(NotConnected):
+            if self._member.ask(StandbyQuery()).record.attempt > self._status.record.attempt:
+                raise NotDone(_SECOND) from None
 
     def _await_earlier_attempt(self) -> None:
         """Give a command that holds the standby its time; abandon the attempt of a dead one."""
@@ -176,6 +182,7 @@ class Cutover:
     def _check(self) -> None:
         problems = list(dict.fromkeys(self._problems()))
         if problems:
+            self._refuse_second()
             lines = "".join(f"\n  * {each}" for each in problems)
             raise NotDone(f"Not ready for a cutover. Nothing was changed.{lines}")
         kind = "zetcd" if self._fence.is_zetcd() else "etcd"
@@ -218,6 +225,7 @@ class Cutover:
             self._entrances.open_streams()
             attempt = begin(self._status.record, self._fence.state())
         except _FAILURES as error:
+            self._refuse_second()
             raise NotDone(
                 f"The stores could not be compared: {_text(error)}. Nothing was changed. {_AGAIN}"
             ) from None

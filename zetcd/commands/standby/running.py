@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from typing import TYPE_CHECKING
 
@@ -30,5 +31,5 @@ def run_command(config: Config, source: SourceOptions) -> None:
         level=config.log_level, log_format=config.log_format, node=config.name, actor="replicator"
     )
     config_file = click.get_current_context().params["config_file"]
-    if not Replicator(config, config_file, source).run():
+    if not Replicator(config, config_file, source).run(os.environ.get("NOTIFY_SOCKET", "")):
         sys.exit(ExitCode.FAILED)
