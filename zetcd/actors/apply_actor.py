@@ -76,7 +76,7 @@ from zetcd.messages.node import (
     WatchInterest,
 )
 from zetcd.messages.raft import LogEntry, SnapshotMetadata
-from zetcd.messages.snapshot import SnapshotLoad
+from zetcd.messages.snapshot import HistoryHold, SnapshotLoad
 from zetcd.messages.standby import HoldConfirmed
 from zetcd.messages.storage import (
     Applied,
@@ -101,6 +101,7 @@ _Inbox = (
     | ActorGone
     | StorageApply
     | SnapshotLoad
+    | HistoryHold
     | LivenessQuery
     | LeaderInfo
     | LeaderQuery
@@ -277,6 +278,8 @@ class ApplyActor(Actor):
             self._told_index = state.consistent_index
         elif neighbour == WATCH:
             self._answers.watch_started()
+        elif neighbour == SNAPSHOT:
+            self._applier.hold_history(None)
         elif neighbour == SUPERVISOR:
             # It could not tell of readers that died while this process was starting.
             self._backend.reader_check()
@@ -304,6 +307,8 @@ class ApplyActor(Actor):
             self._answers.watch(is_wanted=message.is_wanted)
         elif type(message) is SnapshotLoad:
             self._load(message.snapshot)
+        elif type(message) is HistoryHold:
+            self._applier.hold_history(message.revision)
         elif type(message) is Defragment:
             self._defragment(sender, message)
         elif type(message) is LivenessQuery:

@@ -58,6 +58,7 @@ _CONF_CHANGE_DECODER: Final = decoder_of(ConfChange)
 _ORIGIN_DECODER: Final = decoder_of(Origin)
 #: Abilities of a member that has published none.
 _NO_ABILITIES: Final = tables.Abilities()
+_NOT_HELD: Final = 2**63 - 1
 #: Room for the responses to an entry that nobody waits for, or whose responses may have ended an earlier process.
 _SPARE_RESPONSE_BYTES: Final = 16 * 1024 * 1024
 _FIELDS: Final = decoder_of(list[msgspec.Raw])
@@ -109,6 +110,10 @@ class Applier:
         self.transaction: WriteTransaction | None = None
         self._execution: BatchExecution | None = None
         self._pause: Callable[[], float] | None = None
+        #: Compactions at later revisions remove nothing; see `hold_history`.
+        self._held_revision: Revision = _NOT_HELD
+        #: The compact revision that the last step of this process went by.
+        self._removing_revision: Revision = 0
         with backend.read() as transaction:
             #: How far the store is; read-only for others.
             self.state: StoreState = load_state(transaction)
@@ -196,8 +201,25 @@ class Applier:
 
     @property
     def is_compacting(self) -> bool:
-        """History is still to be removed: call `compact_step` between batches."""
-        return is_compacting(self.state)
+        """History can be removed now: call `compact_step` between batches."""
+        state = self.state
+        return is_compacting(state) and state.compact_finished_revision < self._held_revision
+
+    @property
+    def is_history_held(self) -> bool:
+        """A reader has asked for history to be kept."""
+        return self._held_revision != _NOT_HELD
+
+    def hold_history(self, revision: Revision | None) -> None:
+        """Let compactions after the one at ``revision`` remove nothing; None = let them again.
+
+        A hold never goes below what may have been removed already; its reader notices that.
+        """
+        if revision is None:
+            self._held_revision = _NOT_HELD
+        else:
+            least = self._held_revision if self.is_history_held else self.state.compact_revision
+            self._held_revision = max(least, revision)
 
     def apply_entries(
         self, entries: Sequence[LogEntry], now: float, pause: Callable[[], float] | None = None
@@ -310,9 +332,17 @@ class Applier:
         """Remove a slice of compacted history in a transaction of its own."""
         if not self.is_compacting:
             return CompactionStep(is_finished=True, removed=0)
+        revision = min(self.state.compact_revision, self._held_revision)
+        if revision != self._removing_revision:
+            # Steps under a hold may have kept tombstones of the revision at which they stopped.
+            self._removing_revision, self.state.compact_next_sub = revision, 0
         with self._backend.write() as transaction:
             step = compact_step(
-                transaction, self.state, records_max=records_max, removed_max=removed_max
+                transaction,
+                self.state,
+                records_max=records_max,
+                removed_max=removed_max,
+                revision_max=revision,
             )
             save_state(transaction, self.state)
             if step.is_finished:

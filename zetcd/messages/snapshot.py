@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from zetcd.messages.base import Message
 from zetcd.messages.raft import InstallSnapshot, SnapshotMetadata
-from zetcd.scalars import Index, NodeID
+from zetcd.scalars import Index, NodeID, Revision
 
 # --- within a node ------------------------------------------------------------------------------
 
@@ -21,7 +21,7 @@ class LogSize(Message, frozen=True, tag=220):
     last_index: Index
     #: Index of the newest checkpoint mark; 0 = none.
     marked_index: Index
-    #: Bytes written to the log since that mark.
+    #: Bytes of the log above that index.
     bytes_since_mark: int
     #: A downgrade needs a checkpoint at this index or a later one, and no earlier one may stay; 0 = there is none.
     checkpoint_floor: Index = 0
@@ -59,6 +59,16 @@ class LogRelease(Message, frozen=True, tag=236):
     """raft → wal: raft and the other members can do without the log up to ``index``; it only rises."""
 
     index: Index
+
+
+class HistoryHold(Message, frozen=True, tag=214):
+    """snapshot → apply: a checkpoint or snapshot reads the history that a compaction at ``revision`` leaves.
+
+    Later compactions remove nothing until the next such message, or the end of this snapshot process.
+    """
+
+    #: None = nobody reads any more.
+    revision: Revision | None
 
 
 class SnapshotServer(Message, frozen=True, tag=223):

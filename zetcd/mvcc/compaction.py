@@ -94,6 +94,7 @@ def compact_step(
     *,
     records_max: int,
     removed_max: int = sys.maxsize,
+    revision_max: Revision = sys.maxsize,
 ) -> CompactionStep:
     """Look at the next records; the caller saves the state in the same transaction.
 
@@ -102,10 +103,11 @@ def compact_step(
         state: Of the store; changed in place.
         records_max: Records to look at, at most.
         removed_max: Removals after which the step ends. A removal costs more than a read.
+        revision_max: Remove only what a compaction at this revision would; never less than in an earlier step.
     """
-    if not is_compacting(state):
+    revision = min(state.compact_revision, revision_max)
+    if state.compact_finished_revision >= revision:
         return CompactionStep(is_finished=True, removed=0)
-    revision = state.compact_revision
     rev = transaction.table(Table.REV)
     index = transaction.table(Table.INDEX)
     start = pack_key(state.compact_next_main, state.compact_next_sub)

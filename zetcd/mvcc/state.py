@@ -51,13 +51,18 @@ def load_state(transaction: ReadTransaction | WriteTransaction) -> StoreState:
 
 
 def unpack_state(packed: bytes) -> StoreState:
-    """Return the state that `save_state` packed."""
+    """Return the state that `pack_state` packed."""
     return StoreState(*_STATE.unpack(packed))
 
 
 def save_state(transaction: WriteTransaction, state: StoreState) -> None:
     """Write the state."""
-    packed = _STATE.pack(
+    transaction.table(Table.META).put(STATE_KEY, pack_state(state))
+
+
+def pack_state(state: StoreState) -> bytes:
+    """Return the bytes of the state's record."""
+    return _STATE.pack(
         state.consistent_index,
         state.applied_term,
         state.current_revision,
@@ -66,4 +71,3 @@ def save_state(transaction: WriteTransaction, state: StoreState) -> None:
         state.compact_next_main,
         state.compact_next_sub,
     )
-    transaction.table(Table.META).put(STATE_KEY, packed)

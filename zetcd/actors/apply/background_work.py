@@ -20,6 +20,7 @@ from zetcd.config import Config
 from zetcd.config.rules import duration_text
 from zetcd.messages.cluster import AlarmType
 from zetcd.mvcc.backend import Backend
+from zetcd.mvcc.compaction import is_compacting
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.lmdb.defragmentation import SLICE_PAIRS_MAX
 
@@ -120,12 +121,23 @@ class BackgroundWork:
 
     def advance(self, now: float) -> None:
         """Do one slice of each task that is due."""
+        if self._applier.is_history_held:
+            self._review_hold(now)
         if self._applier.is_compacting and now >= self.compaction_pace.wake_at():
             self._compact(self.compaction_pace, now)
         if self._backend.is_defragmenting and now >= self.copy_pace.wake_at():
             self._defragment_step(now)
         if self._applier.key_counts.has_step and now >= self._next_key_count:
             self._count_keys(now)
+
+    def _review_hold(self, now: float) -> None:
+        """Serve a reader of the history, unless its room is needed: then the reader begins again."""
+        applier = self._applier
+        if self._backend.is_defragmenting or applier.alarms.listed(AlarmType.NOSPACE):
+            applier.hold_history(None)
+        elif applier.is_compacting:
+            # The reader waits for its end.
+            self.compaction_pace.hurry_from(now)
 
     def wake_at(self) -> float:
         """Return when `advance` has something to do."""
@@ -159,6 +171,7 @@ class BackgroundWork:
         self._metrics.removed_records += step.removed
         if step.is_finished:
             self.compaction_pace.finished()
+        if not is_compacting(self._applier.state):
             self._log_compacted()
             self._on_compacted()
 
