@@ -248,6 +248,13 @@ class LogIndex:
             raise InvariantViolation(f"index {index} has no position")
         return Location(self._position_segments[at], self._position_offsets[at])
 
+    def position_above(self, index: Index) -> Location | None:
+        """Return the first remembered batch whose entries are all above ``index``; None = there is none."""
+        at = bisect_right(self._position_indexes, index)
+        if at == len(self._position_indexes):
+            return None
+        return Location(self._position_segments[at], self._position_offsets[at])
+
     def tail_index(self, bytes_max: int, ends: dict[int, int]) -> Index:
         """Return the index of the first position within ``bytes_max`` of the end of the log.
 

@@ -118,7 +118,7 @@ class LogStorage:
         self._is_sync_due = False
         self._has_failed = False
         #: Bytes of batches since the newest checkpoint mark was first written.
-        self.bytes_since_mark = 0
+        self._bytes_after_mark = 0
         #: Written since this process began.
         self.written_bytes = 0
         #: Bytes of the torn batch that recovery cut, 0 = the log ended cleanly.
@@ -178,6 +178,15 @@ class LogStorage:
     def log_bytes(self) -> int:
         """Bytes of all batches on disk."""
         return sum(segment.end.offset for segment in self._segments.values())
+
+    @property
+    def bytes_since_mark(self) -> int:
+        """Bytes of the log above the index of the newest mark, which may have been written long after that entry."""
+        first = self._index.position_above(self._index.snapshot.index)
+        if first is None:
+            return self._bytes_after_mark
+        ends = [each.end.offset for at, each in self._segments.items() if at >= first.segment]
+        return max(self._bytes_after_mark, sum(ends) - first.offset)
 
     def segment_ends(self) -> tuple[tuple[str, int], ...]:
         """Return the name of each segment, and the offset behind its last batch."""
@@ -333,8 +342,8 @@ class LogStorage:
     def _count_bytes(self, marked_index: Index, batch_bytes: int) -> None:
         """Count a batch that was replayed when the newest mark was at ``marked_index``."""
         if self._index.snapshot.index != marked_index:
-            self.bytes_since_mark = 0
-        self.bytes_since_mark += batch_bytes
+            self._bytes_after_mark = 0
+        self._bytes_after_mark += batch_bytes
 
     # --- segments ------------------------------------------------------------------------------
 

@@ -281,6 +281,16 @@ def test_bytes_are_counted_from_the_newest_mark(disk: MemoryFileSystem) -> None:
     assert reopened(disk, storage).bytes_since_mark == storage.bytes_since_mark
 
 
+def test_a_late_mark_counts_the_log_above_its_index(disk: MemoryFileSystem) -> None:
+    """As when a checkpoint is made during a replay."""
+    storage = opened(disk)
+    for index in range(1, 21):
+        storage.append([appended(index, index, data=bytes(5000))])
+    storage.append([mark(5)])
+    assert 15 * 5000 < storage.bytes_since_mark < 20 * 5000
+    assert reopened(disk, storage).bytes_since_mark == storage.bytes_since_mark
+
+
 def test_release_deletes_whole_segments_and_the_log_still_opens(disk: MemoryFileSystem) -> None:
     storage = opened(disk)
     for index in range(1, 31):
