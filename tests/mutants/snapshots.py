@@ -108,13 +108,13 @@ SNAPSHOTS: Final = (
         (
             Edit(
                 _CHECKPOINT_FILES,
-                "            tables = self._source.describe(self._path)\n",
-                "            tables = self._source.describe(self._path)\n"
-                "            import zetcd.mvcc.state as late\n"
-                "            from msgspec.structs import replace\n"
-                "            with self._source.read() as transaction:\n"
-                "                state = late.load_state(transaction)\n"
-                "            tables = tables._replace(snapshot=replace(tables.snapshot, "
+                "        files = self._files\n",
+                "        files = self._files\n"
+                "        import zetcd.mvcc.state as late\n"
+                "        from msgspec.structs import replace\n"
+                "        with self._source.read() as transaction:\n"
+                "            state = late.load_state(transaction)\n"
+                "        tables = tables._replace(snapshot=replace(tables.snapshot, "
                 "index=state.consistent_index, term=state.applied_term))\n",
             ),
         ),

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from pathlib import Path
 from typing import Final, NamedTuple
 
 import lmdb
@@ -31,7 +30,7 @@ from tests.simulation.joining import Questions
 from tests.simulation.network import Network, SimulatedLinks, SimulatedSender
 from tests.simulation.processes import ETCD_GATEWAY, GATEWAY, GATEWAYS, Post, Process
 from tests.simulation.snapshot_network import SimulatedFetcher, SimulatedListener
-from tests.simulation.store import SimulatedStore, StoreFile, StoreSource, unpack_tables
+from tests.simulation.store import LoadedStore, SimulatedStore, StoreFile, StoreSource
 from tests.simulation.world import NodeClock, World
 from zetcd.actors import apply_actor, raft_actor, snapshot_actor, wal_actor, watch_actor
 from zetcd.actors.actor import APPLY, RAFT, SNAPSHOT, SUPERVISOR, WAL, WATCH, Actor
@@ -39,7 +38,6 @@ from zetcd.actors.apply.store_opening import Shortfall, open_tables_of
 from zetcd.actors.gateway import node_side
 from zetcd.actors.log_release import ReleaseOptions
 from zetcd.actors.run import ActorSetting
-from zetcd.actors.snapshot import client_snapshots
 from zetcd.actors.snapshot.checkpointer import CheckpointPauses
 from zetcd.apply import Applier
 from zetcd.config import Config
@@ -384,11 +382,6 @@ class SimulatedNode:
             raise NotCapable("there is no store yet")
         return store
 
-    def _open_copy(self, path: Path, **_how: object) -> SimulatedStore:
-        copy = SimulatedStore()
-        unpack_tables(self.disk.content_of(str(path)), copy)
-        return copy
-
     def log_options(self) -> LogOptions:
         """Return how this node stores its log."""
         return LogOptions(
@@ -422,6 +415,7 @@ class SimulatedNode:
             f"boot-{self._boot}",
             lambda directory: self._store_file.open(self.disk, directory),
             shortfall,
+            make_store=lambda path, _keys: LoadedStore(self.disk, path),
         )
         applier = apply_actor.open_applier(self.config, store)
         self.world.note("store", f"{self.name} opened at {applier.state.consistent_index}")
@@ -444,7 +438,7 @@ class SimulatedNode:
         network = self._network.snapshots
         self._listener = SimulatedListener(network, self.node_id, self._host, port, wake)
         fetcher = SimulatedFetcher(network, self.node_id, wake)
-        actor = snapshot_actor.SnapshotActor(
+        return snapshot_actor.SnapshotActor(
             setting,
             self._rng,
             files,
@@ -453,8 +447,6 @@ class SimulatedNode:
             fetcher=fetcher,
             pauses=CheckpointPauses(poll=0.2, after_failure=1.0, mark_again=0.5),
         )
-        actor.turn = without_lmdb(actor.turn, client_snapshots, self._open_copy)
-        return actor
 
     def _open_source(self) -> snapshot_actor.OpenedStore | None:
         store = self.open_store()

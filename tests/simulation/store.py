@@ -18,11 +18,10 @@ import msgspec
 from tests.doubles.backend import MemoryBackend, MemoryTransaction
 from tests.simulation.disk import Killed
 from tests.simulation.invariants.invariant import require
-from zetcd.apply.tables import load_conf_state
-from zetcd.messages.raft import SnapshotMetadata
-from zetcd.mvcc.backend import Table
-from zetcd.mvcc.state import load_state
-from zetcd.runtime.files.checkpoints import TABLES_NAME, TablesDescription
+from zetcd.mvcc.backend import BackendSize, Table
+from zetcd.runtime.files import checkpoint_tables
+from zetcd.runtime.files.checkpoint_tables import TablesDescription
+from zetcd.runtime.files.checkpoints import TABLES_NAME
 from zetcd.runtime.files.durable import FileSystem
 
 #: Begin of a file: bytes of the tables that follow.
@@ -103,6 +102,18 @@ def unpack_tables(content: bytes, store: MemoryBackend) -> None:
         table._keys.extend(key for key, _ in rows)
 
 
+class LoadedStore(MemoryBackend):
+    """A store that is being made of a checkpoint; its file gets the tables when it is closed."""
+
+    def __init__(self, files: FileSystem, path: str) -> None:
+        super().__init__()
+        self._file = files.open(path, is_new=True)
+
+    def close(self) -> None:
+        self._file.pwrite(packed_tables(self), 0)
+        self._file.close()
+
+
 class StoreFile:
     """The file of one member, and the tables that live in it."""
 
@@ -172,12 +183,17 @@ class StoreSource:
         self.store = store
         self._files = files
         self.is_open = True
+        self.keys = None
 
     def read(self) -> MemoryTransaction:
         return self.store.read()
 
-    def copy_bytes(self) -> int:
+    def size(self) -> BackendSize:
         # None, so that short runs make many checkpoints.
+        return BackendSize(0, 0)
+
+    def copy_bytes(self) -> int:
+        """Return the same for the released version."""
         return 0
 
     def begin_copy(self) -> StoreCopy:
@@ -198,11 +214,4 @@ def described(content: bytes) -> TablesDescription:
     store = MemoryBackend()
     unpack_tables(content, store)
     with store.read() as transaction:
-        state = load_state(transaction)
-        return TablesDescription(
-            SnapshotMetadata(
-                state.consistent_index, state.applied_term, load_conf_state(transaction)
-            ),
-            state.current_revision,
-            state.compact_revision,
-        )
+        return checkpoint_tables.described(transaction)

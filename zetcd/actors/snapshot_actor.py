@@ -20,7 +20,6 @@ from zetcd.actors.snapshot.checkpointer import (
     PAUSES,
     Checkpointer,
     CheckpointPauses,
-    CheckpointStore,
 )
 from zetcd.actors.snapshot.client_snapshots import Backups
 from zetcd.actors.snapshot.divergence_check import DivergenceCheck
@@ -49,9 +48,16 @@ from zetcd.messages.node import (
     SnapshotRead,
     StoreReplaced,
 )
-from zetcd.messages.snapshot import CheckpointMarked, LogSize, SnapshotFetch, SnapshotFrame
+from zetcd.messages.snapshot import (
+    CheckpointMarked,
+    HistoryHold,
+    LogSize,
+    SnapshotFetch,
+    SnapshotFrame,
+)
 from zetcd.metrics import histogram_sample, sample
 from zetcd.mvcc.backend import Backend
+from zetcd.runtime.files.checkpoint_tables import CheckpointSource
 from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
 from zetcd.runtime.files.gradual_removal import GradualFileSystem
 from zetcd.runtime.files.history_file import read_history
@@ -68,6 +74,7 @@ from zetcd.runtime.peers.snapshot_socket import (
     ZmqSnapshotListener,
 )
 from zetcd.runtime.sockets.inlet import Pollable
+from zetcd.scalars import Revision
 
 _Inbox = (
     Hello
@@ -103,7 +110,7 @@ class OpenedStore(NamedTuple):
 
     backend: Backend
     #: The same, as the checkpointer sees it.
-    source: CheckpointStore
+    source: CheckpointSource
     close: Callable[[], None]
 
 
@@ -143,6 +150,8 @@ class SnapshotActor(Actor):
         self._lanes = lanes
         self._removals = removals or GradualFileSystem()
         self._store: OpenedStore | None = None
+        #: The last `HistoryHold` that this apply was sent.
+        self._held_revision: Revision | None = None
         config, clock, incarnation = setting.config, setting.clock, setting.mailbox.incarnation
         to_raft = partial(self.mailbox.send, RAFT)
         self._check = DivergenceCheck(
@@ -163,18 +172,23 @@ class SnapshotActor(Actor):
             files,
             clock=clock,
             send_to_wal=lambda message: self.mailbox.send(WAL, message),
+            report_damage=self.report_damage,
             pauses=pauses,
         )
         self._transfer = SnapshotTransfer(
-            config, files, clock=clock, listener=listener, fetcher=fetcher, send_to_raft=to_raft
+            config,
+            files,
+            clock=clock,
+            listener=listener,
+            fetcher=fetcher,
+            send_to_raft=to_raft,
+            on_damaged=self._checkpointer.note_damaged,
         )
         self._backups = Backups(
             files,
             clock=clock,
             first_id=incarnation << 16,
-            map_bytes=config.map_bytes(),
             write_bytes_per_second=config.snapshot.write_bytes_per_second,
-            encryption_keys=read_keys(config.encryption_key_file),
             send=self.mailbox.send,
         )
         self._replaced = ReplacedStores(Path(config.store_dir()), self._removals)
@@ -188,6 +202,7 @@ class SnapshotActor(Actor):
         """Let go of a store that a new apply may replace."""
         if neighbour == APPLY:
             self._close_store()
+            self._held_revision = None
         elif neighbour == WAL:
             self._checkpointer.wal_started()
             self._scrubber.log_size(None, self.clock.now())
@@ -244,12 +259,20 @@ class SnapshotActor(Actor):
         self._space.advance(backend, now)
         self._checkpointer.advance(source, now)
         self._backups.advance(now)
+        self._hold_history()
         self._transfer.advance(now)
         self._replaced.advance(now)
         self._removals.advance(now)
         self._sweep.advance(now)
         self._scrubber.set_store(backend, now)
         self._scrubber.advance(now)
+
+    def _hold_history(self) -> None:
+        """Tell apply which history is being read, if that has changed."""
+        readers = (self._checkpointer.history, self._backups.history)
+        revision = min((each.state.compact_revision for each in readers if each), default=None)
+        if revision != self._held_revision and self.mailbox.send(APPLY, HistoryHold(revision)):
+            self._held_revision = revision
 
     def wait_seconds(self, now: float) -> float:
         """Return the seconds until the next slice or timer."""

@@ -40,7 +40,7 @@ Files
     fences           writes that must do nothing        recent_writes    which writes were executed
     limits           keys and leases that may be there  backlog          leases that wait for an entry
     effects          adds up what entries write         running_digest   one number over all of that
-    cluster_version  whose formats are written
+    cluster_version  whose formats are written          checkpoint_content  what a checkpoint holds
     standby          executes replays, and says what a standby refuses; `standby_record` stores its role
 
 Not implemented

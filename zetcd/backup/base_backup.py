@@ -68,7 +68,7 @@ def write_base(
             store = compacted
         convert_for_downgrade(store, keys)
         files = CheckpointFiles(OSFileSystem(), str(Path(name) / "base"), archive.cluster_id)
-        with closing(LmdbBackend(store, map_bytes=MAP_BYTES_MIN, has_values=False)) as backend:
+        with closing(LmdbBackend(store, map_bytes=MAP_BYTES_MIN, keys=keys)) as backend:
             info = files.make(LmdbSource(backend, map_bytes=MAP_BYTES_MIN))
         return revision, archive.put_base(files, info.name)
 

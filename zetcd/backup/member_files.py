@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+import tempfile
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
-from threading import Lock
 from typing import Final
 
 import lmdb
@@ -22,52 +22,60 @@ from zetcd.runtime.lmdb.trust import is_trusted
 from zetcd.scalars import Revision
 from zetcd.snapshot.checkpoint_format import CheckpointName
 
-#: LMDB lets a process open a file once at a time, and uploads and proofs have a thread each.
-_OPENING: Final = Lock()
 #: No running member has this witness, so only a clean stop makes its store trusted.
 _NO_WITNESS: Final = "another process"
 
 
 @contextmanager
-def opened_checkpoint(
-    files: CheckpointFiles, name: CheckpointName, keys: EncryptionKeys | None, *, has_values: bool
+def restored_checkpoint(
+    files: CheckpointFiles, name: CheckpointName, keys: EncryptionKeys | None, scratch: Path | None
 ) -> Iterator[LmdbBackend]:
-    """Yield the tables of a checkpoint, which is verified first: LMDB trusts what it reads.
+    """Yield a temporary store that is made of a checkpoint, below ``scratch``.
 
     Raises:
         CorruptCheckpoint: the file is damaged.
-        MissingEncryptionKey: values are wanted, and their key is missing.
-        OSError: the member has removed the file.
+        MissingEncryptionKey: its key is missing.
+        OSError: the member has removed the file, or there is no room.
     """
-    files.verify(name)
-    path = Path(files.path(str(name)))
-    with _OPENING:
-        try:
-            backend = LmdbBackend(
-                path,
-                map_bytes=MAP_BYTES_MIN,
-                readonly=True,
-                has_writer=False,
-                is_file=True,
-                has_values=has_values,
-                keys=keys,
-            )
-        except NotCapable:
-            raise FileNotFoundError(f"the member has removed {path}") from None
-        except lmdb.Error as error:
-            raise CorruptCheckpoint(f"{name}: {error}") from None
-        with closing(backend):
+    with tempfile.TemporaryDirectory(prefix="zetcd-checkpoint-", dir=scratch) as directory:
+        files.restore(name, directory, keys)
+        with closing(_opened(Path(directory, TABLES_NAME), keys, has_values=True)) as backend:
             yield backend
 
 
 def disk_keys_of(files: CheckpointFiles, name: CheckpointName) -> tuple[str, ...]:
-    """Return the ids of the disk keys that a checkpoint needs, sorted; raises as `opened_checkpoint`."""
-    with (
-        opened_checkpoint(files, name, None, has_values=False) as backend,
-        backend.read() as transaction,
-    ):
-        ids = load_encryption_keys(transaction)
+    """Return the ids of the disk keys that a checkpoint needs, sorted.
+
+    Raises:
+        CorruptCheckpoint: the file is damaged.
+        OSError: the member has removed it.
+    """
+    content = files.verify(name).description.content
+    ids = _keys_in_pages(Path(files.path(str(name)))) if content is None else (content.key_id,)
     return tuple(sorted(key_name(each) for each in ids if each != CLEAR))
+
+
+def _keys_in_pages(path: Path) -> tuple[int, ...]:
+    """Return the keys that a checkpoint of format 1 notes; it must be verified, as LMDB trusts what it reads."""
+    try:
+        with closing(_opened(path, None, has_values=False)) as backend, backend.read() as tables:
+            return load_encryption_keys(tables)
+    except NotCapable:
+        raise FileNotFoundError(f"the member has removed {path}") from None
+    except lmdb.Error as error:
+        raise CorruptCheckpoint(f"{path.name}: {error}") from None
+
+
+def _opened(path: Path, keys: EncryptionKeys | None, *, has_values: bool) -> LmdbBackend:
+    return LmdbBackend(
+        path,
+        map_bytes=MAP_BYTES_MIN,
+        readonly=True,
+        has_writer=False,
+        is_file=True,
+        has_values=has_values,
+        keys=keys,
+    )
 
 
 def state_at_clean_stop(store_dir: Path) -> tuple[SnapshotMetadata, Revision] | None:

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 from zetcd.archive.cover import routes
 from zetcd.archive.segment import Timestamp
 from zetcd.backup.listing import listed
-from zetcd.backup.member_files import opened_checkpoint
+from zetcd.backup.member_files import restored_checkpoint
 from zetcd.backup.points import RestorePoint, Target, find
 from zetcd.backup.replay import ArchiveReplay, Progress, disk_keys
 from zetcd.backup.repository import StoredArchive
@@ -161,7 +161,7 @@ def prove_with_checkpoint(
         CorruptArchive, NotArchived, ArchiveMismatch, MissingEncryptionKey, CorruptCheckpoint, OSError: as `prove`.
     """
     keys = disk_keys(archive.keys.disk_key_file)
-    with opened_checkpoint(files, name, keys, has_values=True) as backend:
+    with restored_checkpoint(files, name, keys, scratch) as backend:
         theirs = hash_of(backend, 0).hash
     revision = files.info(name).description.revision
 

@@ -54,13 +54,17 @@ from zetcd.backup.member_files import disk_keys_of
 from zetcd.backup.records import Records
 from zetcd.backup.stores.object_store import ObjectStore, StoredFile
 from zetcd.errors import ArchiveMismatch, CorruptArchive, CorruptCheckpoint, NotArchived
+from zetcd.keys.encryption import EncryptionKeys
 from zetcd.messages.raft import LogEntry
+from zetcd.runtime.files.checkpoint_tables import write_store
 from zetcd.runtime.files.checkpoints import (
     TABLES_NAME,
     CheckpointFiles,
     Verification,
     read_info,
 )
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.lmdb.checkpoint import store_maker
 from zetcd.scalars import Index, Revision
 from zetcd.snapshot.checkpoint_format import CheckpointInfo, CheckpointName, encode_trailer
 
@@ -289,12 +293,8 @@ class StoredArchive:
             CorruptArchive: it is damaged.
         """
         info = self.info(base)
-        left = info.trailer.tables_bytes
-        verification = Verification(self._file(base), info, _READ_BYTES)
         try:
-            while chunk := verification.step():
-                yield chunk[:left]
-                left -= min(left, len(chunk))
+            yield from Verification(self._file(base), info, _READ_BYTES).tables()
         except CorruptCheckpoint as error:
             raise CorruptArchive(f"{base}: {error.detail}") from None
 
@@ -330,17 +330,29 @@ class StoredArchive:
         return 0
 
     def write_tables(
-        self, base: BaseName, directory: Path, progress: Callable[[Index], None]
+        self,
+        base: BaseName,
+        directory: Path,
+        keys: EncryptionKeys | None,
+        progress: Callable[[Index], None],
     ) -> None:
-        """Put the tables of a base backup into an empty directory.
+        """Make a store of a base backup in an empty directory; ``keys`` are the disk keys.
 
         Raises:
             CorruptArchive: it is damaged; what has been written is of no use.
+            MissingEncryptionKey: its disk key is not there.
         """
-        with (directory / TABLES_NAME).open("xb") as target:
+
+        def tables() -> Iterator[bytes]:
             for each in self.base_slices(base):
-                target.write(each)
+                yield each
                 progress(0)
+
+        info, path = self.info(base), str(directory / TABLES_NAME)
+        try:
+            write_store(info, tables(), OSFileSystem(), path, keys=keys, make_store=store_maker())
+        except CorruptCheckpoint as error:
+            raise CorruptArchive(f"{base}: {error.detail}") from None
 
     def following(self, index: Index, digest: bytes) -> SegmentName | None:
         """Return the longest segment that another member has written behind ``index``; None: there is none."""

@@ -10,7 +10,7 @@ from pathlib import Path
 from zetcd.apply import Identity
 from zetcd.archive.cover import Route, routes
 from zetcd.backup.points import RestorePoint
-from zetcd.backup.replay import ArchiveReplay, Progress
+from zetcd.backup.replay import ArchiveReplay, Progress, disk_keys
 from zetcd.backup.repository import StoredArchive
 from zetcd.config import Config
 from zetcd.errors import ArchiveMismatch, CorruptArchive, MissingEncryptionKey, NotArchived
@@ -121,10 +121,10 @@ def opened_store(
     progress: Progress,
 ) -> ArchiveReplay:
     """Return the store at the beginning of a route, made in an empty directory; raises as `restore`."""
-    if route.base is not None:
-        _require_room(directory, archive.info(route.base).trailer.file_bytes)
-        archive.write_tables(route.base, directory, progress)
     key_file = archive.keys.disk_key_file
+    if route.base is not None:
+        _require_room(directory, archive.info(route.base).store_bytes)
+        archive.write_tables(route.base, directory, disk_keys(key_file), progress)
     return ArchiveReplay(
         directory, archive.cluster_id, revision_max=revision_max, key_file=key_file
     )
@@ -165,8 +165,8 @@ def _check_end(replay: ArchiveReplay, point: RestorePoint, *, is_whole: bool) ->
         )
 
 
-def _require_room(directory: Path, base_bytes: int) -> None:
+def _require_room(directory: Path, store_bytes: int) -> None:
     """Refuse a disk that cannot take the store and the checkpoint that is made of it."""
-    room, needed = OSFileSystem().room(str(directory)), 2 * base_bytes
+    room, needed = OSFileSystem().room(str(directory)), 2 * store_bytes
     if room < needed:
         raise no_room(str(directory), needed, room)

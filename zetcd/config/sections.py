@@ -199,15 +199,14 @@ class SnapshotConfig:
     """``[snapshot]``: checkpoints, and snapshots sent to peers. This work is slow on purpose."""
 
     #: Bytes of log that must lie between two checkpoints, regardless of ``snapshot-count``. The member uses
-    #: half the size of a checkpoint if that is more. So log and checkpoints together write at most three
-    #: times the bytes of the log.
+    #: a quarter of the size of its data if that is more. So checkpoints write at most four times the bytes of the log.
     log_bytes_min: int = setting(64 * MIB, "bytes; limits what is written", low=0, high=64 * GIB)
     #: Bytes of log after which a checkpoint is due even before ``snapshot-count`` entries. Otherwise large
     #: entries would make the log, and its replay at a restart, very long.
     log_bytes_max: int = setting(1 * GIB, "bytes; limits a replay", low=64 * KIB, high=1024 * GIB)
     #: Checkpoints to keep, with the log above the oldest of them. A member starts from an older one if the
-    #: newest is damaged.
-    checkpoints_kept: int = setting(2, "files", low=1, high=100)
+    #: newest is damaged. With 0 it keeps two while its store has at most 128 MiB in use, and one above that.
+    checkpoints_kept: int = setting(0, "files; 0 = by the store's size", low=0, high=100)
     #: Bytes of log kept only for a member that receives a snapshot. Above this limit the log is removed, and
     #: that member needs another snapshot.
     log_held_bytes_max: int = setting(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from typing import Final
 
@@ -31,48 +31,55 @@ from zetcd.version import CLUSTER_VERSION, STORAGE_VERSION
 #: Records of one step: about half a millisecond.
 STEP_RECORDS: Final = 100
 _BIG_ENDIAN_BYTES: Final = 8
+#: Keys with their values.
+Pairs = Iterable[tuple[bytes, bytes]]
 
 
 class Export:
     """One file that is being written; `step` until it returns its size."""
 
     def __init__(
-        self, transaction: ReadTransaction, pwrite: Callable[[bytes, int], object]
+        self,
+        transaction: ReadTransaction,
+        pwrite: Callable[[bytes, int], object],
+        state: StoreState | None = None,
+        slices: Iterator[Pairs] | None = None,
     ) -> None:
-        """Write what ``transaction`` sees, which stays open until the end."""
+        """Write what ``transaction`` sees, which stays open until the end.
+
+        With ``slices`` of its records and the ``state`` that fits them, it may end at once.
+        """
         self._transaction = transaction
         self._writer = BoltWriter(pwrite)
-        self._steps = self._run()
+        state = state or load_state(transaction)
+        if slices is None:
+            slices = _sliced(transaction.table(Table.REV).scan(b"", None))
+        small = (
+            (buckets.ALARM, self._alarms()),
+            (buckets.AUTH, state_pairs(transaction)),
+            (buckets.AUTH_ROLES, role_pairs(transaction)),
+            (buckets.AUTH_USERS, user_pairs(transaction)),
+            (buckets.CLUSTER, [(buckets.CLUSTER_VERSION, CLUSTER_VERSION.encode())]),
+            (buckets.LEASE, self._leases()),
+            (buckets.MEMBERS, self._members()),
+            (buckets.MEMBERS_REMOVED, []),
+            (buckets.META, sorted(_meta(transaction, state))),
+            *limits_bucket(transaction),
+        )
+        found = {name: _sliced(iter(list(pairs))) for name, pairs in small}
+        self._steps = self._run({**found, buckets.KEY: map(_records, slices)})
 
     def step(self) -> int | None:
         """Write the next records; return the bytes of the file once it is whole."""
         return next(self._steps)
 
-    def _run(self) -> Iterator[int | None]:
-        transaction, state = self._transaction, load_state(self._transaction)
-        empty: Iterator[tuple[bytes, bytes]] = iter(())
-        for name, pairs in (
-            (buckets.ALARM, self._alarms()),
-            (buckets.AUTH, state_pairs(transaction)),
-            (buckets.AUTH_ROLES, role_pairs(transaction)),
-            (buckets.AUTH_USERS, user_pairs(transaction)),
-            (buckets.CLUSTER, iter([(buckets.CLUSTER_VERSION, CLUSTER_VERSION.encode())])),
-            (buckets.KEY, _records(transaction)),
-            (buckets.LEASE, self._leases()),
-            (buckets.MEMBERS, self._members()),
-            (buckets.MEMBERS_REMOVED, empty),
-            (buckets.META, iter(sorted(_meta(transaction, state)))),
-            *limits_bucket(transaction),
-        ):
+    def _run(self, found: dict[bytes, Iterator[Pairs]]) -> Iterator[int | None]:
+        for name in sorted(found):
             self._writer.begin_bucket(name)
-            while True:
-                count = 0
-                for key, value in islice(pairs, STEP_RECORDS):
+            for pairs in found[name]:
+                for key, value in pairs:
                     self._writer.add(key, value)
-                    count += 1
                 yield None
-                if count < STEP_RECORDS:
-                    break
             self._writer.end_bucket()
         yield self._writer.finish()
 
@@ -91,8 +98,13 @@ class Export:
         return iter(sorted((b"%x" % each.id, _member_json(each)) for each in members))
 
 
-def _records(transaction: ReadTransaction) -> Iterator[tuple[bytes, bytes]]:
-    for packed, record in transaction.table(Table.REV).scan(b"", None):
+def _sliced(pairs: Iterator[tuple[bytes, bytes]]) -> Iterator[Pairs]:
+    while found := list(islice(pairs, STEP_RECORDS)):
+        yield found
+
+
+def _records(records: Pairs) -> Iterator[tuple[bytes, bytes]]:
+    for packed, record in records:
         main, sub = unpack_key(packed)
         create_revision, version, lease, flags, key_length = unpack_header(record)
         end = HEADER_BYTES + key_length

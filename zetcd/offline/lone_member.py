@@ -133,7 +133,7 @@ def _end(paths: MemberPaths, log: LogContent) -> tuple[_End, Mapping[NodeID, Mem
         with as_owner_of(_segment(paths)):
             # What only the store has is kept there: the log will begin behind it.
             files = CheckpointFiles(OSFileSystem(), str(paths.checkpoint_dir), log.cluster_id)
-            files.make(LmdbSource(store, map_bytes=_MAP_BYTES))
+            files.make(LmdbSource(store, map_bytes=_MAP_BYTES), has_pages=True)
     applied = state.consistent_index
     return _End(applied, conf, SnapshotMetadata(applied, state.applied_term, conf)), members
 

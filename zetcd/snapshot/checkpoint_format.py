@@ -1,9 +1,9 @@
 """The bytes around the tables in a checkpoint file; must never open a file.
 
-    LMDB data file | description (MessagePack) | trailer (64 bytes)
+    tables | description (MessagePack) | trailer (64 bytes)
 
-The trailer is found from the end of the file and says where everything else is. Its digest covers
-every byte before it, so it also names the content: equal digest, equal checkpoint.
+The tables are `blocks` in format 2, and an LMDB file in format 1. The trailer is found from the end of the file and
+says where everything else is. Its digest covers every byte before it, so it names the file.
 Byte by byte: docs/internals/formats.md.
 """
 
@@ -22,8 +22,10 @@ from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
 from zetcd.messages.raft import SnapshotMetadata
 from zetcd.scalars import Index, Revision, Term
 
-#: Changes whenever bytes get a new meaning; other versions are refused.
-FORMAT_VERSION: Final = 1
+#: Changes whenever bytes get a new meaning; later versions are refused.
+FORMAT_VERSION: Final = 2
+#: The version whose tables are a copy of LMDB's pages.
+PAGES_VERSION: Final = 1
 MAGIC: Final = b"zetcdCKP"
 #: Bytes of the trailer, the last of the file.
 TRAILER_BYTES: Final = 64
@@ -41,6 +43,19 @@ _CRC: Final = struct.Struct(">I")
 _NAME: Final = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.checkpoint", re.ASCII)
 
 
+class Content(Message, frozen=True):
+    """What a checkpoint of format 2 says of its blocks."""
+
+    #: Of the key that encrypts them; 0 = none does.
+    key_id: int
+    #: Equal on all members at one index, whatever their keys and however far their compactions were.
+    digest: bytes
+    #: Bytes of all keys and values, before compression.
+    content_bytes: int
+    #: Bytes in use in the store that it was made of: about what a restore needs.
+    store_bytes: int
+
+
 class Description(Message, frozen=True):
     """What a checkpoint says of the tables in it."""
 
@@ -53,6 +68,8 @@ class Description(Message, frozen=True):
     compact_revision: Revision
     #: `zetcd.messages.raft.History.id`; 0 = the history had none yet, or an earlier version wrote this.
     history_id: int = 0
+    #: None in format 1.
+    content: Content | None = None
 
 
 _decode_description: Final = decoder_of(Description).decode
@@ -74,10 +91,11 @@ class Trailer(NamedTuple):
     """The last `TRAILER_BYTES` of a checkpoint."""
 
     description_bytes: int
-    #: Bytes of the LMDB file, which the checkpoint begins with.
+    #: Bytes of the tables, which the checkpoint begins with.
     tables_bytes: int
     #: SHA-256 of everything before the trailer.
     digest: bytes
+    version: int = PAGES_VERSION
 
     @property
     def file_bytes(self) -> int:
@@ -99,8 +117,14 @@ class CheckpointInfo(NamedTuple):
 
     @property
     def digest(self) -> bytes:
-        """Names the content."""
+        """Names the file."""
         return self.trailer.digest
+
+    @property
+    def store_bytes(self) -> int:
+        """About how many bytes a store has that is made of it."""
+        content = self.description.content
+        return self.trailer.tables_bytes if content is None else content.store_bytes
 
 
 def parse_name(name: str) -> CheckpointName | None:
@@ -123,7 +147,7 @@ def encode_trailer(trailer: Trailer) -> bytes:
     """Return the last `TRAILER_BYTES` of the file."""
     fields = _TRAILER.pack(
         MAGIC,
-        FORMAT_VERSION,
+        trailer.version,
         trailer.description_bytes,
         trailer.tables_bytes,
         trailer.digest,
@@ -144,12 +168,12 @@ def decode_trailer(packed: bytes, file_bytes: int) -> Trailer:
     (crc,) = _CRC.unpack_from(packed, _TRAILER.size)
     if crc != google_crc32c.value(packed[: _TRAILER.size]):
         raise CorruptCheckpoint("the trailer fails its checksum")
-    if version != FORMAT_VERSION or reserved:
+    if not PAGES_VERSION <= version <= FORMAT_VERSION or reserved:
         raise CorruptCheckpoint(
             f"checkpoint format version {version} is not supported, this program reads "
-            f"version {FORMAT_VERSION}"
+            f"versions up to {FORMAT_VERSION}"
         )
-    trailer = Trailer(description_bytes, tables_bytes, digest)
+    trailer = Trailer(description_bytes, tables_bytes, digest, version)
     if trailer.file_bytes != file_bytes or description_bytes > DESCRIPTION_BYTES_MAX:
         raise CorruptCheckpoint(
             f"the file has {file_bytes} bytes, its trailer says {trailer.file_bytes}"

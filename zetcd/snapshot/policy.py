@@ -1,9 +1,10 @@
 """Decides when the next checkpoint is due; never makes one.
 
 A checkpoint costs a whole copy of the store, whatever little has changed since the last one. So it is
-due only after as much log as pays for it: at least half of the bytes that the copy will have. With L
-bytes of log, checkpoints then write at most about 2 L, and all files together at most 3 L. (Half of
-the *last* checkpoint would not do: while a store grows by half from one to the next, that is 4 L.)
+due only after as much log as pays for it: a quarter of the bytes that the copy has to read. That also bounds
+the log on disk, and its replay after a crash.
+
+Only log that has been applied counts: a checkpoint in the middle of a replay shortens the next one by no more.
 
 Worked example, defaults: ``snapshot-count`` 10,000 entries, at least 64 MiB of log
 
@@ -13,7 +14,7 @@ Worked example, defaults: ``snapshot-count`` 10,000 entries, at least 64 MiB of 
     9,999                200 MiB             100 MiB          no: too few entries
     10,000               60 MiB              1 MiB            no: too little log
     10,000               70 MiB              1 MiB            yes
-    50,000               300 MiB             1 GiB            no: less than half of that
+    50,000               200 MiB             1 GiB            no: less than a quarter
     2,000                1.1 GiB             1 GiB            yes: the log is long
     0                    anything            anything         no: nothing has changed
     ===================  ==================  ===============  =========================
@@ -27,7 +28,9 @@ from typing import Final, NamedTuple
 from zetcd.scalars import Index
 
 #: The log must have grown by the bytes of a copy, divided by this.
-COPY_SHARE: Final = 2
+COPY_SHARE: Final = 4
+#: Up to this size of the store, a second checkpoint and its log are worth their room.
+SMALL_STORE_BYTES: Final = 128 * 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,12 +52,19 @@ class LogGrowth(NamedTuple):
     applied_index: Index
     #: Index of the newest mark in the log; 0 = none.
     marked_index: Index
-    #: Bytes written to the log since then.
+    #: Bytes of the log above that index.
     bytes_since_mark: int
     #: Of the newest checkpoint there is, marked or not; 0 = none.
     checkpoint_index: Index = 0
     #: Bytes that a copy of the store would have now.
     copy_bytes: int = 0
+    #: Last index of the log; 0 = that which is applied.
+    last_index: Index = 0
+
+
+def kept_count(configured: int, store_bytes: int) -> int:
+    """Return how many checkpoints are kept; ``configured`` is ``checkpoints-kept``."""
+    return configured or (2 if store_bytes <= SMALL_STORE_BYTES else 1)
 
 
 def is_due(growth: LogGrowth, options: PolicyOptions) -> bool:
@@ -66,7 +76,9 @@ def is_due(growth: LogGrowth, options: PolicyOptions) -> bool:
         # restored.
         return growth.applied_index >= growth.marked_index
     entries = growth.applied_index - growth.marked_index
-    paid_bytes = max(options.log_bytes_min, growth.copy_bytes // COPY_SHARE)
-    if growth.bytes_since_mark < paid_bytes:
+    log_bytes = growth.bytes_since_mark
+    if growth.last_index > growth.applied_index:
+        log_bytes = log_bytes * entries // max(1, growth.last_index - growth.marked_index)
+    if log_bytes < max(options.log_bytes_min, growth.copy_bytes // COPY_SHARE):
         return False
-    return entries >= options.entries_min or growth.bytes_since_mark >= options.log_bytes_max
+    return entries >= options.entries_min or log_bytes >= options.log_bytes_max

@@ -2,15 +2,30 @@
 
 from __future__ import annotations
 
+from tests.doubles.backend import MemoryBackend
 from tests.simulation.invariants.durable_member import checkpoint_files
 from tests.simulation.invariants.invariant import Invariant, Observed, require
 from tests.simulation.invariants.reference import Reference
 from tests.simulation.store import described
+from zetcd.apply.checkpoint_content import load
 from zetcd.errors import CorruptCheckpoint
+from zetcd.keys.encryption import CLEAR, NO_KEYS
 from zetcd.messages.raft import SnapshotMetadata
-from zetcd.snapshot.checkpoint_format import name_of
+from zetcd.runtime.files import checkpoint_tables
+from zetcd.runtime.files.checkpoint_tables import TablesDescription
+from zetcd.snapshot.blocks import decode_blocks
+from zetcd.snapshot.checkpoint_format import CheckpointInfo, name_of
 
 _NAME = "checkpoints true"
+
+
+def _described(info: CheckpointInfo, tables: bytes) -> TablesDescription:
+    if info.description.content is None:
+        return described(tables)
+    store = MemoryBackend()
+    load(decode_blocks([tables], info.snapshot.index, NO_KEYS), store, CLEAR)
+    with store.read() as transaction:
+        return checkpoint_tables.described(transaction)
 
 
 class CheckpointsTrue(Invariant):
@@ -29,7 +44,7 @@ class CheckpointsTrue(Invariant):
             return
         index = snapshot.index
         term, revision, conf_state = self._reference.at(index)
-        tables = described(files.open_for_reading(name).pread(info.trailer.tables_bytes, 0))
+        tables = _described(info, files.open_for_reading(name).pread(info.trailer.tables_bytes, 0))
         wanted = SnapshotMetadata(index, term, conf_state)
         for what, found in (
             ("announced", snapshot),

@@ -23,14 +23,16 @@ from zetcd.actors.apply.store_encryption import missing_for_rebuild
 from zetcd.apply import Identity, adopt
 from zetcd.config import Config
 from zetcd.errors import CorruptCheckpoint, DataDirMismatch
-from zetcd.keys.encryption import NO_KEYS, EncryptionKeys
+from zetcd.keys.encryption import NO_KEYS, EncryptionKeys, read_keys
 from zetcd.messages.damage import DamageFound, Part
 from zetcd.mvcc.backend import Backend
+from zetcd.runtime.files.checkpoint_tables import StoreMaker
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
 from zetcd.runtime.files.history_file import read_history
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.runtime.lmdb.checkpoint import store_maker
 from zetcd.scalars import Index
 from zetcd.snapshot.checkpoint_format import CheckpointName
 
@@ -92,6 +94,8 @@ def open_tables_of(
     here: str,
     open_tables: Callable[[Path], _Tables],
     shortfall: Shortfall | None = None,
+    *,
+    make_store: StoreMaker | None = None,
 ) -> _Tables:
     """Bring the store's file into the state that may be believed, and open it with ``open_tables``."""
     found = shortfall or Shortfall()
@@ -99,7 +103,7 @@ def open_tables_of(
     restored: list[CheckpointName] = []
 
     def restore(target: Path, least_index: Index) -> None:
-        name = restore_checkpoint(config, files, target, found.damaged)
+        name = restore_checkpoint(config, files, target, found.damaged, make_store)
         if name is None or name.index < least_index:
             found.missing_index = least_index
         if name is None:
@@ -124,7 +128,11 @@ def open_tables_of(
 
 
 def restore_checkpoint(
-    config: Config, filesystem: FileSystem, directory: Path, damaged: list[DamageFound]
+    config: Config,
+    filesystem: FileSystem,
+    directory: Path,
+    damaged: list[DamageFound],
+    make_store: StoreMaker | None = None,
 ) -> CheckpointName | None:
     """Put the newest whole checkpoint into an empty store directory, and add those passed over to ``damaged``.
 
@@ -138,7 +146,12 @@ def restore_checkpoint(
     for name in reversed(files.names()):
         try:
             _refuse_foreign(config, files, name)
-            files.restore(name, str(directory))
+            files.restore(
+                name,
+                str(directory),
+                read_keys(config.encryption_key_file),
+                make_store or store_maker(config.map_bytes()),
+            )
         except CorruptCheckpoint as error:
             structlog.get_logger().error(
                 "a checkpoint is damaged", checkpoint=str(name), error=str(error)

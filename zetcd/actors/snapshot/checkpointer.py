@@ -1,6 +1,6 @@
 """Makes this member's checkpoints and has the log mark them.
 
-    LogSize ──► due? ──► copy of the store ──► hash and flush, slice by slice ──► name ──► CheckpointMark
+    LogSize ──► due? ──► copy of the store ──► flush, slice by slice ───────────► name ──► CheckpointMark
                                                                                               │
     CheckpointsKept ◄── old checkpoints removed ◄── CheckpointMarked ◄── wal: mark durable ◄──┘
            └──► wal: segments gone that no checkpoint needs which is kept
@@ -13,28 +13,29 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import NamedTuple, Protocol
+from typing import Final, NamedTuple
 
 import structlog
 
 from zetcd.apply.tables import awaits_conversion, load_cluster_version
 from zetcd.config import Config
-from zetcd.errors import CorruptCheckpoint
+from zetcd.errors import Compacted, CorruptCheckpoint
+from zetcd.messages.damage import DamageFound, Part
 from zetcd.messages.snapshot import CheckpointMark, CheckpointMarked, CheckpointsKept, LogSize
 from zetcd.metrics import Histogram
-from zetcd.mvcc.backend import ReadTransaction
+from zetcd.mvcc.history import HistoryReader
 from zetcd.mvcc.state import load_state
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.archive_hold import wanted_checkpoint
+from zetcd.runtime.files.checkpoint_tables import CheckpointSource
 from zetcd.runtime.files.checkpoints import (
     CheckpointDraft,
     CheckpointFiles,
-    CheckpointSource,
     Verification,
 )
 from zetcd.scalars import Index
 from zetcd.snapshot.checkpoint_format import CheckpointInfo, CheckpointName
-from zetcd.snapshot.policy import LogGrowth, PolicyOptions, is_due
+from zetcd.snapshot.policy import LogGrowth, PolicyOptions, is_due, kept_count
 
 
 class CheckpointPauses(NamedTuple):
@@ -50,18 +51,8 @@ class CheckpointPauses(NamedTuple):
 
 #: Those of a member.
 PAUSES = CheckpointPauses()
-
-
-class CheckpointStore(CheckpointSource, Protocol):
-    """A store of which checkpoints are made."""
-
-    def read(self) -> ReadTransaction:
-        """Begin a read transaction."""
-        ...
-
-    def copy_bytes(self) -> int:
-        """Return how many bytes a copy would have now."""
-        ...
+#: A reader that waits for a compaction asks again after this long.
+WAITING_SECONDS: Final = 0.01
 
 
 class Checkpointer:
@@ -77,12 +68,14 @@ class Checkpointer:
         *,
         clock: Clock,
         send_to_wal: Callable[[CheckpointMark | CheckpointsKept], bool],
+        report_damage: Callable[[DamageFound], None],
         pauses: CheckpointPauses = PAUSES,
     ) -> None:
         """Look at what there is; `CheckpointFiles.prepare` has been called."""
         self._files = files
         self._clock = clock
         self._send = send_to_wal
+        self._report_damage = report_damage
         self._pauses = pauses
         self._wal_dir = Path(config.wal_dir)
         self._options = PolicyOptions(
@@ -122,6 +115,11 @@ class Checkpointer:
         self.seconds = Histogram.of("etcd_debugging_snap_save_total_duration_seconds")
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
+    @property
+    def history(self) -> HistoryReader | None:
+        """The reader for which the store must keep its history; None = it need not."""
+        return None if self._draft is None else self._draft.history
+
     # --- input -----------------------------------------------------------------------------------
 
     def wal_started(self) -> None:
@@ -131,7 +129,7 @@ class Checkpointer:
         self._next_mark = 0.0
 
     def store_closes(self) -> None:
-        """Give up a copy that is not whole: nobody keeps its pages from being used again."""
+        """Give up a copy that is not whole: nobody keeps the state that it reads."""
         if self._draft is not None and self._draft.is_copying:
             self._draft.close()
             self._draft = None
@@ -152,8 +150,8 @@ class Checkpointer:
         self._marked_index = max(self._marked_index, index)
         if self._unmarked is not None and self._unmarked.snapshot.index <= index:
             self._unmarked = None
-        damaged = self._damaged
-        oldest = self._files.oldest_kept(marked_index=index, keep=self._kept, damaged=damaged)
+        keep, damaged = self._kept_count(self._newest_info()), self._damaged
+        oldest = self._files.oldest_kept(marked_index=index, keep=keep, damaged=damaged)
         if self._floor and (oldest is None or oldest.index < self._floor):
             whole = (each for each in self._files.names() if each not in damaged)
             oldest = next((each for each in whole if self._floor <= each.index <= index), oldest)
@@ -162,9 +160,19 @@ class Checkpointer:
         if self._send(CheckpointsKept(0 if oldest is None else oldest.index)):
             self._told_mark = index
 
+    def _kept_count(self, newest: CheckpointInfo | None) -> int:
+        return kept_count(self._kept, 0 if newest is None else newest.store_bytes)
+
+    def note_damaged(self, name: CheckpointName, error: CorruptCheckpoint) -> None:
+        """Count a checkpoint as missing, so that another one is made if it was the newest."""
+        if name not in self._damaged:
+            self._damaged.append(name)
+            self._log.error("a checkpoint is damaged", checkpoint=str(name), error=str(error))
+            self._report_damage(DamageFound(Part.CHECKPOINT, error.detail, str(name)))
+
     # --- turns -----------------------------------------------------------------------------------
 
-    def advance(self, store: CheckpointStore | None, now: float) -> None:
+    def advance(self, store: CheckpointSource | None, now: float) -> None:
         """Do one slice of what is under way, or begin what is due."""
         if now < self._next_step:
             return
@@ -180,7 +188,7 @@ class Checkpointer:
     def _is_idle(self) -> bool:
         return self._draft is None and self._verification is None and self._unmarked is None
 
-    def _poll(self, store: CheckpointStore, now: float) -> None:
+    def _poll(self, store: CheckpointSource, now: float) -> None:
         """Begin a checkpoint if one is due, or verify one that waits for its mark."""
         self._next_poll = now + self._pauses.poll
         size = self._log_size
@@ -195,14 +203,16 @@ class Checkpointer:
         newest = self._newest = self._newest_info()
         index = 0 if newest is None else newest.snapshot.index
         if newest is not None and size.marked_index < index <= self._applied_index:
-            self._verification = self._files.verification(newest.name)
+            self._read_back(newest)
             return
+        content = None if newest is None else newest.description.content
         growth = LogGrowth(
             self._applied_index,
             size.marked_index,
             size.bytes_since_mark,
             index,
-            store.copy_bytes(),
+            max(store.size().used_bytes, 0 if content is None else content.content_bytes),
+            size.last_index,
         )
         is_wanted = any(
             index < each <= self._applied_index
@@ -212,11 +222,9 @@ class Checkpointer:
             self._begin(store, now)
             with store.read() as transaction:
                 has_changed = load_cluster_version(transaction)[0] != version
-            if has_changed and self._draft is not None:
+            if has_changed:
                 # It may be of a store that awaits its conversion.
-                self._draft.close()
-                self._draft = None
-                self._files.discard_draft()
+                self._drop_draft()
 
     def _newest_info(self) -> CheckpointInfo | None:
         """Return the newest checkpoint whose description can be read."""
@@ -226,10 +234,21 @@ class Checkpointer:
             try:
                 return self._files.info(name)
             except CorruptCheckpoint as error:
-                self._note_damaged(name, error)
+                self.note_damaged(name, error)
+            except FileNotFoundError:
+                continue
         return None
 
-    def _begin(self, store: CheckpointStore, now: float) -> None:
+    def _read_back(self, info: CheckpointInfo) -> None:
+        """Verify the newest checkpoint before it is marked."""
+        try:
+            self._verification = self._files.verification(info.name)
+        except CorruptCheckpoint as error:
+            self.note_damaged(info.name, error)
+        except FileNotFoundError:
+            self._newest = None
+
+    def _begin(self, store: CheckpointSource, now: float) -> None:
         self._draft_began = now
         try:
             self._draft = self._files.begin(store)
@@ -239,15 +258,29 @@ class Checkpointer:
     def _step_draft(self, draft: CheckpointDraft, now: float) -> None:
         try:
             info = draft.step()
+        except Compacted:
+            self._drop_draft()
+            self._next_poll = now
         except OSError as error:
             self._give_up(error, now)
-            return
-        if info is None:
-            # The store keeps the copied state until the copy is whole, so it takes half of a core. Not all of it: the
-            # members of a cluster make their checkpoints at the same index, and often share a machine.
-            took = self._clock.now() - now
-            self._next_step = now + (2 * took if draft.is_copying else self._pause_seconds)
-            return
+        else:
+            if info is None:
+                self._next_step = now + self._pause_after(draft, self._clock.now() - now)
+            else:
+                self._made(info)
+
+    def _pause_after(self, draft: CheckpointDraft, took: float) -> float:
+        """Return the seconds from the beginning of a step to that of the next."""
+        history = draft.history
+        if history is not None and history.is_waiting:
+            return WAITING_SECONDS
+        if history is not None and history.delays_compaction:
+            return 0.0
+        # The store keeps the copied state until the copy is whole, so it takes half of a core. Not all of it: the
+        # members of a cluster make their checkpoints at the same index, and often share a machine.
+        return 2 * took if draft.is_copying else self._pause_seconds
+
+    def _made(self, info: CheckpointInfo) -> None:
         self._draft = None
         self._damaged = [name for name in self._damaged if name != info.name]
         self._made_count += 1
@@ -262,15 +295,22 @@ class Checkpointer:
             seconds=round(self._seconds_last, 3),
         )
         self._newest = info
-        self._offer(info)
         self._next_mark = 0.0
+        if self._kept_count(info) > 1:
+            self._offer(info)
+        else:
+            # Its mark removes the only other one.
+            self._read_back(info)
 
-    def _give_up(self, error: OSError, now: float) -> None:
-        """Do without this checkpoint: the disk may be full. The log still has everything."""
+    def _drop_draft(self) -> None:
         if self._draft is not None:
             self._draft.close()
             self._draft = None
         self._files.discard_draft()
+
+    def _give_up(self, error: OSError, now: float) -> None:
+        """Do without this checkpoint: the disk may be full. The log still has everything."""
+        self._drop_draft()
         self.failed_count += 1
         self._next_poll = now + self._pauses.after_failure
         self._log.error("no checkpoint could be made", error=str(error), errno=error.errno)
@@ -282,7 +322,7 @@ class Checkpointer:
             if verification.step():
                 return
         except CorruptCheckpoint as error:
-            self._note_damaged(self._newest.name, error)
+            self.note_damaged(self._newest.name, error)
         else:
             self._offer(self._newest)
         verification.close()
@@ -291,10 +331,6 @@ class Checkpointer:
     def _offer(self, info: CheckpointInfo) -> None:
         """Let it be marked, unless a newer one is: then it may be gone already."""
         self._unmarked = info if info.snapshot.index > self._marked_index else None
-
-    def _note_damaged(self, name: CheckpointName, error: CorruptCheckpoint) -> None:
-        self._damaged.append(name)
-        self._log.error("a checkpoint is damaged", checkpoint=str(name), error=str(error))
 
     def _mark(self, info: CheckpointInfo, now: float) -> None:
         """Ask wal for the mark, again and again: its log may have to catch up first."""

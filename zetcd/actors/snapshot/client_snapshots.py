@@ -1,35 +1,35 @@
 """Snapshots that clients save: made on request, kept while they are read.
 
-    SnapshotRead ──► copy of the store's pages ──► etcd's buckets, a slice a turn ──► digest ──► SnapshotPart ...
+    SnapshotRead ──► etcd's buckets, a slice of the history a turn ──► digest ──► SnapshotPart ...
 
-Part of the snapshot actor. The copy of the pages holds up no page of the store for longer than a checkpoint
-does; the rest works on the copy. One file is made at a time; those that are whole are kept until they have
+Part of the snapshot actor. It reads the store as a checkpoint does (`zetcd.mvcc.history`), so it verifies what it
+reads, and needs no copy but the file itself. One file is made at a time; those that are whole are kept until they have
 been read to the end, or nobody has read on for a while.
 """
 
 from __future__ import annotations
 
-import contextlib
 import hashlib
 from collections.abc import Callable, Generator, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Final
 
 import structlog
 
 from zetcd.actors.cpu_pressure import CpuPressure
-from zetcd.actors.snapshot.checkpointer import CheckpointStore
+from zetcd.actors.snapshot.checkpointer import WAITING_SECONDS
+from zetcd.errors import Compacted
 from zetcd.etcd_snapshot import Export
-from zetcd.keys.encryption import EncryptionKeys
 from zetcd.messages.node import SnapshotPart, SnapshotRead
+from zetcd.mvcc.history import HistoryReader
 from zetcd.mvcc.state import load_state
 from zetcd.runtime.clock import Clock
-from zetcd.runtime.files.checkpoints import SLICE_BYTES, CheckpointFiles, CheckpointSource
+from zetcd.runtime.files.checkpoint_tables import CheckpointSource
+from zetcd.runtime.files.checkpoints import SLICE_BYTES, CheckpointFiles
 from zetcd.runtime.files.durable import File
 from zetcd.runtime.files.secret_file import SecretFile
 from zetcd.runtime.files.write_behind import WriteBehind
-from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.mailbox import Address
 from zetcd.scalars import Index
 from zetcd.snapshot.checkpoint_format import PARTIAL_SUFFIX
@@ -40,6 +40,8 @@ PART_BYTES: Final = 256 * 1024
 BACKUPS_MAX: Final = 4
 #: A file that nobody reads on is removed.
 IDLE_SECONDS_MAX: Final = 60.0
+#: Bytes of records in one step: about half a millisecond.
+_STEP_BYTES: Final = 64 * 1024
 #: An actor sleeps whole milliseconds. What it sleeps too long counts for the next rest.
 _LATE_SECONDS: Final = 0.001
 
@@ -50,8 +52,8 @@ class _Backup:
 
     id: int
     reader: Address
-    #: Does the work until the file is whole. Each step says whether it holds pages of the store.
-    steps: Iterator[bool]
+    #: Does the work until the file is whole.
+    steps: Iterator[None]
     used_at: float
     #: From then on no file rests until this one is whole.
     rest_until: float
@@ -60,27 +62,35 @@ class _Backup:
     total_bytes: int = 0
     #: Requests that wait until it is.
     waiting: list[SnapshotRead] = field(default_factory=list)
-    #: Pending writes to its open files, oldest first.
-    writes: list[WriteBehind] = field(default_factory=list)
+    writes: WriteBehind | None = None
+    #: Set while the store is read.
+    history: HistoryReader | None = None
 
 
-def _index_of(source: CheckpointStore) -> Index:
+def _index_of(source: CheckpointSource) -> Index:
     with source.read() as transaction:
         return load_state(transaction).consistent_index
+
+
+def _slices(
+    history: HistoryReader, source: CheckpointSource
+) -> Iterator[list[tuple[bytes, bytes]]]:
+    while not history.is_done:
+        with source.read() as transaction:
+            records = history.step(transaction, _STEP_BYTES)
+        yield records
 
 
 class Backups:
     """The snapshots that clients of this member are saving."""
 
-    def __init__(  # noqa: PLR0913 - its limits, and what it works with
+    def __init__(
         self,
         files: CheckpointFiles,
         *,
         clock: Clock,
         first_id: int,
-        map_bytes: int,
         write_bytes_per_second: int,
-        encryption_keys: EncryptionKeys | None = None,
         send: Callable[[Address, SnapshotPart], bool],
     ) -> None:
         """Start without files; what an earlier process left has been removed.
@@ -89,9 +99,7 @@ class Backups:
             files: The checkpoints; snapshots are made beside them.
             clock: Says how long a slice took, and measures CPU pressure.
             first_id: Above every id that an earlier process has given out.
-            map_bytes: What a copy of the store may hold.
             write_bytes_per_second: How fast each file is handed to the disk.
-            encryption_keys: Decrypt it: clients get it unencrypted.
             send: Sends to a gateway.
         """
         self._files = files
@@ -101,9 +109,7 @@ class Backups:
         self._cpu_pressure = CpuPressure(clock)
         self._next_slice = 0.0
         self._last_id = first_id
-        self._map_bytes = map_bytes
         self._write_bytes_per_second = write_bytes_per_second
-        self._encryption_keys = encryption_keys
         self._send = send
         self._backups: dict[int, _Backup] = {}
         self._made_count = 0
@@ -111,10 +117,15 @@ class Backups:
         self.failed_count = 0
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
+    @property
+    def history(self) -> HistoryReader | None:
+        """The reader for which the store must keep its history; None = it need not."""
+        return next((each.history for each in self._backups.values() if each.history), None)
+
     # --- requests -----------------------------------------------------------------------------------
 
     def read(
-        self, sender: Address, request: SnapshotRead, source: CheckpointStore | None, now: float
+        self, sender: Address, request: SnapshotRead, source: CheckpointSource | None, now: float
     ) -> None:
         """Answer with a part; the one that a client begins with takes as long as the file does."""
         if not request.snapshot_id:
@@ -131,7 +142,7 @@ class Backups:
             backup.waiting.append(request)
 
     def _begin(
-        self, sender: Address, request: SnapshotRead, source: CheckpointStore | None, now: float
+        self, sender: Address, request: SnapshotRead, source: CheckpointSource | None, now: float
     ) -> None:
         # The store may have been replaced since the gateway asked the rule.
         if source is None or _index_of(source) < request.needed_index:
@@ -169,9 +180,9 @@ class Backups:
             return
         began = self._clock.worked()
         try:
-            holds_store = next(making.steps)
-            for each in making.writes:
-                each.advance(self._clock.now())
+            next(making.steps)
+            if making.writes is not None:
+                making.writes.advance(self._clock.now())
         except StopIteration:
             making.used_at = now
             waiting, making.waiting = making.waiting, []
@@ -180,20 +191,18 @@ class Backups:
         except OSError as error:
             self._give_up(making, str(error))
         else:
-            seconds = self._clock.worked() - began
-            rest = self._rest(now, holds_store=holds_store)
-            self._next_slice = max(self._next_slice, now - _LATE_SECONDS) + seconds * (1 + rest)
+            seconds = (self._clock.worked() - began) * (1 + self._rest(making, now))
+            if making.history is not None and making.history.is_waiting:
+                seconds = WAITING_SECONDS
+            self._next_slice = max(self._next_slice, now - _LATE_SECONDS) + seconds
 
-    def _rest(self, now: float, *, holds_store: bool) -> float:
+    def _rest(self, making: _Backup, now: float) -> float:
         """Return the seconds to pause for each second of work."""
         if any(now >= each.rest_until for each in self._backups.values() if not each.total_bytes):
             return 0.0
-        # The store grows while its pages are held, so that part gets half of a core at least.
-        return (
-            min(1.0, self._cpu_pressure.pause_ratio())
-            if holds_store
-            else self._cpu_pressure.pause_ratio()
-        )
+        if making.history is not None and making.history.delays_compaction:
+            return 0.0
+        return self._cpu_pressure.pause_ratio()
 
     def wake_at(self) -> float:
         """Return when `advance` has something to do, infinity = never without input."""
@@ -205,54 +214,38 @@ class Backups:
             default=float("inf"),
         )
 
-    def _make(self, backup: _Backup, source: CheckpointSource) -> Iterator[bool]:
-        """Make the file: pages, buckets, digest."""
-        pages_path = self._path(backup, "pages")
-        with contextlib.closing(self._open(backup, pages_path)) as pages:
-            yield from self._copy_pages(pages, source)
-            plain = self._open(backup, self._path(backup, "snapshot"))
-            # Clients get it unencrypted; the disk of a member with keys never does.
-            file = backup.file = plain if self._encryption_keys is None else SecretFile(plain)
-            size = yield from self._export(pages_path, file)
-            del backup.writes[0]
-        self._filesystem.unlink(pages_path)
+    def _make(self, backup: _Backup, source: CheckpointSource) -> Iterator[None]:
+        """Make the file: buckets, digest."""
+        size = 0
+        while not size:
+            try:
+                size = yield from self._export(backup, source)
+            except Compacted:
+                self._remove_file(backup)
+        file, backup.history = backup.file, None
+        assert file is not None, "it was exported"
         digest = hashlib.sha256()
         for offset in range(0, size, SLICE_BYTES):
             digest.update(file.pread(min(SLICE_BYTES, size - offset), offset))
-            yield False
+            yield
         file.pwrite(digest.digest(), size)
         backup.total_bytes = size + digest.digest_size
         self._made_count += 1
         self._log.info("snapshot made for a client", bytes=backup.total_bytes)
 
-    def _open(self, backup: _Backup, path: str) -> File:
-        file = self._filesystem.open(path, is_new=True)
-        backup.writes.append(WriteBehind(file, self._write_bytes_per_second, self._clock.now()))
-        return file
-
-    def _copy_pages(self, file: File, source: CheckpointSource) -> Iterator[bool]:
-        """Copy the store as it is now: its pages are held up so long."""
-        with contextlib.closing(source.begin_copy()) as copy:
-            self._files.require_room(copy.bytes_total)
-            for offset in range(0, copy.bytes_total, SLICE_BYTES):
-                file.pwrite(copy.pread(SLICE_BYTES, offset), offset)
-                yield True
-
-    def _export(self, pages_path: str, file: File | SecretFile) -> Generator[bool, None, int]:
-        """Write the copy as etcd's buckets; return their bytes."""
-        copy = LmdbBackend(
-            Path(pages_path),
-            map_bytes=self._map_bytes,
-            readonly=True,
-            has_writer=False,
-            is_file=True,
-            keys=self._encryption_keys,
-        )
-        with contextlib.closing(copy), copy.read() as transaction:
-            export = Export(transaction, file.pwrite)
-            while (size := export.step()) is None:
-                self._files.require_room()
-                yield False
+    def _export(self, backup: _Backup, source: CheckpointSource) -> Generator[None, None, int]:
+        """Write the store as it is now as etcd's buckets; return their bytes. Raises as `HistoryReader.step`."""
+        self._files.require_room(source.size().used_bytes)
+        plain = self._filesystem.open(self._path(backup), is_new=True)
+        backup.writes = WriteBehind(plain, self._write_bytes_per_second, self._clock.now())
+        # Clients get it unencrypted; the disk of a member with keys never does.
+        file = backup.file = plain if source.keys is None else SecretFile(plain)
+        with source.read() as transaction:
+            history = backup.history = HistoryReader(load_state(transaction), is_written=True)
+            export = Export(transaction, file.pwrite, history.state, _slices(history, source))
+        while (size := export.step()) is None:
+            self._files.require_room()
+            yield
         return size
 
     # --- answers ------------------------------------------------------------------------------------
@@ -286,16 +279,17 @@ class Backups:
         close = getattr(backup.steps, "close", None)
         if close is not None:
             close()
+        self._remove_file(backup)
+
+    def _remove_file(self, backup: _Backup) -> None:
         if backup.file is not None:
             backup.file.close()
-        names = self._filesystem.list_names(self._directory)
-        for kind in ("pages", "snapshot"):
-            path = self._path(backup, kind)
-            if path.rpartition("/")[2] in names:
-                self._filesystem.unlink(path)
+            backup.file = backup.writes = None
+            with suppress(FileNotFoundError):
+                self._filesystem.unlink(self._path(backup))
 
-    def _path(self, backup: _Backup, kind: str) -> str:
-        return f"{self._directory}/backup-{backup.id}-{kind}{PARTIAL_SUFFIX}"
+    def _path(self, backup: _Backup) -> str:
+        return f"{self._directory}/backup-{backup.id}-snapshot{PARTIAL_SUFFIX}"
 
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return what `zetcd status` shows; sorted."""

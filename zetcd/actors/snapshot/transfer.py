@@ -3,6 +3,9 @@
 Part of the snapshot actor. What is sent is read in chunks, what is received is written in chunks, and verified
 in slices: nothing here takes long. raft hears of a fetched checkpoint when it is verified, durable and
 has its name; of a failed one, why. The leader hears of that and offers again, so nothing is tried for ever here.
+
+The sender verifies its file beside each transfer, and again when a receiver starts over: a damaged one is reported,
+and replaced by a new one.
 """
 
 from __future__ import annotations
@@ -121,7 +124,7 @@ class _Present(NamedTuple):
 class SnapshotTransfer:
     """Both halves: one transfer in, any number out."""
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - what it works with, and whom it informs
         self,
         config: Config,
         files: CheckpointFiles,
@@ -130,6 +133,7 @@ class SnapshotTransfer:
         listener: SnapshotListener,
         fetcher: SnapshotFetcher,
         send_to_raft: Callable[[Message], bool],
+        on_damaged: Callable[[CheckpointName, CorruptCheckpoint], None],
     ) -> None:
         """Wire both halves; nothing is under way."""
         self._config = config
@@ -137,10 +141,13 @@ class SnapshotTransfer:
         self._listener = listener
         self._fetcher = fetcher
         self._send_to_raft = send_to_raft
+        self._on_damaged = on_damaged
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
         self._sender = Sender(sending_options(config), clock.now())
         #: What each receiver is being sent; the file stays readable if it is pruned meanwhile.
         self._open: dict[bytes, tuple[CheckpointInfo, File]] = {}
+        #: Checkpoints that are being sent, while they are verified.
+        self._checking: dict[CheckpointName, Verification] = {}
         self._receiver: Receiver | None = None
         self._incoming: IncomingCheckpoint | None = None
         #: What is offered and was here already, while it is verified.
@@ -295,6 +302,24 @@ class SnapshotTransfer:
             self._answer(due)
         for receiver in self._sender.take_idle(now):
             self._close_file(receiver)
+        for name, verification in list(self._checking.items()):
+            self._check(name, verification)
+
+    def _check(self, name: CheckpointName, verification: Verification) -> None:
+        """Verify a slice of a checkpoint that is being sent."""
+        try:
+            if verification.step():
+                return
+        except CorruptCheckpoint as error:
+            self._on_damaged(name, error)
+            for receiver in [each for each, sent in self._open.items() if sent[0].name == name]:
+                self._refuse(receiver, name, error)
+        self._checking.pop(name).close()
+
+    def _refuse(self, receiver: bytes, name: CheckpointName, error: Exception) -> None:
+        self._close_file(receiver)
+        self._log.warning("refused to send a snapshot", index=name.index, reason=str(error))
+        self._listener.send(receiver, SnapshotRefused(name.index, name.term, str(error)))
 
     def _answer(self, due: Due) -> None:
         request = due.request
@@ -302,10 +327,10 @@ class SnapshotTransfer:
             info, file = self._file_for(due.receiver, request)
             body = file.pread(due.length_max, request.offset)
         except (CorruptCheckpoint, FileNotFoundError, PermissionError) as error:
-            self._close_file(due.receiver)
-            reason = str(error)
-            self._log.warning("refused to send a snapshot", index=request.index, reason=reason)
-            self._listener.send(due.receiver, SnapshotRefused(request.index, request.term, reason))
+            name = CheckpointName(request.index, request.term)
+            if isinstance(error, CorruptCheckpoint):
+                self._on_damaged(name, error)
+            self._refuse(due.receiver, name, error)
             return
         chunk = SnapshotChunk(
             request.index,
@@ -333,10 +358,12 @@ class SnapshotTransfer:
             raise PermissionError(f"this member belongs to cluster {self._files.cluster_id:x}")
         name = CheckpointName(request.index, request.term)
         known = self._open.get(receiver)
-        if known is not None and known[0].name == name:
+        if known is not None and known[0].name == name and request.offset:
             return known
         self._close_file(receiver)
         info = self._files.info(name)
+        if name not in self._checking:
+            self._checking[name] = self._files.verification(name)
         self._open[receiver] = info, self._files.open_for_reading(name)
         self._log.info(
             "sending a snapshot",
@@ -372,7 +399,7 @@ class SnapshotTransfer:
 
     def wake_at(self) -> float:
         """Return when `advance` has something to do without input; infinity = never."""
-        if self._verifying or self._present is not None:
+        if self._verifying or self._checking or self._present is not None:
             return 0.0
         fetch_at = float("inf") if self._receiver is None else self._receiver.wake_at()
         return min(self._sender.wake_at(), fetch_at)
@@ -393,4 +420,6 @@ class SnapshotTransfer:
         self._stop_fetch()
         for receiver in list(self._open):
             self._close_file(receiver)
+        while self._checking:
+            self._checking.popitem()[1].close()
         self._listener.close()

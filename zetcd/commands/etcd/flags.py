@@ -117,7 +117,7 @@ def _member(table: _Table) -> None:
     table.ignored(
         "max-snapshots", _UINT, "5", "use [snapshot] checkpoints-kept in zetcd's configuration file"
     )
-    table.ignored("max-wals", _UINT, "5", "log files are removed once two checkpoints cover them")
+    table.ignored("max-wals", _UINT, "5", "log files are removed once checkpoints cover them")
     table.acted("heartbeat-interval", _UINT, "100")
     table.acted("election-timeout", _UINT, "1000")
     table.acted("initial-election-tick-advance", _BOOL, "true")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from zetcd.errors import CorruptCheckpoint
+from zetcd.keys.encryption import keys_of_environment
 from zetcd.offline.check.log_check import Progress
 from zetcd.offline.check.plan import Base
 from zetcd.offline.check.report import CheckedPart, CheckResult
@@ -35,8 +36,9 @@ class Checkpoints:
 
         Raises:
             CorruptCheckpoint: it has changed since it was verified.
+            MissingEncryptionKey: the keys that the environment names do not decrypt it.
         """
-        self._files.restore(self._names[base], str(directory))
+        self._files.restore(self._names[base], str(directory), keys_of_environment())
 
     def _verified(self, name: CheckpointName) -> CheckedPart:
         title = f"checkpoint {name.index}"
@@ -54,6 +56,8 @@ class Checkpoints:
             "bytes": info.trailer.file_bytes,
             "digest": info.digest.hex(),
         }
+        if info.description.content is not None:
+            facts["content_digest"] = info.description.content.digest.hex()
         summary = f"{info.trailer.file_bytes} bytes, revision {info.description.revision}"
         return CheckedPart(title, CheckResult.OK, f"{summary}, digest verified", facts)
 

@@ -6,7 +6,8 @@ How it works
     `history_file` says which history the log belongs to.
     `synced_end` notes how far it has been durable, and `damaged_files` moves damaged files aside.
     `log_tail` reads it beside a running member, and `archive_hold` keeps it until it is archived.
-    `checkpoints` and `incoming_checkpoint` keep copies of the store. `runtime_directory` holds the actors' sockets;
+    `checkpoints` and `incoming_checkpoint` keep copies of the store, which `checkpoint_tables` writes and loads.
+    `runtime_directory` holds the actors' sockets;
     `given_directories` checks existing directories, and `etcd_files` recognises the files of an etcd.
     `stamps` notices when log, store and checkpoints do not belong together.
     `rotating_file` is a file of lines that is renamed when it is full, `secret_file` one that only its process reads.

@@ -11,20 +11,35 @@ Must never change a file that has its name.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Sequence
-from typing import Final, NamedTuple, Protocol
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, suppress
+from typing import Final
 
 from zetcd.errors import CorruptCheckpoint, DiskFailed
-from zetcd.messages.raft import SnapshotMetadata
+from zetcd.keys.encryption import EncryptionKeys
+from zetcd.mvcc.history import HistoryReader
+from zetcd.runtime.files.checkpoint_tables import (
+    CheckpointSource,
+    ContentCopy,
+    StoreMaker,
+    TablesCopy,
+    TablesDescription,
+    has_content_format,
+    write_store,
+)
 from zetcd.runtime.files.disk_errors import no_room
 from zetcd.runtime.files.durable import File, FileSystem, ReadableFile
-from zetcd.scalars import Index, Revision
+from zetcd.runtime.lmdb.checkpoint import store_maker
+from zetcd.scalars import Index
 from zetcd.snapshot.checkpoint_format import (
+    FORMAT_VERSION,
     INCOMING_PREFIX,
+    PAGES_VERSION,
     PARTIAL_SUFFIX,
     TRAILER_BYTES,
     CheckpointInfo,
     CheckpointName,
+    Content,
     Description,
     Trailer,
     decode_description,
@@ -44,115 +59,95 @@ TABLES_NAME: Final = "data.mdb"
 _DRAFT_NAME: Final = f"own{PARTIAL_SUFFIX}"
 
 
-class TablesDescription(NamedTuple):
-    """What the tables in a copy of the store say of themselves."""
-
-    snapshot: SnapshotMetadata
-    revision: Revision
-    compact_revision: Revision
-
-
-class TablesCopy(Protocol):
-    """The bytes of a store as it was at one moment, whatever is written to it meanwhile."""
-
-    bytes_total: int
-
-    def pread(self, size: int, offset: int) -> bytes:
-        """Return up to ``size`` bytes from ``offset``; fewer only at the end.
-
-        Raises:
-            OSError: the store has hardly any room left; it has more when this moment is let go of.
-        """
-        ...
-
-    def close(self) -> None:
-        """Let go of that moment."""
-        ...
-
-
-class CheckpointSource(Protocol):
-    """A store that can be copied while it is written."""
-
-    def begin_copy(self) -> TablesCopy:
-        """Fix the state to be copied; blocks no writer. It should not be held for long."""
-        ...
-
-    def describe(self, path: str) -> TablesDescription:
-        """Return what a copy holds, read from the copy itself."""
-        ...
-
-
 class CheckpointDraft:
     """A checkpoint that is being made; `step` until it returns the finished one.
 
-    First the copy, soon, because the store must keep the copied state until it is done. Then digest and disk.
+    First the copy, soon, because the store must keep the copied state until it is done. Then the disk.
     The caller spaces the steps; `is_copying` tells which they are.
     """
 
-    def __init__(self, files: CheckpointFiles, source: CheckpointSource) -> None:
-        """Fix the state of the store, and reserve the room that its copy needs."""
+    def __init__(
+        self, files: CheckpointFiles, source: CheckpointSource, *, is_written: bool, has_pages: bool
+    ) -> None:
+        """Fix the state of the store; see `CheckpointFiles.begin`."""
         self._files = files
         self._source = source
         self._path = files.path(_DRAFT_NAME)
         self._file = files.filesystem.open(self._path, is_new=True)
-        self._copy: TablesCopy | None = None
+        self._digest = hashlib.sha256()
+        self._tables_bytes = self._flushed_bytes = 0
+        self._description: Description | None = None
+        self._pages: TablesCopy | None = None
+        self._content: ContentCopy | None = None
         try:
-            self._copy = source.begin_copy()
-            self._tables_bytes = self._copy.bytes_total
-            files.require_room(self._tables_bytes)
-            self._file.preallocate(self._tables_bytes)
-        except OSError:
+            if has_pages or not has_content_format(source):
+                self._pages = source.begin_copy()
+                files.require_room(self._pages.bytes_total)
+                self._file.preallocate(self._pages.bytes_total)
+            else:
+                self._content = ContentCopy(source, self._write_block, is_written=is_written)
+        except BaseException:
             self.close()
             raise
-        self._description: Description | None = None
-        self._offset = 0
-        self._digest = hashlib.sha256()
 
     @property
     def is_copying(self) -> bool:
         """The store is still being read."""
-        return self._copy is not None
+        return self._pages is not None or self._content is not None
+
+    @property
+    def history(self) -> HistoryReader | None:
+        """The reader for which the store must keep its history; None = it need not."""
+        return None if self._content is None else self._content.history
 
     def step(self) -> CheckpointInfo | None:
-        """Do the next slice; after the last one, finish the file and return what it is."""
-        if self._copy is not None:
-            self._step_copy(self._copy)
-            return None
-        if self._description is None:
-            tables = self._source.describe(self._path)
-            self._description = Description(
-                self._files.cluster_id,
-                tables.snapshot,
-                tables.revision,
-                tables.compact_revision,
-                self._files.history_id(),
-            )
-        return self._step_digest(self._description)
+        """Do the next slice; after the last one, finish the file and return what it is.
 
-    def _step_copy(self, copy: TablesCopy) -> None:
-        chunk = copy.pread(self._files.slice_bytes, self._offset)
-        self._file.pwrite(chunk, self._offset)
-        self._offset += len(chunk)
-        if self._offset >= self._tables_bytes:
-            copy.close()
-            self._copy = None
-            self._offset = 0
+        Raises:
+            OSError: the disk failed or is full.
+            Compacted: as `HistoryReader.step`.
+        """
+        if self._pages is not None:
+            self._step_pages(self._pages)
+        elif self._content is not None:
+            if content := self._content.step(self._files.slice_bytes):
+                self._describe(self._content.tables, content)
+                self._content = None
+        elif self._flushed_bytes < self._tables_bytes:
+            # Slice by slice: the log beside it must never have to wait for it all.
+            size = min(self._files.slice_bytes, self._tables_bytes - self._flushed_bytes)
+            self._file.drop_cache(self._flushed_bytes, size)
+            self._flushed_bytes += size
+        else:
+            assert self._description is not None, "the copy is whole"
+            return self._finish(self._description)
+        return None
 
-    def _step_digest(self, description: Description) -> CheckpointInfo | None:
-        """Hash a slice and send it to the disk: the log beside it must never have to wait for it all."""
-        if self._offset < self._tables_bytes:
-            size = min(self._files.slice_bytes, self._tables_bytes - self._offset)
-            chunk = self._file.pread(size, self._offset)
-            self._digest.update(chunk)
-            self._file.drop_cache(self._offset, len(chunk))
-            self._offset += len(chunk)
-            return None
-        return self._finish(description)
+    def _step_pages(self, pages: TablesCopy) -> None:
+        self._write(pages.pread(self._files.slice_bytes, self._tables_bytes))
+        if self._tables_bytes >= pages.bytes_total:
+            pages.close()
+            self._pages = None
+            self._describe(self._source.describe(self._path), None)
+
+    def _write_block(self, block: bytes) -> None:
+        self._files.require_room(len(block))
+        self._write(block)
+
+    def _write(self, chunk: bytes) -> None:
+        self._file.pwrite(chunk, self._tables_bytes)
+        self._digest.update(chunk)
+        self._tables_bytes += len(chunk)
+
+    def _describe(self, tables: TablesDescription, content: Content | None) -> None:
+        files = self._files
+        self._description = Description(files.cluster_id, *tables, files.history_id(), content)
 
     def _finish(self, description: Description) -> CheckpointInfo:
         packed = encode_description(description)
         self._digest.update(packed)
-        trailer = Trailer(len(packed), self._tables_bytes, self._digest.digest())
+        version = PAGES_VERSION if description.content is None else FORMAT_VERSION
+        trailer = Trailer(len(packed), self._tables_bytes, self._digest.digest(), version)
         self._file.pwrite(packed + encode_trailer(trailer), self._tables_bytes)
         self._file.fdatasync()
         self._file.close()
@@ -162,9 +157,9 @@ class CheckpointDraft:
 
     def close(self) -> None:
         """Give up; what is left is removed at the next start or by the next draft."""
-        if self._copy is not None:
-            self._copy.close()
-            self._copy = None
+        if self._pages is not None:
+            self._pages.close()
+        self._pages = self._content = None
         self._file.close()
 
 
@@ -195,6 +190,14 @@ class Verification:
         elif self._offset < self._end or self._digest.digest() != self._info.digest:
             raise CorruptCheckpoint(f"{self._info.name}: the content fails its checksum")
         return chunk
+
+    def tables(self) -> Iterator[bytes]:
+        """Yield the tables in slices; they are verified only once all have been read. Raises as `step`."""
+        left = self._info.trailer.tables_bytes
+        while chunk := self.step():
+            if left:
+                yield chunk[:left]
+                left -= min(left, len(chunk))
 
     def close(self) -> None:
         """Close the file."""
@@ -303,21 +306,30 @@ class CheckpointFiles:
 
     # --- making ----------------------------------------------------------------------------------
 
-    def begin(self, source: CheckpointSource) -> CheckpointDraft:
-        """Begin a checkpoint of ``source``; one at a time."""
-        self.discard_draft()
-        return CheckpointDraft(self, source)
+    def begin(
+        self, source: CheckpointSource, *, is_written: bool = True, has_pages: bool = False
+    ) -> CheckpointDraft:
+        """Begin a checkpoint; one at a time.
 
-    def make(self, source: CheckpointSource) -> CheckpointInfo:
+        Args:
+            source: The store.
+            is_written: apply runs, and is asked to keep what `CheckpointDraft.history` needs.
+            has_pages: Write format 1 whatever the cluster's version is: it needs no encryption keys.
+        """
+        self.discard_draft()
+        return CheckpointDraft(self, source, is_written=is_written, has_pages=has_pages)
+
+    def make(self, source: CheckpointSource, *, has_pages: bool = False) -> CheckpointInfo:
         """Make a checkpoint in one go, in a directory that need not be there; for programs that serve nobody."""
         self.prepare()
-        draft = self.begin(source)
+        draft = self.begin(source, is_written=False, has_pages=has_pages)
         while (info := draft.step()) is None:
             pass
         return info
 
     def discard_draft(self) -> None:
-        """Remove what a draft that was given up has left."""
+        """Remove what a draft that was given up has left; make the directory if somebody has removed it."""
+        self.filesystem.make_directory(self.directory)
         if _DRAFT_NAME in self.filesystem.list_names(self.directory):
             self.filesystem.unlink(self.path(_DRAFT_NAME))
 
@@ -336,31 +348,37 @@ class CheckpointFiles:
 
     # --- restoring and removing --------------------------------------------------------------------
 
-    def restore(self, name: CheckpointName, store_directory: str) -> CheckpointInfo:
-        """Put the tables of a checkpoint into an empty store directory, verifying them on the way.
+    def restore(
+        self,
+        name: CheckpointName,
+        store_directory: str,
+        keys: EncryptionKeys | None = None,
+        make_store: StoreMaker | None = None,
+    ) -> CheckpointInfo:
+        """Make a store of a checkpoint in an empty directory, verifying it on the way.
 
         Not synced: a store is never trusted after an OS crash. The file gets the name that LMDB
-        looks for only when all of it is there and its digest is right.
+        looks for only when all of it is there and the digest is right.
 
         Raises:
             CorruptCheckpoint: it is damaged; the store directory then has no tables.
+            MissingEncryptionKey: ``keys`` do not decrypt it.
         """
         info = self.info(name)
         partial = f"{store_directory}/{TABLES_NAME}{PARTIAL_SUFFIX}"
-        verification = self.verification(name)
-        target = self.filesystem.open(partial, is_new=True)
-        try:
-            offset, end = 0, info.trailer.tables_bytes
-            while chunk := verification.step():
-                if offset < end:
-                    target.pwrite(chunk[: end - offset], offset)
-                offset += len(chunk)
-        except CorruptCheckpoint:
-            self.filesystem.unlink(partial)
-            raise
-        finally:
-            target.close()
-            verification.close()
+        with closing(self.verification(name)) as verification:
+            try:
+                write_store(
+                    info,
+                    verification.tables(),
+                    self.filesystem,
+                    partial,
+                    keys=keys,
+                    make_store=make_store or store_maker(),
+                )
+            except CorruptCheckpoint:
+                self.filesystem.unlink(partial)
+                raise
         self.filesystem.rename(partial, f"{store_directory}/{TABLES_NAME}")
         return info
 
@@ -385,7 +403,9 @@ class CheckpointFiles:
         """Remove the checkpoints that are older than ``oldest``; return how many went."""
         dispensable = [name for name in self.names() if name < oldest]
         for name in dispensable:
-            self.filesystem.unlink(self.path(str(name)))
+            # A damaged one may just have been moved aside.
+            with suppress(FileNotFoundError):
+                self.filesystem.unlink(self.path(str(name)))
         if dispensable:
             self.filesystem.sync_directory(self.directory)
         return len(dispensable)
@@ -402,6 +422,9 @@ def read_info(file: ReadableFile, name: CheckpointName, cluster_id: int) -> Chec
         packed = file.pread(TRAILER_BYTES, max(0, size - TRAILER_BYTES))
         trailer = decode_trailer(packed, size)
         packed = file.pread(trailer.description_bytes, trailer.tables_bytes)
-        return CheckpointInfo(name, decode_description(packed, name, cluster_id), trailer)
+        description = decode_description(packed, name, cluster_id)
+        if (description.content is None) != (trailer.version == PAGES_VERSION):
+            raise CorruptCheckpoint(f"the description is not one of format {trailer.version}")  # noqa: TRY301 - gets the name
+        return CheckpointInfo(name, description, trailer)
     except CorruptCheckpoint as error:
         raise CorruptCheckpoint(f"{name}: {error.detail}") from None

@@ -39,6 +39,7 @@ class IncomingCheckpoint:
         self._length = 0
         self._flushed = 0
         self._verification: Verification | None = None
+        files.filesystem.make_directory(files.directory)
         for found in files.filesystem.list_names(files.directory):
             self._consider(found)
 

@@ -2,8 +2,8 @@
 
 How it works
     `backend` is the one writer and the many readers. `address_space` says how much of it is mapped, `pages` what is
-    used, `trust` whether a file can be trusted after the last stop. `checkpoint` copies the store while it is
-    written to, by `pages`, and `defragmentation` makes its file small. `failures` says what an error means.
+    used, `trust` whether a file can be trusted after the last stop. `checkpoint` opens stores for checkpoints,
+    and `defragmentation` makes the file small. `failures` says what an error means.
     `encoded_table` verifies, decompresses and decrypts values, whose bytes are those of `value_format`.
     `read_ahead` prefetches for scans.
 

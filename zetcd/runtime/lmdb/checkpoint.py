@@ -1,13 +1,14 @@
-"""The LMDB side of checkpoints: a hot copy of the store, and what the copy holds."""
+"""The LMDB side of checkpoints: the store that one is made of, and the store that is made of one."""
 
 from __future__ import annotations
 
+from contextlib import closing
 from pathlib import Path
 
-from zetcd.apply.tables import load_conf_state
-from zetcd.messages.raft import SnapshotMetadata
-from zetcd.mvcc.state import load_state
-from zetcd.runtime.files.checkpoints import TablesDescription
+from zetcd.config.tree import MAP_BYTES_MIN
+from zetcd.keys.encryption import EncryptionKeys
+from zetcd.mvcc.backend import BackendSize
+from zetcd.runtime.files.checkpoint_tables import StoreMaker, TablesDescription, described
 from zetcd.runtime.lmdb.backend import LmdbBackend, LmdbReadTransaction
 from zetcd.runtime.lmdb.pages import LmdbCopy
 
@@ -16,17 +17,18 @@ class LmdbSource:
     """A store that checkpoints are made of; implements `CheckpointSource`."""
 
     def __init__(self, backend: LmdbBackend, *, map_bytes: int) -> None:
-        """Copy from ``backend``; ``map_bytes`` is what a copy may hold."""
+        """Read ``backend``; ``map_bytes`` is what a copy of its pages may hold."""
         self._backend = backend
         self._map_bytes = map_bytes
+        self.keys = backend.keys
 
     def read(self) -> LmdbReadTransaction:
         """Begin a read transaction."""
         return self._backend.read()
 
-    def copy_bytes(self) -> int:
-        """Return the bytes of the file, free pages included: they are copied too."""
-        return self._backend.size().file_bytes
+    def size(self) -> BackendSize:
+        """See `CheckpointSource.size`."""
+        return self._backend.size()
 
     def begin_copy(self) -> LmdbCopy:
         """See `CheckpointSource.begin_copy`; a read transaction for its whole length."""
@@ -47,15 +49,23 @@ def describe_tables(path: str, *, map_bytes: int) -> TablesDescription:
         is_file=True,
         has_values=False,
     )
-    try:
-        with backend.read() as transaction:
-            state = load_state(transaction)
-            return TablesDescription(
-                SnapshotMetadata(
-                    state.consistent_index, state.applied_term, load_conf_state(transaction)
-                ),
-                state.current_revision,
-                state.compact_revision,
-            )
-    finally:
-        backend.close()
+    with closing(backend), backend.read() as transaction:
+        return described(transaction)
+
+
+def store_maker(map_bytes: int = MAP_BYTES_MIN) -> StoreMaker:
+    """Return what makes stores with checksums, which may hold ``map_bytes`` and which nobody else opens meanwhile."""
+
+    def make(path: str, keys: EncryptionKeys | None) -> LmdbBackend:
+        backend = LmdbBackend(
+            Path(path), map_bytes=map_bytes, has_writer=False, is_file=True, keys=keys
+        )
+        try:
+            with backend.write() as transaction:
+                transaction.convert(has_checksums=True)
+        except BaseException:
+            backend.close()
+            raise
+        return backend
+
+    return make

@@ -14,8 +14,11 @@ from zetcd.actors.snapshot.checkpointer import Checkpointer, CheckpointPauses
 from zetcd.apply.tables import save_conf_state
 from zetcd.archive.summary import Summary
 from zetcd.config import Config, SnapshotConfig
+from zetcd.errors import CorruptCheckpoint
+from zetcd.messages.damage import DamageFound, Part
 from zetcd.messages.raft import ConfState, SnapshotMetadata
 from zetcd.messages.snapshot import CheckpointMark, CheckpointMarked, CheckpointsKept, LogSize
+from zetcd.mvcc.backend import BackendSize
 from zetcd.mvcc.state import load_state, save_state
 from zetcd.runtime.files.archive_hold import ArchiveHold, write_summary
 from zetcd.runtime.files.checkpoints import CheckpointFiles, TablesDescription
@@ -64,8 +67,8 @@ class Store:
     def read(self) -> MemoryTransaction:
         return self._backend.read()
 
-    def copy_bytes(self) -> int:
-        return Copy.bytes_total
+    def size(self) -> BackendSize:
+        return BackendSize(Copy.bytes_total, Copy.bytes_total)
 
     def begin_copy(self) -> Copy:
         with self.read() as transaction:
@@ -91,6 +94,7 @@ class Bench:
         #: What wal was told of the log that the kept checkpoints need.
         self.kept: list[int] = []
         self.is_wal_there = True
+        self.damage: list[DamageFound] = []
         self.checkpointer = self.restarted()
 
     def restarted(self, wal_dir: str = "/no/log") -> Checkpointer:
@@ -99,7 +103,12 @@ class Bench:
             wal_dir=wal_dir, snapshot_count=10, snapshot=SnapshotConfig(log_bytes_min=0)
         )
         return Checkpointer(
-            config, self.files, clock=self.clock, send_to_wal=self._send, pauses=CheckpointPauses()
+            config,
+            self.files,
+            clock=self.clock,
+            send_to_wal=self._send,
+            report_damage=self.damage.append,
+            pauses=CheckpointPauses(),
         )
 
     def _send(self, message: CheckpointMark | CheckpointsKept) -> bool:
@@ -110,7 +119,7 @@ class Bench:
         return self.is_wal_there
 
     def log(self, marked_index: int = 0) -> None:
-        self.checkpointer.log_size(LogSize(100, marked_index, 1000))
+        self.checkpointer.log_size(LogSize(0, marked_index, 1000))
 
     def turns(self, count: int) -> None:
         for _ in range(count):
@@ -148,6 +157,23 @@ def test_without_room_a_checkpoint_is_given_up_counted_and_made_later(bench: Ben
     bench.turns(12)
     assert bench.indexes() == [20]
     assert bench.checkpointer.failed_count == failed_count
+
+
+@pytest.mark.parametrize("fault", ["damaged", "removed"])
+def test_a_marked_checkpoint_that_is_lost_is_made_again(bench: Bench, fault: str) -> None:
+    bench.store.apply(20)
+    bench.log()
+    bench.turns(12)
+    bench.log(20)
+    (name,) = bench.files.names()
+    if fault == "damaged":
+        bench.disk.replace_content(bench.files.path(str(name)), b"damaged")
+        bench.checkpointer.note_damaged(name, CorruptCheckpoint("a receiver refuses it"))
+        assert bench.damage == [DamageFound(Part.CHECKPOINT, "a receiver refuses it", str(name))]
+    else:
+        bench.files.remove(name)
+    bench.turns(12)
+    assert bench.files.verify(name).snapshot.index == 20
 
 
 def test_a_copy_leaves_half_of_the_time_to_others(bench: Bench) -> None:

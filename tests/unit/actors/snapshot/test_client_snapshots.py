@@ -6,6 +6,7 @@ import hashlib
 from collections.abc import Iterator
 from pathlib import Path
 
+import lmdb
 import pytest
 
 from tests.doubles.clock import ManualClock
@@ -18,6 +19,7 @@ from zetcd.apply.tables import Identity, initialise
 from zetcd.etcd_snapshot import status_of
 from zetcd.keys.encryption import EncryptionKeys
 from zetcd.messages.node import ActorRole, SnapshotPart, SnapshotRead
+from zetcd.mvcc.backend import Table
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -45,9 +47,7 @@ class Stage:
             CheckpointFiles(OSFileSystem(), str(self.directory), 1),
             clock=clock or ManualClock(),
             first_id=1000,
-            map_bytes=MAP_BYTES,
             write_bytes_per_second=1 << 26,
-            encryption_keys=keys,
             send=self._send,
         )
 
@@ -90,12 +90,12 @@ def test_under_cpu_pressure_it_is_throttled_until_any_client_is_in_a_hurry(tmp_p
         return stage.now - before
 
     stage.backups.read(GATEWAY, SnapshotRead(1, 0, 0, 60.0), stage.source, stage.now)
-    copying, exporting = next_pause(), next_pause()
+    throttled = next_pause()
     stage.read(0, 0, OTHER)
     hurried = next_pause()
     stage.backups.close()
     stage.backend.close()
-    assert (copying, exporting, hurried) == pytest.approx((0.02, 0.4, 0.01), abs=0.002)
+    assert (throttled, hurried) == pytest.approx((0.4, 0.01), abs=0.002)
 
 
 def test_a_snapshot_is_what_the_store_held_when_it_was_asked_for(stage: Stage) -> None:
@@ -116,6 +116,35 @@ def test_a_snapshot_is_what_the_store_held_when_it_was_asked_for(stage: Stage) -
     # What was read to the end is gone, and so is its file.
     assert stage.names() == []
     assert dict(stage.backups.facts()) == {"backups_made": "1", "backups_open": "0"}
+
+
+def test_a_snapshot_needs_one_file_and_holds_no_transaction(stage: Stage) -> None:
+    stage.read(0, 0)
+    seen = set()
+    while not stage.parts:
+        stage.backups.advance(stage.now)
+        seen.add((len(stage.names()), stage.backend.open_reads()))
+    assert seen == {(1, 0)}
+
+
+def test_a_snapshot_begins_again_if_its_history_is_removed(stage: Stage) -> None:
+    stage.read(0, 0)
+    stage.backups.advance(stage.now)
+    stage.store.delete(b"k", b"l")
+    stage.store.put(b"later", b"1")
+    stage.store.compact(403)
+    part = stage.settle()
+    status = status_of(reader_of(part.blob[:-32]))
+    assert (status.revision, len(part.blob)) == (403, part.total_bytes)
+
+
+def test_no_snapshot_is_made_of_a_damaged_store(stage: Stage) -> None:
+    with stage.backend.write() as transaction:
+        transaction.table(Table.INDEX).delete(b"k7")
+    stage.read(0, 0)
+    with pytest.raises(lmdb.CorruptedError, match="entries in the index"):
+        stage.settle()
+    assert not stage.parts
 
 
 def test_no_snapshot_is_made_of_a_store_below_the_index_of_the_request(stage: Stage) -> None:
@@ -161,7 +190,6 @@ def test_a_disk_without_room_refuses_and_leaves_nothing(
     stage: Stage, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     stage.read(0, 0)
-    stage.backups.advance(stage.now)
 
     def full(*_: object) -> None:
         raise OSError("no space left on device")

@@ -18,7 +18,7 @@ from zetcd.messages.raft import InstallSnapshot
 from zetcd.messages.snapshot import SnapshotFetched, SnapshotRequest
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.peers.snapshot_socket import Asked, SnapshotAnswer
-from zetcd.snapshot.checkpoint_format import CheckpointInfo
+from zetcd.snapshot.checkpoint_format import CheckpointInfo, CheckpointName
 
 URL = "tcp://127.0.0.1:2381"
 
@@ -80,6 +80,7 @@ class Member:
         self.files = CheckpointFiles(self.disk, DIRECTORY, config.cluster_id())
         self.files.prepare()
         self.said: list[Message] = []
+        self.damaged: list[CheckpointName] = []
         self.transfer = SnapshotTransfer(
             config,
             self.files,
@@ -87,6 +88,7 @@ class Member:
             listener=Listener(there),
             fetcher=Fetcher(back),
             send_to_raft=self._hear,
+            on_damaged=lambda name, _error: self.damaged.append(name),
         )
 
     def _hear(self, message: Message) -> bool:
@@ -99,10 +101,10 @@ class Member:
             pass
         return info
 
-    def damage(self, info: CheckpointInfo) -> None:
+    def damage(self, info: CheckpointInfo, position: int = 20) -> None:
         path = self.files.path(str(info.name))
         content = bytearray(self.disk.content_of(path))
-        content[20] ^= 1
+        content[position] ^= 1
         self.disk.replace_content(path, bytes(content))
 
     def fetched(self) -> list[SnapshotFetched]:
@@ -189,6 +191,19 @@ def test_what_the_leader_does_not_have_is_an_error(bench: Bench) -> None:
     answer = bench.run()
     assert answer.offer == bench.offer
     assert answer.error
+
+
+@pytest.mark.parametrize("position", [20, -1], ids=["tables", "trailer"])
+def test_the_sender_finds_its_damaged_file_and_sends_the_next_one(
+    bench: Bench, position: int
+) -> None:
+    bench.leader.damage(bench.checkpoint, position)
+    assert bench.run().error
+    assert set(bench.leader.damaged) == {bench.checkpoint.name}
+    bench.checkpoint = bench.leader.make(20)
+    bench.follower.said.clear()
+    assert bench.run() == SnapshotFetched(bench.offer)
+    bench.assert_whole()
 
 
 def test_a_snapshot_for_which_there_is_no_room_is_fetched_later(bench: Bench) -> None:

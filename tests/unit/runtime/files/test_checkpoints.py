@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 import pytest
 
+from tests.doubles.backend import MemoryBackend, MemoryTransaction
 from tests.doubles.files import MemoryFileSystem
 from zetcd.errors import CorruptCheckpoint, DiskFailed
 from zetcd.messages.raft import ConfState, EntryType, HardState, LogEntry, SnapshotMetadata
@@ -47,6 +48,10 @@ class FakeStore:
 
     def content(self) -> bytes:
         return struct.pack(">QQ", self.index, self.term) + self.filling
+
+    def read(self) -> MemoryTransaction:
+        """Show a cluster without a version, which gets format 1."""
+        return MemoryBackend().read()
 
     def begin_copy(self) -> FakeCopy:
         return FakeCopy(self.content())

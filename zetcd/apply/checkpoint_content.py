@@ -1,0 +1,139 @@
+"""What a checkpoint of format 2 holds of a store, and how a store is made of that again.
+
+It holds the records, and the tables without versions. The index, the keys of leases and the counts follow from the
+records: they are made again when the checkpoint is loaded, so it cannot carry their damage.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import struct
+from collections.abc import Callable, Iterator
+from itertools import islice
+from typing import Final
+
+import google_crc32c
+
+from zetcd.apply.effects import counted_part
+from zetcd.apply.tables import ENCRYPTION_KEY, FORMER_KEYS_KEY, save_encryption_keys
+from zetcd.errors import CorruptCheckpoint
+from zetcd.mvcc.backend import Backend, ReadTransaction, Table, WriteTransaction
+from zetcd.mvcc.history import index_pair
+from zetcd.mvcc.key_blocks import COUNTED_AT_KEY
+from zetcd.mvcc.key_count import KeyCounts
+from zetcd.mvcc.lease_key import pack_lease
+from zetcd.mvcc.record import lease_of
+from zetcd.mvcc.revision import ENTRY_FLAGS, HAS_LEASE, record_key_of
+from zetcd.mvcc.state import STATE_KEY, StoreState, load_state, pack_state
+from zetcd.snapshot.blocks import Block
+
+#: Tables whose rows are overwritten, so that one transaction must read them all.
+_UNVERSIONED: Final = (Table.META, Table.MEMBER, Table.ALARM, Table.AUTH, Table.LEASE)
+#: Rows of META that describe one member's file.
+_LOCAL_KEYS: Final = (ENCRYPTION_KEY, FORMER_KEYS_KEY, COUNTED_AT_KEY)
+_ROWS_PER_BLOCK: Final = 1_000
+#: Bytes of one transaction of a load, which LMDB holds in memory. Each row counts for a page of the index, too.
+_TRANSACTION_BYTES: Final = 64 * 1024 * 1024
+_ROW_COST_BYTES: Final = 4_096
+#: Keys of one transaction that finds the keys of leases.
+_KEYS_PER_TRANSACTION: Final = 10_000
+_ROW: Final = struct.Struct(">BHI")
+
+
+def capture(transaction: ReadTransaction, state: StoreState, add: Callable[[Block], None]) -> None:
+    """Hand the tables without versions to ``add``, block by block, with ``state`` as the store's."""
+    for table in _UNVERSIONED:
+        scan = transaction.table(table).scan(b"", None)
+        while rows := list(islice(scan, _ROWS_PER_BLOCK)):
+            if table is Table.META:
+                rows = [
+                    (key, pack_state(state) if key == STATE_KEY else value)
+                    for key, value in rows
+                    if key not in _LOCAL_KEYS
+                ]
+            add((int(table), rows))
+
+
+class ContentDigest:
+    """SHA-256 over table, key and CRC32C of each row, as far as it is the same on all members at one index."""
+
+    def __init__(self) -> None:
+        """Start without rows."""
+        self._hash = hashlib.sha256()
+        #: Bytes of all keys and values.
+        self.content_bytes = 0
+
+    def add(self, block: Block) -> None:
+        """Take the next block."""
+        table, rows = block
+        self.content_bytes += sum([len(key) + len(value) for key, value in rows])
+        if table != Table.REV:
+            parts = [(key, counted_part(Table(table), key, value)) for key, value in rows]
+            rows = [(key, part) for key, part in parts if part is not None]
+        crc, pack = google_crc32c.value, _ROW.pack
+        self._hash.update(
+            b"".join([pack(table, len(key), crc(value)) + key for key, value in rows])
+        )
+
+    def digest(self) -> bytes:
+        """Return the digest of what was added."""
+        return self._hash.digest()
+
+
+def load(blocks: Iterator[Block], backend: Backend, key_id: int) -> None:
+    """Fill an empty store, which encrypts with the key ``key_id``.
+
+    Raises:
+        CorruptCheckpoint: a block is of no table that checkpoints hold.
+    """
+    has_leases, is_done = False, False
+    while not is_done:
+        with backend.write() as transaction:
+            size, is_done = 0, True
+            for table, rows in blocks:
+                has_leases = _add(transaction, table, rows) or has_leases
+                size += sum([len(value) for _, value in rows]) + _ROW_COST_BYTES * len(rows)
+                if size >= _TRANSACTION_BYTES:
+                    is_done = False
+                    break
+    with backend.write() as transaction:
+        save_encryption_keys(transaction, (key_id,))
+        counts, state = KeyCounts(), load_state(transaction)
+        while counts.has_step:
+            counts.step(transaction)
+            counts.save(transaction, state)
+    start: bytes | None = b"\0" if has_leases else None
+    while start is not None:
+        with backend.write() as transaction:
+            start = _attach_keys(transaction, start)
+
+
+def _add(transaction: WriteTransaction, number: int, rows: list[tuple[bytes, bytes]]) -> bool:
+    """Store the rows of a block; return whether a record among them names a lease."""
+    if number in _UNVERSIONED:
+        table = transaction.table(Table(number))
+        for key, value in rows:
+            table.put(key, value)
+        return False
+    if number != Table.REV:
+        raise CorruptCheckpoint(f"a block is of the unknown table {number}")
+    append, add = transaction.table(Table.REV).append, transaction.table(Table.INDEX).add
+    flags = 0
+    for record_key, record in rows:
+        append(record_key, record)
+        place, entry = index_pair(record_key, record)
+        add(place, entry)
+        flags |= entry[ENTRY_FLAGS]
+    return bool(flags & HAS_LEASE)
+
+
+def _attach_keys(transaction: WriteTransaction, start: bytes) -> bytes | None:
+    """Attach the live keys from ``start`` on to their leases; return where to continue, None = nowhere."""
+    rev, lease_keys = transaction.table(Table.REV), transaction.table(Table.LEASE_KEYS)
+    items = transaction.table(Table.INDEX).first_items(start, None, _KEYS_PER_TRANSACTION + 1)
+    for place, entry in items[:_KEYS_PER_TRANSACTION]:
+        if entry[ENTRY_FLAGS] & HAS_LEASE:
+            record = rev.get(record_key_of(entry))
+            assert record is not None, "index entry without its record"
+            lease_keys.add(pack_lease(lease_of(record)), place)
+    return items[-1][0] if len(items) > _KEYS_PER_TRANSACTION else None

@@ -1,0 +1,181 @@
+"""The first part of a checkpoint's file, its tables: read from a store in slices, and made into a store again.
+
+Format 2 has the store's content, in blocks. Format 1 is a copy of LMDB's pages: releases up to 0.3.0 read no other, so
+it is written until the cluster's version is later.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from typing import NamedTuple, Protocol
+
+from zetcd.apply.checkpoint_content import ContentDigest, capture, load
+from zetcd.apply.tables import (
+    has_checksums,
+    load_cluster_version,
+    load_conf_state,
+    load_encryption_keys,
+)
+from zetcd.keys.encryption import CLEAR, NO_KEYS, EncryptionKeys
+from zetcd.messages.raft import SnapshotMetadata
+from zetcd.mvcc.backend import Backend, BackendSize, ReadTransaction, Table
+from zetcd.mvcc.history import HistoryReader
+from zetcd.mvcc.state import load_state
+from zetcd.runtime.files.durable import FileSystem
+from zetcd.scalars import Revision
+from zetcd.snapshot.blocks import Block, BlockWriter, decode_blocks
+from zetcd.snapshot.checkpoint_format import CheckpointInfo, Content
+from zetcd.version import LOG_VERSION_CLUSTER
+
+
+class TablesDescription(NamedTuple):
+    """What the tables of a store say of themselves."""
+
+    snapshot: SnapshotMetadata
+    revision: Revision
+    compact_revision: Revision
+
+
+class TablesCopy(Protocol):
+    """The bytes of a store as it was at one moment, whatever is written to it meanwhile."""
+
+    bytes_total: int
+
+    def pread(self, size: int, offset: int) -> bytes:
+        """Return up to ``size`` bytes from ``offset``; fewer only at the end.
+
+        Raises:
+            OSError: the store has hardly any room left; it has more when this moment is let go of.
+        """
+        ...
+
+    def close(self) -> None:
+        """Let go of that moment."""
+        ...
+
+
+class CheckpointSource(Protocol):
+    """A store that can be read while it is written."""
+
+    @property
+    def keys(self) -> EncryptionKeys | None:
+        """Those that decrypt it."""
+        ...
+
+    def read(self) -> ReadTransaction:
+        """Begin a read transaction."""
+        ...
+
+    def size(self) -> BackendSize:
+        """Return how much room the tables take."""
+        ...
+
+    def begin_copy(self) -> TablesCopy:
+        """Fix the pages to be copied for format 1; blocks no writer. They should not be held for long."""
+        ...
+
+    def describe(self, path: str) -> TablesDescription:
+        """Return what a copy of the pages holds, read from the copy itself."""
+        ...
+
+
+class NewStore(Backend, Protocol):
+    """Empty tables in a file of their own."""
+
+    def close(self) -> None:
+        """Close the file; no transaction may be open."""
+
+
+#: Makes the file of a store at a path; its values are encrypted with the current one of the keys.
+StoreMaker = Callable[[str, EncryptionKeys | None], NewStore]
+
+
+def described(transaction: ReadTransaction) -> TablesDescription:
+    """Return how far a store is."""
+    state = load_state(transaction)
+    conf_state = load_conf_state(transaction)
+    snapshot = SnapshotMetadata(state.consistent_index, state.applied_term, conf_state)
+    return TablesDescription(snapshot, state.current_revision, state.compact_revision)
+
+
+def has_content_format(source: CheckpointSource) -> bool:
+    """Return whether a store is beyond release 0.3.0, which reads only format 1."""
+    with source.read() as transaction:
+        log_version = load_cluster_version(transaction)[0].log_version
+        return log_version >= LOG_VERSION_CLUSTER or has_checksums(transaction)
+
+
+class ContentCopy:
+    """Writes the blocks of format 2: the tables without versions at once, then the history slice by slice."""
+
+    def __init__(
+        self, source: CheckpointSource, write: Callable[[bytes], None], *, is_written: bool
+    ) -> None:
+        """Fix the index of the checkpoint; ``is_written`` as for `HistoryReader`."""
+        self._source = source
+        self._write = write
+        self._digest = ContentDigest()
+        self._store_bytes = source.size().used_bytes
+        with source.read() as transaction:
+            #: Where the checkpoint stands.
+            self.tables = described(transaction)
+            self.history = HistoryReader(load_state(transaction), is_written=is_written)
+            # While the store changes its key it notes two, the new one last.
+            noted = [each for each in load_encryption_keys(transaction) if each != CLEAR]
+            self._keys = _using(source.keys, noted[-1] if noted else CLEAR)
+            self._blocks = BlockWriter(self.tables.snapshot.index, self._keys)
+            capture(transaction, self.history.state, self._add)
+
+    def _add(self, block: Block) -> None:
+        self._digest.add(block)
+        self._write(self._blocks.encode(block))
+
+    def step(self, bytes_max: int) -> Content | None:
+        """Write the next block; after the last one, return what they hold. Raises as `HistoryReader.step`."""
+        with self._source.read() as transaction:
+            records = self.history.step(transaction, bytes_max)
+        if records:
+            self._add((int(Table.REV), records))
+        if not self.history.is_done:
+            return None
+        digest = self._digest
+        return Content(self._keys.current, digest.digest(), digest.content_bytes, self._store_bytes)
+
+
+def write_store(
+    info: CheckpointInfo,
+    tables: Iterator[bytes],
+    filesystem: FileSystem,
+    path: str,
+    *,
+    keys: EncryptionKeys | None,
+    make_store: StoreMaker,
+) -> None:
+    """Make the file of a store at ``path`` from the ``tables`` of a checkpoint; it is not synced.
+
+    Raises:
+        CorruptCheckpoint: they are damaged; what has been written is of no use.
+        MissingEncryptionKey: ``keys`` do not decrypt them.
+    """
+    content = info.description.content
+    if content is None:
+        with closing(filesystem.open(path, is_new=True)) as target:
+            offset = 0
+            for chunk in tables:
+                target.pwrite(chunk, offset)
+                offset += len(chunk)
+        return
+    key_id = content.key_id
+    own = _using(keys, key_id)
+    with closing(make_store(path, None if key_id == CLEAR else own)) as store:
+        load(decode_blocks(tables, info.snapshot.index, own), store, key_id)
+
+
+def _using(keys: EncryptionKeys | None, key_id: int) -> EncryptionKeys:
+    """Return a copy of ``keys`` that encrypts with one of them."""
+    own = (keys or NO_KEYS).copy()
+    if error := own.missing((key_id,)):
+        raise error
+    own.use(key_id)
+    return own
