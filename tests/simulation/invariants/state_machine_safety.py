@@ -12,9 +12,8 @@ from zetcd.apply.tables import LOG_VERSION_PREFIX
 from zetcd.mvcc.backend import Table
 from zetcd.mvcc.hash import HashKV
 from zetcd.mvcc.key_blocks import COUNTED_AT_KEY
-from zetcd.offline.check.comparison import check_counts
-from zetcd.offline.check.report import CheckResult
 from zetcd.scalars import Index
+from zetcd.scrub import scrub_whole
 
 #: Indexes at which stores are compared while the cluster runs; at the end they are compared whole.
 _EVERY = 16
@@ -37,8 +36,8 @@ def whole_store(store: MemoryBackend) -> str:
     """
     digest = hashlib.blake2b(digest_size=16)
     with store.read() as transaction:
-        counts = check_counts(transaction)
-        require(counts.verdict is CheckResult.OK, "state machine safety", counts.summary)
+        findings = scrub_whole(transaction)
+        require(not findings, "state machine safety", "; ".join(map(str, findings)))
         for table in Table:
             if table is Table.COUNT:
                 continue
