@@ -17,6 +17,7 @@ from tests.datadriven.test_health import SCENARIOS, handle
 from zetcd.health import assess
 from zetcd.health.overview import Archive, MemberDetails, Overview, Process
 from zetcd.health.text import verdict_text
+from zetcd.health.verdict import Standby
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -59,6 +60,26 @@ def test_page_and_command_say_the_same_in_every_golden_scenario(page, node):
         expect(page.locator(".verdict")).to_have_text(said, use_inner_text=True)
         states = [word for line in table.splitlines()[1:] for word in line.split()[2:4]]
         expect(cells).to_have_text(states)
+
+
+def test_a_standby_shows_its_role_and_lag(page, node):
+    verdict = golden_verdicts()[0]
+    overviews = [Overview(time=NOW, verdict=verdict)]
+    open_with(page, node, overviews)
+    rows = page.locator("dt:text-is('Role') + dd, dt:text-is('Behind source') + dd")
+    for standby, texts in (
+        (Standby("open", is_following=True, lag_seconds=0.14), ["standby", "0.1 s"]),
+        (
+            Standby("held", is_following=False, lag_seconds=12.0),
+            ["standby, cutover held", "12.0 s, and not following"],
+        ),
+        (None, []),
+    ):
+        shown = msgspec.structs.replace(verdict, standby=standby)
+        overviews.append(Overview(time=NOW, verdict=shown))
+        page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
+        expect(rows).to_have_text(texts)
+    expect(page.get_by_text("History since")).to_be_visible()
 
 
 def test_the_slow_process_and_the_archive_are_shown_and_names_stay_text(page, node):
