@@ -8,7 +8,7 @@ from typing import Final
 from google.protobuf.empty_pb2 import Empty
 
 from zetcd.api.protobuf import decode, encode
-from zetcd.errors import Code, ZetcdError
+from zetcd.errors import Code, NotCapable, ZetcdError
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.standby import (
     Outcome,
@@ -26,6 +26,7 @@ _ATTEMPT_BITS: Final = (1 << 24) - 1
 #: Patience with each call after an attempt: clients may be waiting.
 _SETTLE_SECONDS: Final = 1.0
 _SWITCH: Final = "/zetcdpb.Standby/Switch"
+_VERDICT: Final = "/zetcdpb.Health/Verdict"
 
 
 class Fence:
@@ -48,6 +49,19 @@ class Fence:
                     raise
                 self._is_zetcd = False
         return self._is_zetcd
+
+    def is_outdated(self) -> bool:
+        """Return whether the source is a zetcd that cannot be held yet. The alarm would leave it its native clients."""
+        try:
+            if self.is_zetcd():
+                return False
+            self._source.call(_VERDICT, Empty(), Empty)
+        except SourceError as error:
+            if error.code is Code.UNIMPLEMENTED:
+                return False
+            if not error.text.startswith(NotCapable.text):
+                raise
+        return True
 
     def state(self, seconds: float = CALL_SECONDS) -> SourceState:
         """Return the fences, and the revision after them."""

@@ -72,22 +72,24 @@ def of_source(fence: Fence, member: MemberSocket, status: StandbyStatus) -> Iter
     elif state.revision < status.revision:
         detail = f"it is at revision {state.revision}, the standby at {status.revision}"
         yield _sentences(Obstacle.DIVERGED, detail)
-    elif not state.obstacles and (behind := _lag(fence, member)):
-        yield (
-            f"The standby is {behind:,} revisions and more than {_LAG_SECONDS_MAX} s behind its source. "
-            "Wait until it has caught up; zetcd status shows the lag."
-        )
+    elif not state.obstacles and (behind := lag(fence, member)):
+        yield behind
 
 
-def _lag(fence: Fence, member: MemberSocket) -> int:
-    """Return 0 if the standby gets the source's newest revision in time; else how many it lacked."""
+def lag(fence: Fence, member: MemberSocket) -> str:
+    """Return nothing once the standby gets the source's newest revision in time; else how far behind it is."""
     end = monotonic() + _LAG_PATIENCE_SECONDS
     while True:
         revision, due = fence.revision(), monotonic() + _LAG_SECONDS_MAX
         while (behind := revision - member.ask(StandbyQuery()).revision) > 0 and monotonic() < due:
             sleep(0.01)
-        if behind <= 0 or monotonic() >= end:
-            return max(behind, 0)
+        if behind <= 0:
+            return ""
+        if monotonic() >= end:
+            return (
+                f"The standby is {behind:,} revisions and more than {_LAG_SECONDS_MAX} s behind its source. "
+                "Wait until it has caught up; zetcd status shows the lag."
+            )
 
 
 def refusal_of(error: SourceError) -> str:

@@ -45,6 +45,10 @@ _SECOND: Final = (
     "Another cutover is under way, or has just ended. This one has changed nothing. "
     "Wait until it has ended, and run this command again to see its result."
 )
+_OUTDATED: Final = (
+    "The source is a zetcd that cannot hold its clients. Upgrade all its members to 0.4.0 or later, "
+    "or cancel its downgrade. The standby follows it meanwhile."
+)
 
 Say = Callable[[str], None]
 
@@ -199,6 +203,9 @@ class Cutover:
         if not status.record.peer:
             return
         try:
+            if self._fence.is_outdated():
+                yield _OUTDATED
+                return
             yield from readiness.of_source(self._fence, self._member, status)
             if not self._fence.is_zetcd():
                 yield from self._entrances.check(self._source, self._fence, status)
@@ -223,6 +230,9 @@ class Cutover:
             self._step(2, "Prove", f"{found.equal_keys:,} keys are equal at revision {revision}")
             self._source.login()
             self._entrances.open_streams()
+            # Clients must not wait for what has piled up during the comparison.
+            if behind := readiness.lag(self._fence, self._member):
+                raise NotDone(f"{behind} Nothing was changed.")
             attempt = begin(self._status.record, self._fence.state())
         except _FAILURES as error:
             self._refuse_second()
