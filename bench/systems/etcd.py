@@ -13,11 +13,13 @@ PORTS_PER_MEMBER = 10
 _QUOTA_BYTES = 8 * 1024**3
 
 
-def etcd_cluster(program: Path, directory: Directory, base_port: int) -> Cluster:
-    """Return a cluster with etcd's defaults: heartbeat 100 ms, election 1000 ms."""
+def etcd_cluster(
+    program: Path, directory: Directory, base_port: int, advertised_port: int = 0
+) -> Cluster:
+    """Return a cluster with etcd's defaults; ``advertised_port`` is the base port of a standby before it."""
 
-    def url(number: int, offset: int) -> str:
-        return f"http://127.0.0.1:{base_port + PORTS_PER_MEMBER * number + offset}"
+    def url(number: int, offset: int, base: int = base_port) -> str:
+        return f"http://127.0.0.1:{base + PORTS_PER_MEMBER * number + offset}"
 
     everyone = ",".join(f"etcd{number}={url(number, 1)}" for number in range(MEMBERS))
     plans = []
@@ -25,7 +27,8 @@ def etcd_cluster(program: Path, directory: Directory, base_port: int) -> Cluster
         name = f"etcd{number}"
         command = (
             *(str(program), "--name", name, "--data-dir", str(directory.path / name)),
-            *("--listen-client-urls", url(number, 0), "--advertise-client-urls", url(number, 0)),
+            *("--listen-client-urls", url(number, 0)),
+            *("--advertise-client-urls", url(number, 0, advertised_port or base_port)),
             *(
                 "--listen-peer-urls",
                 url(number, 1),

@@ -1,0 +1,242 @@
+"""`python -m bench standby`: a standby's lag and rate, the cost of passing through, and a cutover's pause.
+
+Three members of zetcd stand in front of three of etcd, all on this machine.
+
+call    the median serializable get of one client, at etcd and through zetcd
+rate    etcd's puts from 500 clients while no replicator runs, and how fast the standby then catches up
+lag     from etcd's answer to a put until a watcher of the standby has it, while a kube-apiserver creates ConfigMaps
+pause   the longest time between two successful writes of any one client of that apiserver, around a cutover
+
+Lag and pause are measured again on new clusters with ten times the keys.
+"""
+
+from __future__ import annotations
+
+import argparse
+import itertools
+import json
+import shutil
+import sys
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+from statistics import median
+from typing import Final
+
+from bench.drivers import load_keys, run_go
+from bench.guard import Directory, interruptible, only_one
+from bench.histogram import Histogram
+from bench.peers.build import build_program
+from bench.results import Spec
+from bench.systems import etcd_cluster
+from bench.systems.apiserver import Apiserver, Refusal
+from bench.systems.cluster import ClusterFailed
+from bench.systems.standby import Standby
+from zetcd.client import Client
+
+_CONFIG_MAPS: Final = "/api/v1/namespaces/default/configmaps"
+_WRITERS: Final = 25
+_PROBE: Final = b"probe"
+_PROBE_SECONDS: Final = 0.02
+_PATIENCE_SECONDS: Final = 120.0
+#: Writers run for this time before anything is measured, and after a cutover.
+_MARGIN_SECONDS: Final = 2.0
+_CUTOVERS_MAX: Final = 5
+
+
+def _spec(kind: str, endpoints: list[str], seconds: float = 0.0, **more: object) -> Spec:
+    sizes = {"key_bytes": 16, "value_bytes": 1024, "warmup_seconds": 0.0}
+    return {"kind": kind, "endpoints": endpoints, "seconds": seconds, **sizes, **more}
+
+
+@contextmanager
+def _standby(keys: int, options: argparse.Namespace) -> Iterator[Standby]:
+    """Run an etcd with this many keys of 1 KiB, and a standby without replicators."""
+    port = options.base_port
+    with etcd_cluster(build_program("etcd"), Directory("etcd"), port + 100, port) as etcd:
+        load_keys(_spec("preload", etcd.endpoints, preload=keys))
+        standby = Standby(etcd, Directory("zetcd"), port)
+        standby.seed()
+        with standby.cluster:
+            yield standby
+
+
+def measure_call(standby: Standby, seconds: float) -> str:
+    """Return what passing through adds to a call."""
+
+    def get(endpoint: str) -> float:
+        spec = _spec("get", [endpoint], seconds / 6, preload=100, is_loaded=True, serializable=True)
+        return Histogram(run_go(spec).latencies["all"]).value_at(0.5) / 1000
+
+    ways = (standby.etcd.endpoints[0], standby.cluster.endpoints[0])
+    rounds = [[get(each) for each in ways] for _ in range(3)]
+    direct, passed = (median(each) for each in zip(*rounds, strict=True))
+    return f"{direct:.2f} ms at etcd, {passed:.2f} ms through zetcd: {passed - direct:+.2f} ms"
+
+
+def measure_rate(standby: Standby, seconds: float) -> str:
+    """Return how fast etcd writes, and how fast the standby gets the same writes."""
+    etcd, cluster = standby.etcd, standby.cluster
+    settings = {"clients": 500, "connections": 6, "keys": 100_000, "value_bytes": 256}
+    written = run_go(_spec("put", etcd.endpoints, seconds, **settings)).rate
+    last = max(each.revision for each in etcd.view())
+    with Client(cluster.native[0], timeout=_PATIENCE_SECONDS) as client:
+
+        def reached(goal: int) -> tuple[int, float]:
+            end = time.monotonic() + _PATIENCE_SECONDS
+            while (revision := client.get(_PROBE, serializable=True).header.revision) < goal:
+                if time.monotonic() > end:
+                    raise ClusterFailed(f"the standby has revision {revision} of {goal}")
+                time.sleep(_PROBE_SECONDS)
+            return revision, time.monotonic()
+
+        seeded, _ = reached(0)
+        with standby.replicators():
+            first, began = reached(seeded + 1)
+            if first >= last:
+                return f"etcd writes {written:,.0f}/s, too few for a second replay; raise --seconds"
+            replayed = (last - first) / (reached(last)[1] - began)
+    return f"etcd writes {written:,.0f}/s, the standby replays {replayed:,.0f}/s: {replayed / written:.2f}x"
+
+
+class Writers:
+    """Clients of an apiserver. Each waits for its answer, and does not make up for a pause."""
+
+    def __init__(self, apiserver: Apiserver, rate: float) -> None:
+        """Start none yet."""
+        self._apiserver, self._interval = apiserver, _WRITERS / rate
+        self._stop = threading.Event()
+        #: When each client's writes have succeeded.
+        self._times: list[list[float]] = [[] for _ in range(_WRITERS)]
+        self.failures: list[str] = []
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        """Let them write, from a little before the block until a little after it."""
+        with ThreadPoolExecutor(_WRITERS) as pool:
+            clients = [pool.submit(self._write, each) for each in range(_WRITERS)]
+            try:
+                time.sleep(_MARGIN_SECONDS)
+                yield
+                time.sleep(_MARGIN_SECONDS)
+            finally:
+                self._stop.set()
+            for each in clients:
+                each.result()
+
+    def _write(self, client: int) -> None:
+        due = time.monotonic() + self._interval * client / _WRITERS
+        with self._apiserver.connect() as connection:
+            for number in itertools.count():
+                if self._stop.wait(max(due - time.monotonic(), 0.0)):
+                    break
+                body = {"metadata": {"name": f"map-{client}-{number}"}, "data": {"a": "b" * 256}}
+                try:
+                    connection.request(_CONFIG_MAPS, json.dumps(body).encode())
+                    self._times[client].append(time.monotonic())
+                except Refusal as error:
+                    self.failures.append(str(error))
+                due = max(due + self._interval, time.monotonic() - self._interval)
+        # A client that is never served again has paused until now.
+        self._times[client].append(time.monotonic())
+
+    def rate(self, began: float, ended: float) -> float:
+        """Return the writes a second between two times."""
+        return sum(began <= at < ended for each in self._times for at in each) / (ended - began)
+
+    def longest_pause(self, since: float) -> float:
+        """Return the longest time between two writes of one client."""
+        pairs = (pair for each in self._times for pair in itertools.pairwise(each))
+        return max(later - earlier for earlier, later in pairs if later >= since)
+
+
+def _lags(standby: Standby, seconds: float) -> Histogram:
+    cluster, lags = standby.cluster, Histogram()
+    follower = cluster.native[cluster.leader() - 1]
+    with (
+        Client(f"http://{cluster.endpoints[0]}", timeout=_PATIENCE_SECONDS) as source,
+        Client(follower, timeout=_PATIENCE_SECONDS) as own,
+        own.watch(_PROBE) as watch,
+    ):
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
+            source.put(_PROBE, b"")
+            written = time.monotonic()
+            while not watch.next(timeout=_PATIENCE_SECONDS).events:
+                continue
+            lags.record(int(1e6 * (time.monotonic() - written)))
+            time.sleep(_PROBE_SECONDS)
+    return lags
+
+
+def _cut_over(standby: Standby) -> int:
+    """Return how many commands that took."""
+    for count in range(1, _CUTOVERS_MAX + 1):
+        done = standby.cut_over()
+        print(done.stdout, end="", file=sys.stderr)
+        if not done.returncode:
+            return count
+    raise ClusterFailed(f"none of {_CUTOVERS_MAX} cutovers has succeeded")
+
+
+def measure_move(standby: Standby, options: argparse.Namespace) -> tuple[str, str]:
+    """Return the lag, and the pause of the cutover that follows."""
+    apiserver = Apiserver(options.program, standby.cluster, options.base_port + 50)
+    writers = Writers(apiserver, options.rate)
+    with standby.replicators(), apiserver.running(until="/api/v1/namespaces/default"):
+        standby.wait_ready()
+        with writers.running():
+            began = time.monotonic()
+            lags = _lags(standby, 2 * options.seconds)
+            ended = time.monotonic()
+            commands = _cut_over(standby)
+            took = time.monotonic() - ended
+    half, most, longest = (lags.value_at(each) / 1000 for each in (0.5, 0.9, 1.0))
+    lag = (
+        f"median {half:.0f} ms, 90th percentile {most:.0f} ms, longest {longest:.0f} ms, "
+        f"at {writers.rate(began, ended):.0f} writes/s"
+    )
+    pause = (
+        f"{writers.longest_pause(ended):.2f} s; {len(writers.failures)} writes failed; "
+        f"command {commands} succeeded after {took:.0f} s"
+    )
+    return lag, pause
+
+
+def arguments() -> argparse.Namespace:
+    """Read the command line."""
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--program", default="kube-apiserver", help="default: from PATH")
+    parser.add_argument("--keys", type=int, default=10_000, help="of the smaller store")
+    parser.add_argument("--rate", type=float, default=500.0, help="the apiserver's writes a second")
+    parser.add_argument("--seconds", type=float, default=5.0, help="of each load; twice for lag")
+    parser.add_argument("--base-port", type=int, default=24_600)
+    options = parser.parse_args()
+    found = shutil.which(options.program)
+    if found is None:
+        parser.error(f"there is no program {options.program}; `make bench-standby` installs one")
+    options.program = Path(found)
+    return options
+
+
+def main() -> None:
+    """Measure, and print a line for each result."""
+    options = arguments()
+
+    def show(name: str, result: str) -> None:
+        print(f"{name:<24}{result}", flush=True)
+
+    with only_one(), interruptible():
+        with _standby(100, options) as standby:
+            show("call", measure_call(standby, options.seconds))
+            show("rate", measure_rate(standby, options.seconds))
+        for keys in (options.keys, 10 * options.keys):
+            with _standby(keys, options) as standby:
+                lag, pause = measure_move(standby, options)
+            show(f"lag, {keys:,} keys", lag)
+            show(f"pause, {keys:,} keys", pause)
