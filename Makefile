@@ -52,6 +52,8 @@ NEWEST_TESTS := $(LOWEST_TESTS) tests/unit/client tests/unit/test_supervisor.py 
 # bench and tests of this repository on the compiled zetcd: -P keeps the sources in the current directory out.
 COMPILED := PYTHONSAFEPATH=1 PYTHONPATH="$(CURDIR)/$(RELEASE):$(CURDIR)"
 PREFER_COMPILED = $(MAKE) --no-print-directory $(RELEASE)/.stamp || { rm -rf $(RELEASE); echo "zetcd: measuring the sources"; }
+APISERVER ?= $(CURDIR)/build/apiserver/bin/kube-apiserver
+NEED_APISERVER = [ -x "$(APISERVER)" ] || micromamba create -y -q -p "$(CURDIR)/build/apiserver" -c conda-forge kubernetes-server=1.34
 CODE   := hatch_build.py zetcd tests tools protocol clients examples $(if $(wildcard bench/*.py),bench)
 
 .PHONY: help
@@ -170,7 +172,7 @@ test-all: ## run everything that CI runs, in about an hour
 
 .PHONY: test-long
 test-long: ## run what is too long for CI, for several hours, before a release: planted bugs, every fault, search, lives, fuzzing, S3, built clients, Kubernetes
-	@for target in mutants robustness damage search lifecycle cutovers test-load fuzz test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
+	@for target in mutants robustness damage search lifecycle cutovers test-sources test-load fuzz test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
 
 .PHONY: fresh
 fresh: ## run the README's commands on bare Debians, as root (DEBIAN=trixie PYTEST=tests/unit is the short form)
@@ -218,6 +220,15 @@ cutovers: $(VENV)/.dev-stamp ## move from real etcd clusters: by the manual, the
 .PHONY: damage
 damage: $(VENV)/.dev-stamp ## damage the files of members under load, and check that they repair them (SEED=n replays one, COUNT=n from there)
 	@exec $(BIN)/python -m tests.robustness.damage --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,200))
+
+.PHONY: test-sources
+test-sources: $(VENV)/.dev-stamp ## follow and replace etcd 3.5, 3.6 and the pinned 3.7, and zetcd of this and the last release
+	@for version in 3.5 3.6; do
+	  ZETCD_TEST_ETCD=$$version $(BIN)/python -m pytest -m "sources or cutovers or integration" -k "not zetcd_source and not test_member" tests/integration/standby $(PYTEST)
+	  ZETCD_TEST_ETCD=$$version $(BIN)/python -m tests.robustness.cutover
+	done
+	$(BIN)/python -m pytest -m "sources or cutovers or integration" tests/integration/standby $(PYTEST)
+	exec $(BIN)/python -m tests.robustness.cutover
 
 .PHONY: test-load
 test-load: $(VENV)/.dev-stamp ## run the same bursts and a rolling restart on etcd and on zetcd, and compare waits and memory (MATCH=leases)
@@ -285,10 +296,15 @@ bench-sweep: $(VENV)/.bench-stamp ## measure what slow disks cost zetcd and etcd
 
 .PHONY: bench-apiserver
 bench-apiserver: $(VENV)/.bench-stamp ## measure a real kube-apiserver on zetcd and on etcd (APISERVER=its path; else micromamba installs it)
-	@program="$${APISERVER:-$(CURDIR)/build/apiserver/bin/kube-apiserver}"
-	[ -x "$$program" ] || micromamba create -y -q -p "$(CURDIR)/build/apiserver" -c conda-forge kubernetes-server=1.34
+	@$(NEED_APISERVER)
 	$(PREFER_COMPILED)
-	$(COMPILED) exec $(BIN)/python -m bench apiserver --program "$$program" $(if $(ROUNDS),--rounds $(ROUNDS))
+	$(COMPILED) exec $(BIN)/python -m bench apiserver --program "$(APISERVER)" $(if $(ROUNDS),--rounds $(ROUNDS))
+
+.PHONY: bench-standby
+bench-standby: $(VENV)/.bench-stamp ## measure a standby's lag, a cutover's pause and the cost of passing through, in three minutes (APISERVER as above)
+	@$(NEED_APISERVER)
+	$(PREFER_COMPILED)
+	$(COMPILED) exec $(BIN)/python -m bench standby --program "$(APISERVER)"
 
 # --- set-up: idempotent; a stamp is newer than what it was made from ---------------------------------
 

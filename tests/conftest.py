@@ -24,6 +24,7 @@ _ONLY_IF_ASKED = {
     "charts": "charts",
     "cutovers": "cutovers",
     "kubernetes": "kubernetes",
+    "sources": "sources",
 }
 
 

@@ -62,6 +62,9 @@ class Program:
 
 PROGRAMS: Final[dict[str, Program]] = {
     "etcd": Program("bench/peers/etcd"),
+    # Sources of a standby. No name begins with another one and a hyphen.
+    "etcd3.5": Program("bench/peers/etcd-3.5"),
+    "etcd3.6": Program("bench/peers/etcd-3.6"),
     "etcdutl": Program("bench/peers/etcd", "go.etcd.io/etcd/etcdutl/v3"),
     "loadgen": Program("bench/peers/loadgen"),
     "etcdctl": Program("bench/peers/etcd", "go.etcd.io/etcd/etcdctl/v3"),

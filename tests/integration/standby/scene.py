@@ -4,7 +4,7 @@
         etcd.client.put(b"k", b"v")
         standby.wait_caught_up()
 
-``$ZETCD_TEST_ETCD`` names another etcd than the pinned one.
+``$ZETCD_TEST_ETCD`` names another etcd than the pinned one: ``3.5``, ``3.6``, or the path of a program.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from bench.peers.build import BuildUnavailable, build_program
+from bench.peers.build import PROGRAMS, BuildUnavailable, build_program
 from tests.certificates import Authority
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
 from tests.logs import whole_lines
@@ -41,8 +41,9 @@ PASSING = (
 
 
 def etcd_program():
+    chosen = os.environ.get("ZETCD_TEST_ETCD", "")
     try:
-        return os.environ.get("ZETCD_TEST_ETCD") or build_program("etcd")
+        return build_program(f"etcd{chosen}") if f"etcd{chosen}" in PROGRAMS else chosen
     except BuildUnavailable as error:
         pytest.skip(str(error))
 

@@ -1,0 +1,134 @@
+"""An encrypted standby follows each kind of source and takes its place, or says why not (`make test-sources`)."""
+
+from __future__ import annotations
+
+import base64
+import os
+from dataclasses import replace
+
+import pytest
+
+from tests.compatibility.released import environment_of, is_in_history
+from tests.integration.cluster import PATIENCE_SECONDS, Cluster, wait_until
+from tests.integration.standby.scene import PASSWORD, Etcd, Standby, Zetcd
+from tests.integration.standby.test_cutover import expect
+from tests.integration.standby.test_following import leases_of, logs_in, state_of
+from zetcd.client import Client
+from zetcd.keys.encryption import KEY_FILE_VARIABLE
+from zetcd.messages.cluster import DowngradeAction, DowngradeRequest
+from zetcd.messages.lease import LeaseKeepAliveRequest
+
+pytestmark = [pytest.mark.sources, pytest.mark.timeout(600)]
+
+SECRET = b"a value that no file may show"
+
+
+@pytest.fixture
+def encrypted(tmp_path, monkeypatch):
+    """The setting of a member with a disk key; restores have the key too."""
+    file = tmp_path / "disk.keys"
+    file.write_bytes(base64.b64encode(b"k" * 32))
+    monkeypatch.setenv(KEY_FILE_VARIABLE, str(file))
+    return f'encryption-key-file = "{file}"\nencryption-required = true\n'
+
+
+def cut_over(standby, text, *, check=False):
+    """Return what the command says, once that has ``text``."""
+    return expect(text, standby.nodes[0].config, standby.origin.options, check=check)
+
+
+def with_users(cluster):
+    origin = Zetcd(cluster)
+    with origin.client_at() as client:
+        client.user_add("root", PASSWORD)
+        client.role_add("root")
+        client.user_grant_role("root", "root")
+        client.auth_enable()
+        origin.options = replace(origin.options, user="root", password=PASSWORD)
+    with origin.client_at() as client:
+        client.put(b"/seeded", SECRET)
+    return origin
+
+
+def follow(standby):
+    """Make a change of each kind, and wait until the standby has it; return the lease of the key ``/a``."""
+    (node,) = standby.nodes
+    with standby.origin.client_at() as client:
+        lease, revoked = client.lease_grant(600).id, client.lease_grant(700).id
+        client.put(b"/a", SECRET, lease=lease)
+        client.put(b"/b", SECRET, lease=revoked)
+        client.lease_revoke(revoked)
+        revision = standby.origin.revision()
+        standby.wait_caught_up(revision)
+        client.compact(revision)
+        client.user_add("later", "a later password")
+        client.user_grant_role("later", "root")
+    wait_until(lambda: leases_of(node) == {lease: 600}, "the leases are the source's")
+    wait_until(lambda: state_of(node).compact_revision == revision, "the standby compacts")
+    wait_until(lambda: logs_in(node, "later", "a later password"), "the new user logs in")
+    standby.wait_following()
+    return lease
+
+
+def take_over(standby, lease):
+    revision = standby.origin.revision()
+    said = cut_over(standby, f"7/7 Prove   2 keys are equal at revision {revision}")
+    with standby.client() as client:
+        assert client.call_any(LeaseKeepAliveRequest(lease)).ttl == 600
+        answer = client.put(b"/a", b"new", prev_kv=True)
+    assert (answer.header.revision, answer.prev_kv.value) == (revision + 1, SECRET)
+    files = [each for each in standby.nodes[0].directory.rglob("*") if each.is_file()]
+    assert [each for each in files if SECRET in each.read_bytes()] == []
+    return said
+
+
+def test_an_etcd_is_followed_through_pass_to_and_replaced(tmp_path, encrypted):
+    with Etcd(tmp_path / "etcd", is_secure=True) as etcd:
+        etcd.client.put(b"/seeded", SECRET)
+        with Standby(tmp_path / "zetcd", etcd, extra=encrypted) as standby:
+            standby.pass_through()
+            lease = follow(standby)
+            assert f"127.0.0.1:{etcd.members[0].hidden_port}" in standby.replicators[0].log()
+            assert "Now stop etcd" in take_over(standby, lease)
+            etcd.kill()
+            assert etcd.client.get(b"/a").kvs[0].value == b"new"
+
+
+def test_only_an_etcd_whose_fence_is_weak_is_refused_near_its_quota(tmp_path):
+    quota = 16 * 1024 * 1024
+    with Etcd(tmp_path / "etcd", flags=[f"--quota-backend-bytes={quota}"]) as etcd:
+        while (status := etcd.client.status()).db_size < 0.91 * quota:
+            # A compaction commits, so that the size is up to date.
+            put = etcd.client.put(os.urandom(8), bytes(200_000))
+            etcd.client.compact(put.header.revision, physical=True)
+        with Standby(tmp_path / "zetcd", etcd) as standby:
+            standby.pass_through()
+            standby.wait_following()
+            is_weak = status.version.startswith("3.5.")
+            text = "MiB of its quota of 16 MiB" if is_weak else "Ready for a cutover"
+            cut_over(standby, text, check=True)
+
+
+@pytest.mark.skipif(not is_in_history(), reason="needs the history of this repository")
+def test_a_zetcd_source_of_0_3_0_is_followed_and_replaced_after_its_upgrade(tmp_path, encrypted):
+    old = Cluster(tmp_path / "east", 1, encrypted)
+    (node,) = old.nodes
+    node.environment = environment_of("0.3.0")
+    with old, Standby(tmp_path / "west", with_users(old), extra=encrypted) as standby:
+        lease = follow(standby)
+        assert "pass-to" not in cut_over(standby, "Upgrade all its members to 0.4.0")
+
+        node.stop()
+        node.environment = {}
+        node.start()
+        wait_until(lambda: logs_in(node, "root", PASSWORD), "the source serves again")
+        standby.wait_following()
+        assert "The source is its standby." in take_over(standby, lease)
+
+
+def test_a_zetcd_source_that_is_prepared_to_go_back_is_refused(tmp_path):
+    with Cluster(tmp_path / "east", 1) as east, Standby(tmp_path / "west", Zetcd(east)) as standby:
+        with Client(east.endpoints, timeout=PATIENCE_SECONDS) as client:
+            client.call_any(DowngradeRequest(DowngradeAction.ENABLE, "0.3"))
+        standby.wait_following()
+        cut_over(standby, "Upgrade all its members to 0.4.0")
