@@ -42,7 +42,7 @@ from zetcd.messages.fence import Fence, FenceResponse
 from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.node import ApplyResults, MemberChanged, Origin, ProposalBatch, Requirement
 from zetcd.messages.raft import ConfChange, ConfState, EntryType, LogEntry
-from zetcd.mvcc.backend import Backend, WriteTransaction
+from zetcd.mvcc.backend import Backend, Table, WriteTransaction
 from zetcd.mvcc.compaction import CompactionStep, compact_step, is_compacting
 from zetcd.mvcc.hash import begin_live_hash, end_live_hash, note_compaction
 from zetcd.mvcc.key_count import KeyCounts
@@ -276,6 +276,7 @@ class Applier:
 
     def _save(self, transaction: WriteTransaction, last: LogEntry) -> None:
         """Store how far the transaction has come, and what was kept in memory during it."""
+        self._check_continuity(transaction)
         self.digest.save(transaction)
         if self._limits.usage is not None:
             self._limits.save(WritableAuthTables(transaction))
@@ -285,6 +286,13 @@ class Applier:
         self.state.applied_term = last.term
         save_state(transaction, self.state)
         self.key_counts.save(transaction, self.state)
+
+    def _check_continuity(self, transaction: WriteTransaction) -> None:
+        """Refuse a store that a lost or misplaced page has set back: its tables would agree with each other."""
+        stored, applied = load_state(transaction).consistent_index, self.state.consistent_index
+        if stored != applied:
+            reason = f"the store is at index {stored}, but was at {applied}"
+            raise transaction.table(Table.META).damaged(reason)
 
     def _apply_and_digest(
         self,
@@ -337,6 +345,7 @@ class Applier:
             # Steps under a hold may have kept tombstones of the revision at which they stopped.
             self._removing_revision, self.state.compact_next_sub = revision, 0
         with self._backend.write() as transaction:
+            self._check_continuity(transaction)
             step = compact_step(
                 transaction,
                 self.state,

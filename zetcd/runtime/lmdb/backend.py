@@ -120,6 +120,8 @@ class LmdbBackend:
             self._descriptor = os.open(self._file, os.O_RDONLY | os.O_CLOEXEC)
         except (lmdb.NotFoundError, lmdb.ReadonlyError, FileNotFoundError) as error:
             self._environment.close()
+            if not readonly and isinstance(error, lmdb.NotFoundError):
+                raise damage("a table is missing") from error
             raise NotCapable("the store is not ready yet") from error
         self._page_bytes = self._environment.stat()["psize"]
         self._read_ahead = ReadAhead(self._descriptor)
@@ -256,20 +258,23 @@ class LmdbBackend:
     def _open_tables(self, *, may_be_old: bool) -> tuple[lmdb._Database, ...]:
         """Open or create all tables; a store of version 0.1.0 that nobody writes lacks the last one."""
         *tables, last = Table
-        databases = [self._open_table(table) for table in tables]
+        # Each is created by one transaction. Later, an empty table would hide the loss of one.
+        is_new = self._environment.info()["last_txnid"] < len(Table)
+        databases = [self._open_table(table, may_create=is_new) for table in tables]
         try:
-            databases.append(self._open_table(last))
+            databases.append(self._open_table(last, may_create=True))
         except lmdb.NotFoundError:
             if not may_be_old:
                 raise
         return tuple(databases)
 
-    def _open_table(self, table: Table) -> lmdb._Database:
+    def _open_table(self, table: Table, *, may_create: bool) -> lmdb._Database:
         """Open or create one table."""
         if self._readonly:
             return self._environment.open_db(_TABLE_NAMES[table], create=False)
         return self._environment.open_db(
             _TABLE_NAMES[table],
+            create=may_create,
             dupsort=table in MULTI_VALUE_TABLES,
             dupfixed=table in FIXED_VALUE_TABLES,
         )

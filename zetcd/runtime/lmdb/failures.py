@@ -19,7 +19,8 @@ import lmdb
 from zetcd.errors import DiskFailed
 from zetcd.runtime.files.disk_errors import described
 
-#: LMDB's own errors that say nothing against the file.
+#: LMDB's own errors that say nothing against the file. MDB_BAD_TXN does: it follows a damaged page that LMDB has met
+#: while it opened a cursor.
 _HARMLESS: Final = (
     lmdb.MapFullError,
     lmdb.MapResizedError,
@@ -28,7 +29,6 @@ _HARMLESS: Final = (
     lmdb.DbsFullError,
     lmdb.TxnFullError,
     lmdb.BadRslotError,
-    lmdb.BadTxnError,
     lmdb.PanicError,
 )
 

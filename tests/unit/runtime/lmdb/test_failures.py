@@ -5,16 +5,20 @@ from __future__ import annotations
 import errno
 import os
 import resource
+from contextlib import closing
 from pathlib import Path
 
 import lmdb
 import pytest
 
+from tests.unit.scrub.stores import filled
 from zetcd.errors import DiskFailed
+from zetcd.messages.kv import PutRequest
 from zetcd.mvcc.backend import Table
 from zetcd.runtime.files.disk_errors import described
 from zetcd.runtime.lmdb.backend import LmdbBackend
-from zetcd.runtime.lmdb.failures import disk_failure
+from zetcd.runtime.lmdb.failures import disk_failure, is_damage
+from zetcd.scrub import scrub_whole
 
 
 def test_a_write_that_is_cut_short_names_the_limit_that_it_met(tmp_path: Path) -> None:
@@ -61,3 +65,38 @@ def test_a_full_disk_is_called_full(small_disk: Path) -> None:
     with pytest.raises(DiskFailed, match="No space left on device"), backend.write() as transaction:
         transaction.table(Table.META).put(b"a", bytes(50 << 20))
     backend.close()
+
+
+def test_a_table_that_has_lost_its_name_is_not_created_again(tmp_path: Path) -> None:
+    filled(LmdbBackend(tmp_path, map_bytes=1 << 24)).backend.close()
+    file = tmp_path / "data.mdb"
+    file.write_bytes(file.read_bytes().replace(b"auth", b"auti"))
+    with pytest.raises(lmdb.CorruptedError, match="a table is missing"):
+        LmdbBackend(tmp_path, map_bytes=1 << 24)
+
+
+def test_a_store_that_is_set_back_under_its_writer_is_damaged(tmp_path: Path) -> None:
+    file = tmp_path / "data.mdb"
+    with closing(LmdbBackend(tmp_path, map_bytes=1 << 24)) as backend:
+        machine = filled(backend)
+        before = file.read_bytes()
+        for _ in range(2):
+            machine.ask(PutRequest(b"lost", b""))
+        with file.open("r+b") as stored:
+            stored.write(before)
+        with pytest.raises(lmdb.CorruptedError, match="but was at"):
+            machine.ask(PutRequest(b"next", b""))
+
+
+def test_a_page_that_fails_while_a_cursor_is_opened_is_damage(tmp_path: Path) -> None:
+    with closing(LmdbBackend(tmp_path, map_bytes=1 << 24)) as backend:
+        filled(backend)
+        with (tmp_path / "data.mdb").open("r+b") as stored:
+            content = stored.read()
+            for start in range(0, len(content), 4096):
+                if b"k/0003\xff\xff" in content[start : start + 4096]:
+                    # Where the free space of the index's only page begins.
+                    os.pwrite(stored.fileno(), b"\xff\xff", start + 12)
+        with pytest.raises(lmdb.Error) as raised, backend.read() as transaction:
+            scrub_whole(transaction)
+    assert is_damage(raised.value)
