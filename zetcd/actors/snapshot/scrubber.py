@@ -1,4 +1,4 @@
-"""Reads the store, the checkpoints and the log again and again, so that damage is found before somebody needs the data.
+"""Reads the store, the checkpoints and the log again and again, so that damage is found before the data is needed.
 
 Each of the three has rounds of its own, so that a long log does not delay a small store. They take turns, and
 together use a twentieth of a core at most. A round that is cheap begins every ``corrupt-check-time``. A dearer one
