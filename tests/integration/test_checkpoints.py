@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -59,13 +58,16 @@ def test_a_member_catches_up_although_the_checkpoints_of_the_others_are_damaged(
     assert events(behind, "fetching a snapshot")
 
 
-def test_a_removed_directory_of_checkpoints_gets_a_new_one(cluster: Cluster) -> None:
+def test_a_removed_directory_of_checkpoints_gets_a_new_one(
+    cluster: Cluster, tmp_path: Path
+) -> None:
     node = cluster.leader()
     grow_until_released(node)
-    shutil.rmtree(node.config.snapshot_dir())
+    marked_index = fact(node, "wal-0", "marked_index")
+    Path(node.config.snapshot_dir()).rename(tmp_path / "removed")
     wait_until(lambda: bool(checkpoints(node)), "there is a checkpoint again")
     wait_checkpoints(node)
-    assert node.actor("snapshot-0").facts["checkpoints_failed"] == "0"
+    assert checkpoints(node)[-1].index >= marked_index
 
 
 def test_log_and_checkpoints_keep_to_the_sizing_rule(cluster: Cluster) -> None:

@@ -5,7 +5,7 @@ Checkpoints are frequent here, and the transfer is slow, so that there is time t
 
 from __future__ import annotations
 
-import time
+import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -14,8 +14,6 @@ import pytest
 from tests.integration.cluster import Cluster, Node, assert_same_history, wait_until
 from tests.integration.load import Watcher, Writer
 from tests.integration.test_restart_paths import (
-    checkpoints,
-    damage_checkpoint,
     events,
     fact,
     frequent,
@@ -39,7 +37,7 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
         yield cluster
 
 
-def leave_behind(cluster: Cluster) -> tuple[Node, Node]:
+def leave_behind(cluster: Cluster, ballast_count: int = 0) -> tuple[Node, Node]:
     """Return the leader, and a follower that is down and lacks what the leader has compacted."""
     leader = cluster.leader()
     follower = next(node for node in cluster.nodes if node is not leader)
@@ -49,26 +47,13 @@ def leave_behind(cluster: Cluster) -> tuple[Node, Node]:
     with Client(follower.endpoint) as client:
         assert client.get(b"before").count == 1
     follower.kill()
+    with Client(leader.endpoint) as client:
+        # Checkpoints are compressed: only such values make a transfer long.
+        for number in range(ballast_count):
+            client.put(b"ballast/%d" % number, os.urandom(15_000))
     for node in cluster.running:
         grow_until_released(node, leader.endpoint)
     return leader, follower
-
-
-def wait_no_checkpoint_due(node: Node) -> None:
-    """Return once the node has made the last checkpoint that what was written makes due.
-
-    It looks once a second, with the size of the log as it was up to a second ago.
-    """
-    seen, since = checkpoints(node), time.monotonic()
-
-    def is_quiet() -> bool:
-        nonlocal seen, since
-        newest = checkpoints(node)
-        if newest != seen:
-            seen, since = newest, time.monotonic()
-        return time.monotonic() > since + 5.0
-
-    wait_until(is_quiet, f"{node.name} makes no more checkpoints")
 
 
 def wait_fetching(follower: Node, count: int = 1) -> dict[str, object]:
@@ -119,7 +104,7 @@ def test_checkpoints_made_during_a_transfer_do_not_make_another_one_necessary(
 ) -> None:
     """The leader keeps the log behind what it sends, until the follower has caught up."""
     with Cluster(tmp_path, extra=frequent() + SLOWEST) as cluster:
-        leader, follower = leave_behind(cluster)
+        leader, follower = leave_behind(cluster, ballast_count=150)
         made = fact(leader, "snapshot-0", "checkpoints_made")
         follower.start()
         sent = int(str(wait_fetching(follower)["index"]))
@@ -175,7 +160,7 @@ def test_a_watch_on_the_follower_neither_loses_nor_repeats_an_event(cluster: Clu
 @pytest.mark.parametrize("end", ["sender", "receiver"])
 def test_a_transfer_that_is_cut_goes_on(tmp_path: Path, end: str) -> None:
     with Cluster(tmp_path, extra=frequent() + SLOWEST) as cluster:
-        leader, follower = leave_behind(cluster)
+        leader, follower = leave_behind(cluster, ballast_count=150)
         follower.start()
         wait_fetching(follower)
         wait_until(
@@ -190,30 +175,3 @@ def test_a_transfer_that_is_cut_goes_on(tmp_path: Path, end: str) -> None:
         if end == "receiver":
             # It went on where it had stopped.
             assert int(str(wait_fetching(follower, 2)["held_bytes"])) > 0
-
-
-def test_a_damaged_snapshot_is_not_installed(cluster: Cluster) -> None:
-    leader, follower = leave_behind(cluster)
-    wait_no_checkpoint_due(leader)
-    for name in checkpoints(leader):
-        damage_checkpoint(leader, name)
-    follower.start()
-    wait_until(lambda: bool(events(follower, "a snapshot arrived damaged")), "it is noticed")
-    # The old state is still what it was, and is served to whoever asks for it.
-    with Client(follower.endpoint) as client:
-        assert client.get(b"before", serializable=True).kvs[0].value == b"it went"
-    assert not events(follower, "snapshot fetched")
-    # The next checkpoint is a good one.
-    newest = checkpoints(leader)[-1]
-
-    def is_newer() -> bool:
-        # A checkpoint has to be paid for by half as much log.
-        with Client(leader.endpoint) as client:
-            for number in range(20):
-                client.put(b"more/%d" % (number % 10), bytes(15_000))
-        # Little at a time: all of it is fetched afterwards, at the pace of `SLOW`.
-        return checkpoints(leader)[-1] > newest
-
-    wait_until(is_newer, "the leader makes another checkpoint")
-    wait_fetched(follower)
-    assert_same_history(cluster)

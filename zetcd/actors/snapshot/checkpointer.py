@@ -312,7 +312,9 @@ class Checkpointer:
         """Do without this checkpoint: the disk may be full. The log still has everything."""
         self._drop_draft()
         self.failed_count += 1
-        self._next_poll = now + self._pauses.after_failure
+        # If somebody has removed the directory, the member has no checkpoint at all.
+        is_removed = isinstance(error, FileNotFoundError)
+        self._next_poll = now + (self._pauses.poll if is_removed else self._pauses.after_failure)
         self._log.error("no checkpoint could be made", error=str(error), errno=error.errno)
 
     def _step_verification(self, verification: Verification, now: float) -> None:
