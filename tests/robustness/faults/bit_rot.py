@@ -15,7 +15,6 @@ from pathlib import Path
 from typing import Final
 
 from tests.integration.cluster import PATIENCE_SECONDS, wait_until
-from tests.logs import json_lines
 from tests.robustness.arena import Arena, ArenaNode, ArenaSetting
 from tests.robustness.checkers.hygiene import SECRET
 from tests.robustness.faults.fault import Fault, Stage
@@ -193,7 +192,7 @@ class BitRot(Fault):
 
     def _round(self, stage: Stage, node: ArenaNode, state: str, harm: Harm, seed: int) -> list[str]:
         """Return the parts that the member has found damaged."""
-        began, lines = time.monotonic(), len(json_lines(node.log_path))
+        began, logged = time.monotonic(), len(node.log())
         stage.forgetful.add(node.name)
         if state == "stopped":
             assert node.stop() == 0, f"{node.name} did not stop cleanly before seed {seed}"
@@ -218,8 +217,8 @@ class BitRot(Fault):
             stage.damaged_stores.append((node.name, began, time.monotonic()))
         self._check_cold_keys(node, seed)
         stage.load.compact()
-        said = json_lines(node.log_path)[lines:]
-        found = [each["part"] for each in said if each["event"] == "damage found"]
+        # Not all lines are JSON: LMDB prints its failed assertions.
+        found = re.findall(r'"event": "damage found".*?"part": "(\w+)"', node.log()[logged:])
         self._say(f"    found: {', '.join(found) or 'nothing'}; {time.monotonic() - began:.0f} s")
         return found
 
