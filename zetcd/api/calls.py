@@ -183,7 +183,7 @@ _ROWS: Final = (
     _key_write(kv.TxnRequest, kv.TxnResponse, "/etcdserverpb.KV/Txn", ("/v3/kv/txn",)),
     Row(kv.CompactionRequest, kv.CompactionResponse, "/etcdserverpb.KV/Compact", ("/v3/kv/compaction",),
         audited=Audited.ALWAYS, shown=("revision:compact_revision",), forbidden=Forbidden.IF_CORRUPT),
-    _read(fence.FenceRequest, fence.FenceResponse,
+    _read(fence.FenceRequest, fence.FenceResponse, is_for_standbys=False,
         route=Route.FENCE, authorized=Authorized.FIRST, counted=Counted.RENEWAL, waits_for_fence=False),
 
     # Leases.

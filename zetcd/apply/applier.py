@@ -518,7 +518,9 @@ class Applier:
         for fence in fences:
             self.fences.add(self.transaction, fence, entry.index)
             if wants_responses:
-                executed = self._recent.executed(fence)
+                # Replays have no write ids.
+                is_own = self.role.was_primary_since(fence.revision)
+                executed = self._recent.executed(fence) if is_own else None
                 bodies.append(encode(FenceResponse(header, executed is not None, executed or ())))
         return bodies
 

@@ -516,7 +516,9 @@ class BatchExecution:
             return encode(
                 ReplayResponse(Outcome.REFUSED, refusal or "the standby has the alarm CORRUPT")
             )
-        standby.replay_leases(self._transaction, self._lessor, request.leases, self.now)
+        has_current_list = record.phase is not Phase.HELD or request.attempt == record.attempt
+        if has_current_list or request.revisions:
+            standby.replay_leases(self._transaction, self._lessor, request.leases, self.now)
         for events in request.revisions:
             problem = standby.replay_revision(self._writer, self._lessor, events)
             if problem:
@@ -524,7 +526,7 @@ class BatchExecution:
             # Only the source revokes a lease.
             self._writer.detached.clear()
             self._end()
-        if record.phase is not Phase.HELD or request.attempt == record.attempt:
+        if has_current_list:
             for lease_id in request.dropped:
                 if lease_id in self._lessor.leases and not self._writer.has_keys(lease_id):
                     self._forget(lease_id)

@@ -14,6 +14,7 @@ from zetcd.apply.standby_record import load_record, save_record
 from zetcd.errors import HeldForCutover, IsStandby, ZetcdError
 from zetcd.lease import Lessor
 from zetcd.lease.lessor import TTL_SECONDS_MAX
+from zetcd.membership.cutover import FORCED_REVISIONS
 from zetcd.messages.auth import AuthEnableRequest, AuthState
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import ClusterVersionRequest
@@ -34,8 +35,7 @@ from zetcd.scalars import Revision
 
 #: What only a primary that is not held executes.
 _OF_PRIMARY: Final = frozenset(
-    [kind for kind, row in CALLS.items() if not row.is_for_standbys]
-    + [LeaseExpireRequest, RevisionBumpRequest]
+    [kind for kind, row in CALLS.items() if not row.is_for_standbys] + [LeaseExpireRequest]
 )
 #: Bytes of a key that a message shows.
 _SHOWN_BYTES: Final = 80
@@ -59,6 +59,12 @@ class StoredRole:
         """Return the error for what a restricted cluster does not do."""
         return IsStandby() if self.record.is_standby else HeldForCutover()
 
+    def was_primary_since(self, revision: Revision) -> bool:
+        """Return whether no other cluster can have executed a write that was sent after ``revision``."""
+        record = self.record
+        last = record.revision + (FORCED_REVISIONS if record.is_forced else 0)
+        return not self.is_restricted and (not last or revision > last)
+
     def check(self, request: Message, *, may_set_token_key: bool) -> None:
         """Raise `refusal` unless a restricted cluster executes a request."""
         if isinstance(request, ClusterVersionRequest):
@@ -66,6 +72,9 @@ class StoredRole:
             is_allowed = not request.is_downgrade
         elif isinstance(request, AuthEnableRequest):
             is_allowed = may_set_token_key
+        elif isinstance(request, RevisionBumpRequest):
+            # A survivor may lack the end of the hold, and the writes after it. A standby gets them again.
+            is_allowed = not self.record.is_standby
         else:
             is_allowed = type(request) not in _OF_PRIMARY
         if not is_allowed:

@@ -126,7 +126,8 @@ class ReplayRequest(Message, frozen=True, tag=302):
     #: Taken after the events, unless the store has not reached it.
     compact_revision: Revision = 0
     users: ReplayedUsers | None = None
-    #: During a hold, ``dropped`` counts only if this is its attempt: a replicator's list may be old.
+    #: During a hold, ``dropped``, and ``leases`` without revisions, count only if this is its attempt: a
+    #: replicator's list may be old.
     attempt: int = 0
 
 

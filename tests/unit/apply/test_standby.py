@@ -13,6 +13,7 @@ from zetcd.errors import HeldForCutover, IsStandby
 from zetcd.membership.cutover import FORCED_REVISIONS
 from zetcd.messages.auth import AuthEnableRequest, Role, User
 from zetcd.messages.cluster import ClusterVersionRequest
+from zetcd.messages.fence import WRITE_ID, Fence
 from zetcd.messages.kv import (
     CompactionRequest,
     DeleteRangeRequest,
@@ -20,6 +21,7 @@ from zetcd.messages.kv import (
     EventType,
     KeyValue,
     PutRequest,
+    RevisionBumpRequest,
     TxnRequest,
 )
 from zetcd.messages.lease import (
@@ -182,3 +184,43 @@ def test_a_promotion_gives_leases_their_ttl_and_a_forced_one_no_renewal(action):
     assert standby.lessor.time_to_live(1, 0.0).ttl == 30
     assert standby.lessor.renew(1, 1.0).ttl == (0 if is_forced else 30)
     assert standby.applier.state.current_revision == 1 + is_forced * FORCED_REVISIONS
+
+
+@pytest.mark.parametrize("action", [SwitchAction.PROMOTE, SwitchAction.FORCE])
+def test_a_fence_does_not_know_the_writes_that_the_other_cluster_may_have_executed(action):
+    machine = cluster()
+
+    def answer(revision):
+        [response] = machine.ask(fences=(Fence(7, 5, 5, revision),))
+        return response.is_known, response.executed
+
+    do(machine, ReplayRequest(SOURCE, 1, ((put(b"a", 2),), (put(b"b", 3),))))
+    assert answer(2) == answer(4) == (False, ())
+    do(machine, SwitchRequest(SwitchAction.HOLD, 1, SOURCE))
+    for member in MEMBERS:
+        do(machine, SwitchRequest(SwitchAction.CONFIRM, 1, SOURCE, member_id=member.id))
+    assert not do(machine, SwitchRequest(action, 1, SOURCE, 3)).is_standby
+    last = machine.applier.state.current_revision
+    assert answer(2) == answer(last) == (False, ())
+    machine.ask(PutRequest(b"c"))
+    machine.ask(PutRequest(b"d"), write_ids=WRITE_ID.pack(9, 0, 1))
+    assert answer(last + 1) == (True, ())
+    assert machine.ask(fences=(Fence(9, 1, 1, last + 1),))[0].executed == (1,)
+
+
+def test_during_a_hold_an_old_list_of_leases_brings_back_no_revoked_one():
+    standby = cluster()
+    do(standby, ReplayRequest(SOURCE, 1, leases=(ReplayedLease(1, 30),)))
+    do(standby, SwitchRequest(SwitchAction.HOLD, 1, SOURCE))
+    do(standby, ReplayRequest(SOURCE, 1, ((put(b"a", 2, lease=2),),), (ReplayedLease(2, 30),)))
+    do(standby, ReplayRequest(SOURCE, 2, leases=(ReplayedLease(3, 30),), dropped=(1,), attempt=1))
+    do(standby, ReplayRequest(SOURCE, 1, leases=(ReplayedLease(1, 30),)))
+    assert sorted(standby.lessor.leases) == [2, 3]
+
+
+@pytest.mark.parametrize("is_standby", [True, False])
+def test_a_forced_new_cluster_raises_the_revision_of_a_held_primary_only(is_standby):
+    machine = cluster(is_standby=is_standby)
+    do(machine, SwitchRequest(SwitchAction.HOLD, 1, 0 if is_standby else SOURCE))
+    machine.apply(machine.entry(RevisionBumpRequest(100)))
+    assert machine.applier.state.current_revision == (1 if is_standby else 101)

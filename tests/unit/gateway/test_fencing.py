@@ -7,13 +7,22 @@ import pytest
 from tests.unit.gateway.auth.test_guard import ENABLE, SCENE, GuardedStage
 from tests.unit.gateway.stage import ALICE, BOB, MEMBERS, NODE, Stage
 from zetcd.apply import Applier, ApplierOptions
-from zetcd.errors import Fenced, InvalidArgument, NotCapable, RateLimited, RetryClass, UserEmpty
+from zetcd.errors import (
+    Fenced,
+    InvalidArgument,
+    IsStandby,
+    NotCapable,
+    RateLimited,
+    RetryClass,
+    UserEmpty,
+)
 from zetcd.lease import Lessor
 from zetcd.messages.client import FENCE, ClientHello, FrameType, pack_frame
 from zetcd.messages.fence import FenceRequest, FenceResponse
 from zetcd.messages.kv import PutRequest, PutResponse, RangeRequest
 from zetcd.messages.limits import Limit, LimitSetRequest
 from zetcd.messages.node import MemberTable, MemberVersion
+from zetcd.messages.standby import RoleChanged, StandbyRecord
 
 ASKING = ClientHello(features=(FENCE,))
 PUT = PutRequest(b"a", b"old")
@@ -60,6 +69,12 @@ def test_fences_and_writes_of_one_batch_get_their_own_answers(stage):
 def test_a_client_that_does_not_ask_has_no_secret_and_sessions_share_none(stage):
     assert stage.hello().fence_secret == b""
     assert len({stage.hello(ALICE, ASKING).fence_secret for _ in range(3)}) == 3
+
+
+def test_a_standby_does_not_claim_to_fence_the_writes_of_its_primary(stage):
+    secret = stage.hello(ALICE, ASKING).fence_secret
+    stage.step_node(RoleChanged(StandbyRecord(is_standby=True), 1000))
+    assert stage.do(FenceRequest(secret, 1)).number == IsStandby.number
 
 
 def test_a_guessed_secret_fences_nobody(stage):
