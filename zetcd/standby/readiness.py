@@ -22,6 +22,7 @@ from zetcd.health.verdict import MemberState, Severity
 from zetcd.membership.cutover import passes_through
 from zetcd.messages.standby import StandbyQuery, StandbyStatus
 from zetcd.runtime.standby_socket import MemberSocket
+from zetcd.runtime.tls.contexts import server_side
 from zetcd.standby.bypass import bypasses
 from zetcd.standby.fence import Fence
 from zetcd.standby.source import CALL_SECONDS, Source, SourceError, SourceOptions, Stream
@@ -145,7 +146,7 @@ class Entrances:
                     continue
                 yield from self._check_url(address, fence)
                 if ours[address] == status.member_id and address.scheme == "https":
-                    yield from self._check_certificate(address)
+                    yield from self.check_certificates(address)
 
     def _check_url(self, address: WebAddress, fence: Fence) -> Iterator[str]:
         source = Source(replace(self._options, endpoints=(str(address),)))
@@ -183,15 +184,14 @@ class Entrances:
                 return int(float(found[1]))
         return _ETCD_DEFAULT_QUOTA
 
-    def _check_certificate(self, address: WebAddress) -> Iterator[str]:
-        """Shake hands in memory with this member's certificate, which no client has seen yet."""
-        files = self._config.client_transport_security
-        server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    def check_certificates(self, address: WebAddress) -> Iterator[str]:
+        """Shake hands in memory with this member's certificate, which no client has seen yet, and its rules."""
         up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
         client = tls_context(self._options.tls).wrap_bio(down, up, server_hostname=address.host)
         try:
-            server.load_cert_chain(files.cert_file, files.key_file)
-            for side in [client, server.wrap_bio(up, down, server_side=True)] * 3:
+            listener = server_side(self._config, self._config.client_transport_security)
+            server = listener.context.wrap_bio(up, down, server_side=True)
+            for side in [client, server] * 3:
                 with suppress(ssl.SSLWantReadError):
                     side.do_handshake()
         except OSError as error:
@@ -199,6 +199,12 @@ class Entrances:
                 f"Clients of {address} would refuse this member's certificate: "
                 f"{getattr(error, 'verify_message', error)} "
                 "Put etcd's certificate and key into [client-transport-security]."
+            )
+            return
+        if refusal := listener.admission.refusal_of(server):
+            yield (
+                f"This member would refuse the clients of {address}, as it refuses this command: {refusal}. "
+                "Give [client-transport-security] etcd's trusted-ca-file and client-cert-auth."
             )
 
     def open_streams(self) -> None:

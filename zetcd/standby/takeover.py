@@ -321,6 +321,7 @@ class Cutover:
                 rest = "Now stop etcd on every machine, for good."
             elif not (unsettled := self._settle(0)):
                 rest = "The source is its standby."
+            self._refuse_two_primaries()
             self._prove_again(revision)
         except _FAILURES as error:
             self._step(7, "Prove", f"not possible any more: {_text(error)}")
@@ -329,6 +330,19 @@ class Cutover:
                 f"This cluster serves, but the source is no standby yet: {unsettled}. {_AGAIN}"
             )
         self._say(f"Done. This cluster is the primary. {rest}")
+
+    def _refuse_two_primaries(self) -> None:
+        """The stores stay equal at the revision of the decision, whatever the source has done since."""
+        try:
+            state = self._fence.state()
+        except SourceError:
+            return
+        if not state.fences and not state.obstacles:
+            raise NotDone(
+                "This cluster serves, but so may its source: its fence was lifted after revision "
+                f"{self._status.record.revision}, and it is at revision {state.revision}. "
+                "Stop the source now, and keep its data: this cluster lacks its later writes."
+            )
 
     def _prove_again(self, revision: int) -> None:
         found = proof.compare(self._source, self._fence, self._member, revision)

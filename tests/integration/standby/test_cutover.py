@@ -103,6 +103,12 @@ def test_what_is_in_the_way_of_a_cutover_from_etcd(tmp_path, monkeypatch):
         expect("Ready for a cutover", node.config, etcd.options, check=True)
         said = expect("Now stop etcd", node.config, etcd.options)
         assert f"7/7 Prove   2 keys are equal at revision {revision}" in said
+        with direct:
+            for attempt in fence.state(PATIENCE_SECONDS).fences:
+                fence.send(Lift(attempt), PATIENCE_SECONDS)
+        assert "Error: This cluster serves, but so may its source" in cut_over(
+            node.config, etcd.options
+        )
         etcd.kill()
         code, said = typed(*standby.command("cutover"))
         assert (code, "Done. This cluster is the primary." in said) == (0, True), said
