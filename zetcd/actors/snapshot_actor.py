@@ -154,19 +154,7 @@ class SnapshotActor(Actor):
         self._held_revision: Revision | None = None
         config, clock, incarnation = setting.config, setting.clock, setting.mailbox.incarnation
         to_raft = partial(self.mailbox.send, RAFT)
-        self._check = DivergenceCheck(
-            config,
-            incarnation,
-            clock=clock,
-            rng=rng,
-            send_to_raft=to_raft,
-            send_to_apply=partial(self.mailbox.send, APPLY),
-            report_damage=self.report_damage,
-        )
-        self._compaction = AutoCompaction(
-            config, incarnation, now=clock.now(), send_to_raft=to_raft
-        )
-        self._space = SpaceWatch(config, incarnation, clock=clock, send_to_raft=to_raft)
+        self._add_proposers(setting, rng)
         self._checkpointer = Checkpointer(
             config,
             files,
@@ -197,6 +185,24 @@ class SnapshotActor(Actor):
             config, files, clock=clock, report=self.report_damage, is_on=is_scrubbing
         )
         self.is_ready = True
+
+    def _add_proposers(self, setting: ActorSetting, rng: Random) -> None:
+        """Make the parts that propose entries: comparison, compaction, and the watch over the quota."""
+        config, clock, incarnation = setting.config, setting.clock, setting.mailbox.incarnation
+        to_raft = partial(self.mailbox.send, RAFT)
+        self._check = DivergenceCheck(
+            config,
+            incarnation,
+            clock=clock,
+            rng=rng,
+            send_to_raft=to_raft,
+            send_to_apply=partial(self.mailbox.send, APPLY),
+            report_damage=self.report_damage,
+        )
+        self._compaction = AutoCompaction(
+            config, incarnation, now=clock.now(), send_to_raft=to_raft
+        )
+        self._space = SpaceWatch(config, incarnation, clock=clock, send_to_raft=to_raft)
 
     def neighbour_started(self, neighbour: Address) -> None:
         """Let go of a store that a new apply may replace."""

@@ -125,12 +125,16 @@ class LmdbBackend:
             raise NotCapable("the store is not ready yet") from error
         self._page_bytes = self._environment.stat()["psize"]
         self._read_ahead = ReadAhead(self._descriptor)
-        if readonly and inode_of(directory) != inode:
+        if readonly:
+            self._refuse_replaced(directory, inode)
+        if has_values:
+            self._check_keys()
+
+    def _refuse_replaced(self, directory: Path, inode: int) -> None:
+        if inode_of(directory) != inode:
             # The file, its lock file and the descriptor may be those of two different stores.
             self.close()
             raise NotCapable("the store has just been replaced")
-        if has_values:
-            self._check_keys()
 
     def _not_opened(self, error: lmdb.Error, *, has_writer: bool) -> Exception:
         """Return what an error means that LMDB had when it opened the file."""
