@@ -142,7 +142,7 @@ def test_no_cluster_is_founded_beside_an_archive_unless_the_spec_names_its_clust
     assert f"cluster: {run.model.name_in_archive(run.model.served)} until" in held(run)
 
 
-@pytest.mark.parametrize("order", [Restore("disaster"), MARK])
+@pytest.mark.parametrize("order", [Restore("disaster"), Restore("oops", at=Point(revision=2))])
 def test_an_order_for_the_only_cluster_of_the_archive_runs_but_not_again_after_the_next_disaster(
     run, order
 ):
@@ -152,6 +152,37 @@ def test_an_order_for_the_only_cluster_of_the_archive_runs_but_not_again_after_t
     assert held(run).startswith(f"restore {order.id} may be an old order")
     take(run, "restore the newest")
     assert run.model.spec.restore.source.cluster == run.model.name_in_archive(newest)
+
+
+def test_an_order_for_a_mark_does_not_run_again_on_its_own_result(run):
+    former = run.model.served
+    restored(run, MARK)
+    del run.model.archived[former]
+    gitops.lose_namespace(run)
+    assert held(run).startswith("restore oops may be an old order")
+    name = run.model.name_in_archive(run.model.served)
+    restored(run, Restore("again", Source(cluster=name), MARK.at))
+
+
+def test_no_empty_cluster_takes_the_place_of_an_order_that_a_tool_has_put_back():
+    run = Run(replace(SPEC, replicas=1))
+    for order in (IMPORT, replace(IMPORT, id="by-hand"), IMPORT):
+        run.edit(restore=order)
+        run.one_pass()
+    assert held(run).startswith("restore import is skipped")
+    assert restored(run, replace(IMPORT, id="again")).order == "again"
+
+
+def test_no_empty_cluster_takes_the_place_of_an_order_whose_volumes_are_being_deleted():
+    storage = replace(SPEC.storage, when_deleted="Delete")
+    run = Run(replace(SPEC, replicas=1, storage=storage, backup=None, restore=IMPORT))
+    run.settle()
+    gitops.create_again(run, cascade="background")
+    run.one_pass()
+    assert held(run).startswith("restore import is skipped")
+    run.edit(restore=None)
+    run.settle()
+    check_reached(run)
 
 
 def test_an_import_does_not_run_again_beside_the_archive_of_its_result():

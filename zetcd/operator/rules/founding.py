@@ -104,7 +104,8 @@ def _changed_last(found: dict[str, str]) -> str:
 def _is_newest(order: Restore | None, backup: Backup, found: dict[str, str]) -> bool:
     """Return whether an order cannot be an old one that would go back behind the archive's newest data.
 
-    Each restore adds a cluster to the archive. So if there is only one, it is not the result of this order.
+    The only cluster of an archive may be the result of this order, if the former one was removed. It then has no time
+    or revision from before that restore, but it may have a mark of the same name.
     """
     if order is None or order.source.snapshot:
         return False
@@ -112,7 +113,8 @@ def _is_newest(order: Restore | None, backup: Backup, found: dict[str, str]) -> 
     if source.archive and (source.archive, source.claim) != (backup.to, backup.claim):
         return False
     is_last = bool(source.cluster) and source.cluster == _changed_last(found)
-    return len(found) == 1 or (is_last and order.at == Point())
+    is_only = len(found) == 1 and bool(source.cluster or not order.at.mark)
+    return is_only or (is_last and order.at == Point())
 
 
 def _choices(cluster: Cluster, backup: Backup, found: dict[str, str]) -> str:

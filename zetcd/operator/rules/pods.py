@@ -75,6 +75,9 @@ def seed(cluster: Cluster) -> Step | None:
         return None
     if cluster.restore is not None:
         return step(State.RESTORING, "wait for the restore")
+    if (order := cluster.spec.restore) is not None:
+        text = f"restore {order.id} is skipped: it may be an old order"
+        return step(State.STUCK, f"{text}. Write it with a new id, or remove it to start empty")
     if not cluster.replicas:
         return _seed_volume(cluster)
     first = cluster.replicas[0]
