@@ -312,7 +312,7 @@ class Checkpointer:
         """Do without this checkpoint: the disk may be full. The log still has everything."""
         self._drop_draft()
         self.failed_count += 1
-        # If somebody has removed the directory, the member has no checkpoint at all.
+        # If the directory was removed, the member has no checkpoint at all.
         is_removed = isinstance(error, FileNotFoundError)
         self._next_poll = now + (self._pauses.poll if is_removed else self._pauses.after_failure)
         self._log.error("no checkpoint could be made", error=str(error), errno=error.errno)

@@ -328,7 +328,7 @@ class CheckpointFiles:
         return info
 
     def discard_draft(self) -> None:
-        """Remove what a draft that was given up has left; make the directory if somebody has removed it."""
+        """Remove what a draft that was given up has left; make the directory if it was removed."""
         self.filesystem.make_directory(self.directory)
         if _DRAFT_NAME in self.filesystem.list_names(self.directory):
             self.filesystem.unlink(self.path(_DRAFT_NAME))
