@@ -89,7 +89,10 @@ def change_digest(node: Node, number: int) -> None:
 
 
 def start_with_other_digests(nodes: list[Node]) -> None:
-    """Restart members as if each had executed the log in another way."""
+    """Restart members as if each had executed the log in another way.
+
+    All stop first: a round that is under way would count the answer that a member gave before.
+    """
     for node in nodes:
         assert node.stop() == 0
     for number, node in enumerate(nodes, start=1):
@@ -100,7 +103,7 @@ def start_with_other_digests(nodes: list[Node]) -> None:
 
 def test_without_a_majority_the_alarm_stops_writes(cluster: Cluster) -> None:
     wait_passed(cluster)
-    start_with_other_digests(cluster.followers())
+    start_with_other_digests(cluster.nodes)
     alarm = AlarmMember(0, AlarmType.CORRUPT)
     text = "alarm:CORRUPT "
     wait_until(lambda: alarm in alarms(cluster.leader()), "the alarm is on")
