@@ -240,8 +240,7 @@ class SnapshotActor(Actor):
         elif isinstance(message, CheckpointMarked):
             self._checkpointer.marked(message)
         elif isinstance(message, SnapshotRead):
-            source = None if self._store is None else self._store.source
-            self._backups.read(sender, message, source, now)
+            self._backups.read(sender, message, now)
         elif isinstance(message, StoreReplaced):
             self._close_store()
             self._store = self._open_store()
@@ -264,7 +263,7 @@ class SnapshotActor(Actor):
         self._compaction.advance(backend, now)
         self._space.advance(backend, now)
         self._checkpointer.advance(source, now)
-        self._backups.advance(now)
+        self._backups.advance(source, now)
         self._hold_history()
         self._transfer.advance(now)
         self._replaced.advance(now)
@@ -298,7 +297,7 @@ class SnapshotActor(Actor):
 
     def _close_store(self) -> None:
         if self._store is not None:
-            self._backups.store_closed("the store is in another file now; try again")
+            self._backups.store_closed(self.clock.now())
             self._checkpointer.store_closes()
             self._store.close()
             self._store = None

@@ -40,6 +40,8 @@ PART_BYTES: Final = 256 * 1024
 BACKUPS_MAX: Final = 4
 #: A file that nobody reads on is removed.
 IDLE_SECONDS_MAX: Final = 60.0
+#: A request waits this long for the store: apply replaces its file at a start, a conversion and a defragmentation.
+STORE_SECONDS_MAX: Final = 5.0
 #: Bytes of records in one step: about half a millisecond.
 _STEP_BYTES: Final = 64 * 1024
 #: An actor sleeps whole milliseconds. What it sleeps too long counts for the next rest.
@@ -52,11 +54,13 @@ class _Backup:
 
     id: int
     reader: Address
-    #: Does the work until the file is whole.
-    steps: Iterator[None]
+    #: The store must have this entry.
+    needed_index: Index
     used_at: float
     #: From then on no file rests until this one is whole.
     rest_until: float
+    #: Does the work until the file is whole; None = it waits for the store, since ``used_at``.
+    steps: Generator[None, None, None] | None = None
     file: File | SecretFile | None = None
     #: Bytes with the digest; 0 = not whole yet.
     total_bytes: int = 0
@@ -124,12 +128,10 @@ class Backups:
 
     # --- requests -----------------------------------------------------------------------------------
 
-    def read(
-        self, sender: Address, request: SnapshotRead, source: CheckpointSource | None, now: float
-    ) -> None:
+    def read(self, sender: Address, request: SnapshotRead, now: float) -> None:
         """Answer with a part; the one that a client begins with takes as long as the file does."""
         if not request.snapshot_id:
-            self._begin(sender, request, source, now)
+            self._begin(sender, request, now)
             return
         backup = self._backups.get(request.snapshot_id)
         if backup is None or backup.reader != sender:
@@ -141,36 +143,31 @@ class Backups:
         else:
             backup.waiting.append(request)
 
-    def _begin(
-        self, sender: Address, request: SnapshotRead, source: CheckpointSource | None, now: float
-    ) -> None:
-        # The store may have been replaced since the gateway asked the rule.
-        if source is None or _index_of(source) < request.needed_index:
-            self._refuse(sender, request, "the store is not ready yet")
-            return
+    def _begin(self, sender: Address, request: SnapshotRead, now: float) -> None:
         if len(self._backups) >= BACKUPS_MAX:
             self._refuse(sender, request, f"{BACKUPS_MAX} snapshots are being saved")
             return
         self._last_id += 1
-        backup = _Backup(
-            self._last_id, sender, iter(()), now, now + request.rest_seconds, waiting=[request]
+        rest_until = now + request.rest_seconds
+        self._backups[self._last_id] = _Backup(
+            self._last_id, sender, request.needed_index, now, rest_until, waiting=[request]
         )
-        backup.steps = self._make(backup, source)
-        self._backups[backup.id] = backup
 
     def forget(self, reader: Address) -> None:
         """Remove what a gateway that is gone was reading."""
         for backup in [each for each in self._backups.values() if each.reader == reader]:
             self._remove(backup)
 
-    def store_closed(self, reason: str) -> None:
-        """Give up what is still being made: its source is closed."""
-        for backup in [each for each in self._backups.values() if not each.total_bytes]:
-            self._give_up(backup, reason)
+    def store_closed(self, now: float) -> None:
+        """Let what is still being made begin again with the next store."""
+        for backup in self._backups.values():
+            if not backup.total_bytes and backup.steps is not None:
+                self._reset(backup)
+                backup.used_at = now
 
     # --- turns --------------------------------------------------------------------------------------
 
-    def advance(self, now: float) -> None:
+    def advance(self, source: CheckpointSource | None, now: float) -> None:
         """Do a slice of the oldest file that is not whole."""
         for backup in [each for each in self._backups.values() if each.total_bytes]:
             if now >= backup.used_at + IDLE_SECONDS_MAX:
@@ -178,9 +175,20 @@ class Backups:
         making = next((each for each in self._backups.values() if not each.total_bytes), None)
         if making is None or now < self._next_slice:
             return
+        # The store may have been replaced since the gateway asked the rule.
+        if making.steps is None and source is not None and _index_of(source) >= making.needed_index:
+            making.steps = self._make(making, source)
+        if making.steps is not None:
+            self._step(making, making.steps, now)
+        elif now >= making.used_at + STORE_SECONDS_MAX:
+            self._give_up(making, "the store is not ready yet")
+        else:
+            self._next_slice = now + WAITING_SECONDS
+
+    def _step(self, making: _Backup, steps: Iterator[None], now: float) -> None:
         began = self._clock.worked()
         try:
-            next(making.steps)
+            next(steps)
             if making.writes is not None:
                 making.writes.advance(self._clock.now())
         except StopIteration:
@@ -214,7 +222,7 @@ class Backups:
             default=float("inf"),
         )
 
-    def _make(self, backup: _Backup, source: CheckpointSource) -> Iterator[None]:
+    def _make(self, backup: _Backup, source: CheckpointSource) -> Generator[None, None, None]:
         """Make the file: buckets, digest."""
         size = 0
         while not size:
@@ -276,9 +284,12 @@ class Backups:
 
     def _remove(self, backup: _Backup) -> None:
         del self._backups[backup.id]
-        close = getattr(backup.steps, "close", None)
-        if close is not None:
-            close()
+        self._reset(backup)
+
+    def _reset(self, backup: _Backup) -> None:
+        if backup.steps is not None:
+            backup.steps.close()
+        backup.steps = backup.history = None
         self._remove_file(backup)
 
     def _remove_file(self, backup: _Backup) -> None:

@@ -57,12 +57,12 @@ class Stage:
 
     def read(self, snapshot_id: int, offset: int, sender: Address = GATEWAY) -> None:
         request = SnapshotRead(len(self.parts), snapshot_id, offset)
-        self.backups.read(sender, request, self.source, self.now)
+        self.backups.read(sender, request, self.now)
 
     def settle(self) -> SnapshotPart:
         """Work until there is nothing to do; return the last part."""
         while self.backups.wake_at() <= self.now:
-            self.backups.advance(self.now)
+            self.backups.advance(self.source, self.now)
         return self.parts[-1][1]
 
     def names(self) -> list[str]:
@@ -85,11 +85,11 @@ def test_under_cpu_pressure_it_is_throttled_until_any_client_is_in_a_hurry(tmp_p
     stage = Stage(tmp_path, clock=PressuredClock())
 
     def next_pause() -> float:
-        stage.backups.advance(stage.now)
+        stage.backups.advance(stage.source, stage.now)
         before, stage.now = stage.now, stage.backups.wake_at()
         return stage.now - before
 
-    stage.backups.read(GATEWAY, SnapshotRead(1, 0, 0, 60.0), stage.source, stage.now)
+    stage.backups.read(GATEWAY, SnapshotRead(1, 0, 0, 60.0), stage.now)
     throttled = next_pause()
     stage.read(0, 0, OTHER)
     hurried = next_pause()
@@ -101,7 +101,7 @@ def test_under_cpu_pressure_it_is_throttled_until_any_client_is_in_a_hurry(tmp_p
 def test_a_snapshot_is_what_the_store_held_when_it_was_asked_for(stage: Stage) -> None:
     stage.read(0, 0)
     # The first slice fixes the state.
-    stage.backups.advance(stage.now)
+    stage.backups.advance(stage.source, stage.now)
     stage.store.put(b"later", b"1")
     part = stage.settle()
     assert part.snapshot_id == 1001
@@ -122,14 +122,14 @@ def test_a_snapshot_needs_one_file_and_holds_no_transaction(stage: Stage) -> Non
     stage.read(0, 0)
     seen = set()
     while not stage.parts:
-        stage.backups.advance(stage.now)
+        stage.backups.advance(stage.source, stage.now)
         seen.add((len(stage.names()), stage.backend.open_reads()))
     assert seen == {(1, 0)}
 
 
 def test_a_snapshot_begins_again_if_its_history_is_removed(stage: Stage) -> None:
     stage.read(0, 0)
-    stage.backups.advance(stage.now)
+    stage.backups.advance(stage.source, stage.now)
     stage.store.delete(b"k", b"l")
     stage.store.put(b"later", b"1")
     stage.store.compact(403)
@@ -149,7 +149,10 @@ def test_no_snapshot_is_made_of_a_damaged_store(stage: Stage) -> None:
 
 def test_no_snapshot_is_made_of_a_store_below_the_index_of_the_request(stage: Stage) -> None:
     request = SnapshotRead(1, 0, 0, needed_index=10**6)
-    stage.backups.read(GATEWAY, request, stage.source, stage.now)
+    stage.backups.read(GATEWAY, request, stage.now)
+    stage.backups.advance(stage.source, stage.now)
+    assert not stage.parts
+    stage.now += backups.STORE_SECONDS_MAX
     assert stage.settle().failure == "the store is not ready yet"
 
 
@@ -178,12 +181,10 @@ def test_a_snapshot_is_its_readers_and_ends_with_it(stage: Stage) -> None:
     assert len(stage.names()) == 1
 
 
-def test_there_are_only_so_many_and_none_without_a_store(stage: Stage) -> None:
+def test_there_are_only_so_many(stage: Stage) -> None:
     for _ in range(backups.BACKUPS_MAX + 1):
         stage.read(0, 0)
     assert "are being saved" in stage.parts[-1][1].failure
-    stage.backups.read(GATEWAY, SnapshotRead(1, 0, 0), None, stage.now)
-    assert "not ready yet" in stage.parts[-1][1].failure
 
 
 def test_a_disk_without_room_refuses_and_leaves_nothing(
@@ -199,12 +200,15 @@ def test_a_disk_without_room_refuses_and_leaves_nothing(
     assert stage.names() == []
 
 
-def test_a_store_that_is_closed_ends_what_is_being_made(stage: Stage) -> None:
+def test_what_is_being_made_begins_again_with_the_next_store(stage: Stage) -> None:
     stage.read(0, 0)
-    stage.backups.advance(stage.now)
-    stage.backups.store_closed("try again")
-    assert stage.parts[-1][1].failure == "try again"
-    assert stage.names() == []
+    stage.backups.advance(stage.source, stage.now)
+    stage.backups.store_closed(stage.now)
+    stage.now += 1
+    stage.backups.advance(None, stage.now)
+    assert (stage.names(), stage.parts) == ([], [])
+    stage.now += 1
+    assert stage.settle().total_bytes > 400 * 3_000
 
 
 def test_an_encrypted_member_sends_clear_text_and_has_none_on_its_disk(tmp_path: Path) -> None:
