@@ -25,6 +25,8 @@ from zetcd.standby.source import CALL_SECONDS, Source, SourceError
 _ATTEMPT_BITS: Final = (1 << 24) - 1
 #: Patience with each call after an attempt: clients may be waiting.
 _SETTLE_SECONDS: Final = 1.0
+#: A new primary that reaches another cluster in place of its source asks again after this time.
+_ELSEWHERE_SECONDS: Final = 60.0
 _SWITCH: Final = "/zetcdpb.Standby/Switch"
 _VERDICT: Final = "/zetcdpb.Health/Verdict"
 
@@ -177,24 +179,30 @@ class Caretaker:
         #: Connection, role, attempt and phase as last seen, and since when.
         self._seen: tuple[Source, bool, int, Phase] | None = None
         self._since = 0.0
-        self._is_settled = False
+        self._next_at = 0.0
 
     def poll(self, source: Source, member: MemberSocket, status: StandbyStatus) -> list[str]:
         """Do what is due, about twice a second; return it for the log. What fails is left to the next poll."""
         record = status.record
         seen = (source, record.is_standby, record.attempt, record.phase)
         if seen != self._seen or self._fence is None:
-            self._seen, self._since, self._is_settled = seen, monotonic(), False
+            self._seen, self._since, self._next_at = seen, monotonic(), 0.0
             self._fence = Fence(source, status)
-        if self._is_settled or not record.attempt or record.is_forced:
+        if monotonic() < self._next_at or not record.attempt or record.is_forced:
             return []
         is_old = monotonic() - self._since >= HOLD_SECONDS_MAX
         done: list[str] = []
         try:
             done = settle_once(self._fence, member, status, record.attempt * is_old)
-            if not done and record.phase is Phase.OPEN:
-                # Only an etcd can be fenced late, and that matters only to a standby.
-                self._is_settled = not record.is_standby or self._fence.is_zetcd()
-        except (SourceError, ZetcdError):
+            # Only an etcd can be fenced late, and that matters only to a standby.
+            is_over = not done and record.phase is Phase.OPEN
+            if is_over and (not record.is_standby or self._fence.is_zetcd()):
+                self._next_at = float("inf")
+        except SourceError as error:
+            # An etcd's addresses are now this cluster's own, where each question costs an entry of the log.
+            is_primary = record.phase is Phase.OPEN and not record.is_standby
+            if is_primary and error.code is Code.FAILED_PRECONDITION:
+                self._next_at = monotonic() + _ELSEWHERE_SECONDS
+        except ZetcdError:
             pass
         return done
