@@ -13,7 +13,7 @@ from time import monotonic, sleep
 from typing import Final
 
 from zetcd.client.grpc.transport import tls_context
-from zetcd.client.web import WebAddress, parse_web_address
+from zetcd.client.web import TlsOptions, WebAddress, parse_web_address
 from zetcd.config import Config
 from zetcd.errors import Code, InvalidArgument
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
@@ -147,6 +147,7 @@ class Entrances:
                 yield from self._check_url(address, fence)
                 if ours[address] == status.member_id and address.scheme == "https":
                     yield from self.check_certificates(address)
+                    yield from self._check_strangers(address)
 
     def _check_url(self, address: WebAddress, fence: Fence) -> Iterator[str]:
         source = Source(replace(self._options, endpoints=(str(address),)))
@@ -185,15 +186,9 @@ class Entrances:
         return _ETCD_DEFAULT_QUOTA
 
     def check_certificates(self, address: WebAddress) -> Iterator[str]:
-        """Shake hands in memory with this member's certificate, which no client has seen yet, and its rules."""
-        up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
-        client = tls_context(self._options.tls).wrap_bio(down, up, server_hostname=address.host)
+        """Try this member's certificate, which no client has seen yet, and its rules."""
         try:
-            listener = server_side(self._config, self._config.client_transport_security)
-            server = listener.context.wrap_bio(up, down, server_side=True)
-            for side in [client, server] * 3:
-                with suppress(ssl.SSLWantReadError):
-                    side.do_handshake()
+            refusal = self._refusal_of(self._options.tls, address)
         except OSError as error:
             yield (
                 f"Clients of {address} would refuse this member's certificate: "
@@ -201,11 +196,40 @@ class Entrances:
                 "Put etcd's certificate and key into [client-transport-security]."
             )
             return
-        if refusal := listener.admission.refusal_of(server):
+        if refusal:
             yield (
                 f"This member would refuse the clients of {address}, as it refuses this command: {refusal}. "
                 "Give [client-transport-security] etcd's trusted-ca-file and client-cert-auth."
             )
+
+    def _check_strangers(self, address: WebAddress) -> Iterator[str]:
+        """Yield that etcd demands a certificate of its clients, and this member would not."""
+        tls = replace(self._options.tls, cert_file="", key_file="")
+        try:
+            if tls == self._options.tls or self._refusal_of(tls, address):
+                return
+        except OSError:
+            return
+        try:
+            with Source(SourceOptions((str(address),), tls)) as stranger:
+                stranger.call("Maintenance/Status", pb.StatusRequest(), pb.StatusResponse)
+        except SourceError as error:
+            if error.code is Code.UNAVAILABLE:
+                yield (
+                    f"This member would admit clients without a certificate, which etcd refuses at {address}. "
+                    "Give [client-transport-security] etcd's trusted-ca-file and client-cert-auth."
+                )
+
+    def _refusal_of(self, tls: TlsOptions, address: WebAddress) -> str:
+        """Shake hands in memory; return why this member refuses such a client. Raises `OSError`."""
+        up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
+        client = tls_context(tls).wrap_bio(down, up, server_hostname=address.host)
+        listener = server_side(self._config, self._config.client_transport_security)
+        server = listener.context.wrap_bio(up, down, server_side=True)
+        for side in [client, server] * 3:
+            with suppress(ssl.SSLWantReadError):
+                side.do_handshake()
+        return listener.admission.refusal_of(server)
 
     def open_streams(self) -> None:
         """Open a stream at each URL that `check` has found, for `still_open`; raises `SourceError`."""

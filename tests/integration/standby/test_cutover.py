@@ -121,6 +121,9 @@ def the_check_lists_all(etcd, config, direct, fence, monkeypatch):
     assert "The source refuses the replicator" in said
     assert "a user with the role root" in said
 
+    lax = config_with(config, trusted_ca_file="", client_cert_auth=False)
+    assert "would admit clients without a certificate" in cut_over(lax, etcd.options, check=True)
+
     elsewhere = etcd.authority.issue("elsewhere", addresses=("127.0.0.9",))
     other = config_with(config, cert_file=str(elsewhere.certificate), key_file=str(elsewhere.key))
     fence.send(7, PATIENCE_SECONDS)
