@@ -11,6 +11,7 @@ import hashlib
 import os
 import re
 import socket
+import stat
 import tempfile
 import tomllib
 from collections.abc import Mapping
@@ -279,6 +280,16 @@ def spare_runtime_dir(config: Config) -> Path | None:
     data_dir = Path(config.data_dir)
     is_default = Path(config.runtime_dir) == data_dir / _RUNTIME_NAME
     return _short_runtime_dir(data_dir) if is_default else None
+
+
+def used_spare_runtime_dir(config: Config) -> Path | None:
+    """Return `spare_runtime_dir` if a member has made it. Any user can make one of that name."""
+    spare = spare_runtime_dir(config)
+    if spare is None or not os.path.lexists(spare):
+        return None
+    found = spare.lstat()
+    is_closed = stat.S_ISDIR(found.st_mode) and not found.st_mode & (stat.S_IRWXG | stat.S_IRWXO)
+    return spare if is_closed and found.st_uid == os.geteuid() else None
 
 
 # --- port 0: a free port stands there instead, wherever the member names it -----------------------

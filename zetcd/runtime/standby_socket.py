@@ -7,8 +7,6 @@ once the cluster has taken part in a cutover, or is a standby. A message is one 
 
 from __future__ import annotations
 
-import os
-import stat
 from pathlib import Path
 from time import monotonic
 from typing import Final
@@ -16,7 +14,7 @@ from typing import Final
 import zmq
 
 from zetcd.config import Config
-from zetcd.config.loading import spare_runtime_dir
+from zetcd.config.loading import used_spare_runtime_dir
 from zetcd.errors import NotConnected
 from zetcd.messages.codec import UnionDecoder, encode
 from zetcd.messages.standby import (
@@ -35,20 +33,10 @@ _ANSWERS: Final = UnionDecoder(LocalAnswer)
 
 def socket_path(config: Config) -> Path:
     """Return where the member with ``config`` has the socket, or will have it."""
-    spare = spare_runtime_dir(config)
-    if spare is not None and _is_private(spare) and (spare / SOCKET_NAME).exists():
+    spare = used_spare_runtime_dir(config)
+    if spare is not None and (spare / SOCKET_NAME).exists():
         return spare / SOCKET_NAME
     return Path(config.runtime_dir) / SOCKET_NAME
-
-
-def _is_private(directory: Path) -> bool:
-    """Any user can make a directory of this name, and would be sent the source's values and password hashes."""
-    try:
-        found = directory.lstat()
-    except OSError:
-        return False
-    is_closed = stat.S_ISDIR(found.st_mode) and not found.st_mode & (stat.S_IRWXG | stat.S_IRWXO)
-    return is_closed and found.st_uid == os.geteuid()
 
 
 class MemberSocket:

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from zetcd.config import Config
-from zetcd.config.loading import spare_runtime_dir
+from zetcd.config.loading import used_spare_runtime_dir
 from zetcd.messages.health import ReplicatorReport
 from zetcd.supervision.node_status import CONTROL_NAME, ControlRequest, NodeStatus
 
@@ -38,7 +38,7 @@ def ask(
 ) -> NodeReply:
     """Ask the supervisor of the node with ``config``; wait at most ``seconds``."""
     path = Path(config.runtime_dir) / CONTROL_NAME
-    spare = spare_runtime_dir(config)
+    spare = used_spare_runtime_dir(config)
     if spare is not None and not os.path.lexists(path) and os.path.lexists(spare / CONTROL_NAME):
         path = spare / CONTROL_NAME
     return _ask_at(config.name, path, seconds, ControlRequest("status", archives_every, replicator))
