@@ -22,7 +22,7 @@ import structlog
 from zetcd.actors.apply.store_encryption import missing_for_rebuild
 from zetcd.apply import Identity, adopt
 from zetcd.config import Config
-from zetcd.errors import CorruptCheckpoint, DataDirMismatch
+from zetcd.errors import CorruptCheckpoint, DataDirMismatch, MissingEncryptionKey
 from zetcd.keys.encryption import NO_KEYS, EncryptionKeys, read_keys
 from zetcd.messages.damage import DamageFound, Part
 from zetcd.mvcc.backend import Backend
@@ -145,13 +145,7 @@ def restore_checkpoint(
     files = CheckpointFiles(filesystem, config.snapshot_dir(), config.cluster_id())
     for name in reversed(files.names()):
         try:
-            _refuse_foreign(config, files, name)
-            files.restore(
-                name,
-                str(directory),
-                read_keys(config.encryption_key_file),
-                make_store or store_maker(config.map_bytes()),
-            )
+            _restore(config, files, name, directory, make_store or store_maker(config.map_bytes()))
         except CorruptCheckpoint as error:
             structlog.get_logger().error(
                 "a checkpoint is damaged", checkpoint=str(name), error=str(error)
@@ -163,6 +157,22 @@ def restore_checkpoint(
         else:
             return name
     return None
+
+
+def _restore(
+    config: Config,
+    files: CheckpointFiles,
+    name: CheckpointName,
+    directory: Path,
+    make_store: StoreMaker,
+) -> None:
+    try:
+        _refuse_foreign(config, files, name)
+        files.restore(name, str(directory), read_keys(config.encryption_key_file), make_store)
+    except (DataDirMismatch, MissingEncryptionKey):
+        # Both rest on the description, which has no checksum but that of the whole file.
+        files.verify(name)
+        raise
 
 
 def _refuse_foreign(config: Config, files: CheckpointFiles, name: CheckpointName) -> None:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from msgspec import structs
 
 from zetcd.actors.apply.store_opening import Shortfall, open_store, open_tables_of
 from zetcd.apply import Identity, initialise
@@ -19,6 +21,7 @@ from zetcd.runtime.files.history_file import write_history_state
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend, LmdbWriteTransaction
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
+from zetcd.snapshot.checkpoint_format import encode_description
 
 MAP_BYTES = 1 << 24
 CLUSTER = "a=tcp://10.0.0.1:2380,b=tcp://10.0.0.2:2380"
@@ -136,3 +139,34 @@ def test_a_checkpoint_of_another_history_is_refused_unless_it_precedes_the_fork(
     backend = open_store(config)
     assert index_of(backend) == 7
     backend.close()
+
+
+@pytest.mark.parametrize("field", ["history", "key"])
+def test_a_flipped_bit_in_the_description_is_damage_and_no_reason_to_stop(
+    config: Config, tmp_path: Path, field: str
+) -> None:
+    config = replace(config, wal_dir=str(tmp_path))
+    write_history_state(OSFileSystem(), config.wal_dir, 1, HistoryState(History(0xA)))
+    files = CheckpointFiles(OSFileSystem(), config.snapshot_dir(), config.cluster_id())
+    files.history_id = lambda: 0xA
+    with closing(open_store(config)) as backend:
+        with backend.write() as transaction:
+            transaction.convert(has_checksums=True)
+            state = load_state(transaction)
+            state.consistent_index = 9
+            save_state(transaction, state)
+        info = files.make(LmdbSource(backend, map_bytes=MAP_BYTES))
+    whole = info.description
+    if field == "history":
+        flipped = structs.replace(whole, history_id=0xB)
+    else:
+        flipped = structs.replace(whole, content=structs.replace(whole.content, key_id=1))
+    path = Path(files.path(str(info.name)))
+    path.write_bytes(
+        path.read_bytes().replace(encode_description(whole), encode_description(flipped))
+    )
+    lmdb_trust.distrust(Path(config.store_dir()))
+    shortfall = Shortfall()
+    with closing(open_store(config, shortfall=shortfall)) as backend:
+        assert index_of(backend) == 7
+    assert [each.file for each in shortfall.damaged] == [path.name]
