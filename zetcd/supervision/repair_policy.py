@@ -81,6 +81,12 @@ class Seen(NamedTuple):
     #: The leader's version offers no snapshot to a member that has its log, and all other voters are well.
     needs_new_log: bool = False
 
+    @property
+    def serves(self) -> bool:
+        """The store is as far as the log was when the member began to serve."""
+        applied, goal = self.applied, self.serves_from
+        return applied is not None and goal is not None and applied >= goal
+
 
 class Found(NamedTuple):
     """Damage, or a suspicion."""
@@ -203,12 +209,10 @@ class RepairPolicy:
                 self.has_others = seen.other_voters > 0
 
     def _finish(self, seen: Seen) -> tuple[Repair, ...]:
-        applied, goal = seen.applied, seen.serves_from
-        serves = applied is not None and goal is not None and applied >= goal
         is_whole = {
             Part.CHECKPOINT: True,
-            Part.STORE: serves and not seen.wants_snapshot,
-            Part.LOG: serves and seen.log_counts,
+            Part.STORE: seen.serves and not seen.wants_snapshot,
+            Part.LOG: seen.serves and seen.log_counts,
         }
         for each in self._pending:
             is_whole[each.damage.part] = False
@@ -226,6 +230,11 @@ class RepairPolicy:
     def part(self) -> Part | None:
         """The part whose repair keeps this member from serving; None = there is none."""
         return next((each for each in (Part.LOG, Part.STORE) if self._is_open(each)), None)
+
+    def needs_damaged_files(self, seen: Seen) -> bool:
+        """Return whether files that were set aside may be the only copy. The ledger may lack their repair."""
+        is_whole = seen.serves and seen.log_counts and not seen.wants_snapshot
+        return self.part is not None or not is_whole
 
     def condition(self, now: float) -> RepairCondition:
         """Return what the other members are told."""

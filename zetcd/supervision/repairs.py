@@ -118,7 +118,7 @@ class Repairs:
             seconds = round(time.time() - repair.began, 1)
             self._log.info("damage repaired", part=repair.part.value, seconds=seconds)
         self._store_ledger()
-        if self.policy.part is None and (steps.done or now >= self._next_cleanup):
+        if (steps.done or now >= self._next_cleanup) and not self.policy.needs_damaged_files(seen):
             self._next_cleanup = now + _CLEANUP_SECONDS
             self._clean_up()
         if ledger.gave_up:
@@ -167,10 +167,13 @@ class Repairs:
         distrust_store(config)
         if suspect_from is not None:
             self._move(config.snapshot_dir(), self._checkpoints(suspect_from), target)
-        if found.is_certain:
+        has_others = self.policy.has_others
+        # The only voter's checkpoints may turn out to be damaged, too.
+        if found.is_certain or not has_others:
             self._move(config.store_dir(), [TABLES_NAME], target)
         with suppress(OSError):
-            if self.policy.has_others and not has_room_beside(Path(target)):
+            # A mere crash must not keep the only voter from rebuilding its store.
+            if (has_others or not found.is_certain) and not has_room_beside(Path(target)):
                 shutil.rmtree(target)
 
     def _move(self, directory: str, names: list[str], target: str) -> None:
