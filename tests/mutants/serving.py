@@ -41,8 +41,8 @@ SERVING: Final = (
         (
             Edit(
                 "zetcd/actors/snapshot/client_snapshots.py",
-                "if source is None or _index_of(source) < request.needed_index:",
-                "if source is None:",
+                " and _index_of(source) >= making.needed_index:",
+                ":",
             ),
         ),
         _named(
