@@ -201,7 +201,7 @@ class Authority(Struct, frozen=True):
 
     #: Also identifies the pair: each expires later than the one before.
     expires: float
-    #: The ``tls.authority`` that it was made for.
+    #: The highest ``tls.authority`` that was carried out.
     generation: int
 
 

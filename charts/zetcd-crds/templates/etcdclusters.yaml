@@ -130,7 +130,7 @@ spec:
                         - rule: self == oldSelf
                           message: "tls.mode cannot be changed: restore a backup into a new resource"
                     authority:
-                      description: Raise it to replace the certificate authorities.
+                      description: Raise it to replace the certificate authorities. Only a number above all earlier ones does that.
                       type: integer
                       minimum: 1
                       maximum: 1000000

@@ -80,6 +80,11 @@ def test_a_lost_pod_a_lost_volume_an_upgrade_and_a_new_authority(main, writer):
     main.survive(
         client, "new authority", lambda: main.edit(tls={"authority": 2}), has_only_the_new_one
     )
+    newest = main.namespace.get("secret", "main-ca")["data"]
+    for number in (1, 2):
+        main.edit(tls={"authority": number})
+        main.await_ready()
+    assert main.namespace.get("secret", "main-ca")["data"] == newest
     assert main.uids() == old
     assert all(
         e["status"]["containerStatuses"][0]["restartCount"] == 0 for e in main.pods().values()

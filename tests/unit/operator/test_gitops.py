@@ -72,6 +72,18 @@ def test_an_exported_manifest_changes_no_volumes_and_repeats_no_restore(run):
         assert run.model.write() is newest
 
 
+def test_an_old_manifest_does_not_replace_the_authority_again(run):
+    def authorities_for(number, seconds=4 * DAY):
+        run.edit(tls=Tls(authority=number))
+        return [each.generation for each in actions_within(run, seconds, a.NewAuthority)]
+
+    assert [authorities_for(each) for each in (2, 1, 2, 3)] == [[2], [], [], [3]]
+    # One that is replaced for its age keeps the number.
+    run.edit(tls=Tls(authority=1))
+    run.model.now += 3300 * DAY
+    assert [authorities_for(each) for each in (1, 3)] == [[3], []]
+
+
 @pytest.mark.parametrize("is_annotated", [False, True])
 def test_a_lost_record_is_derived_from_the_claims_and_not_from_an_old_annotation(run, is_annotated):
     old = run.model.record

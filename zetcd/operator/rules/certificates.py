@@ -32,8 +32,10 @@ def renew(cluster: Cluster) -> Step | None:
     if cluster.spec.tls.mode != "Managed":
         return None
     authority, generation = cluster.world.authority, cluster.spec.tls.authority
+    # A lower number is from an old manifest, and must not make the higher one a new order.
+    generation = max(generation, authority.generation if authority else 0)
     is_due = authority is not None and (
-        authority.generation != generation
+        authority.generation < generation
         or authority.expires - cluster.now < _RENEW_AUTHORITY_SECONDS
     )
     if authority is None or (is_due and not is_changing(cluster)):
