@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
+from collections.abc import Iterable
 from typing import Any, Final, Literal
 
 import msgspec
@@ -224,6 +225,15 @@ def bytes_of(quantity: str) -> int:
     """Return the bytes of a Kubernetes quantity such as ``48Gi``; 0 if it has another form."""
     found = re.fullmatch(r"(\d+(?:\.\d+)?)([a-zA-Z]*)", quantity)
     return int(float(found[1]) * (_UNITS | _BINARY_UNITS).get(found[2], 0)) if found else 0
+
+
+def version_conflict(version: str, others: Iterable[str]) -> str:
+    """Return why a version cannot follow these; empty = it can. They are annotations, so any other text is ignored."""
+    for other in sorted(each for each in others if re.match(r"\d{1,4}\.\d{1,4}\.", each)):
+        (major, minor), later = sorted([release_of(version), release_of(other)])
+        if later not in ((major, minor), (major, minor + 1), (major + 1, 0)):
+            return f"version {version} cannot run beside {other}: change it one minor version at a time"
+    return ""
 
 
 def release_of(version: str) -> tuple[int, int]:

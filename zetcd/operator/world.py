@@ -102,6 +102,8 @@ class Claim(Struct, frozen=True, kw_only=True):
     restores: str = ""
     #: Set while its member is being made the only one.
     survivor: str = ""
+    #: The last one that its cluster has served with.
+    version: str = ""
 
     @property
     def has_data(self) -> bool:

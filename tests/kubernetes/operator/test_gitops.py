@@ -56,6 +56,13 @@ def test_a_restore_runs_once_whatever_happens_to_the_resource(main, namespace):
         assert main.await_ready()["volumes"] == volumes
         assert value(main, "greeting") == "newest"
 
+    delete(main, "foreground")
+    namespace.apply(ordered | {"spec": ordered["spec"] | {"version": "0.99.0"}})
+    main.await_state("Stuck", "one minor version at a time")
+    assert not main.pods()
+    namespace.apply(ordered)
+    assert main.await_ready()["volumes"] == volumes
+
 
 @pytest.mark.usefixtures("operator")
 def test_after_each_disaster_the_newest_data_of_the_archive_is_offered(main, namespace):

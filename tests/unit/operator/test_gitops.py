@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from tests.simulation.operator import faults, gitops
 from tests.simulation.operator.gitops import Manifest
+from tests.simulation.operator.model import BAD_IMAGE
 from tests.simulation.operator.run import SPEC, Run, check_reached
 from tests.unit.operator.test_rules import DAY, actions_until, actions_within, lose_quorum, ready
 from zetcd.operator import actions as a
@@ -82,6 +83,48 @@ def test_an_old_manifest_does_not_replace_the_authority_again(run):
     run.edit(tls=Tls(authority=1))
     run.model.now += 3300 * DAY
     assert [authorities_for(each) for each in (1, 3)] == [[3], []]
+
+
+@pytest.mark.parametrize("cascade", ["foreground", "background", "orphan"])
+def test_a_resource_that_is_created_again_skips_no_minor_version(run, cascade):
+    served, old = run.model.served, Manifest(run.model.spec)
+    gitops.create_again(run, Manifest(replace(old.spec, version="0.5.0")), cascade)
+    run.model.tick(1)
+    assert "version 0.5.0 cannot run beside 0.3.0" in held(run)
+    for version in ("0.4.0", "0.5.0"):
+        run.edit(version=version)
+        run.settle()
+    assert run.model.write() is served
+    gitops.create_again(run, old, cascade)
+    assert "version 0.3.0 cannot run beside 0.5.0" in held(run)
+
+
+def test_a_version_that_has_never_run_is_no_step_to_the_next_one(run):
+    manifest = Manifest(replace(run.model.spec, version="0.4.0", image=BAD_IMAGE))
+    gitops.create_again(run, manifest, "foreground")
+    run.passes(60)
+    run.edit(version="0.5.0", image="")
+    run.passes(10)
+    assert "version 0.5.0 cannot run beside 0.3.0" in run.status["next"]
+
+
+def test_a_claim_whose_version_was_edited_by_hand_stops_nothing(run):
+    claims = run.model.claims
+    run.model.claims = {name: replace(each, version="latest") for name, each in claims.items()}
+    gitops.create_again(run, cascade="foreground")
+    run.settle()
+    assert [each.version for each in run.model.claims.values()] == ["0.3.0"]
+
+
+def test_an_order_for_volumes_skips_no_minor_version(run):
+    gitops.back_up_namespace(run)
+    gitops.restore_namespace(run, "data")
+    run.edit(version="0.5.0")
+    run.type_command(held(run).split(" To ")[1])
+    assert "version 0.5.0 cannot run beside 0.3.0" in held(run)
+    run.edit(version="0.4.0")
+    run.settle()
+    check_reached(run)
 
 
 @pytest.mark.parametrize("is_annotated", [False, True])

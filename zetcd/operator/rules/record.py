@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from zetcd.operator.actions import DropAnnotation, State, Step, notice, step
 from zetcd.operator.cluster import Cluster, wanted_template
 from zetcd.operator.rules.volumes import claim_in_use, incarnation_of, survivor_in, used_ids
-from zetcd.operator.spec import Restore, digest_of, release_of
+from zetcd.operator.spec import Restore, digest_of, release_of, version_conflict
 from zetcd.operator.world import Record, SpecRefusal, World
 
 #: Earlier members give no health verdict.
@@ -21,21 +21,19 @@ def refusal_of(world: World) -> SpecRefusal | None:
     version, record = world.spec.version, recalled(world)
     if record is not None and world.spec == record.accepted:
         return None
-    major, minor = release_of(version)
-    if (major, minor) < _OLDEST_RELEASE:
+    if release_of(version) < _OLDEST_RELEASE:
         return SpecRefusal(
             "VersionNotSupported", f"version {version} is too old: write 0.3.0 or later"
         )
     # A pod that cannot start has changed no data, so a mistyped version can be taken back.
-    running = {each.version for each in world.pods if each.is_running and not each.restore}
-    for other in sorted(
-        running | ({record.applied.version} if record and record.founded else set())
-    ):
-        (low_major, low), (high_major, high) = sorted([(major, minor), release_of(other)])
-        if (high_major, high) not in ((low_major, low), (low_major, low + 1), (low_major + 1, 0)):
-            text = f"version {version} cannot run beside {other}: change it one minor version at a time"
-            return SpecRefusal("VersionNotSupported", text)
-    return world.refusal
+    others = {each.version for each in world.pods if each.is_running and not each.restore}
+    if in_use := record or claim_in_use(world):
+        claims = (e for e in world.claims if e.incarnation == in_use.incarnation)
+        others |= {each.version for each in claims if each.has_data and not each.is_copy}
+    if record is not None and record.founded:
+        others.add(record.applied.version)
+    text = version_conflict(version, others)
+    return SpecRefusal("VersionNotSupported", text) if text else world.refusal
 
 
 def accepted(world: World, refusal: SpecRefusal | None) -> Record | None:

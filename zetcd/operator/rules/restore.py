@@ -27,7 +27,7 @@ from zetcd.operator.rules.advice import if_unreachable
 from zetcd.operator.rules.pods import stop_all
 from zetcd.operator.rules.troubles import usable_survivors
 from zetcd.operator.rules.volumes import incarnation_of, survivor_in, usable_volumes
-from zetcd.operator.spec import Restore, Source
+from zetcd.operator.spec import Restore, Source, version_conflict
 from zetcd.operator.world import Pod
 
 _FIELDS: Final = {
@@ -84,7 +84,10 @@ def _take_volumes(cluster: Cluster, order: Restore) -> Step:
     if order.source.volumes not in kept:
         text = f"there are no volumes {order.source.volumes}; there are: {', '.join(sorted(kept)) or 'none'}"
         return notice(State.STUCK, f"restore {order.id}: {text}")
-    copies = tuple(each.uid for each in kept[order.source.volumes] if each.is_copy)
+    claims = kept[order.source.volumes]
+    if text := version_conflict(cluster.spec.version, (each.version for each in claims)):
+        return notice(State.STUCK, f"restore {order.id}: {text}")
+    copies = tuple(each.uid for each in claims if each.is_copy)
     return _switch(cluster, order, f"continue with the volumes {order.source.volumes}", copies)
 
 

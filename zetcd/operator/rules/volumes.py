@@ -98,4 +98,7 @@ def _wanted(cluster: Cluster, claim: Claim) -> dict[str, str | float]:
             "restores": ",".join(record.restores),
             "survivor": "true" if claim.member == record.survivor else "",
         }
+        # A new resource takes its spec for applied, though no member may ever start with that version.
+        if cluster.leader or not claim.version:
+            wanted["version"] = record.applied.version
     return wanted | ({"superseded": 0} if is_current else {})
