@@ -84,7 +84,7 @@ backup:
   resources:
     requests: {cpu: 50m, memory: 128Mi}
 
-# No empty cluster is founded beside others in the archive, unless all are named here as `zetcd backup list` names them.
+# No empty cluster is founded beside others in the archive, unless all are named here. Copy the list from `kubectl logs POD -c restore`.
 foundBeside: []
 
 # Fills empty volumes, unless the cluster serves already. Remove it once the cluster does.

@@ -207,6 +207,31 @@ def test_founders_that_start_early_do_not_make_the_last_one_wait(new_pods, tmp_p
     assert "no cluster to continue" in pods.log(2)
 
 
+def test_found_beside_does_not_cover_a_later_cluster_with_the_same_id(new_pods, tmp_path):
+    values = {"replicas": 1, "backup": BACKUP | {"every": 1, "proveEvery": ""}}
+    pods = new_pods("main", **values)
+
+    def found_and_lose(names):
+        """Return the names that the next pod asks for."""
+        pods.install(foundBeside=names, **values)
+        pods.start(0, "restore")
+        pods.run(0)
+        pods.await_ready()
+        pods.type("zetcdctl", "put", "key", "value")
+        pods.await_archived("written")
+        pods.lose(0)
+        pods.start(0, "restore")
+        pods.await_log(0, "cluster")
+        assert "has an earlier cluster" in pods.log(0)
+        pods.lose(0)
+        return json.loads(re.search(r"foundBeside: (\[.*\])", pods.log(0))[1])
+
+    first = found_and_lose([])
+    # The next cluster gets the folder that the first one had.
+    shutil.rmtree(tmp_path / "main/prod")
+    assert found_and_lose(first) != first
+
+
 def test_ephemeral_members_start_again_when_most_have_lost_their_data(new_pods):
     pods = new_pods("events", storage={"ephemeral": True})
     for number in pods.numbers:

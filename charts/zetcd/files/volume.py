@@ -49,6 +49,12 @@ def remove(*names):
         shutil.rmtree(path) if path.is_dir() else path.unlink(missing_ok=True)
 
 
+def lasting_name(archive):
+    """Return a name that no other cluster gets. All clusters of a release have the same id, and listed names change."""
+    history = archive["history_id"] or archive["name"].partition("-")[2]
+    return f"{archive['cluster_id']}-{history:0>16}"
+
+
 class Volume:
     def __init__(self, pod, plan):
         self.pod, self.plan, self.members = pod, plan, plan["members"]
@@ -104,7 +110,7 @@ class Volume:
             return (
                 f"Waiting until the archive shows whether it has a cluster: {listed.stderr.strip()}"
             )
-        names = [each["name"] for each in json.loads(listed.stdout) if self.has_served(each)]
+        names = [lasting_name(each) for each in json.loads(listed.stdout) if self.has_served(each)]
         if set(names) <= set(self.plan["foundBeside"]):
             return ""
         return (
