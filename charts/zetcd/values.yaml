@@ -32,7 +32,8 @@ config: {}
 tls:
   # Managed, Provided or Disabled. It cannot change to or from Disabled.
   mode: Managed
-  # Managed: let `helm template`, which cannot see the present authorities, make new ones. Never with Argo CD.
+  # Managed: make new authorities where Helm sees none: with `helm template`, or after their Secrets were lost.
+  # Set it for one command only. Never with Argo CD.
   newAuthorities: false
   # Clients need a certificate.
   clientAuth: true

@@ -109,6 +109,22 @@ def test_authorities_are_made_only_where_helm_sees_that_there_are_none(apiserver
     assert secrets(objects_of(template(apiserver))) == secrets(first)
 
 
+@pytest.mark.parametrize(
+    ("use", "also_missing"),
+    [("peer", ("Secret", "main-peer")), ("client", ("StatefulSet", "main"))],
+)
+def test_a_missing_authority_of_an_installed_release_is_replaced_only_on_request(
+    apiserver, use, also_missing
+):
+    first, secret = objects_of(template(apiserver)), f"main-{use}-authority"
+    install(apiserver, first)
+    del apiserver.objects["Secret", secret], apiserver.objects[also_missing]
+    assert f"the Secret {secret} is missing" in template(apiserver).stderr
+    second = objects_of(template(apiserver, tls={"newAuthorities": True}))
+    authorities = (each for each in first if each.endswith("-authority"))
+    assert [e for e in authorities if first[e]["data"] != second[e]["data"]] == [f"Secret/{secret}"]
+
+
 def test_the_names_of_the_operator_and_the_earlier_ones_mean_the_same():
     shared = {"claim": "nfs", "to": "/backup/prod"}
     earlier = render(

@@ -108,6 +108,12 @@ def test_changes_that_are_refused_or_wrong_leave_the_cluster_serving(main, names
     assert "made with replicas: 3 and with TLS" in main.apply(tls={"mode": "Disabled"}).stderr
     assert "Grow the volumes" in main.apply(storage={"size": "24Gi"}).stderr
 
+    authority = namespace.get("secret", "main-peer-authority")["data"]
+    namespace.kubectl("delete", "secret", "main-peer-authority")
+    assert "the Secret main-peer-authority is missing" in main.apply().stderr
+    namespace.helm("rollback", "main", "1")
+    assert namespace.get("secret", "main-peer-authority")["data"] == authority
+
     old = {pod: set(served_certificate(main, pod)) for pod in main.pods}
     assert all(len(each) == 2 for each in old.values())
     main.install(tls={"generation": 2})

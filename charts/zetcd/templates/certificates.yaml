@@ -10,6 +10,8 @@ What exists is kept. Certificates are issued again only when their names, days o
 {{- $tls := .Values.tls }}
 {{- $name := include "zetcd.name" . }}
 {{- $namespace := .Release.Namespace }}
+{{- /* The StatefulSet is gone for a moment while the volumes are grown. */}}
+{{- $isInstalled := or (lookup "apps/v1" "StatefulSet" $namespace $name) (lookup "v1" "Secret" $namespace (include "zetcd.secret" (list . "peer"))) }}
 
 {{- $authorities := dict }}
 {{- range $use, $owner := dict "peer" $name "client" ($tls.clientAuthorityOf | default $name) }}
@@ -19,6 +21,8 @@ What exists is kept. Certificates are issued again only when their names, days o
     {{- $_ := set $authorities $use (buildCustomCert (get $found "tls.crt") (get $found "tls.key")) }}
   {{- else if and (ne $owner $name) (include "zetcd.seesCluster" $) }}
     {{- fail (printf "tls.clientAuthorityOf is %q, but the Secret %s is missing: install that release first" $owner $secret) }}
+  {{- else if and $isInstalled (not $tls.newAuthorities) }}
+    {{- fail (printf "%s is installed, but the Secret %s is missing, and its members and clients would not trust a new authority. If it was deleted, `helm rollback` to the present revision brings it back. To make a new one, add --set tls.newAuthorities=true once" $name $secret) }}
   {{- else }}
     {{- $_ := set $authorities $use (genCAWithKey $secret 3650 (genPrivateKey "ecdsa")) }}
   {{- end }}
