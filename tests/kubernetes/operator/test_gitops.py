@@ -65,6 +65,25 @@ def test_a_restore_runs_once_whatever_happens_to_the_resource(main, namespace):
 
 
 @pytest.mark.usefixtures("operator")
+def test_volumes_stay_if_retain_was_set_during_a_pause(main, namespace):
+    def has_owner():
+        return "ownerReferences" in namespace.get("pvc", "main-0-volume-1")["metadata"]
+
+    main.create(replicas=1, storage={"size": "4Gi", "whenDeleted": "Delete"})
+    main.await_ready()
+    main.zetcdctl("put", "greeting", "kept")
+    until(has_owner, "the claim to belong to the resource")
+    main.edit(paused=True)
+    main.await_state("Paused")
+    main.edit(storage={"whenDeleted": "Retain"})
+    until(lambda: not has_owner(), "the claim to be retained")
+    delete(main, "foreground")
+    main.create(replicas=1)
+    main.await_ready()
+    assert value(main, "greeting") == "kept"
+
+
+@pytest.mark.usefixtures("operator")
 def test_after_each_disaster_the_newest_data_of_the_archive_is_offered(main, namespace):
     namespace.apply(archive_claim())
     main.create(replicas=1, backup=BACKUP)
