@@ -113,6 +113,10 @@ class MemoryTable:
             pairs += [(key, each) for each in self.values_from(key, least, pairs_max - len(pairs))]
         return pairs
 
+    def left_compressed(self) -> MemoryTable:
+        """See `ReadTable.left_compressed`."""
+        return self
+
     def damaged(self, reason: str) -> Exception:
         """See `ReadTable.damaged`; nothing damages what is in memory."""
         return AssertionError(reason)

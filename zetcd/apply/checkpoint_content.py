@@ -18,6 +18,7 @@ from zetcd.apply.effects import counted_part
 from zetcd.apply.tables import ENCRYPTION_KEY, FORMER_KEYS_KEY, save_encryption_keys
 from zetcd.errors import CorruptCheckpoint
 from zetcd.mvcc.backend import Backend, ReadTransaction, Table, WriteTransaction
+from zetcd.mvcc.compression import plain_checksum, plain_size
 from zetcd.mvcc.history import index_pair
 from zetcd.mvcc.key_blocks import COUNTED_AT_KEY
 from zetcd.mvcc.key_count import KeyCounts
@@ -60,20 +61,20 @@ class ContentDigest:
     def __init__(self) -> None:
         """Start without rows."""
         self._hash = hashlib.sha256()
-        #: Bytes of all keys and values.
+        #: Bytes of all keys and values, uncompressed.
         self.content_bytes = 0
 
     def add(self, block: Block) -> None:
         """Take the next block."""
         table, rows = block
-        self.content_bytes += sum([len(key) + len(value) for key, value in rows])
-        if table != Table.REV:
+        if table == Table.REV:
+            self.content_bytes += sum([len(key) + plain_size(record) for key, record in rows])
+            sums = [(key, plain_checksum(record)) for key, record in rows]
+        else:
+            self.content_bytes += sum([len(key) + len(value) for key, value in rows])
             parts = [(key, counted_part(Table(table), key, value)) for key, value in rows]
-            rows = [(key, part) for key, part in parts if part is not None]
-        crc, pack = google_crc32c.value, _ROW.pack
-        self._hash.update(
-            b"".join([pack(table, len(key), crc(value)) + key for key, value in rows])
-        )
+            sums = [(key, google_crc32c.value(part)) for key, part in parts if part is not None]
+        self._hash.update(b"".join([_ROW.pack(table, len(key), crc) + key for key, crc in sums]))
 
     def digest(self) -> bytes:
         """Return the digest of what was added."""
@@ -81,7 +82,7 @@ class ContentDigest:
 
 
 def load(blocks: Iterator[Block], backend: Backend, key_id: int) -> None:
-    """Fill an empty store, which encrypts with the key ``key_id``.
+    """Fill an empty store with checksums, which encrypts with the key ``key_id``.
 
     Raises:
         CorruptCheckpoint: a block is of no table that checkpoints hold.

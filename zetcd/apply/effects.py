@@ -17,7 +17,7 @@ import google_crc32c
 from zetcd.apply import tables
 from zetcd.apply.auth_tables import USE_PREFIXES
 from zetcd.apply.fences import FENCE_PREFIX
-from zetcd.mvcc.backend import Table, WriteTable, WriteTransaction
+from zetcd.mvcc.backend import ReadTable, Table, WriteTable, WriteTransaction
 
 _extend: Final = google_crc32c.extend
 
@@ -194,6 +194,10 @@ class CountedTable:
     def count(self) -> int:
         """See `ReadTable.count`."""
         return self._stored.count()
+
+    def left_compressed(self) -> ReadTable:
+        """See `ReadTable.left_compressed`."""
+        return self._stored.left_compressed()
 
     def damaged(self, reason: str) -> Exception:
         """See `ReadTable.damaged`."""

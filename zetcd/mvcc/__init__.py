@@ -29,7 +29,7 @@ Files
     recent       what lists have just read               key_count   keeping those counts
     usage        keys and bytes that count for limits    prefix_map  what is said of a key's prefixes
     span_map     which limits count a key                budget      what one request may cost
-    history      all records, in short transactions
+    history      all records, in short transactions      compression   large values, with zstd
     key_scan     walks over keys in bounded batches      reading     what the steps of a read share
     range_order  filters and sort orders of a range      sorter      sorts in steps and bounded memory
     slices       long loops within one transaction       cost        what operations will cost

@@ -112,6 +112,9 @@ class ReadTable(Protocol):
     def count(self) -> int:
         """Return the number of (key, value) pairs."""
 
+    def left_compressed(self) -> ReadTable:
+        """Return a view whose records may be compressed (`compression`); a store with checksums takes them so."""
+
     def damaged(self, reason: str) -> Exception:
         """Return what to raise if the tables contradict each other; a damaged value raises the same."""
 

@@ -22,6 +22,7 @@ from typing import NamedTuple
 
 from zetcd.errors import Compacted, FutureRev
 from zetcd.mvcc.backend import Table, WriteTable, WriteTransaction
+from zetcd.mvcc.compression import head_of
 from zetcd.mvcc.index_key import index_key
 from zetcd.mvcc.record import key_of, unpack_header
 from zetcd.mvcc.revision import (
@@ -140,7 +141,7 @@ def _slice(rev: WriteTable, start: bytes, stop: bytes, records_max: int) -> _Sli
     """Return the next records, bounded by number and bytes."""
     items: list[tuple[bytes, bytes]] = []
     total = 0
-    for item in islice(rev.scan(start, stop), records_max):
+    for item in islice(rev.left_compressed().scan(start, stop), records_max):
         items.append(item)
         total += len(item[1])
         if total >= STEP_BYTES_MAX:
@@ -152,7 +153,7 @@ def _remove_superseded(
     rev: WriteTable, index: WriteTable, item: tuple[bytes, bytes], revision: Revision
 ) -> int:
     """Remove the change before this one of the same key, and this one if it is an old tombstone."""
-    record_key, record = item
+    record_key, record = item[0], head_of(item[1])
     main, sub = unpack_key(record_key)
     place = index_key(key_of(record))
     removed = 0

@@ -15,6 +15,7 @@ from typing import Final
 
 from zetcd.errors import Compacted
 from zetcd.mvcc.backend import ReadTransaction, Table
+from zetcd.mvcc.compression import head_of
 from zetcd.mvcc.index_key import PLAIN_BYTES_MAX, index_key
 from zetcd.mvcc.record import HEADER_BYTES, unpack_header
 from zetcd.mvcc.revision import MAIN_MAX, SUB_MAX, pack_entry, pack_key, unpack_key
@@ -25,7 +26,8 @@ _RECORD_COST_BYTES: Final = 512
 
 
 def index_pair(record_key: bytes, record: bytes) -> tuple[bytes, bytes]:
-    """Return the index key and the index entry of a record."""
+    """Return the index key and the index entry of a record, which may be compressed."""
+    record = head_of(record)
     main, sub = unpack_key(record_key)
     create_revision, version, _, flags, key_length = unpack_header(record)
     key = record[HEADER_BYTES : HEADER_BYTES + key_length]
@@ -38,12 +40,13 @@ def index_pair(record_key: bytes, record: bytes) -> tuple[bytes, bytes]:
 class HistoryReader:
     """The records of a store as it was at one moment, in the order of their revisions."""
 
-    def __init__(self, state: StoreState, *, is_written: bool) -> None:
+    def __init__(self, state: StoreState, *, is_written: bool, decompresses: bool = True) -> None:
         """Read up to the current revision of ``state``.
 
         Args:
             state: Of that moment; the reader takes it over.
             is_written: False: nobody writes the store, so a compaction stays as unfinished as it is.
+            decompresses: False: records that are stored compressed are returned so.
         """
         if is_written:
             state.compact_finished_revision = state.compact_next_main = state.compact_revision
@@ -51,6 +54,7 @@ class HistoryReader:
         #: The state of a store that has exactly these records.
         self.state = state
         self._is_written = is_written
+        self._decompresses = decompresses
         #: The last step found history that apply has yet to remove.
         self.is_waiting = False
         #: A later compaction waits for this reader.
@@ -73,6 +77,8 @@ class HistoryReader:
         if self._is_written and not self._is_readable(now):
             return []
         rev = transaction.table(Table.REV)
+        if not self._decompresses:
+            rev = rev.left_compressed()
         if not self._counted_stop:
             self._counted_stop = pack_key(now.current_revision + 1, 0)
             self._unseen = rev.count()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from zetcd.mvcc.backend import ReadTransaction, Table
+from zetcd.mvcc.compression import head_of, plain_size
 from zetcd.mvcc.index_key import index_key
 from zetcd.mvcc.lease_key import pack_lease
 from zetcd.mvcc.record import HEADER_BYTES, lease_of, unpack_header
@@ -76,7 +77,7 @@ class IndexEntries(Walk):
 
     def begin_slice(self, transaction: ReadTransaction) -> None:
         """See `Walk.begin_slice`."""
-        self._rev = transaction.table(Table.REV)
+        self._rev = transaction.table(Table.REV).left_compressed()
 
     def visit(self, key: bytes, value: bytes) -> int:
         """See `Walk.visit`."""
@@ -86,13 +87,16 @@ class IndexEntries(Walk):
         if record is None:
             self.found(f"the entry of revision {main}.{sub} has no record")
             return 0
-        header = unpack_header(record)
-        whole_key = record[HEADER_BYTES : HEADER_BYTES + header[4]]
+        head = head_of(record)
+        header = unpack_header(head)
+        whole_key = head[HEADER_BYTES : HEADER_BYTES + header[4]]
         is_same = header[0] == create_revision and header[1] == version and header[3] == flags
         if not is_same or index_key(whole_key) != key:
             self.found(f"the entry of revision {main}.{sub} is not what its record says")
         elif self._sums is not None and self._sums.is_adding:
-            self._sums.add(whole_key, main, 0 if flags & TOMBSTONE else len(record) - HEADER_BYTES)
+            self._sums.add(
+                whole_key, main, 0 if flags & TOMBSTONE else plain_size(record) - HEADER_BYTES
+            )
         return len(record)
 
 

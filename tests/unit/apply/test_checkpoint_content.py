@@ -122,6 +122,14 @@ def test_members_have_one_content_whatever_their_keys_and_whatever_follows(
     assert b"secret" not in (busy.directory / "restored" / "data.mdb").read_bytes()
 
 
+def test_a_store_that_is_not_compressed_yet_has_the_same_content(member: Member) -> None:
+    compressed = member.checkpoint().description.content
+    with member.backend.write() as transaction:
+        transaction.convert(has_checksums=False)
+    plain = member.checkpoint().description.content
+    assert (plain.digest, plain.content_bytes) == (compressed.digest, compressed.content_bytes)
+
+
 def test_another_value_gives_another_digest(member: Member, tmp_path: Path) -> None:
     other = Member(tmp_path / "other")
     with closing(other.backend):

@@ -120,7 +120,9 @@ class ContentCopy:
         with source.read() as transaction:
             #: Where the checkpoint stands.
             self.tables = described(transaction)
-            self.history = HistoryReader(load_state(transaction), is_written=is_written)
+            self.history = HistoryReader(
+                load_state(transaction), is_written=is_written, decompresses=False
+            )
             # While the store changes its key it notes two, the new one last.
             noted = [each for each in load_encryption_keys(transaction) if each != CLEAR]
             self._keys = _using(source.keys, noted[-1] if noted else CLEAR)

@@ -431,6 +431,10 @@ class LmdbReadTable:
         """See `ReadTable.count`."""
         return self.transaction.stat(self.database)["entries"]
 
+    def left_compressed(self) -> ReadTable:
+        """See `ReadTable.left_compressed`."""
+        return self
+
     def damaged(self, reason: str) -> Exception:
         """See `ReadTable.damaged`."""
         return damage(reason)
@@ -513,6 +517,9 @@ class _MissingTable:
 
     def count(self) -> int:
         return 0
+
+    def left_compressed(self) -> ReadTable:
+        return self
 
     def damaged(self, reason: str) -> Exception:
         return damage(reason)

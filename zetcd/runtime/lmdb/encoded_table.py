@@ -23,15 +23,13 @@ from zetcd.apply.tables import (
 from zetcd.errors import DamagedCiphertext
 from zetcd.keys.encryption import CLEAR, OVERHEAD_BYTES, EncryptionKeys
 from zetcd.mvcc.backend import ReadTable, ReadTransaction, Table, WriteTable, WriteTransaction
+from zetcd.mvcc.compression import compressed, decompressed
 from zetcd.mvcc.state import STATE_BYTES, STATE_KEY
 from zetcd.runtime.lmdb.failures import damage
 from zetcd.runtime.lmdb.value_format import (
     CHECKSUM_BYTES,
-    COMPRESSED,
     PARTS_MAX,
     SHARED_BYTES_MAX,
-    compressed,
-    decompressed,
     is_intact,
     parts_of,
     with_checksum,
@@ -157,6 +155,10 @@ class EncodedTable:
     def count(self) -> int:
         """See `ReadTable.count`."""
         return self._rows.count() - self._own_rows_count()
+
+    def left_compressed(self) -> ReadTable:
+        """See `ReadTable.left_compressed`."""
+        return self
 
     def damaged(self, reason: str) -> Exception:
         """See `ReadTable.damaged`."""
@@ -323,6 +325,9 @@ class _History(EncodedTable):
         key = self._rows.last_key()
         return key[:-1] if key is not None and self._is_part(key) else key
 
+    def left_compressed(self) -> ReadTable:
+        return _CompressedHistory(self._rows, _REV, self._transaction, self._keys, True)
+
     def _own_rows_count(self) -> int:
         return int(self._transaction.table(Table.META).get(_PARTS_KEY) or b"0")
 
@@ -348,8 +353,6 @@ class _History(EncodedTable):
     def _value(self, key: bytes, content: bytes) -> bytes:
         if self._keys is not None:
             content = self._decrypted(self._keys, key, content)
-        if not content or content[0] != COMPRESSED:
-            return content
         record = decompressed(content)
         if record is None:
             raise self._damage_of(key, "cannot be decompressed")
@@ -386,6 +389,13 @@ class _History(EncodedTable):
         while count < PARTS_MAX and self._rows.delete(key + _PART_SUFFIXES[count]):
             count += 1
         self._count_parts(-count)
+
+
+class _CompressedHistory(_History):
+    """The table REV for readers that need no values, or pass them on."""
+
+    def _value(self, key: bytes, content: bytes) -> bytes:
+        return content if self._keys is None else self._decrypted(self._keys, key, content)
 
 
 class _Meta(EncodedTable):

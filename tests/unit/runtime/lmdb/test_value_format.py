@@ -8,7 +8,6 @@ from random import Random
 
 import lmdb
 import pytest
-import zstandard
 
 from tests.doubles.backend import MemoryBackend
 from tests.unit.mvcc.small_store import SmallStore
@@ -24,16 +23,11 @@ from zetcd.apply.tables import (
 from zetcd.messages.codec import decoder_of
 from zetcd.messages.kv import PutRequest
 from zetcd.mvcc.backend import MULTI_VALUE_TABLES, Table
+from zetcd.mvcc.record import HEADER_BYTES
 from zetcd.mvcc.revision import entry_of, pack_key
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.failures import is_damage
-from zetcd.runtime.lmdb.value_format import (
-    RATIO_MAX,
-    compressed,
-    decompressed,
-    parts_of,
-    with_checksum,
-)
+from zetcd.runtime.lmdb.value_format import parts_of, with_checksum
 
 PLAIN_TABLES = [table for table in Table if table not in MULTI_VALUE_TABLES]
 
@@ -146,7 +140,9 @@ def test_records_of_any_size_are_what_a_table_in_memory_has(tmp_path, is_encrypt
         tables = transaction.table(Table.REV), expected.table(Table.REV)
         for main in range(1, 300):
             size = rng.choice([rng.randrange(13_000), 4_020 + rng.randrange(70)])
-            value = b"\0" + rng.choice([rng.randbytes(size), text(rng, size), bytes(size)])
+            value = bytes(HEADER_BYTES) + rng.choice(
+                [rng.randbytes(size), text(rng, size), bytes(size)]
+            )
             other, is_deleted = pack_key(rng.randrange(main), 0), rng.random() < 0.5
             for table in tables:
                 table.append(pack_key(main, 0), value)
@@ -182,16 +178,6 @@ def test_a_first_part_never_passes_for_a_whole_value():
     stored = with_checksum(0, b"key", first + b"the rest")
     assert parts_of(0, b"key", stored) == [stored]
     assert len(parts_of(0, b"other key", stored)) == 2
-
-
-def test_nothing_grows_beyond_the_ratio_when_it_is_decompressed():
-    record = text(Random(1), 5_000)
-    assert len(compressed(record)) < 3_000
-    assert decompressed(compressed(record)) == record
-    zeros = bytes(100 * RATIO_MAX)
-    assert compressed(zeros) == zeros
-    assert decompressed(b"\xc2" + zstandard.compress(zeros)) is None
-    assert decompressed(b"\xc2 is no frame") is None
 
 
 @pytest.mark.skipif(mmap.PAGESIZE != 4096, reason="etcd's numbers are for pages of 4 KiB")
