@@ -192,8 +192,10 @@ def _imported(
     try:
         founders = founders_of(config)
         initialise(backend, Identity(config.cluster_id(), config.member_id()), founders)
-        if keys is not None:
-            with backend.write() as transaction:
+        with backend.write() as transaction:
+            # Uncompressed, the data could exceed the quota that it has fitted into.
+            transaction.convert(has_checksums=True)
+            if keys is not None:
                 save_encryption_keys(transaction, (keys.current,))
         importing = Import(reader, backend, options)
         while (state := importing.step()) is None:

@@ -10,6 +10,7 @@ import click
 import pytest
 
 from tests.unit.etcd_snapshot.stores import History, exported, sample
+from zetcd.apply.tables import has_checksums
 from zetcd.config.loading import config_from_table
 from zetcd.errors import ExitCode
 from zetcd.mvcc.backend import MULTI_VALUE_TABLES, Table
@@ -100,6 +101,9 @@ def test_each_member_of_a_cluster_restores_the_same_store(
             state = load_state(transaction)
             view = View(transaction)
             found = view.get(b"a")
+            assert has_checksums(transaction), (
+                "or it could exceed the quota that it has fitted into"
+            )
         backend.close()
         assert state.consistent_index == 4
         assert state.current_revision == history.applier.state.current_revision
