@@ -142,7 +142,7 @@ test-extended: $(VENV)/.dev-stamp ## run the tests that `make test` leaves out: 
 .PHONY: test-compiled
 test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## run those tests on the compiled modules that concern them (part of `make test-all`)
 	@$(COMPILED) ZETCD_IS_COMPILED=1 $(BIN)/python -m pytest -n $(or $(JOBS),3) -o pythonpath= -m "not interpreted" \
-	  tests/unit/test_compiled.py tests/unit/{actors,apply,gateway,http2,lease,mvcc,raft,runtime,wal,watch} tests/datadriven \
+	  tests/unit/test_compiled.py tests/unit/{actors,apply,bolt,etcd_snapshot,gateway,http2,lease,mvcc,raft,runtime,wal,watch} tests/datadriven \
 	  tests/integration/test_single_node.py tests/integration/test_cluster_faults.py tests/integration/grpc_transport \
 	  tests/unit/test_supervisor.py tests/integration/test_{actor_faults,large_reads,slow_disk}.py \
 	  tests/integration/etcd_api/test_{http,kv,metrics,services,watch}.py $(PYTEST)

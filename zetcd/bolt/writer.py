@@ -1,4 +1,4 @@
-"""Writes a bbolt file in one go, from sorted keys, with memory for one page a level."""
+"""Writes a bbolt file in one go, from sorted keys, with memory for one node a level."""
 
 from __future__ import annotations
 
@@ -28,6 +28,8 @@ _FREELIST: Final = 2
 _FIRST_PAGE: Final = 3
 #: bbolt wants two children in every branch but the root.
 _CHILDREN_MIN: Final = 2
+#: Values that need more than a page share a leaf, as in bbolt: each leaf wastes the rest of its last page.
+_PAIRS_MIN: Final = 4
 
 
 @dataclass(slots=True)
@@ -113,7 +115,8 @@ class BoltWriter:
         self._last_key = key
         size = LEAF_ELEMENT.size + len(key) + len(value)
         leaf = self._leaf
-        if leaf.pairs and leaf.size + size > PAGE_BYTES:
+        room = PAGE_BYTES if len(leaf.pairs) >= _PAIRS_MIN else BUFFER_BYTES
+        if leaf.pairs and leaf.size + size > room:
             self._end_leaf()
             leaf = self._leaf
         leaf.pairs.append((key, value, flags))

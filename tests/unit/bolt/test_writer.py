@@ -28,7 +28,7 @@ def test_what_is_written_is_read(buckets: dict[bytes, list[tuple[bytes, bytes]]]
 
 def test_a_large_tree_has_branches_with_two_children_at_least() -> None:
     # Long keys make flat branches: three levels of them.
-    pairs = [(b"%06d" % number + bytes(500), b"v" * 900) for number in range(600)]
+    pairs = [(b"%06d" % number + bytes(500), b"v" * 900) for number in range(1_200)]
     content = written({b"key": pairs})
     assert everything(content) == {b"key": pairs}
     branches, leaves = 0, 0
@@ -45,6 +45,11 @@ def test_a_large_tree_has_branches_with_two_children_at_least() -> None:
         page_id += overflow + 1
     assert branches > 50
     assert leaves > 200
+
+
+def test_large_values_share_their_pages() -> None:
+    pairs = [(b"%03d" % number, bytes(5_000)) for number in range(100)]
+    assert len(written({b"key": pairs})) < 1.1 * 100 * 5_000
 
 
 def test_the_smallest_file_byte_by_byte() -> None:
