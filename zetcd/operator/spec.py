@@ -227,9 +227,14 @@ def bytes_of(quantity: str) -> int:
     return int(float(found[1]) * (_UNITS | _BINARY_UNITS).get(found[2], 0)) if found else 0
 
 
+def versions_among(marks: Iterable[str]) -> list[str]:
+    """Return the annotations that are versions, sorted. Others were edited by hand."""
+    return sorted(each for each in marks if re.match(r"\d{1,4}\.\d{1,4}\.", each))
+
+
 def version_conflict(version: str, others: Iterable[str]) -> str:
-    """Return why a version cannot follow these; empty = it can. They are annotations, so any other text is ignored."""
-    for other in sorted(each for each in others if re.match(r"\d{1,4}\.\d{1,4}\.", each)):
+    """Return why a version cannot follow these; empty = it can."""
+    for other in versions_among(others):
         (major, minor), later = sorted([release_of(version), release_of(other)])
         if later not in ((major, minor), (major, minor + 1), (major + 1, 0)):
             return f"version {version} cannot run beside {other}: change it one minor version at a time"

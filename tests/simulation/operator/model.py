@@ -233,6 +233,8 @@ class Model:
             self._join(pod, order, disk)
         is_removed = disk.history and disk.member_id not in disk.history.members
         failure = disk.failure or (is_removed and (10, "it was removed"))
+        if pod.version < disk.needs_version:
+            failure = (4, "its log format is not supported")
         if failure := failure or (disk.history is None and (11, "cannot join the cluster")):
             self.processes.pop(pod.uid, None)
             ended = {"exit_code": failure[0], "error": failure[1], "restarts": pod.restarts + 1}

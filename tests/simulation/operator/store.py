@@ -55,6 +55,8 @@ class Disk:
     repair_seconds: float = 0
     #: The code and error with which every member on it ends.
     failure: tuple[int, str] | None = None
+    #: Earlier versions take it for damaged.
+    needs_version: str = ""
 
 
 @dataclass(eq=False)

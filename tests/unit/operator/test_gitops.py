@@ -99,6 +99,21 @@ def test_a_resource_that_is_created_again_skips_no_minor_version(run, cascade):
     assert "version 0.3.0 cannot run beside 0.5.0" in held(run)
 
 
+@pytest.mark.parametrize("cascade", ["", "foreground", "orphan"])
+@pytest.mark.parametrize(("replicas", "image"), [(1, ""), (3, ""), (3, "zetcd:old")])
+def test_an_old_manifest_whose_version_refuses_the_data_costs_no_volume(cascade, replicas, image):
+    run = ready(version="0.4.0", replicas=replicas)
+    for disk in run.model.disks.values():
+        disk.needs_version = "0.4.0"
+    run.edit(version="0.3.0", image=image)
+    if cascade:
+        gitops.create_again(run, Manifest(run.model.spec), cascade)
+    assert actions_within(run, DAY, a.CreateClaim) == []
+    assert run.status["next"].startswith("the update has stopped")
+    run.edit(version="0.4.0", image="")
+    assert actions_until(run, kind=a.CreateClaim) == []
+
+
 def test_a_version_that_has_never_run_is_no_step_to_the_next_one(run):
     manifest = Manifest(replace(run.model.spec, version="0.4.0", image=BAD_IMAGE))
     gitops.create_again(run, manifest, "foreground")

@@ -8,7 +8,13 @@ from msgspec.structs import replace
 
 from zetcd.operator.actions import DropAnnotation, State, Step, notice, step
 from zetcd.operator.cluster import Cluster, wanted_template
-from zetcd.operator.rules.volumes import claim_in_use, incarnation_of, survivor_in, used_ids
+from zetcd.operator.rules.volumes import (
+    as_last_served,
+    claim_in_use,
+    incarnation_of,
+    survivor_in,
+    used_ids,
+)
 from zetcd.operator.spec import Restore, digest_of, release_of, version_conflict
 from zetcd.operator.world import Record, SpecRefusal, World
 
@@ -73,8 +79,13 @@ def _from_volumes(world: World) -> Record:
     template = wanted_template(world, world.spec, in_use.incarnation if in_use else first, None)
     record = Record(world.uid, first, world.spec, template, restores=used_ids(world.claims))
     if in_use is not None:
-        survivor = survivor_in(world, in_use.incarnation)
-        return replace(record, incarnation=in_use.incarnation, founded=True, survivor=survivor)
+        return replace(
+            record,
+            incarnation=in_use.incarnation,
+            applied=as_last_served(template, [in_use]),
+            founded=True,
+            survivor=survivor_in(world, in_use.incarnation),
+        )
     own = [each for each in world.claims if each.owner == world.uid]
     # Only a founded cluster has a pod in its service, or a volume that waits for a member id.
     grown = {e.incarnation for e in own if not e.member_id} | {

@@ -26,9 +26,9 @@ from zetcd.operator.cluster import Cluster, leader_of
 from zetcd.operator.rules.advice import if_unreachable
 from zetcd.operator.rules.pods import stop_all
 from zetcd.operator.rules.troubles import usable_survivors
-from zetcd.operator.rules.volumes import incarnation_of, survivor_in, usable_volumes
+from zetcd.operator.rules.volumes import as_last_served, incarnation_of, survivor_in, usable_volumes
 from zetcd.operator.spec import Restore, Source, version_conflict
-from zetcd.operator.world import Pod
+from zetcd.operator.world import Claim, Pod
 
 _FIELDS: Final = {
     "--cluster": "from.cluster",
@@ -59,17 +59,17 @@ def _done(cluster: Cluster, order: Restore, **changes: object) -> Save:
     return cluster.save(restores=(*cluster.record.restores, order.id), **changes)
 
 
-def _switch(cluster: Cluster, order: Restore, text: str, copies: tuple[str, ...] = ()) -> Step:
+def _switch(cluster: Cluster, order: Restore, text: str, claims: list[Claim]) -> Step:
     incarnation = incarnation_of(cluster.world.uid, order)
     switch = _done(
         cluster,
         order,
         incarnation=incarnation,
         founded=True,
-        applied=cluster.template,
+        applied=as_last_served(cluster.template, claims),
         cluster_id="",
         survivor=survivor_in(cluster.world, incarnation),
-        copies=copies,
+        copies=tuple(each.uid for each in claims if each.is_copy),
         activity="Restoring",
     )
     if cluster.record.founded and cluster.replicas:
@@ -87,8 +87,7 @@ def _take_volumes(cluster: Cluster, order: Restore) -> Step:
     claims = kept[order.source.volumes]
     if text := version_conflict(cluster.spec.version, (each.version for each in claims)):
         return notice(State.STUCK, f"restore {order.id}: {text}")
-    copies = tuple(each.uid for each in claims if each.is_copy)
-    return _switch(cluster, order, f"continue with the volumes {order.source.volumes}", copies)
+    return _switch(cluster, order, f"continue with the volumes {order.source.volumes}", claims)
 
 
 def _restore_into_new_volume(cluster: Cluster, order: Restore) -> Step:
@@ -101,7 +100,7 @@ def _restore_into_new_volume(cluster: Cluster, order: Restore) -> Step:
         create = cluster.new_claim(incarnation=incarnation)
         return step(State.RESTORING, f"create a volume for restore {order.id}", create)
     if claim.member_id:
-        return _switch(cluster, order, f"continue from restore {order.id}")
+        return _switch(cluster, order, f"continue from restore {order.id}", [claim])
     if job is None:
         start = CreateJob(
             claim, cluster.template, _with_own_archive(cluster, order), _bump(cluster, order)

@@ -46,7 +46,16 @@ def usable_survivors(cluster: Cluster) -> list[Replica]:
 
 
 def _running_count(cluster: Cluster) -> int:
-    return sum(not never_comes_up(cluster, each) for each in survivors(cluster))
+    running = {each.name for each in survivors(cluster) if not never_comes_up(cluster, each)}
+    return sum(e.name in running or _is_refused(cluster, e) for e in cluster.replicas)
+
+
+def _is_refused(cluster: Cluster, replica: Replica) -> bool:
+    """Return whether another version takes a member's data for damaged. Taking the update back loses nothing."""
+    pod, claim = replica.pod, replica.claim
+    if pod is None or claim is None or claim.is_lost or replica.is_node_down:
+        return False
+    return pod.exit_code == ExitCode.CORRUPTION and pod.version != cluster.record.applied.version
 
 
 def _voter_count(cluster: Cluster) -> int:

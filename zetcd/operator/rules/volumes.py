@@ -8,10 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from msgspec.structs import replace
+
 from zetcd.operator.actions import MarkClaim, State, Step, step
 from zetcd.operator.cluster import Cluster
 from zetcd.operator.names import Names
-from zetcd.operator.spec import Restore, digest_of
+from zetcd.operator.spec import Restore, Template, digest_of, versions_among
 from zetcd.operator.world import Claim, World
 
 
@@ -43,6 +45,12 @@ def survivor_in(world: World, incarnation: str) -> str:
     """Return the member that was being made the only one of an incarnation; empty = none."""
     claims = (e for e in world.claims if e.incarnation == incarnation and e.has_data)
     return next((each.member for each in claims if each.survivor), "")
+
+
+def as_last_served(template: Template, claims: Iterable[Claim]) -> Template:
+    """Return a template with the version on the claims. Another one is an update, and may refuse intact data."""
+    versions = versions_among(each.version for each in claims)
+    return replace(template, version=versions[-1]) if versions else template
 
 
 def used_ids(claims: Iterable[Claim], *later: str) -> tuple[str, ...]:
@@ -97,8 +105,6 @@ def _wanted(cluster: Cluster, claim: Claim) -> dict[str, str | float]:
             "served": "true",
             "restores": ",".join(record.restores),
             "survivor": "true" if claim.member == record.survivor else "",
+            "version": record.applied.version,
         }
-        # A new resource takes its spec for applied, though no member may ever start with that version.
-        if cluster.leader or not claim.version:
-            wanted["version"] = record.applied.version
     return wanted | ({"superseded": 0} if is_current else {})
