@@ -11,10 +11,11 @@ from tests.simulation.operator.run import SPEC, Run
 from tests.unit.operator.test_objects import CLAIM, NAMES, OWNER, handshake, stored
 from zetcd.config import parse_config
 from zetcd.operator import manifests
-from zetcd.operator.actions import Adopt, CreateJob, CreatePod, WriteBundle
+from zetcd.operator.actions import Adopt, CreateJob, CreatePod, OwnClaim, WriteBundle
 from zetcd.operator.decide import decide
 from zetcd.operator.effects import facts, pki
 from zetcd.operator.effects.act import Hands
+from zetcd.operator.effects.kube import KubeError
 from zetcd.operator.effects.observe import Observer
 from zetcd.operator.names import Names
 from zetcd.operator.spec import Restore, Source, Spec, template_of
@@ -216,6 +217,13 @@ def test_what_an_earlier_resource_has_left_ends_with_the_new_one(
     world = observed(SPEC)
     assert [(each.kind, each.name) for each in world.orphans] == left
     hands = Hands(new_client(), None, OWNER, world, version="", secrets={})
+    resource = {"name": "main", "uid": OWNER.uid}
+    for meanwhile in ({"deletionTimestamp": "2026-01-01T00:00:00Z"}, {"uid": "next"}):
+        apiserver.put({"kind": "EtcdCluster", "metadata": resource | meanwhile})
+        for action in (Adopt(world.orphans[0]), OwnClaim(CLAIM, True)):
+            with pytest.raises(KubeError, match="the resource is deleted"):
+                wait(hands.perform(action))
+    apiserver.put({"kind": "EtcdCluster", "metadata": resource})
     for each in world.orphans:
         wait(hands.perform(Adopt(each)))
     assert observed(SPEC).orphans == ()

@@ -56,10 +56,7 @@ class Hands:
             case a.WriteObject():
                 await self._write_object(action)
             case a.Adopt(orphan):
-                owned = {
-                    "uid": orphan.uid,
-                    "ownerReferences": owner.metadata("")["ownerReferences"],
-                }
+                owned = {"uid": orphan.uid, "ownerReferences": await self._references()}
                 await kube.patch(orphan.kind, namespace, orphan.name, {"metadata": owned})
             case a.NewAuthority() | a.WriteBundle():
                 await self._write_certificates(action)
@@ -68,7 +65,7 @@ class Hands:
             case a.MarkClaim(claim, fields):
                 await self._patch(claim, {"annotations": annotations_of(fields)})
             case a.OwnClaim(claim, is_dependent):
-                references = owner.metadata("")["ownerReferences"] if is_dependent else None
+                references = await self._references() if is_dependent else None
                 await self._patch(claim, {"ownerReferences": references})
             case a.ResizeClaim(claim, size):
                 await self._patch(
@@ -99,6 +96,17 @@ class Hands:
                 await kube.evict(namespace, pod.name, pod.uid)
             case _:
                 await self._call_member(action)
+
+    async def _references(self) -> list[Json]:
+        """Return what makes an object end with the resource.
+
+        The resource was read before its objects, so its own deletion with ``--cascade=orphan`` may have freed them.
+        """
+        found = await self._kube.get("EtcdCluster", self._namespace, self._world.name)
+        metadata = found["metadata"] if found else {}
+        if metadata.get("uid") != self._owner.uid or "deletionTimestamp" in metadata:
+            raise KubeError("the resource is deleted", 404)
+        return list(self._owner.metadata("")["ownerReferences"])
 
     async def _save(self, record: str) -> None:
         patch = {"metadata": {"resourceVersion": self._version}, "status": {"record": record}}
