@@ -41,6 +41,8 @@ class Apiserver:
         self.now = 1000.0
         #: Each write waits this long for a webhook whose failure is then ignored.
         self.webhook_seconds = 0
+        #: A webhook for new objects is down, and its failure is not ignored.
+        self.fails_closed = False
         #: Those that an older definition lacks. They are dropped.
         self.unknown_status_fields = ()
         self.closing = threading.Event()
@@ -70,7 +72,7 @@ class Apiserver:
             if limit <= self.webhook_seconds:
                 return _failure(504, "Timeout")
         if method == "POST":
-            return 201, body if "dryRun" in query else self.put(body | {"status": {}})
+            return self._create(query, body)
         if kind and not name:
             label = query.get("labelSelector", "").partition("=")[0]
             items = [
@@ -83,6 +85,11 @@ class Apiserver:
         if (found := self.objects.get((kind, name.removesuffix("/status")))) is None:
             return _failure(404, "NotFound")
         return (200, found) if method == "GET" else self._patch(found, body)
+
+    def _create(self, query, body):
+        if self.fails_closed:
+            return _failure(500, 'Internal error occurred: failed calling webhook "example.org"')
+        return 201, body if "dryRun" in query else self.put(body | {"status": {}})
 
     def _json_patch(self, found, operations):
         found = deepcopy(found)

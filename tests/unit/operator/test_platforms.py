@@ -173,6 +173,11 @@ def observed(new_client, wait):
     return observe
 
 
+def test_a_webhook_that_fails_closed_refuses_a_new_spec_and_ends_no_pass(apiserver, observed):
+    apiserver.fails_closed = True
+    assert "failed calling webhook" in decide(observed(SPEC)).status["next"]
+
+
 def test_provided_certificates_are_checked_and_never_written(apiserver, observed):
     spec = spec_with(tls=PROVIDED)
 

@@ -166,7 +166,9 @@ class Observer:
             await self._kube.create("Pod", self._namespace, pod, is_dry=True)
         except KubeError as error:
             # A quota has no room for one more pod than the members, but it has for their successors.
-            if error.code in (400, 403, 422) and "exceeded quota" not in str(error):
+            is_invalid = error.code in (400, 403, 422) and "exceeded quota" not in str(error)
+            # To raise would end every pass before it reports, renews certificates or retains volumes.
+            if is_invalid or "failed calling webhook" in str(error):
                 return SpecRefusal("PodInvalid", f"Kubernetes refuses the pods: {error}")
             if error.code != 403:
                 raise
