@@ -319,7 +319,8 @@ def test_an_archiver_that_exits_takes_no_member_out_of_service(namespace, image)
     log = ("logs", "main-0", "--container=backup")
     until(lambda: namespace.kubectl(*log).count("AWS_ACCESS_KEY_ID") >= 2, "a second attempt")
     assert one.is_ready("main-0")
-    assert namespace.get("pod", "main-0")["status"]["initContainerStatuses"][0]["restartCount"] == 0
+    containers = namespace.get("pod", "main-0")["status"]["initContainerStatuses"]
+    assert [each["restartCount"] for each in containers if each["name"] == "backup"] == [0]
 
 
 def test_no_cluster_is_founded_beside_an_archive_and_one_in_use_is_cloned(
@@ -338,6 +339,7 @@ def test_no_cluster_is_founded_beside_an_archive_and_one_in_use_is_cloned(
 
     assert Release(namespace, image, "empty", 1).apply(backup=backup).returncode == 0
     await_log("empty-0", "has an earlier cluster")
+    namespace.helm("uninstall", "empty")
 
     # One pod starts late, when the archive has another end.
     copy, late = Release(namespace, image, "copy"), max(nodes)

@@ -125,7 +125,8 @@ class Managed:
         """Wait until status and pods agree that all is well, and the pods by name meet ``condition``."""
 
         def is_well(status):
-            if status["state"] != "Ready":
+            # A step that has failed leaves the state of the last report, which may be about an earlier spec.
+            if status["state"] != "Ready" or "this step has failed" in status.get("next", ""):
                 return False
             pods = {name: pod for name, pod in self.pods().items() if is_ready(pod)}
             return set(pods) == {each["name"] for each in status["members"]} and condition(pods)
@@ -158,6 +159,13 @@ class Managed:
     def zetcdctl(self, *arguments):
         options = ("--command-timeout=60s", "--dial-timeout=60s")
         return self.kubectl("exec", min(self.members()), "--", "zetcdctl", *options, *arguments)
+
+    def mark(self, name):
+        """Name the present state, and wait until it is archived. A member is ready before its archive has begun."""
+        inside = ("exec", min(self.members()), "--container=backup", "--", "zetcd", "backup")
+        cluster = self.await_status(lambda status: "clusterId" in status, "the id")["clusterId"]
+        until(lambda: cluster in self.kubectl(*inside, "list", "/backup/prod"), "the archive")
+        self.kubectl(*inside, "mark", "/backup/prod", name, "--wait=120s")
 
     def delete_volumes(self, *names):
         claims = [self.members()[each]["claim"] for each in names]

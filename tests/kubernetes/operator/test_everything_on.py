@@ -72,8 +72,7 @@ def test_a_lost_volume_an_upgrade_and_a_restore_keep_users_and_limits(
     )
     main.survive(client, "upgrade", lambda: main.edit(version=NEXT_VERSION))
     client.stop()
-    mark = ("zetcd", "backup", "mark", "/backup/prod", "last", "--wait=120s")
-    main.kubectl("exec", "main-0", "--container=backup", "--", *mark)
+    main.mark("last")
     as_shop("put", "/orders/1", "coffee")
     restored(main, lambda: main.edit(restore={"id": "tea", "at": {"mark": "last"}}))
 

@@ -17,11 +17,6 @@ def exported(source):
     return {key: source[key] for key in ("apiVersion", "kind", "spec")} | {"metadata": kept}
 
 
-def mark(main, name):
-    command = ("zetcd", "backup", "mark", "/backup/prod", name, "--wait=120s")
-    main.kubectl("exec", min(main.members()), "--container=backup", "--", *command)
-
-
 def delete(main, cascade):
     with main.witness.pods_may_stop():
         main.kubectl("delete", "zetcd", "main", f"--cascade={cascade}")
@@ -34,7 +29,7 @@ def test_a_restore_runs_once_whatever_happens_to_the_resource(main, namespace):
     main.create(replicas=1, backup=BACKUP)
     main.await_ready()
     main.zetcdctl("put", "greeting", "marked")
-    mark(main, "good")
+    main.mark("good")
     main.zetcdctl("del", "greeting")
     old = namespace.get("zetcd", "main")
     old["metadata"]["annotations"] = {"zetcd.dev/record": old["status"]["record"]}
@@ -90,7 +85,7 @@ def test_after_each_disaster_the_newest_data_of_the_archive_is_offered(main, nam
     for disaster in ("first", "second"):
         main.await_ready()
         main.zetcdctl("put", "greeting", disaster)
-        mark(main, disaster)
+        main.mark(disaster)
         manifest = exported(namespace.get("zetcd", "main"))
         main.witness.deleted_claims.update(each["claim"] for each in main.members().values())
         delete(main, "foreground")

@@ -48,8 +48,7 @@ def test_a_cluster_with_another_user_a_quota_an_issuer_and_a_sidecar_is_restored
     client = started(main, writer, pod=pod, tls=tls, backup=BACKUP)
     client.stop()
     assert main.kubectl("exec", "main-0", "--", "id", "-u") == "1000680000\n"
-    mark = ("zetcd", "backup", "mark", "/backup/prod", "last", "--wait=120s")
-    main.kubectl("exec", "main-0", "--container=backup", "--", *mark)
+    main.mark("last")
     restored(main, lambda: main.edit(restore={"id": "all"}))
     client.check(main.endpoints)
     assert namespace.get("secret", "main-ca") is None

@@ -82,7 +82,6 @@ def test_operator_and_members_go_up_back_and_up_again(main, namespace, image, pr
     change_members(__version__, image)
     client.check(main.endpoints)
 
-    mark = ("zetcd", "backup", "mark", "/backup/prod", "last", "--wait=120s")
-    main.kubectl("exec", "main-0", "--container=backup", "--", *mark)
+    main.mark("last")
     restored(main, lambda: main.edit(restore={"id": "across-versions"}))
     assert client.missing(main.endpoints) == []
