@@ -34,6 +34,7 @@ class Pods:
 
     def __init__(self, directory):
         self._directory, self._ports, self._processes = directory, free_ports(9), {}
+        self.namespace = "team"
 
     def install(self, **values):
         self._objects = render(tls={"mode": "Disabled"}, **values)
@@ -66,14 +67,12 @@ class Pods:
         (self._directory / "next.toml").write_text(self._local(config, number))
         (self._directory / "next.toml").rename(self._directory / f"main-{number}.toml")
         found = containers_of(self._objects)[container]
-        command = [
-            self._local(e, number) for e in (*found.get("command", ["zetcd"]), *found["args"])
-        ]
+        command = [self._local(each, number) for each in (*found["command"], *found["args"])]
         with (self._directory / f"{container}-{number}.log").open("w") as log:
             self._processes[number, container] = subprocess.Popen(
                 [*command, *more],
                 cwd=self.volume(number),
-                env=ENVIRONMENT,
+                env=ENVIRONMENT | {"POD_NAMESPACE": self.namespace},
                 stdout=log,
                 stderr=log,
                 start_new_session=True,
@@ -193,6 +192,18 @@ def test_an_archive_is_restored_at_one_point_and_never_founded_beside(new_pods, 
     copy.start(2, "restore")
     copy.await_prepared(2)
     assert "The cluster serves" in copy.log(2)
+
+
+@pytest.mark.parametrize(
+    ("container", "values"),
+    [("zetcd", {}), ("zetcd", {"storage": {"ephemeral": True}}), ("restore", {"backup": BACKUP})],
+)
+def test_a_pod_that_is_copied_to_another_namespace_does_not_start(new_pods, container, values):
+    pods = new_pods("main", **values)
+    pods.namespace = "copy"
+    pods.start(0, container)
+    until(lambda: pods.log(0, container), "the refusal")
+    assert pods.log(0, container) == "Error: this is a copy of a pod in the namespace team\n"
 
 
 def test_founders_that_start_early_do_not_make_the_last_one_wait(new_pods, tmp_path):

@@ -11,6 +11,7 @@ securityContext:
   capabilities: {drop: [ALL]}
 env:
 - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+- {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
 {{- /* Name servers lag behind new pods, but a provided certificate need not be valid for localhost. */}}
 {{- $local := printf "%s://localhost:2379" (include "zetcd.scheme" .) }}
 - {name: ETCDCTL_ENDPOINTS, value: "{{ eq .Values.tls.mode "Provided" | ternary (include "zetcd.url" (list . "$(POD_NAME)" 2379)) $local }}"}
@@ -76,6 +77,12 @@ resources: {{ toJson $resources }}
 {{- .Values.resources | default (dict "requests" (dict "cpu" "250m" "memory" "512Mi") "limits" $limits) | toJson }}
 {{- end }}
 
+{{/* Begins a command that runs only in the namespace of the release. */}}
+{{- define "zetcd.command" -}}
+command:
+{{- include "zetcd.literally" (list "sh" "-c" (.Files.Get "files/namespace.sh") "namespace.sh" .Release.Namespace) }}
+{{- end }}
+
 {{/* Runs files/volume.py. Takes (list $ job snapshot), and ends within args. */}}
 {{- define "zetcd.volumeCommand" -}}
 {{- $ := first . }}
@@ -85,7 +92,7 @@ resources: {{ toJson $resources }}
 {{- end }}
 {{- $plan := dict "members" $members "archive" $.Values.backup.to "foundBeside" ($.Values.foundBeside | default list) "snapshot" (last .) -}}
 workingDir: /var/lib/zetcd
-command:
+{{ include "zetcd.command" $ }}
 {{- include "zetcd.literally" (list "python3" "-I" "-c" ($.Files.Get "files/volume.py") (index . 1)) }}
 args:
 - $(POD_NAME)
@@ -97,10 +104,11 @@ name: zetcd
 {{- /* With an archive or a restore, an empty cluster is not what is wanted. */}}
 {{- if and .Values.storage.ephemeral (not (or .Values.backup.to .Values.restore.archive .Values.restore.snapshot)) }}
 {{ include "zetcd.volumeCommand" (list . "supervise" "") }}
-- zetcd
 {{- else }}
+{{ include "zetcd.command" . }}
 args:
 {{- end }}
+- zetcd
 - supervise
 - /etc/zetcd/config/$(POD_NAME).toml
 {{ include "zetcd.container" . }}
