@@ -206,6 +206,10 @@ def test_a_pod_that_is_copied_to_another_namespace_does_not_start(new_pods, cont
     assert pods.log(0, container) == "Error: this is a copy of a pod in the namespace team\n"
 
 
+def test_an_only_member_starts_in_any_namespace():
+    assert containers_of(render(replicas=1))["zetcd"]["command"] == ["zetcd"]
+
+
 def test_founders_that_start_early_do_not_make_the_last_one_wait(new_pods, tmp_path):
     pods = new_pods("main", backup=BACKUP | {"every": 1, "proveEvery": ""})
     for number in (0, 1):

@@ -77,10 +77,12 @@ resources: {{ toJson $resources }}
 {{- .Values.resources | default (dict "requests" (dict "cpu" "250m" "memory" "512Mi") "limits" $limits) | toJson }}
 {{- end }}
 
-{{/* Begins a command that runs only in the namespace of the release. */}}
+{{/* Begins a command that runs only in the namespace of the release. An only member has no peers to disturb. */}}
 {{- define "zetcd.command" -}}
 command:
+{{- if gt (int .Values.replicas) 1 }}
 {{- include "zetcd.literally" (list "sh" "-c" (.Files.Get "files/namespace.sh") "namespace.sh" .Release.Namespace) }}
+{{- end }}
 {{- end }}
 
 {{/* Runs files/volume.py. Takes (list $ job snapshot), and ends within args. */}}
@@ -104,11 +106,12 @@ name: zetcd
 {{- /* With an archive or a restore, an empty cluster is not what is wanted. */}}
 {{- if and .Values.storage.ephemeral (not (or .Values.backup.to .Values.restore.archive .Values.restore.snapshot)) }}
 {{ include "zetcd.volumeCommand" (list . "supervise" "") }}
+- zetcd
 {{- else }}
 {{ include "zetcd.command" . }}
+- zetcd
 args:
 {{- end }}
-- zetcd
 - supervise
 - /etc/zetcd/config/$(POD_NAME).toml
 {{ include "zetcd.container" . }}
