@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
+from random import Random
 from typing import Final
 
 from tests.robustness.arena import ArenaNode, ArenaSetting
@@ -24,7 +25,7 @@ segment-bytes = 90112
 _SLOW_STREAM: Final = "chunk-bytes = 16384\nsend-bytes-per-second = 1048576\n"
 #: Streams that are hurt, one after the other; a receiver gives up after five, and is offered it again.
 _HURT_STREAMS: Final = 3
-#: Keys outside of the load's prefix, with values that make the snapshot long.
+#: Keys outside of the load's prefix, with values that do not shrink, so that the snapshot is long.
 _BULK_KEYS: Final = 100
 _BULK_BYTES: Final = 4000
 
@@ -44,7 +45,7 @@ class NeedsSnapshot(Fault):
             for node in others:
                 with Client(node.endpoint) as client:
                     for number in range(_BULK_KEYS):
-                        client.put(b"bulk/%d" % number, bytes(_BULK_BYTES))
+                        client.put(b"bulk/%d" % number, Random(number).randbytes(_BULK_BYTES))
             return all(_first_index(node) > base for node in others)
 
         stage.expect(stage.wait(is_released, 3 * RECOVERY_SECONDS_MAX), "no log was released")
