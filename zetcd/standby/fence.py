@@ -23,7 +23,7 @@ from zetcd.standby.source import CALL_SECONDS, Source, SourceError
 
 #: An alarm's member id is the standby's cluster id, with the attempt in place of these bits.
 _ATTEMPT_BITS: Final = (1 << 24) - 1
-#: Patience with each call after an attempt: clients may be waiting.
+#: Patience with each call after an attempt, at first: clients may be waiting, and another member may answer.
 _SETTLE_SECONDS: Final = 1.0
 #: A new primary that reaches another cluster in place of its source asks again after this time.
 _ELSEWHERE_SECONDS: Final = 60.0
@@ -39,6 +39,8 @@ class Fence:
         self._source = source
         self._own, self.peer = standby.cluster_id, standby.record.peer
         self._is_zetcd: bool | None = None
+        #: Of `settle_once`, with each call.
+        self.patience = _SETTLE_SECONDS
 
     def is_zetcd(self, seconds: float = CALL_SECONDS) -> bool:
         """Return whether the source can be held."""
@@ -150,7 +152,17 @@ def settle_once(
         SourceError: the source does not answer.
         ZetcdError: nor does the member.
     """
-    record, seconds = status.record, _SETTLE_SECONDS
+    try:
+        return _settle(fence, member, status, overdue)
+    except SourceError as error:
+        if error.code is Code.DEADLINE_EXCEEDED:
+            # The next call begins with a handshake again, and perhaps a log-in. Those may always take longer.
+            fence.patience = min(2 * fence.patience, CALL_SECONDS)
+        raise
+
+
+def _settle(fence: Fence, member: MemberSocket, status: StandbyStatus, overdue: int) -> list[str]:
+    record, seconds = status.record, fence.patience
     fences: tuple[int, ...] = ()
     if record.phase is Phase.OPEN:
         is_zetcd = fence.is_zetcd(seconds)
