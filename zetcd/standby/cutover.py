@@ -65,6 +65,11 @@ class SourceState:
     #: Of a zetcd: its last attempt, and the names of the members that do not know of its hold yet.
     attempt: int = 0
     unconfirmed: tuple[str, ...] = ()
+    is_standby: bool = False
+
+    def has_stopped_at(self, revision: Revision) -> bool:
+        """Return whether it takes no writes, and has taken none since a cutover was decided at ``revision``."""
+        return self.is_standby or (bool(self.fences) and self.revision == revision)
 
 
 @dataclass(frozen=True, slots=True)

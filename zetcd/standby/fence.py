@@ -128,7 +128,9 @@ class Fence:
             obstacles += (f"the source is held for a cutover to cluster {answer.peer:x}",)
         fences = (answer.attempt,) if is_held and answer.peer == self._own else ()
         revision = answer.header.revision
-        return SourceState(revision, fences, obstacles, answer.attempt, answer.unconfirmed)
+        return SourceState(
+            revision, fences, obstacles, answer.attempt, answer.unconfirmed, answer.is_standby
+        )
 
     def _alarm(self, request: pb.AlarmRequest, seconds: float) -> pb.AlarmResponse:
         answer = self._source.call("Maintenance/Alarm", request, pb.AlarmResponse, seconds)

@@ -337,7 +337,7 @@ class Cutover:
             state = self._fence.state()
         except SourceError:
             return
-        if not state.fences and not state.obstacles:
+        if not state.has_stopped_at(self._status.record.revision):
             raise NotDone(
                 "This cluster serves, but so may its source: its fence was lifted after revision "
                 f"{self._status.record.revision}, and it is at revision {state.revision}. "

@@ -50,3 +50,17 @@ def test_no_attempt_begins_behind_the_fence_of_another():
 
 def test_a_forced_promotion_leaves_the_source_held():
     assert settle(StandbyRecord(attempt=1, revision=9, is_forced=True), (1,)) == ()
+
+
+@pytest.mark.parametrize(
+    ("state", "has_stopped"),
+    [
+        (SourceState(9, (1,)), True),
+        (SourceState(12, is_standby=True), True),
+        (SourceState(9, (), ("NOSPACE",)), False),
+        # etcd 3.5 still lists a fence that another alarm has lifted.
+        (SourceState(10, (1,)), False),
+    ],
+)
+def test_a_cutover_is_done_only_if_its_source_has_stopped(state, has_stopped):
+    assert state.has_stopped_at(9) is has_stopped
