@@ -9,7 +9,7 @@ import contextlib
 import ipaddress
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -27,8 +27,11 @@ class _Socket(NamedTuple):
     inode: str
 
 
-def bypasses(port: int, member_uid: int) -> Iterator[str]:
-    """Yield who else can reach, or has reached, the etcd that listens on ``port``, with the next step."""
+def bypasses(port: int, member_uid: int, advertised: Collection[int]) -> Iterator[str]:
+    """Yield who else can reach, or has reached, the etcd that listens on ``port``, with the next step.
+
+    ``advertised`` are its former ports. It may have kept one at an address that the standby has not taken.
+    """
     sockets = list(_sockets())
     listeners = [each for each in sockets if each.state == _LISTENING and each.port == port]
     for each in listeners:
@@ -42,10 +45,22 @@ def bypasses(port: int, member_uid: int) -> Iterator[str]:
         for each in sockets
         if each.state == _ESTABLISHED and each.remote_port == port and each.remote_host.is_loopback
     ]
-    owners = _owners({each.inode for each in listeners + clients})
+    former = [
+        each
+        for each in sockets
+        if each.state == _LISTENING and each.port in advertised and each.port != port
+    ]
+    owners = _owners({each.inode for each in listeners + clients + former})
     # etcd is its own client, for its JSON gateway. Only root sees whose the sockets of other users are.
     servers = {owners.get(each.inode) for each in listeners}
     users = {member_uid, *(each.uid for each in listeners)}
+    for each in former:
+        pid = owners.get(each.inode)
+        if pid in servers and (pid is not None or each.uid in users - {member_uid}):
+            yield (
+                f"etcd also listens on {each.host}, port {each.port}, where clients bypass the standby. "
+                "Move that URL from its --listen-client-urls to this member's."
+            )
     found = set()
     for each in clients:
         pid = owners.get(each.inode)

@@ -125,16 +125,18 @@ class Entrances:
 
     def check(self, source: Source, fence: Fence, status: StandbyStatus) -> Iterator[str]:
         """Yield the ways to the etcd that a hold would not close; raises `SourceError`."""
+        listed = source.call("Cluster/MemberList", pb.MemberListRequest(), pb.MemberListResponse)
+        urls = tuple(url for each in listed.members for url in each.clientURLs)
         pass_to = self._config.standby.pass_to
         if not pass_to or not passes_through(status.record):
             yield "This member passes no clients to etcd. Set [standby] pass-to, and restart it."
         else:
             member_uid = Path(self._config.data_dir).stat().st_uid
-            yield from bypasses(int(pass_to.rpartition(":")[2]), member_uid)
+            ports = {each.port for each in _addresses(urls)}
+            yield from bypasses(int(pass_to.rpartition(":")[2]), member_uid, ports)
         ours = {
             address: each.id for each in status.members for address in _addresses(each.client_urls)
         }
-        listed = source.call("Cluster/MemberList", pb.MemberListRequest(), pb.MemberListResponse)
         for member in listed.members:
             for address in _addresses(tuple(member.clientURLs)):
                 if address not in ours:
