@@ -99,7 +99,9 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
 
     def listener_problem(self) -> str:
         """Return why a client cannot connect to the sockets; empty = no reason is seen."""
-        if self._pass_through is not None and not self._core.standing.record.is_standby:
+        # A store that is being repaired has no record yet.
+        is_primary = self._is_current and not self._core.standing.record.is_standby
+        if self._pass_through is not None and is_primary:
             return _NO_STANDBY
         return self._listening.problem()
 

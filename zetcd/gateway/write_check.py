@@ -20,7 +20,7 @@ from zetcd.gateway.destinations import Destinations
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending
 from zetcd.health.evidence import Cause
-from zetcd.health.serving import Need
+from zetcd.health.serving import Need, Obstacle
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, PutTTLRequest, TxnRequest
 from zetcd.messages.lease import LeaseGrantRequest, LeaseRevokeRequest
 
@@ -39,6 +39,8 @@ _GAP_SECONDS_MAX: Final = 30.0
 _FAILURE_SECONDS: Final = 5.0
 #: Between two checks that a required audit log can be opened.
 _AUDIT_SECONDS: Final = 5.0
+#: Replicators abandon the hold of a dead cutover after 3 s. One of this age is stuck.
+_HELD_SECONDS: Final = 8.0
 _NEVER: Final = float("inf")
 
 _WRITES: Final = frozenset(
@@ -77,6 +79,8 @@ class WriteCheck:
         self._error = ""
         #: Since when some cause has been found at every check.
         self._found_since = _NEVER
+        #: The cutover that has held the clients at every check, and since when.
+        self._held_attempt, self._held_since = 0, _NEVER
 
     def failed(self, pending: Pending, error: ZetcdError, now: float) -> None:
         """Take the error of a request."""
@@ -98,6 +102,7 @@ class WriteCheck:
             self._audit_at = now + _AUDIT_SECONDS
             self._audit.backlog.probe()
         self._count(now)
+        self._note_hold(now)
         if self._is_probe_due(now):
             self._probed_at, self._waits_since = now, min(self._waits_since, now)
             self._to.to_raft.append(self._to.proposals.probe())
@@ -122,6 +127,13 @@ class WriteCheck:
         elif self._since == _NEVER or to.info.term != self._term:
             self._forget(now, now)
 
+    def _note_hold(self, now: float) -> None:
+        standing = self._to.gate.standing
+        if standing.obstacle(Need.PRIMARY) is not Obstacle.HELD:
+            self._held_since = _NEVER
+        elif standing.record.attempt != self._held_attempt:
+            self._held_attempt, self._held_since = standing.record.attempt, now
+
     def _forget(self, since: float, now: float) -> None:
         """Drop the evidence: a new leader has just committed an entry, and may have lost earlier proposals."""
         self._since, self._term = since, self._to.info.term
@@ -144,6 +156,8 @@ class WriteCheck:
         )
 
     def _cause(self, now: float) -> tuple[Cause, str] | None:
+        if now - self._held_since >= _HELD_SECONDS:
+            return Cause.HELD, ""
         if self._audit is not None and self._audit.backlog.is_blocked:
             return Cause.AUDIT, ""
         # A store that is behind may not have had the compaction that made room.

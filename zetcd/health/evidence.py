@@ -24,6 +24,7 @@ class Cause(StrEnum):
     AUDIT = "audit-blocked"
     QUOTA = "quota-reached"
     LISTENER = "listener-closed"
+    HELD = "cutover-stuck"
     UNKNOWN = "writes-fail"
 
 
@@ -44,6 +45,7 @@ def reason_of(failure: WriteFailure) -> str:
         Cause.AUDIT: "its audit log is required, and cannot be written",
         Cause.QUOTA: f"its store is full ({detail})",
         Cause.LISTENER: f"{gateway} takes no new clients ({detail})",
+        Cause.HELD: "a cutover has not ended, and holds the clients",
     }
     return reasons.get(failure.cause, f'{gateway} answers them with "{detail}"')
 
@@ -80,6 +82,11 @@ def _steps(code: str, name: str, *, is_slow: bool) -> tuple[Step, ...]:
                 "zetcd status",
             ),
             Step('Then see "Writes fail at one member" in docs/troubleshooting.md.'),
+        )
+    if code == Cause.HELD:
+        return (
+            Step('If one cluster is lost, see "After a disaster" in docs/standby.md.'),
+            Step("The standby's replicators end the hold once they run and reach both clusters."),
         )
     if is_slow:
         return (Step(f"Use the other members until {name} has caught up."),)

@@ -34,6 +34,7 @@ PASSING = (
     "was abandoned",
     "end is not known",
     "behind its source",
+    "a cutover has not ended",
     "is slow",
     "is behind",
     "no replicator runs",

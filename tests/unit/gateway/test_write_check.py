@@ -23,6 +23,7 @@ from zetcd.gateway.write_check import IDLE_SECONDS
 from zetcd.health.evidence import Cause
 from zetcd.messages.kv import PutRequest, RangeRequest
 from zetcd.messages.node import LeaderInfo, ProposeRefused, Role
+from zetcd.messages.standby import Phase, RoleChanged, StandbyRecord
 
 PUT = PutRequest(b"key", b"value")
 
@@ -177,3 +178,17 @@ def test_the_limit_on_sessions_is_named_once_it_is_reached():
     assert not stage.gateway.limit_reached()
     stage.hello()
     assert "sessions-max" in stage.gateway.limit_reached()
+
+
+@pytest.mark.parametrize(("is_standby", "phase"), [(False, Phase.HELD), (True, Phase.ABANDONED)])
+def test_a_hold_counts_only_if_it_does_not_end(is_standby, phase):
+    stage = Checked()
+
+    def run(seconds, attempt, phase):
+        record = StandbyRecord(is_standby, 7, attempt, phase)
+        stage.gateway.step_node(RoleChanged(record, 100), stage.now)
+        return stage.run(seconds)
+
+    assert not any(run(7, 1, phase) + run(7, 2, phase))
+    assert run(5, 2, phase)[-1] is Cause.HELD
+    assert not any(run(1, 2, Phase.OPEN))
