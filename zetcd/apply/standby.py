@@ -18,9 +18,11 @@ from zetcd.membership.cutover import FORCED_REVISIONS
 from zetcd.messages.auth import AuthEnableRequest, AuthState
 from zetcd.messages.base import Message
 from zetcd.messages.cluster import ClusterVersionRequest
-from zetcd.messages.kv import Event, EventType, RevisionBumpRequest
+from zetcd.messages.kv import Event, EventType, KeyValue, RevisionBumpRequest
 from zetcd.messages.lease import LeaseExpireRequest
 from zetcd.messages.standby import (
+    KeysPage,
+    KeysQuery,
     Phase,
     ReplayedLease,
     ReplayedUsers,
@@ -28,9 +30,13 @@ from zetcd.messages.standby import (
     StandbyRecord,
 )
 from zetcd.mvcc.backend import ReadTransaction, WriteTransaction
+from zetcd.mvcc.index_key import PLAIN_BYTES_MAX
+from zetcd.mvcc.key_scan import KeyScan
+from zetcd.mvcc.reading import Reading
 from zetcd.mvcc.revision import unpack_entry
-from zetcd.mvcc.slices import BYTES_PER_KEY
+from zetcd.mvcc.slices import BYTES_PER_KEY, SLICE_KEYS
 from zetcd.mvcc.store import StoreWriter
+from zetcd.mvcc.view import View
 from zetcd.scalars import Revision
 
 #: What only a primary that is not held executes.
@@ -39,6 +45,11 @@ _OF_PRIMARY: Final = frozenset(
 )
 #: Bytes of a key that a message shows.
 _SHOWN_BYTES: Final = 80
+#: A page ends at one of these.
+_PAGE_KEYS: Final = 2_000
+_PAGE_BYTES: Final = 2 * 1024 * 1024
+#: Keys that are visited at once.
+_STEP_KEYS: Final = 256
 
 
 class StoredRole:
@@ -209,3 +220,26 @@ def take_over_leases(
             lease.is_inherited = lease.is_inherited or is_forced
             tables.save_lease(transaction, lease)
             writer.slicer.worked(1)
+
+
+def keys_page(view: View, query: KeysQuery, work_max: int = SLICE_KEYS) -> KeysPage:
+    """Return the next keys. Deleted ones count as work, so a page may be empty although more follow."""
+    reading = Reading()
+    try:
+        reading.view, reading.revision = view, view.resolve_revision(query.revision)
+    except ZetcdError as error:
+        return KeysPage(refusal=error.text)
+    scan = KeyScan(reading, query.key or b"\0", b"\0")
+    kvs: list[KeyValue] = []
+    size = 0
+    while not scan.is_done:
+        place = scan.next_index_key
+        # A longer place in the index is no key.
+        if reading.work >= work_max and place is not None and len(place) < PLAIN_BYTES_MAX:
+            return KeysPage(tuple(kvs), place)
+        for each in scan.take(_STEP_KEYS):
+            if len(kvs) >= _PAGE_KEYS or size >= _PAGE_BYTES:
+                return KeysPage(tuple(kvs), each[0])
+            kvs += view.kvs((each,))
+            size += len(kvs[-1].key) + len(kvs[-1].value)
+    return KeysPage(tuple(kvs))

@@ -193,7 +193,8 @@ class KeysPage(Message, frozen=True, tag=307):
     """apply → the local socket: answers `KeysQuery` with a bounded number of keys and bytes, in order."""
 
     kvs: tuple[KeyValue, ...] = ()
-    more: bool = False
+    #: Where the next page begins; empty = this is the last one.
+    next_key: bytes = b""
     #: Why there are none: the revision is compacted, or not there yet.
     refusal: str = ""
 

@@ -85,6 +85,6 @@ def _own(member: MemberSocket, revision: int) -> Iterator[KeyValue]:
         if page.refusal:
             raise NotConnected(page.refusal)
         yield from page.kvs
-        if not page.more:
+        if not page.next_key:
             return
-        query = KeysQuery(revision, page.kvs[-1].key + b"\0")
+        query = KeysQuery(revision, page.next_key)

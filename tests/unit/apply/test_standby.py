@@ -8,6 +8,7 @@ import pytest
 
 from tests.unit.apply.machine import MEMBERS, Machine
 from zetcd.apply.auth_tables import AuthTables
+from zetcd.apply.standby import keys_page
 from zetcd.apply.tables import make_standby
 from zetcd.errors import HeldForCutover, IsStandby
 from zetcd.membership.cutover import FORCED_REVISIONS
@@ -33,6 +34,7 @@ from zetcd.messages.lease import (
 )
 from zetcd.messages.request_text import request_text
 from zetcd.messages.standby import (
+    KeysQuery,
     Outcome,
     ReplayedLease,
     ReplayedUsers,
@@ -41,6 +43,7 @@ from zetcd.messages.standby import (
     SwitchRequest,
 )
 from zetcd.mvcc.backend import Table
+from zetcd.mvcc.view import View
 
 SOURCE = 7
 LEASES = (1, 2, 3)
@@ -224,3 +227,21 @@ def test_a_forced_new_cluster_raises_the_revision_of_a_held_primary_only(is_stan
     do(machine, SwitchRequest(SwitchAction.HOLD, 1, 0 if is_standby else SOURCE))
     machine.apply(machine.entry(RevisionBumpRequest(100)))
     assert machine.applier.state.current_revision == (1 if is_standby else 101)
+
+
+def test_pages_end_among_deleted_keys_and_together_have_every_key():
+    machine = Machine()
+    live = [b"a", *(b"long" * 300 + b"%02d" % each for each in range(20)), b"m", b"n", b"z"]
+    machine.ask(*(PutRequest(each, bytes(100_000)) for each in live))
+    machine.ask(*(PutRequest(b"d%d" % each) for each in range(600)))
+    machine.ask(DeleteRangeRequest(b"d", b"e"), PutRequest(b"later"))
+    revision = machine.applier.state.current_revision - 1
+    for work_max in (1, 10**9):
+        pages, key = [], b"\0"
+        with machine.backend.read() as transaction:
+            while key:
+                pages.append(keys_page(View(transaction), KeysQuery(revision, key), work_max))
+                key = pages[-1].next_key
+        assert [kv.key for each in pages for kv in each.kvs] == live
+        assert len(pages) > 1
+        assert any(not each.kvs for each in pages) is (work_max == 1)

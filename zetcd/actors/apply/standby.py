@@ -11,15 +11,14 @@ from zetcd.actors.actor import gateway_addresses
 from zetcd.actors.apply.leader_duties import LeaderDuties
 from zetcd.actors.apply.proposer import Proposer
 from zetcd.apply import Applier, ApplyOutput
+from zetcd.apply.standby import keys_page
 from zetcd.apply.standby_record import NO_RECORD
 from zetcd.config import Config
-from zetcd.errors import ZetcdError, error_of
+from zetcd.errors import error_of
 from zetcd.membership.cutover import unconfirmed
 from zetcd.messages.codec import DECODE_ERRORS, UnionDecoder, encode
-from zetcd.messages.kv import KeyValue
 from zetcd.messages.node import ProposeRefused, Requirement
 from zetcd.messages.standby import (
-    KeysPage,
     KeysQuery,
     LocalAnswer,
     LocalRequest,
@@ -35,7 +34,6 @@ from zetcd.messages.standby import (
     SwitchResponse,
 )
 from zetcd.mvcc.backend import Backend
-from zetcd.mvcc.slices import Slicer, live_slices
 from zetcd.mvcc.view import View
 from zetcd.runtime.mailbox import Address, Mailbox
 from zetcd.runtime.standby_socket import SOCKET_NAME
@@ -50,9 +48,6 @@ _CONFIRM_RETRY_SECONDS: Final = 0.2
 #: Proposals whose clients wait. Each client has one; those of clients that gave up are forgotten first.
 _WAITING_MAX: Final = 64
 _REQUESTS_PER_TURN: Final = 8
-#: A page ends at one of these.
-_PAGE_KEYS: Final = 2_000
-_PAGE_BYTES: Final = 2 * 1024 * 1024
 #: What an entry and its frame have beside the request.
 _ENTRY_OVERHEAD_BYTES: Final = 4_096
 
@@ -177,7 +172,9 @@ class StandbyDuties:
         if type(request) is StandbyQuery:
             self._answer(client, self._status(wants_leases=request.wants_leases))
         elif type(request) is KeysQuery:
-            self._answer(client, self._page(request))
+            with self._backend.read() as transaction:
+                page = keys_page(View(transaction), request)
+            self._answer(client, page)
         else:
             self._propose(client, request, len(body))
 
@@ -257,20 +254,3 @@ class StandbyDuties:
             is_auth_enabled=applier.permissions.is_enabled,
             replay_bytes_max=self._replay_bytes_max,
         )
-
-    def _page(self, query: KeysQuery) -> KeysPage:
-        kvs: list[KeyValue] = []
-        size = 0
-        with self._backend.read() as transaction:
-            view = View(transaction)
-            try:
-                revision = view.resolve_revision(query.revision)
-            except ZetcdError as error:
-                return KeysPage(refusal=error.text)
-            for found in live_slices(view, query.key or b"\0", b"\0", Slicer(), revision):
-                for each in found:
-                    if len(kvs) >= _PAGE_KEYS or size >= _PAGE_BYTES:
-                        return KeysPage(tuple(kvs), more=True)
-                    kvs += view.kvs((each,))
-                    size += len(kvs[-1].key) + len(kvs[-1].value)
-        return KeysPage(tuple(kvs))
