@@ -231,6 +231,12 @@ class RepairPolicy:
         """The part whose repair keeps this member from serving; None = there is none."""
         return next((each for each in (Part.LOG, Part.STORE) if self._is_open(each)), None)
 
+    def suspects_pages(self, found: Found, now: float) -> bool:
+        """Return whether checkpoints of pages may have brought this damage of the store back: nothing verified them."""
+        repairs = [each for each in self.ledger.repairs if each.part is Part.STORE]
+        is_repeated = sum(self._weighs(each, now) for each in repairs) > 1
+        return is_repeated and found.is_certain and self.has_others
+
     def needs_damaged_files(self, seen: Seen) -> bool:
         """Return whether files that were set aside may be the only copy. The ledger may lack their repair."""
         is_whole = seen.serves and seen.log_counts and not seen.wants_snapshot

@@ -18,6 +18,7 @@ import msgspec
 
 from zetcd.actors.apply.store_failures import distrust_store
 from zetcd.config import Config
+from zetcd.errors import CorruptCheckpoint
 from zetcd.messages.damage import DamageFound, Part
 from zetcd.messages.health import ClusterView
 from zetcd.messages.node import ActorRole, Figure
@@ -144,9 +145,19 @@ class Repairs:
             self.report(Found(DamageFound(Part.STORE, f"{directory / missing[0]} was removed")))
         self._was_store_missing = bool(missing) and not self._was_store_missing
 
+    def _checkpoint_files(self) -> CheckpointFiles:
+        return CheckpointFiles(_FILES, self._config.snapshot_dir(), self._config.cluster_id())
+
     def _checkpoints(self, from_index: int = 0) -> list[str]:
-        files = CheckpointFiles(_FILES, self._config.snapshot_dir(), self._config.cluster_id())
-        return [str(each) for each in files.names() if each.index >= from_index]
+        return [str(each) for each in self._checkpoint_files().names() if each.index >= from_index]
+
+    def _checkpoints_of_pages(self) -> list[str]:
+        files, names = self._checkpoint_files(), []
+        for each in files.names():
+            with suppress(CorruptCheckpoint, OSError):
+                if files.info(each).description.content is None:
+                    names.append(str(each))
+        return names
 
     def _set_aside(self, found: Found) -> None:
         config, damage = self._config, found.damage
@@ -175,6 +186,9 @@ class Repairs:
             # A mere crash must not keep the only voter from rebuilding its store.
             if (has_others or not found.is_certain) and not has_room_beside(Path(target)):
                 shutil.rmtree(target)
+        if self.policy.suspects_pages(found, time.time()):
+            # They are kept whatever the room: it is not known yet that another member has better ones.
+            self._move(config.snapshot_dir(), self._checkpoints_of_pages(), target)
 
     def _move(self, directory: str, names: list[str], target: str) -> None:
         """Set files aside that may be gone; remove those that cannot be moved, as on another disk."""

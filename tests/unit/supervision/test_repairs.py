@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 import os
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from zetcd.apply import Identity, initialise
 from zetcd.config import Config
 from zetcd.messages.damage import DamageFound, Part
+from zetcd.runtime.files.checkpoints import CheckpointFiles
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.lmdb.checkpoint import LmdbSource, store_maker
 from zetcd.supervision.repair_policy import Found, Seen
 from zetcd.supervision.repairs import Repairs
 
@@ -53,3 +58,24 @@ def test_files_that_the_ledger_has_forgotten_stay_until_the_member_is_whole(
     assert kept.exists()
     assert not repairs.advance(WELL, frozenset(), 1.0)
     assert not kept.exists()
+
+
+@pytest.mark.parametrize(
+    ("has_pages", "is_certain", "other_voters", "left"),
+    [(True, True, 2, 0), (False, True, 2, 1), (True, False, 2, 1), (True, True, 0, 1)],
+)
+def test_damage_that_comes_back_is_not_rebuilt_from_pages_again(
+    config: Config, other_voters: int, left: int, *, has_pages: bool, is_certain: bool
+) -> None:
+    files = CheckpointFiles(OSFileSystem(), config.snapshot_dir(), config.cluster_id())
+    with closing(store_maker()(f"{config.data_dir}/source", None)) as store:
+        initialise(store, Identity(config.cluster_id(), config.member_id()), ())
+        files.make(LmdbSource(store, map_bytes=config.map_bytes()), has_pages=has_pages)
+    repairs, counts = Repairs(config), []
+    repairs.advance(WELL._replace(other_voters=other_voters), frozenset(), 0.0)
+    for _ in range(2):
+        repairs.report(Found(DamageFound(Part.STORE, "a record has no entry"), is_certain))
+        assert not repairs.advance(Seen(), frozenset(), 0.0)
+        counts.append(len(files.names()))
+    assert counts == [1, left]
+    assert len(list(Path(config.data_dir).rglob("*.checkpoint"))) == 1
