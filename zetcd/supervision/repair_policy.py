@@ -107,10 +107,12 @@ class Steps(NamedTuple):
 class RepairPolicy:
     """Decides for one member. Times are seconds since 1970."""
 
-    def __init__(self, ledger: Ledger, *, has_others: bool) -> None:
+    def __init__(self, ledger: Ledger, *, has_others: bool, had_others: bool = False) -> None:
         """Continue the repairs in ``ledger``; ``has_others`` is the configuration's guess until the store tells."""
         self.ledger = ledger
-        self.has_others = has_others
+        self.has_others = has_others or had_others
+        #: There were other voters when the store was last as far as the log.
+        self.had_others = had_others
         #: Its files have not been moved yet.
         self._pending: list[Found] = []
         self._has_asked_store = False
@@ -204,9 +206,11 @@ class RepairPolicy:
             self.has_others = True
         if seen.other_voters is not None:
             self._has_asked_store = True
+            if seen.serves:
+                self.had_others = seen.other_voters > 0
             # A store that is being rebuilt may be from the time when this member was alone.
             if seen.other_voters or (seen.applied and not self._is_open(Part.STORE)):
-                self.has_others = seen.other_voters > 0
+                self.has_others = seen.other_voters > 0 or self.had_others
 
     def _finish(self, seen: Seen) -> tuple[Repair, ...]:
         is_whole = {

@@ -39,6 +39,8 @@ from zetcd.telemetry import log as telemetry
 _FILES: Final = OSFileSystem()
 _WAY_OUT: Final = 'See "Damaged data" in docs/troubleshooting.md'
 _WITHOUT_REFILL: Final = ("0.1.0", "0.2.0", "0.3.0")
+#: An empty file beside the log of a member that is not the only voter. Without log and store nothing else tells.
+_OTHERS_NAME: Final = "other-voters"
 _STORE_FILES: Final = (TABLES_NAME, "lock.mdb")
 _STORE_CHECK_SECONDS: Final = 1.0
 _CLEANUP_SECONDS: Final = 60.0
@@ -75,7 +77,9 @@ class Repairs:
         self._log = telemetry.get_logger()
         self._path = Path(config.data_dir) / DAMAGED_NAME / "repairs.json"
         has_others = config.initial_cluster_state == "existing" or len(config.initial_members()) > 1
-        self.policy = RepairPolicy(self._read(), has_others=has_others)
+        self._others_path = Path(config.wal_dir) / _OTHERS_NAME
+        self._had_others = self._others_path.exists()
+        self.policy = RepairPolicy(self._read(), has_others=has_others, had_others=self._had_others)
         self._stored = msgspec.json.encode(self.policy.ledger)
         self._counts: Counter[Part] = Counter()
         self._next_store_check = self._next_cleanup = 0.0
@@ -119,6 +123,7 @@ class Repairs:
             seconds = round(time.time() - repair.began, 1)
             self._log.info("damage repaired", part=repair.part.value, seconds=seconds)
         self._store_ledger()
+        self._note_others()
         if (steps.done or now >= self._next_cleanup) and not self.policy.needs_damaged_files(seen):
             self._next_cleanup = now + _CLEANUP_SECONDS
             self._clean_up()
@@ -206,6 +211,15 @@ class Repairs:
             with suppress(OSError):
                 for each in remove_dispensable(Path(parent), time.time()):
                     self._log.info("removed damaged files", directory=str(each))
+
+    def _note_others(self) -> None:
+        if self._had_others != self.policy.had_others:
+            self._had_others = self.policy.had_others
+            with suppress(OSError):
+                if self._had_others:
+                    self._others_path.touch(0o600)
+                else:
+                    self._others_path.unlink()
 
     def _read(self) -> Ledger:
         try:

@@ -79,3 +79,17 @@ def test_damage_that_comes_back_is_not_rebuilt_from_pages_again(
         counts.append(len(files.names()))
     assert counts == [1, left]
     assert len(list(Path(config.data_dir).rglob("*.checkpoint"))) == 1
+
+
+@pytest.mark.parametrize("applied", [0, 3])
+@pytest.mark.parametrize("other_voters", [0, 2])
+def test_a_founder_knows_of_later_members_without_its_log_and_its_store(
+    config: Config, other_voters: int, applied: int
+) -> None:
+    Path(config.wal_dir).mkdir()
+    for count in (1, other_voters):
+        Repairs(config).advance(WELL._replace(other_voters=count), frozenset(), 0.0)
+    repairs = Repairs(config)
+    repairs.report(Found(DamageFound(Part.LOG, "a batch is damaged")))
+    stop = repairs.advance(Seen(applied, other_voters=0), frozenset(), 0.0)
+    assert ("no other member" in stop) is (other_voters == 0)
