@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from zetcd.divergence.round import UNKNOWN_MEMBER, RoundResult
@@ -35,15 +36,16 @@ class Comparisons:
         self._repairs: dict[NodeID, int] = {}
         self._was_unclear = False
 
-    def decide(self, result: RoundResult) -> Decision:
-        """Return what follows from a round that this member has led."""
+    def decide(self, result: RoundResult, named: Collection[NodeID] = ()) -> Decision:
+        """Return what follows from a round that this member has led; the alarm has ``named`` some members already."""
         suspects = result.comparison.suspects
         was_unclear, self._was_unclear = self._was_unclear, UNKNOWN_MEMBER in suspects
         if self._was_unclear:
             # A member that restarts may be back for the next round, and make a majority.
             return Decision() if result.failures and not was_unclear else Decision(alarms=suspects)
         unrepaired = tuple(each for each in suspects if self._repairs.get(each, 0) >= REPAIRS_MAX)
-        differing = [each for each in suspects if each not in unrepaired]
+        # The count of repairs is lost at a restart, and the alarm is not.
+        differing = [each for each in suspects if each not in unrepaired and each not in named]
         return Decision(tuple((each, self.suspect_from(each)) for each in differing), unrepaired)
 
     def note(self, result: DigestResult) -> None:

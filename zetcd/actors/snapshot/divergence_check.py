@@ -86,8 +86,9 @@ class DivergenceCheck:
         self._step_at = float("inf")
         self._stepped: tuple[int, bytes] | None = None
         self._step_retry_at = 0.0
-        #: Of the round under way: who takes part, and whether its digest is complete.
+        #: Of the round under way: who takes part, whom CORRUPT names, and whether its digest is complete.
         self._members: tuple[NodeID, ...] = ()
+        self._named: tuple[NodeID, ...] = ()
         self._is_complete = False
         #: When all members were last found equal, in seconds since 1970; 0 = not while this process ran.
         self._passed_time = 0
@@ -185,6 +186,7 @@ class DivergenceCheck:
             revision, self._compact_revision = state.current_revision, state.compact_revision
             members = tuple(load_members(transaction).values())
             digest = load_digest(transaction, state.consistent_index)
+            alarms = load_alarms(transaction)
         # The digest begins again when the alarm is turned off, of which nobody tells.
         self._step_at = min(self._step_at, now)
         if len(members) < _MEMBERS_MIN:
@@ -193,6 +195,7 @@ class DivergenceCheck:
         self._schedule.stop()
         self._last_round_id += 1
         self._members = tuple(each.id for each in members)
+        self._named = tuple(each.member_id for each in alarms if each.alarm is AlarmType.CORRUPT)
         self._is_complete = digest is None or digest.is_complete
         index: Index = 0 if digest is None else digest.applied
         self._round = Round(self._node_id, self._last_round_id, revision, members, now, index=index)
@@ -214,7 +217,7 @@ class DivergenceCheck:
         self._note(result)
         alarms = result.comparison.suspects
         if result.applied:
-            differing, alarms = self._comparisons.decide(result)
+            differing, alarms = self._comparisons.decide(result, self._named)
             self._announce(result, differing)
         elif result.is_passed:
             self._passed_time = int(time.time())

@@ -163,3 +163,15 @@ def test_a_round_from_before_the_alarm_was_turned_off_does_not_raise_it_again(
     facts = cluster.members[0].facts()
     assert (facts["checks_different"], facts["checks_last"][:6]) == ("1", "passed")
     assert cluster.alarms == []
+
+
+def test_a_leader_that_remembers_no_repair_leaves_a_named_member_alone(
+    cluster: CheckedCluster,
+) -> None:
+    member = cluster.members[2]
+    diverge(cluster, 2)
+    cluster.apply(AlarmRequest(AlarmAction.ACTIVATE, member.id, AlarmType.CORRUPT))
+    cluster.lead(0)
+    cluster.run(2)
+    assert cluster.members[0].facts()["checks_different"] != "0"
+    assert member.damage == []
