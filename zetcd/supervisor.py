@@ -253,10 +253,7 @@ class Supervisor:
             self._mailbox.send(gateway, due)
         for answer in self._names.answers():
             self._tell_found(answer)
-        # Usually nobody: only then is the kernel asked.
-        for key in self._policy.suspects(now):
-            if (activity := self._processes.activity(key)) is not None:
-                self._policy.observed(key, activity, now)
+        self._observe_silent(now)
         self._policy.handle_timer(now)
         self._repair(now)
         self._perform(now)
@@ -289,6 +286,14 @@ class Supervisor:
             elif now >= self._stop_began + _SIGNAL_ECHO_SECONDS:
                 self._log.warning("stopping at once", signal=name)
                 self._begin_stop(now, 0.0)
+
+    def _observe_silent(self, now: float) -> None:
+        """Ask the kernel about the actors whose report is overdue; usually there is none."""
+        for key in self._policy.suspects(now):
+            if (activity := self._processes.activity(key)) is not None:
+                self._policy.observed(key, activity, now)
+            if key == APPLY and self._repairs.has_loaded_more():
+                self._policy.progressed(key)
 
     def _take_view(self, view: ClusterView, now: float) -> None:
         restarts = {str(each): self._policy.failures(each) for each in self._addresses}

@@ -33,6 +33,7 @@ from zetcd.runtime.files.damaged_files import (
     set_log_aside,
 )
 from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.snapshot.checkpoint_format import PARTIAL_SUFFIX
 from zetcd.supervision.repair_policy import Found, Ledger, RepairPolicy, Seen
 from zetcd.telemetry import log as telemetry
 
@@ -83,6 +84,7 @@ class Repairs:
         self._stored = msgspec.json.encode(self.policy.ledger)
         self._counts: Counter[Part] = Counter()
         self._next_store_check = self._next_cleanup = 0.0
+        self._loaded_at = 0
         self._was_store_missing = self._is_log_unknown = False
 
     def report(self, found: Found, finder: ActorRole = ActorRole.SUPERVISOR) -> None:
@@ -130,6 +132,13 @@ class Repairs:
         if ledger.gave_up:
             return f"{steps.stop}. To try again on this machine, remove {self._path}. {_WAY_OUT}"
         return f"{steps.stop}. {_WAY_OUT}" if steps.stop else ""
+
+    def has_loaded_more(self) -> bool:
+        """Return whether apply has put more of a checkpoint into its new store since the last call."""
+        path, before = Path(self._config.store_dir(), TABLES_NAME + PARTIAL_SUFFIX), self._loaded_at
+        with suppress(OSError):
+            self._loaded_at = path.stat().st_mtime_ns
+        return self._loaded_at != before
 
     def metrics(self) -> tuple[Figure, ...]:
         """Return the repairs for /metrics."""

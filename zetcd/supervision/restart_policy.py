@@ -262,6 +262,11 @@ class RestartPolicy:
         if activity.is_runnable or (before is not None and activity.has_worked_since(before)):
             actor.active_at = now
 
+    def progressed(self, key: ActorKey) -> None:
+        """Note that a silent actor is in no endless loop: its processor time counts from now."""
+        actor = self._actors[key]
+        actor.first_seen = actor.last_seen
+
     def handle_timer(self, now: float) -> None:
         """Look for actors that are stuck or failed to start; call it with the inbox drained."""
         own_pause = now - self._now

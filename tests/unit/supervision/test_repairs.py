@@ -14,6 +14,7 @@ from zetcd.messages.damage import DamageFound, Part
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.checkpoint import LmdbSource, store_maker
+from zetcd.snapshot.checkpoint_format import PARTIAL_SUFFIX
 from zetcd.supervision.repair_policy import Found, Seen
 from zetcd.supervision.repairs import Repairs
 
@@ -93,3 +94,10 @@ def test_a_founder_knows_of_later_members_without_its_log_and_its_store(
     repairs.report(Found(DamageFound(Part.LOG, "a batch is damaged")))
     stop = repairs.advance(Seen(applied, other_voters=0), frozenset(), 0.0)
     assert ("no other member" in stop) is (other_voters == 0)
+
+
+def test_a_write_to_the_new_store_is_progress_once(config: Config) -> None:
+    repairs = Repairs(config)
+    assert not repairs.has_loaded_more()
+    Path(config.store_dir(), "data.mdb" + PARTIAL_SUFFIX).write_bytes(b"rows")
+    assert [repairs.has_loaded_more(), repairs.has_loaded_more()] == [True, False]

@@ -350,3 +350,13 @@ def test_nothing_is_started_after_a_stop(node: Node) -> None:
     node.policy.stop()
     assert node.exit(WATCH, 0) == Actions(gone=(WATCH,))
     assert node.wait(10.0, silent=ALL) == Actions()
+
+
+def test_a_start_may_compute_as_long_as_it_makes_progress():
+    node = Node()
+    node.ready()
+    node.kernel[APPLY] = lambda now: Activity(b"R", cpu_seconds=now)
+    for _ in range(3):
+        assert node.wait(CONFIG.start_seconds_max - 1, silent=(APPLY,)) == Actions()
+        node.policy.progressed(APPLY)
+    assert node.wait(CONFIG.start_seconds_max + 1, silent=(APPLY,)).stop is not None
