@@ -49,6 +49,7 @@ def _unpack(target: Path) -> None:
         shutil.rmtree(folder)
 
 
+@pytest.mark.timeout(600)
 def test_alerts_fire_when_they_must_and_rest_while_all_is_well(promtool: Path) -> None:
     done = subprocess.run(
         [promtool, "test", "rules", "alerts-test.yml"],

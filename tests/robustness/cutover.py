@@ -33,7 +33,6 @@ from tests.robustness.checkers.ownership import check_ownership
 from tests.robustness.checkers.watch_guarantees import check_is_complete, check_watch
 from tests.robustness.history import PREFIX, Operation, Outcome, WatchHistory, WatchRecord
 from tests.robustness.load import OPERATION_SECONDS_MAX, Load
-from zetcd.client import AsyncClient
 from zetcd.client.grpc.transport import tls_context
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.kv import PutRequest
@@ -67,12 +66,9 @@ class SecureLoad(Load):
         super().__init__({each.name: each.url for each in etcd.members}, seed)
         self._etcd = etcd
 
-    def _client(self, endpoints, seconds=OPERATION_SECONDS_MAX):
-        given = self._etcd.options
-        options = super()._client(endpoints, seconds).options
-        return AsyncClient(
-            options=replace(options, tls=given.tls, user=given.user, password=given.password)
-        )
+    def _options(self, endpoints, seconds):
+        given, options = self._etcd.options, super()._options(endpoints, seconds)
+        return replace(options, tls=given.tls, user=given.user, password=given.password)
 
     async def perform(self, client, number, request):
         response = await super().perform(client, number, request)

@@ -198,10 +198,12 @@ class Load:
     def _client(
         self, endpoints: Sequence[str], seconds: float = OPERATION_SECONDS_MAX
     ) -> AsyncClient:
-        options = ClientOptions(
+        return AsyncClient(options=self._options(endpoints, seconds))
+
+    def _options(self, endpoints: Sequence[str], seconds: float) -> ClientOptions:
+        return ClientOptions(
             endpoints=tuple(endpoints), timeout=seconds, connect_timeout=min(1.0, seconds)
         )
-        return AsyncClient(options=options)
 
     def _new_client_number(self) -> int:
         self._next_client += 1

@@ -8,6 +8,7 @@ import pytest
 
 from tests.integration.cluster import wait_until
 from tests.integration.standby.scene import Etcd, Standby
+from tests.integration.test_readiness import metrics
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
@@ -117,8 +118,10 @@ def test_the_buffer_outlasts_a_compaction_and_a_source_that_does_not_fit_is_name
             node.start()
             assert_equal(standby)
 
+            wait_until(lambda: "\nzetcd_standby_following 1" in metrics(node), "it is reported")
             run_again("--from", other.members[0].url)
             wait_finding(standby, "standby-wrong-source")
+            wait_until(lambda: "\nzetcd_standby_following 0" in metrics(node), "that is reported")
 
             replicator.kill()
             for value in (b"5", b"6"):
