@@ -129,7 +129,10 @@ class Entrances:
         urls = tuple(url for each in listed.members for url in each.clientURLs)
         pass_to = self._config.standby.pass_to
         if not pass_to or not passes_through(status.record):
-            yield "This member passes no clients to etcd. Set [standby] pass-to, and restart it."
+            yield (
+                "This member passes no clients to etcd. Move etcd to another port and set [standby] pass-to: "
+                'see "Put zetcd in front of etcd" in docs/migrate.md.'
+            )
         else:
             member_uid = Path(self._config.data_dir).stat().st_uid
             ports = {each.port for each in _addresses(urls)}

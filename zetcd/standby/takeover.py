@@ -261,9 +261,7 @@ class Cutover:
         if attempt.is_second:
             raise NotDone(f"{_SECOND} (It failed while {attempt.reason}.)")
         if not record.is_standby:
-            self._step(
-                6, "Promote", f"this cluster serves; clients have waited for {seconds:.2f} s"
-            )
+            self._step(6, "Promote", f"this cluster serves; clients were held for {seconds:.2f} s")
         elif unsettled:
             raise NotDone(
                 f"Attempt {attempt.number} has failed while {attempt.reason}. Its end is not known: {unsettled}. "
