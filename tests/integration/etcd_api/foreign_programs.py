@@ -29,7 +29,7 @@ class _Limits(NamedTuple):
 
 #: npm names a code for each; those of a wrong lock file are not among them.
 _NPM = _Limits(
-    45,
+    180,
     (
         *("ENOTFOUND", "EAI_AGAIN", "ETIMEDOUT", "ECONNREFUSED", "ECONNRESET", "ENETUNREACH"),
         *("ERR_SOCKET_TIMEOUT", "E403", "E404", "E502", "E503", "EBADENGINE"),

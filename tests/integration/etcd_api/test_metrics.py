@@ -20,8 +20,8 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
 _SAMPLE = re.compile(r"([a-z_][a-z0-9_]*)(\{[^}]*\})? (\S+)")
 
-#: Only a store that fills has them; `tests/unit/actors/snapshot/test_space_watch.py` looks at them.
 OF_STANDBYS = {"zetcd_standby_phase", "zetcd_standby_following", "zetcd_standby_lag_seconds"}
+#: Only a store that fills has them; `tests/unit/actors/snapshot/test_space_watch.py` looks at them.
 OF_FULL_STORES = {name for name in DEFINITIONS if name.startswith("zetcd_store_")}
 
 #: These are above 0 only when something goes wrong or is under way.
@@ -51,9 +51,12 @@ OF_TROUBLE = {
     "zetcd_apply_long_entry_seconds",
     "zetcd_contained_errors_total",
     "zetcd_copies_given_up_total",
+    "zetcd_damage_found_total",
     "zetcd_fenced_writes_total",
     "zetcd_fences_total",
     "zetcd_gateway_refusals_total",
+    "zetcd_repairing",
+    "zetcd_repairs_last_day",
     "zetcd_scrub_findings_total",
     "zetcd_scrub_progress_ratio",
     # `tests/unit/gateway/auth/test_limits.py` looks at it.
