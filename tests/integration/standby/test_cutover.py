@@ -85,7 +85,7 @@ def test_what_is_in_the_way_of_a_cutover_from_etcd(tmp_path, monkeypatch):
         code, said = typed(*standby.command("cutover", "--check"))
         assert code == 1
         assert "Nothing was changed" in said
-        assert "Set [standby] pass-to" in said
+        assert "set [standby] pass-to" in said
         assert f"Clients of {old.url} bypass the standby" in said
 
         standby.pass_through()
