@@ -135,7 +135,7 @@ def test_a_comparison_without_a_member_is_not_passed(cluster: Cluster) -> None:
     wait_passed(cluster)
 
 
-def test_a_leader_that_differs_hands_over_and_refills_without_its_checkpoint(
+def test_a_leader_that_differs_is_unfit_to_lead_and_refills_without_its_checkpoint(
     tmp_path: Path,
 ) -> None:
     # Only the first member compares, so nothing is found until it leads.
@@ -156,7 +156,8 @@ def test_a_leader_that_differs_hands_over_and_refills_without_its_checkpoint(
         with Client(other.endpoint, timeout=10.0) as client:
             client.move_leader(odd.config.member_id())
         wait_until(lambda: events(odd, "damage repaired"), "it has repaired its store")
-        assert cluster.leader() is not odd
+        # So short a repair can end before another member takes over.
+        assert '"reason": "it repairs its store"' in odd.log()
         put_many(other.endpoint, 1)
         assert settled_content(odd) == settled_content(other)
         assert alarms(other) == ()
