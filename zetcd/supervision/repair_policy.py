@@ -80,6 +80,7 @@ class Seen(NamedTuple):
     wants_snapshot: bool = False
     #: The leader's version offers no snapshot to a member that has its log, and all other voters are well.
     needs_new_log: bool = False
+    lacks_checkpoint: bool = False
 
     @property
     def serves(self) -> bool:
@@ -198,7 +199,7 @@ class RepairPolicy:
 
     def _observe(self, seen: Seen, now: float) -> None:
         self._wants_snapshot = seen.wants_snapshot
-        if seen.wants_snapshot and not self._is_open(Part.STORE):
+        if seen.wants_snapshot and not self.is_open(Part.STORE):
             self._begin(Part.STORE, now, counts=False)
         if seen.wants_snapshot and seen.needs_new_log:
             reason = "a leader of an earlier version sends a snapshot only to a new log"
@@ -209,12 +210,12 @@ class RepairPolicy:
             if seen.serves:
                 self.had_others = seen.other_voters > 0
             # A store that is being rebuilt may be from the time when this member was alone.
-            if seen.other_voters or (seen.applied and not self._is_open(Part.STORE)):
+            if seen.other_voters or (seen.applied and not self.is_open(Part.STORE)):
                 self.has_others = seen.other_voters > 0 or self.had_others
 
     def _finish(self, seen: Seen) -> tuple[Repair, ...]:
         is_whole = {
-            Part.CHECKPOINT: True,
+            Part.CHECKPOINT: not seen.lacks_checkpoint,
             Part.STORE: seen.serves and not seen.wants_snapshot,
             Part.LOG: seen.serves and seen.log_counts,
         }
@@ -227,13 +228,14 @@ class RepairPolicy:
 
     # --- questions ------------------------------------------------------------------------------
 
-    def _is_open(self, part: Part) -> bool:
+    def is_open(self, part: Part) -> bool:
+        """Return whether a repair of ``part`` is under way."""
         return any(each.part is part and not each.is_done for each in self.ledger.repairs)
 
     @property
     def part(self) -> Part | None:
         """The part whose repair keeps this member from serving; None = there is none."""
-        return next((each for each in (Part.LOG, Part.STORE) if self._is_open(each)), None)
+        return next((each for each in (Part.LOG, Part.STORE) if self.is_open(each)), None)
 
     def suspects_pages(self, found: Found, now: float) -> bool:
         """Return whether checkpoints of pages may have brought this damage of the store back: nothing verified them."""

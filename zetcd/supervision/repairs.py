@@ -118,6 +118,8 @@ class Repairs:
         ledger = self.policy.ledger
         if self._is_log_unknown:
             return "the log has the format of a later version of zetcd; start that version"
+        if self.policy.is_open(Part.CHECKPOINT):
+            seen = seen._replace(lacks_checkpoint=not self._checkpoints())
         steps = self.policy.step(seen, running, time.time())
         for each in steps.set_aside:
             self._set_aside(each)

@@ -163,7 +163,7 @@ def test_a_damaged_checkpoint_leaves_no_store(member: Member) -> None:
     whole = path.read_bytes()
     for at in range(0, len(whole), len(whole) // 8):
         path.write_bytes(whole[:at] + bytes([whole[at] ^ 1]) + whole[at + 1 :])
-        with pytest.raises(CorruptCheckpoint):
+        with pytest.raises(CorruptCheckpoint, match=str(info.name)):
             member.restored(info)
         assert not list((member.directory / "restored").iterdir())
 

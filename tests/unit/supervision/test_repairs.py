@@ -96,6 +96,21 @@ def test_a_founder_knows_of_later_members_without_its_log_and_its_store(
     assert ("no other member" in stop) is (other_voters == 0)
 
 
+def test_the_only_checkpoint_is_repaired_when_there_is_another(config: Config) -> None:
+    files = CheckpointFiles(OSFileSystem(), config.snapshot_dir(), config.cluster_id())
+    repairs = Repairs(config)
+    with closing(store_maker()(f"{config.data_dir}/source", None)) as store:
+        initialise(store, Identity(config.cluster_id(), config.member_id()), ())
+        source = LmdbSource(store, map_bytes=config.map_bytes())
+        repairs.report(Found(DamageFound(Part.CHECKPOINT, "cut", str(files.make(source).name))))
+        for _ in range(2):
+            repairs.advance(WELL, frozenset(), 0.0)
+        assert repairs.policy.is_open(Part.CHECKPOINT)
+        files.make(source)
+    repairs.advance(WELL, frozenset(), 0.0)
+    assert not repairs.policy.is_open(Part.CHECKPOINT)
+
+
 def test_a_write_to_the_new_store_is_progress_once(config: Config) -> None:
     repairs = Repairs(config)
     assert not repairs.has_loaded_more()

@@ -376,9 +376,10 @@ class CheckpointFiles:
                     keys=keys,
                     make_store=make_store or store_maker(),
                 )
-            except CorruptCheckpoint:
+            except CorruptCheckpoint as error:
                 self.filesystem.unlink(partial)
-                raise
+                reason = error.detail.removeprefix(f"{name}: ")
+                raise CorruptCheckpoint(f"{self.path(str(name))}: {reason}") from None
         self.filesystem.rename(partial, f"{store_directory}/{TABLES_NAME}")
         return info
 
