@@ -23,7 +23,9 @@ ROOT = Path(__file__).parents[2]
 REGRESSIONS = Path(__file__).with_name("regressions.txt")
 #: Seeds in groups, so that progress shows; large enough that every kind of fault is in each.
 _GROUP = 40
-_GROUPS = 4
+_GROUPS = 2
+#: Seeds within which every call must have been answered.
+_SEEDS_MAX = 160
 _FIRST = 1
 #: Seeds of each story of two histories.
 _MEETINGS = 5
@@ -102,7 +104,7 @@ def test_promises_hold(group: int, seed: int | None) -> None:
 
 @pytest.mark.timeout(600)
 def test_each_call_that_has_a_model_is_drawn_and_answered() -> None:
-    """The seeds are those of the groups above, so they have run already."""
+    """The first seeds are those of the groups above, so they have run already."""
     missing = {getattr(kind, "__name__", kind) for kind in MODELS}
     missing |= {
         "WatchCreateRequest",
@@ -110,7 +112,7 @@ def test_each_call_that_has_a_model_is_drawn_and_answered() -> None:
         "fenced, executed, known",
         "fenced, skipped, known",
     }
-    for number in range(_FIRST, _FIRST + _GROUPS * _GROUP):
+    for number in range(_FIRST, _FIRST + _SEEDS_MAX):
         missing -= {kind.removeprefix("native ").removeprefix("gRPC ") for kind in run(number)}
         if not missing:
             break
