@@ -3,7 +3,7 @@
 Three members of zetcd stand in front of three of etcd, all on this machine.
 
 call    the median serializable get of one client, at etcd and through zetcd
-rate    etcd's puts from 500 clients while no replicator runs, and how fast the standby then catches up
+rate    etcd's puts from 500 clients while no replicator runs, how fast the standby catches up, and whether it keeps up
 lag     from etcd's answer to a put until a watcher of the standby has it, while a kube-apiserver creates ConfigMaps
 pause   the longest time between two successful writes of any one client of that apiserver, around a cutover
 
@@ -77,29 +77,39 @@ def measure_call(standby: Standby, seconds: float) -> str:
     return f"{direct:.2f} ms at etcd, {passed:.2f} ms through zetcd: {passed - direct:+.2f} ms"
 
 
-def measure_rate(standby: Standby, seconds: float) -> str:
-    """Return how fast etcd writes, and how fast the standby gets the same writes."""
-    etcd, cluster = standby.etcd, standby.cluster
+def _flood(standby: Standby, seconds: float) -> tuple[float, int]:
+    """Let etcd write as fast as it can; return its rate and its last revision."""
     settings = {"clients": 500, "connections": 6, "keys": 100_000, "value_bytes": 256}
-    written = run_go(_spec("put", etcd.endpoints, seconds, **settings)).rate
-    last = max(each.revision for each in etcd.view())
-    with Client(cluster.native[0], timeout=_PATIENCE_SECONDS) as client:
+    rate = run_go(_spec("put", standby.etcd.endpoints, seconds, **settings)).rate
+    return rate, max(each.revision for each in standby.etcd.view())
 
-        def reached(goal: int) -> tuple[int, float]:
-            end = time.monotonic() + _PATIENCE_SECONDS
-            while (revision := client.get(_PROBE, serializable=True).header.revision) < goal:
-                if time.monotonic() > end:
-                    raise ClusterFailed(f"the standby has revision {revision} of {goal}")
-                time.sleep(_PROBE_SECONDS)
-            return revision, time.monotonic()
 
-        seeded, _ = reached(0)
+def _reached(client: Client, goal: int) -> tuple[int, float]:
+    """Wait until the standby has a revision; return the one that it has, and the time."""
+    end = time.monotonic() + _PATIENCE_SECONDS
+    while (revision := client.get(_PROBE, serializable=True).header.revision) < goal:
+        if time.monotonic() > end:
+            raise ClusterFailed(f"the standby has revision {revision} of {goal}")
+        time.sleep(_PROBE_SECONDS)
+    return revision, time.monotonic()
+
+
+def measure_rate(standby: Standby, seconds: float) -> str:
+    """Return how fast etcd writes, how fast the standby catches up, and whether it then keeps up."""
+    alone, last = _flood(standby, seconds)
+    with Client(standby.cluster.native[0], timeout=_PATIENCE_SECONDS) as client:
+        seeded, _ = _reached(client, 0)
         with standby.replicators():
-            first, began = reached(seeded + 1)
+            first, began = _reached(client, seeded + 1)
             if first >= last:
-                return f"etcd writes {written:,.0f}/s, too few for a second replay; raise --seconds"
-            replayed = (last - first) / (reached(last)[1] - began)
-    return f"etcd writes {written:,.0f}/s, the standby replays {replayed:,.0f}/s: {replayed / written:.2f}x"
+                return f"etcd writes {alone:,.0f}/s, too few for a second replay; raise --seconds"
+            replayed = (last - first) / (_reached(client, last)[1] - began)
+            followed, last = _flood(standby, seconds)
+            behind = last - _reached(client, 0)[0]
+    return (
+        f"etcd alone writes {alone:,.0f}/s, the standby catches up at {replayed:,.0f}/s: {replayed / alone:.2f}x; "
+        f"beside it etcd writes {followed:,.0f}/s, and ends {behind:,} revisions ahead"
+    )
 
 
 class Writers:
