@@ -250,7 +250,7 @@ def test_a_damaged_checkpoint_is_passed_over_for_an_older_one(node: Node) -> Non
     write_until_checkpoints(node, fact(node, "snapshot-0", "checkpoints_made") + 1)
     before = settled_content(node)
     node.kill()
-    older, newest = checkpoints(node)
+    *_, older, newest = checkpoints(node)
     damage_checkpoint(node, newest)
     pretend_reboot(node)
     node.start_serving()
@@ -262,7 +262,9 @@ def test_a_damaged_checkpoint_is_passed_over_for_an_older_one(node: Node) -> Non
 
 def test_if_the_only_checkpoint_is_damaged_the_whole_log_is_replayed(node: Node) -> None:
     """Nothing of it has gone: there was no other one to fall back to."""
-    write_until_checkpoints(node, 1)
+    # Enough entries for one checkpoint, and too few for two.
+    put_many(node.endpoint, 60)
+    wait_checkpoints(node)
     before = settled_content(node)
     node.kill()
     (only,) = checkpoints(node)

@@ -12,6 +12,7 @@ from tests.robustness.faults.fault import RECOVERY_SECONDS_MAX, Fault, Stage
 from tests.robustness.history import PREFIX
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
+from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
 
 #: A log that is released soon; small segments hold small requests only.
 _SMALL_SEGMENTS: Final = """
@@ -27,7 +28,9 @@ _SLOW_STREAM: Final = "chunk-bytes = 16384\nsend-bytes-per-second = 1048576\n"
 _HURT_STREAMS: Final = 3
 #: Keys outside of the load's prefix, with values that do not shrink, so that the snapshot is long.
 _BULK_KEYS: Final = 100
-_BULK_BYTES: Final = 4000
+_BULK_BYTES: Final = 12_000
+#: Lengthens the log, and not the store: a larger store would need more log before each checkpoint.
+_PADDING: Final = TxnRequest(failure=(PutRequest(b"bulk/never", bytes(_BULK_BYTES)),))
 
 
 class NeedsSnapshot(Fault):
@@ -40,12 +43,14 @@ class NeedsSnapshot(Fault):
         """Write until the logs of the others begin above what ``follower`` has."""
         others = [node for node in stage.arena.arena_nodes if node is not follower]
         base = _last_index(others[0])
+        with Client(others[0].endpoint) as client:
+            for number in range(_BULK_KEYS):
+                client.put(b"bulk/%d" % number, Random(number).randbytes(_BULK_BYTES))
 
         def is_released() -> bool:
-            for node in others:
-                with Client(node.endpoint) as client:
-                    for number in range(_BULK_KEYS):
-                        client.put(b"bulk/%d" % number, Random(number).randbytes(_BULK_BYTES))
+            with Client(others[0].endpoint) as client:
+                for _ in range(50):
+                    client.call(_PADDING, TxnResponse, None)
             return all(_first_index(node) > base for node in others)
 
         stage.expect(stage.wait(is_released, 3 * RECOVERY_SECONDS_MAX), "no log was released")
