@@ -20,9 +20,9 @@ from zetcd.errors import ZetcdError
 
 #: No step of a run takes longer.
 STEP_SECONDS_MAX: Final = 7_200.0
-_SAMPLE_SECONDS: Final = 0.25
+_SAMPLE_SECONDS: Final = 1.0
 #: For this the kernel walks all mapped pages.
-_MEMORY_SECONDS: Final = 2.0
+_MEMORY_SECONDS: Final = 15.0
 
 
 class System(NamedTuple):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import resource
@@ -10,17 +11,20 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterable, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from random import Random
 from typing import Final, NamedTuple
 
 from bench.large_store.member import STEP_SECONDS_MAX, Member, System
-from zetcd.client import Client
+from zetcd.client import AsyncClient, Client
+from zetcd.errors import ZetcdError
 from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
 
 #: Puts in one transaction while loading.
 _LOAD_PUTS: Final = 50
+#: Puts that are sent together during churn.
+_CHURN_PUTS: Final = 10
 _PROGRESS_SECONDS: Final = 10.0
 #: Kubernetes compacts six times in half an hour, each time at the revision of the time before.
 _COMPACTIONS: Final = 6
@@ -91,7 +95,7 @@ class Run:
             with first.client() as client:
                 self._load(client)
                 in_use = client.status().db_size_in_use
-                self._churn(client)
+            asyncio.run(self._churn(first))
             files = (first.file_bytes(), first.file_bytes_max)
             start, snapshot, catch_up = self._crash(first), self._save(first), self._join(first)
             first.kill()
@@ -119,18 +123,23 @@ class Run:
             puts = tuple(PutRequest(_key(each), self._values[each % _VALUES]) for each in numbers)
             client.call(TxnRequest(success=puts), TxnResponse, None)
 
-    def _churn(self, client: Client) -> None:
+    async def _churn(self, member: Member) -> None:
         rng, plan = Random(2), self._plan
-        total = max(_COMPACTIONS, int(plan.churn_seconds * plan.puts_per_second))
+        pause = _CHURN_PUTS / plan.puts_per_second
+        total = max(_COMPACTIONS, int(plan.churn_seconds / pause))
         began, earlier = time.monotonic(), 0
-        for done in range(1, total + 1):
-            self._say(f"churn, {done:,} of {total:,} puts", is_progress=done > 1)
-            response = client.put(_key(rng.randrange(self._keys)), rng.choice(self._values))
-            if done % (total // _COMPACTIONS) == 0:
-                if earlier:
-                    client.compact(earlier, physical=True)
-                earlier = response.header.revision
-            time.sleep(max(0.0, began + done / plan.puts_per_second - time.monotonic()))
+        async with AsyncClient(member.client_url, timeout=600.0) as client:
+            for done in range(1, total + 1):
+                self._say(f"churn, {done / total:.0%}", is_progress=done > 1)
+                keys = [_key(rng.randrange(self._keys)) for _ in range(_CHURN_PUTS)]
+                # Beside a compaction, a slow disk makes either system time out.
+                with suppress(ZetcdError):
+                    await asyncio.gather(*(client.put(k, rng.choice(self._values)) for k in keys))
+                if done % (total // _COMPACTIONS) == 0:
+                    if earlier:
+                        await client.compact(earlier)
+                    earlier = (await client.status()).header.revision
+                await asyncio.sleep(max(0.0, began + done * pause - time.monotonic()))
 
     def _crash(self, member: Member) -> float:
         """Return the cost of a start as after a crash of the operating system."""
