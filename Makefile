@@ -172,7 +172,7 @@ test-all: ## run everything that CI runs, in about an hour
 
 .PHONY: test-long
 test-long: ## run what is too long for CI, for several hours, before a release: planted bugs, every fault, search, lives, fuzzing, S3, built clients, Kubernetes
-	@for target in mutants robustness damage search lifecycle cutovers test-sources test-load fuzz test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
+	@for target in mutants robustness damage search lifecycle cutovers test-sources test-load fuzz fuzz-pipes test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
 
 .PHONY: fresh
 fresh: ## run the README's commands on bare Debians, as root (DEBIAN=trixie PYTEST=tests/unit is the short form)
@@ -197,6 +197,10 @@ search: $(VENV)/.dev-stamp ## try every order of events on the cores of raft and
 .PHONY: fuzz
 fuzz: $(VENV)/.dev-stamp ## feed the parsers mutated input until the first finding (TARGET=name SEED=n COUNT=inputs)
 	@exec $(BIN)/python -m tests.fuzz $(if $(TARGET),--target $(TARGET)) $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT))
+
+.PHONY: fuzz-pipes
+fuzz-pipes: $(VENV)/.dev-stamp ## fuzz the C code of the pipes under sanitizers, for ten minutes (SEED=n COUNT=100 short runs)
+	@exec $(BIN)/python -m tests.fuzz.pipes.programs $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--times $(COUNT))
 
 .PHONY: mutants
 mutants: $(VENV)/.dev-stamp ## plant known bugs in copies of the code: simulator and tests must catch each (MATCH=text JOBS=2)
@@ -345,7 +349,7 @@ $(NEWEST)/.stamp: requirements-dev.lock | $(VENV)/.run-stamp
 	$(NEWEST)/bin/python -m pip --disable-pip-version-check --quiet install --require-hashes --requirement requirements-dev.lock
 	touch $@
 
-$(RELEASE)/.stamp: $(VENV)/.dev-stamp $(shell find zetcd -name '*.c' -o -name '*.py' -not -name '*_pb2.py')
+$(RELEASE)/.stamp: $(VENV)/.dev-stamp $(shell find zetcd -name '*.[ch]' -o -name '*.py' -not -name '*_pb2.py')
 	@headers="import os, sysconfig, sys; sys.exit(not os.path.exists(sysconfig.get_path('include') + '/Python.h'))"
 	if ! command -v cc >/dev/null || ! $(BIN)/python -c "$$headers"; then
 	  if [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then

@@ -1,7 +1,7 @@
 """What is made when zetcd is built or installed: protobuf modules, and machine code if possible.
 
 The modules of the .proto files lie beside their sources, in an editable install too, and are not in version control.
-A wheel also holds the busiest modules as machine code, made by mypyc from their types, and the extension for libzmq.
+A wheel also holds the busiest modules as machine code, made by mypyc from their types, and the C extensions for ZeroMQ.
 The interpreter prefers them to the sources beside them. An editable install is never compiled: it runs what is edited.
 
     ZETCD_COMPILE   1: fail if it cannot be compiled; 0: do not try; not set: try, and say what became of it
@@ -29,8 +29,9 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 #: Sources of the etcd API, from the root of the repository.
 PROTO_FOLDER: Final = Path("zetcd/gateway/etcd/proto")
-#: The extension for libzmq, from the root of the repository.
-EXTENSION_SOURCE: Final = "zetcd/runtime/sockets/_libzmq.c"
+#: The C extensions: their folder from the root of the repository, and the sources of each.
+EXTENSION_FOLDER: Final = "zetcd/runtime/sockets"
+EXTENSIONS: Final = {"_libzmq": ("_libzmq.c",), "_pipes": ("_pipes.c", "pipes.c", "zmtp.c")}
 _MACHINES: Final = ("x86_64", "aarch64")
 #: Minor version of the oldest glibc 2 on which a wheel for other machines runs.
 _GLIBC: Final = 28
@@ -232,9 +233,14 @@ def compile_modules(root: Path, target: Path, sources: Sequence[str]) -> list[Pa
             separate=[(gateways, "zetcd_gateways"), (others, "zetcd_others")],
             target_dir=str(target / "c"),
         )
-        name = EXTENSION_SOURCE.removesuffix(".c").replace("/", ".")
-        extensions.append(
-            Extension(name, [EXTENSION_SOURCE], libraries=["dl"], extra_compile_args=["-O2"])
+        extensions.extend(
+            Extension(
+                f"{EXTENSION_FOLDER}/{name}".replace("/", "."),
+                [f"{EXTENSION_FOLDER}/{each}" for each in files_in_c],
+                libraries=["dl", "pthread"],
+                extra_compile_args=["-O2", "-fvisibility=hidden"],
+            )
+            for name, files_in_c in EXTENSIONS.items()
         )
         os.environ["CFLAGS"] = f"{os.environ.get('CFLAGS', '')} {_C_FLAGS}".strip()
         command = build_ext(Distribution({"name": "zetcd", "ext_modules": extensions}))

@@ -14,6 +14,7 @@ from __future__ import annotations
 import os
 import signal
 import time
+from contextlib import closing
 from pathlib import Path
 from typing import Final
 
@@ -207,10 +208,11 @@ class Supervisor:
         poller.register(self._spawner.fileno(), zmq.POLLIN)
         poller.register(self._signals, zmq.POLLIN)
         poller.register(self._names.fileno(), zmq.POLLIN)
-        while not self._is_over:
-            self.turn()
-            # Round up: waking a fraction of a millisecond early would spin until the timer is due.
-            poller.poll(int(self._wait_seconds() * 1000 + 0.999))
+        with closing(self._mailbox):
+            while not self._is_over:
+                self.turn()
+                # Round up: waking a fraction of a millisecond early would spin until the timer is due.
+                poller.poll(int(self._wait_seconds() * 1000 + 0.999))
         return self._exit_code
 
     def turn(self) -> None:

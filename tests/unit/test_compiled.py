@@ -23,6 +23,7 @@ import zetcd
 from hatch_build import PROTO_FOLDER, chosen, generate
 from zetcd.compiled import is_compiled
 from zetcd.runtime.sockets.calls import EXTENSION
+from zetcd.runtime.sockets.pipes import DIRECT
 
 ROOT = Path(__file__).parents[2]
 
@@ -81,6 +82,7 @@ def test_the_modules_are_what_the_environment_says_that_they_are() -> None:
     """So that a run meant for compiled modules cannot use the sources by mistake."""
     assert is_compiled() == (os.environ.get("ZETCD_IS_COMPILED", "0") == "1")
     assert (EXTENSION is not None) == (is_compiled() and os.environ.get("ZETCD_EXTENSION") != "0")
+    assert (DIRECT is not None) == (EXTENSION is not None)
 
 
 @pytest.fixture

@@ -16,7 +16,8 @@ def run_on_event_loop(
 ) -> None:
     """Run ``serve`` to its end; it gets the descriptor that tells of a change in the actor's inbox."""
     (source,) = sources
-    descriptor = source.inbox.getsockopt(zmq.FD)
+    inbox = source.inbox
+    descriptor = inbox if isinstance(inbox, int) else inbox.getsockopt(zmq.FD)
     assert isinstance(descriptor, int), "FD is a number"
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         runner.run(serve(descriptor))

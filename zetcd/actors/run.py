@@ -72,6 +72,9 @@ _QUIET_SHARE: Final = 0.15
 #: New objects after which the collector runs. With Python's 700 it runs within every list and every large batch.
 _YOUNG_OBJECTS_MAX: Final = 5_000
 
+#: How long the last messages of a stopping actor may take to leave.
+_LINGER_MS: Final = 200
+
 
 @dataclass(frozen=True, slots=True)
 class ActorSetting:
@@ -123,6 +126,7 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
         raise_priority(config.raft.nice)
     log: structlog.stdlib.BoundLogger = structlog.get_logger()
     context = zmq.Context(io_threads=1)
+    mailbox: ZmqMailbox | None = None
     actor: Actor | None = None
     try:
         inbox, neighbours, build = _parts(import_module(MODULES[address.role]))
@@ -141,7 +145,7 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
         gc.collect()
         gc.freeze()
         gc.set_threshold(_YOUNG_OBJECTS_MAX)
-        actor.run([mailbox.inlet, *extra_sources])
+        actor.run([mailbox, *extra_sources])
         return actor.exit_code
     except ZetcdError as error:
         log.error("actor stopped", error=error.text, detail=str(error))
@@ -164,6 +168,16 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
         log.exception("actor crashed", pid=os.getpid())
         return ExitCode.FAILED
     finally:
-        if actor is not None:
-            actor.close()
-        context.destroy(linger=0 if actor is None or actor.is_running else 200)
+        _close(actor, mailbox, context)
+
+
+def _close(
+    actor: Actor | None, mailbox: ZmqMailbox | None, context: zmq.Context[zmq.Socket[bytes]]
+) -> None:
+    """Close what was opened. After an orderly stop, the last messages get a moment to leave."""
+    linger_ms = 0 if actor is None or actor.is_running else _LINGER_MS
+    if actor is not None:
+        actor.close()
+    if mailbox is not None:
+        mailbox.close(linger_ms)
+    context.destroy(linger=linger_ms)

@@ -13,7 +13,7 @@ Files
     client_socket     clients of the native port    peers        connections between members
     client_listeners  sockets of the etcd API       processes    forking, signals
     listening         whether a port is free        tls          certificates and encryption
-    sockets           the ZeroMQ calls of a turn
+    sockets           a node's pipes, and the calls of a turn
     listener_check    whether a process can take new clients
     flood_gate        makes new connections wait while a socket's queues take much memory
     pass_through      copies the connections of clients to the source of a standby

@@ -25,8 +25,7 @@ from zetcd.errors import InvariantViolation
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder, encode
 from zetcd.messages.node import ActorRole, Hello
-from zetcd.runtime.sockets.calls import send
-from zetcd.runtime.sockets.inlet import Inlet
+from zetcd.runtime.sockets.pipes import open_pipes
 
 _ENVELOPE: Final = struct.Struct(">BBHII")
 _ENVELOPE_BYTES: Final[int] = _ENVELOPE.size
@@ -95,18 +94,18 @@ class Mailbox(Protocol):
 
 
 def socket_path(directory: str, address: Address) -> str:
-    """Return the ZeroMQ endpoint of an actor's inbox."""
-    return f"ipc://{directory}/{address}"
+    """Return the file of an actor's inbox."""
+    return f"{directory}/{address}"
 
 
 class _Neighbour:
     """What is known of one neighbour."""
 
-    __slots__ = ("address", "envelope", "incarnation", "outbox", "socket")
+    __slots__ = ("address", "envelope", "incarnation", "outbox", "pipe")
 
-    def __init__(self, address: Address, socket: zmq.Socket[bytes]) -> None:
+    def __init__(self, address: Address, pipe: int) -> None:
         self.address = address
-        self.socket = socket
+        self.pipe = pipe
         self.incarnation = 0
         self.envelope = b""
         self.outbox: deque[bytes] = deque()
@@ -140,36 +139,21 @@ class ZmqMailbox:
         self.incarnation = incarnation
         self.has_more = False
         self._decode: Callable[[bytes | memoryview], Message] = decoder.decode
-        self._directory = directory
-        self._context = context
-        self._inbox = context.socket(zmq.PULL)
-        self._inbox.set_hwm(PIPE_MESSAGES_MAX)
-        self._inbox.setsockopt(zmq.LINGER, 0)
-        self._inbox.bind(socket_path(directory, address))
-        self.inlet = Inlet(self._inbox)
+        self._pipes = open_pipes(socket_path(directory, address), PIPE_MESSAGES_MAX, context)
         self._neighbours: dict[Address, _Neighbour] = {}
         #: The living neighbours, by the envelope of their messages to this incarnation.
         self._senders: dict[bytes, _Neighbour] = {}
         #: False: every outbox is empty.
         self._has_backlog = False
         for neighbour in neighbours:
-            self._neighbours[neighbour] = _Neighbour(neighbour, self._connect(neighbour))
+            pipe = self._pipes.connect(socket_path(directory, neighbour))
+            self._neighbours[neighbour] = _Neighbour(neighbour, pipe)
             self._greet(neighbour)
 
-    def _connect(self, neighbour: Address) -> zmq.Socket[bytes]:
-        """Return a pipe to the process that has, or will have, the inbox of ``neighbour``."""
-        socket = self._context.socket(zmq.PUSH)
-        socket.set_hwm(PIPE_MESSAGES_MAX)
-        socket.setsockopt(zmq.LINGER, 0)
-        socket.setsockopt(zmq.RECONNECT_IVL, 10)
-        socket.setsockopt(zmq.RECONNECT_IVL_MAX, 100)
-        socket.connect(socket_path(self._directory, neighbour))
-        return socket
-
     @property
-    def inbox(self) -> zmq.Socket[bytes]:
-        """The socket to poll for input."""
-        return self._inbox
+    def inbox(self) -> zmq.Socket[bytes] | int:
+        """The socket or descriptor to poll for input."""
+        return self._pipes.inbox
 
     def _envelope(self, receiver_incarnation: int) -> bytes:
         role, instance = self.address
@@ -192,7 +176,7 @@ class ZmqMailbox:
         return True
 
     def _transmit(self, neighbour: _Neighbour, envelope: bytes, body: bytes) -> None:
-        if neighbour.outbox or not send(neighbour.socket, envelope, body):
+        if neighbour.outbox or not self._pipes.send(neighbour.pipe, envelope, body):
             neighbour.outbox.append(envelope + body)
             self._has_backlog = True
 
@@ -201,7 +185,7 @@ class ZmqMailbox:
         if not self._has_backlog:
             return
         for neighbour in self._neighbours.values():
-            while neighbour.outbox and send(neighbour.socket, b"", neighbour.outbox[0]):
+            while neighbour.outbox and self._pipes.send(neighbour.pipe, b"", neighbour.outbox[0]):
                 neighbour.outbox.popleft()
         self._has_backlog = self.has_backlog()
 
@@ -224,8 +208,8 @@ class ZmqMailbox:
     def receive(self, limit: int) -> list[Received]:
         """Return at most ``limit`` messages without waiting."""
         received: list[Received] = []
-        for parts in self.inlet.take(limit):
-            frame = parts[0]
+        frames = self._pipes.receive(limit)
+        for frame in frames:
             envelope = frame[:_ENVELOPE_BYTES]
             sender = self._senders.get(envelope) or self._identify(envelope, received)
             if sender is not None:
@@ -234,7 +218,7 @@ class ZmqMailbox:
                     # Calling `Received` would run interpreted code for every message.
                     fields = (sender.address, sender.incarnation, message)
                     received.append(tuple.__new__(Received, fields))
-        self.has_more = self.inlet.has_more
+        self.has_more = len(frames) == limit
         return received
 
     def _identify(self, envelope: bytes, received: list[Received]) -> _Neighbour | None:
@@ -252,10 +236,9 @@ class ZmqMailbox:
             neighbour.incarnation = incarnation
             neighbour.envelope = self._envelope(incarnation)
             # Whatever still waits was meant for the previous incarnation. So was the connection: until
-            # libzmq has noticed that it is dead, it would swallow what is sent next.
+            # its end has been noticed, it would swallow what is sent next.
             neighbour.outbox.clear()
-            neighbour.socket.close(0)
-            neighbour.socket = self._connect(sender)
+            self._pipes.reconnect(neighbour.pipe)
             self._greet(sender)
             received.append(Received(sender, incarnation, Hello()))
         if meant_for != self.incarnation:
@@ -263,8 +246,6 @@ class ZmqMailbox:
         self._senders[envelope] = neighbour
         return neighbour
 
-    def close(self) -> None:
-        """Close every socket at once, dropping what has not left."""
-        self._inbox.close(0)
-        for neighbour in self._neighbours.values():
-            neighbour.socket.close(0)
+    def close(self, linger_ms: int = 0) -> None:
+        """Close the pipes, and drop what has not left within ``linger_ms``."""
+        self._pipes.close(linger_ms)

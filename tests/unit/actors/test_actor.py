@@ -198,9 +198,9 @@ class Pair:
         )
 
     def introduce(self) -> None:
-        # Either may hear of the other first: ZeroMQ's threads carry both greetings.
+        # Either may hear of the other first: other threads carry both greetings.
         while not (self.raft.incarnation_of(WAL) and self.own.incarnation_of(RAFT)):
-            self.raft.inbox.poll(10)
+            zmq.zmq_poll([(self.raft.inbox, zmq.POLLIN)], 10)
             self.raft.receive(1)
             self.actor.turn()
 
@@ -242,7 +242,7 @@ def test_what_a_full_pipe_did_not_take_leaves_without_new_input(pair: Pair) -> N
     def read() -> None:
         # The neighbour begins to read again; it says nothing until it has everything.
         while len(received) < count:
-            pair.raft.inbox.poll(100)
+            zmq.zmq_poll([(pair.raft.inbox, zmq.POLLIN)], 100)
             received.extend(m.message for m in pair.raft.receive(1_000))
         pair.raft.send(WAL, ReadIndex(0))
 

@@ -173,7 +173,8 @@ class Supervisor:
 
     def wait_for(self, kind: type[Message]) -> Message:
         while True:
-            assert self.mailbox.inbox.poll(int(PATIENCE_SECONDS * 1000)), f"no {kind.__name__}"
+            inbox = [(self.mailbox.inbox, zmq.POLLIN)]
+            assert zmq.zmq_poll(inbox, int(PATIENCE_SECONDS * 1000)), f"no {kind.__name__}"
             for each in self.mailbox.receive(1):
                 if isinstance(each.message, kind):
                     return each.message

@@ -63,7 +63,7 @@ class ZmqNode:
     def intruder(self, to: Address) -> zmq.Socket[bytes]:
         """A socket that writes whatever it likes into an inbox."""
         socket = self.context.socket(zmq.PUSH)
-        socket.connect(socket_path(self.directory, to))
+        socket.connect(f"ipc://{socket_path(self.directory, to)}")
         self.intruders.append(socket)
         return socket
 
@@ -115,7 +115,7 @@ def wait_until(is_done: Callable[[], bool], box: Mailbox) -> None:
     while not is_done():
         assert time.monotonic() < deadline, "waited too long"
         if isinstance(box, ZmqMailbox):
-            box.inbox.poll(10)
+            zmq.zmq_poll([(box.inbox, zmq.POLLIN)], 10)
 
 
 def receive(box: Mailbox, count: int) -> list[Received]:
@@ -283,17 +283,15 @@ def test_messages_meant_for_another_incarnation_are_dropped_unread(zmq_node: Zmq
 def test_a_neighbour_that_speaks_nonsense_is_a_defect(zmq_node: ZmqNode, body: bytes) -> None:
     wal = zmq_node.start(WAL, 9, RAFT)
     zmq_node.intruder(WAL).send(frame(RAFT, 5, 9, Hello())[:12] + body)
-    wal.inbox.poll(int(PATIENCE_SECONDS * 1000))
     with pytest.raises(DECODE_ERRORS):
-        wal.receive(10)
+        receive(wal, 1)
 
 
 def test_a_stranger_is_a_defect(zmq_node: ZmqNode) -> None:
     wal = zmq_node.start(WAL, 9, RAFT)
     zmq_node.intruder(WAL).send(frame(GATEWAY, 5, 9, Hello()))
-    wal.inbox.poll(int(PATIENCE_SECONDS * 1000))
     with pytest.raises(InvariantViolation, match="wal-0 got a message from gateway-3"):
-        wal.receive(10)
+        receive(wal, 1)
 
 
 def fill(raft: ZmqMailbox) -> int:

@@ -142,19 +142,24 @@ typedef struct {
 } watched_t;
 
 /* A descriptor announces only what arrives at an empty socket. So a socket that may not be empty is asked first. */
+static int descriptor_of(watched_t *watched, PyObject *socket, int is_empty) {
+    void *handle;
+    if (PyLong_Check(socket)) return PyObject_AsFileDescriptor(socket);
+    if (handle_of(socket, &handle) < 0) return -1;
+    int events = is_empty ? 0 : option_of(handle, ZMQ_EVENTS);
+    if (events < 0) return -1;
+    watched->has_input |= events & ZMQ_POLLIN;
+    return option_of(handle, ZMQ_FD);
+}
+
 static int watch(watched_t *watched, PyObject *sockets, int are_empty) {
     for (Py_ssize_t at = 0; at < PyList_GET_SIZE(sockets); at++) {
-        void *handle;
         if (watched->count == SOCKETS_MAX) {
             PyErr_Format(PyExc_ValueError, "a wait takes %d sockets at most", SOCKETS_MAX);
             return -1;
         }
-        if (handle_of(PyList_GET_ITEM(sockets, at), &handle) < 0) return -1;
-        int descriptor = option_of(handle, ZMQ_FD);
+        int descriptor = descriptor_of(watched, PyList_GET_ITEM(sockets, at), are_empty);
         if (descriptor < 0) return -1;
-        int events = are_empty ? 0 : option_of(handle, ZMQ_EVENTS);
-        if (events < 0) return -1;
-        watched->has_input |= events & ZMQ_POLLIN;
         watched->descriptors[watched->count++] = (struct pollfd){.fd = descriptor, .events = POLLIN};
     }
     return 0;

@@ -10,17 +10,18 @@ from typing import TYPE_CHECKING, Final
 from zetcd.runtime.sockets import pyzmq_calls
 
 
-def _extension() -> ModuleType | None:
+def extension(name: str) -> ModuleType | None:
+    """Return a C module of this package; None if it cannot be loaded or is switched off."""
     if os.environ.get("ZETCD_EXTENSION") == "0":
         return None
     try:
-        return import_module("zetcd.runtime.sockets._libzmq")
+        return import_module(f"zetcd.runtime.sockets.{name}")
     except ImportError:
         # It was not built, or this pyzmq hides the functions of its libzmq.
         return None
 
 
-EXTENSION: Final = _extension()
+EXTENSION: Final = extension("_libzmq")
 
 if TYPE_CHECKING:
     _chosen = pyzmq_calls

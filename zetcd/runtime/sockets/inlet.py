@@ -11,11 +11,11 @@ from zetcd.runtime.sockets.calls import receive, wait
 
 
 class Pollable(Protocol):
-    """Something with a ZeroMQ socket that wakes the loop."""
+    """Something with a ZeroMQ socket or a file descriptor that wakes the loop."""
 
     @property
-    def inbox(self) -> zmq.Socket[bytes]:
-        """The socket to poll for input."""
+    def inbox(self) -> zmq.Socket[bytes] | int:
+        """The socket or descriptor to poll for input."""
         ...
 
 

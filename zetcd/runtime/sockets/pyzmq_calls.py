@@ -70,18 +70,23 @@ def origin_of(frame: zmq.Frame) -> Parts:
 
 
 def wait(
-    inlets: list[Socket], others: list[Socket], limit: int, milliseconds: int, _are_empty: bool
+    inlets: list[Socket],
+    others: list[Socket | int],
+    limit: int,
+    milliseconds: int,
+    _are_empty: bool,
 ) -> list[list[Parts]]:
     """Wait until any socket has input, and return at most ``limit`` messages of each inlet. It may return early.
 
     Args:
         inlets: Sockets that are read.
-        others: Sockets that only end the wait.
+        others: Sockets and file descriptors that only end the wait.
         limit: Messages of each inlet.
         milliseconds: The longest wait.
         _are_empty: The last call on each inlet found it empty. The extension then trusts their descriptors.
     """
-    ready = dict(zmq.zmq_poll([(each, _POLLIN) for each in inlets + others], milliseconds))
+    polled = [(each, _POLLIN) for each in (*inlets, *others)]
+    ready: dict[object, int] = dict(zmq.zmq_poll(polled, milliseconds))
     return [receive(each, limit) if each in ready else [] for each in inlets]
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 from concurrent.futures import ThreadPoolExecutor
 from random import Random
 from types import SimpleNamespace
@@ -36,6 +37,15 @@ def test_another_socket_ends_every_wait_until_its_owner_reads_it(pair):
         waiter.wait(FOR_EVER, 2)
         assert inlet.take(2) == []
     assert inbox.recv(zmq.NOBLOCK) == b"a"
+
+
+def test_a_readable_descriptor_ends_a_wait(pair):
+    inlet = Inlet(pair()[0])
+    near, far = socket.socketpair()
+    with near, far:
+        far.send(b"a")
+        Waiter([inlet, SimpleNamespace(inbox=near.fileno())]).wait(FOR_EVER, 2)
+        assert (inlet.take(2), near.recv(9)) == ([], b"a")
 
 
 def test_frames_of_another_thread_all_arrive_in_order(pair):

@@ -1,0 +1,111 @@
+"""The pipes of one actor: a PULL end for its inbox, and a PUSH end for each neighbour, over ``ipc://``.
+
+The extension speaks ZMTP in the actor's own thread (``pipes.h``). Without it, libzmq's threads carry the messages.
+Both put the same bytes on the wire, so either can stand at each end.
+"""
+
+from __future__ import annotations
+
+from typing import Final, Protocol, cast
+
+import zmq
+
+from zetcd.runtime.sockets.calls import extension, receive, send
+
+DIRECT: Final = extension("_pipes")
+
+
+class Pipes(Protocol):
+    """Carries frames in order between processes; only `close` waits."""
+
+    @property
+    def inbox(self) -> zmq.Socket[bytes] | int:
+        """The socket or descriptor to poll for input."""
+        ...
+
+    def connect(self, path: str, /) -> int:
+        """Return the number of a new pipe to the process that listens at ``path``, now or later."""
+        ...
+
+    def reconnect(self, pipe: int, /) -> None:
+        """Drop a pipe's connection and what waits in it, and connect again."""
+        ...
+
+    def send(self, pipe: int, head: bytes, body: bytes, /) -> bool:
+        """Send ``head`` and ``body`` as one frame; False: the pipe is full."""
+        ...
+
+    def receive(self, limit: int, /) -> list[bytes]:
+        """Return the first frames of at most ``limit`` messages, from each sender in turn."""
+        ...
+
+    def close(self, linger_ms: int, /) -> None:
+        """Close everything. What was sent gets at most ``linger_ms`` to leave."""
+        ...
+
+
+def open_pipes(path: str, messages_max: int, context: zmq.Context[zmq.Socket[bytes]]) -> Pipes:
+    """Listen at ``path``; each end of a pipe holds ``messages_max`` messages.
+
+    Raises:
+        zmq.ZMQError: it cannot listen there.
+    """
+    if DIRECT is None:
+        return ZmqPipes(path, messages_max, context)
+    try:
+        return cast(Pipes, DIRECT.DirectPipes(path, messages_max))
+    except OSError as error:
+        raise zmq.ZMQError(error.errno, f"{error.strerror}: {path}") from error
+
+
+class ZmqPipes:
+    """`Pipes` on sockets of libzmq."""
+
+    def __init__(
+        self, path: str, messages_max: int, context: zmq.Context[zmq.Socket[bytes]]
+    ) -> None:
+        """Listen at ``path``."""
+        self._messages_max = messages_max
+        self._context = context
+        self._paths: list[str] = []
+        self._sockets: list[zmq.Socket[bytes]] = []
+        self.inbox = self._socket(zmq.PULL)
+        self.inbox.bind(f"ipc://{path}")
+
+    def _socket(self, kind: int) -> zmq.Socket[bytes]:
+        socket = self._context.socket(kind)
+        socket.set_hwm(self._messages_max)
+        socket.setsockopt(zmq.LINGER, 0)
+        return socket
+
+    def _connected(self, path: str) -> zmq.Socket[bytes]:
+        socket = self._socket(zmq.PUSH)
+        socket.setsockopt(zmq.RECONNECT_IVL, 10)
+        socket.setsockopt(zmq.RECONNECT_IVL_MAX, 100)
+        socket.connect(f"ipc://{path}")
+        return socket
+
+    def connect(self, path: str, /) -> int:
+        """Return the number of a new pipe."""
+        self._sockets.append(self._connected(path))
+        self._paths.append(path)
+        return len(self._paths) - 1
+
+    def reconnect(self, pipe: int, /) -> None:
+        """Replace a pipe's socket."""
+        self._sockets[pipe].close(0)
+        self._sockets[pipe] = self._connected(self._paths[pipe])
+
+    def send(self, pipe: int, head: bytes, body: bytes, /) -> bool:
+        """Send one frame; False: the pipe is full."""
+        return send(self._sockets[pipe], head, body)
+
+    def receive(self, limit: int, /) -> list[bytes]:
+        """Return the first frames of at most ``limit`` messages."""
+        return [parts[0] for parts in receive(self.inbox, limit)]
+
+    def close(self, linger_ms: int, /) -> None:
+        """Close the sockets; the context waits for what lingers when it ends."""
+        self.inbox.close(0)
+        for socket in self._sockets:
+            socket.close(linger_ms)
