@@ -260,7 +260,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
             return
         wake_at = core.wake_at()
         if wake_at > now and not core.has_messages and not self.is_draining:
-            # Mostly they wait for company: a turn would do nothing.
+            # They wait for a round that is under way: a turn would do nothing.
             self._flush()
             self._wake_in(min(wake_at, self._next_report) - now)
         else:

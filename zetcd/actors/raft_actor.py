@@ -194,7 +194,7 @@ class RaftActor(Actor):
         #: The living incarnation of apply has said where it stands.
         self._is_apply_synced = False
         self._info = LeaderInfo(0, 0, Role.FOLLOWER, serves_from=None)
-        self._proposals = Proposals(self.mailbox, self.clock, config)
+        self._proposals = Proposals(self.mailbox, config)
         self._liveness = LivenessCheck(self.mailbox, config)
         self._tick_seconds = config.raft_tick_seconds()
         self._next_tick = self.clock.now() + self._tick_seconds
@@ -279,18 +279,16 @@ class RaftActor(Actor):
             has_more = ready.has_more
 
     def wait_seconds(self, now: float) -> float:
-        """Return the seconds until the next tick, or until proposals have waited long enough."""
+        """Return the seconds until the next tick."""
         if self._core is None:
             return 1.0
-        return max(0.0, min(self._next_tick, self._proposals.wake_at()) - now)
+        return max(0.0, self._next_tick - now)
 
     def _tick(self, core: RawNode, now: float) -> None:
         """Advance the logical clock by one, however late: a paused process must not count its pause as silence."""
         self._metrics.ticked(now - self._next_tick)
         self._next_tick = max(self._next_tick + self._tick_seconds, now)
         self._feed.tick()
-        if core.is_leader:
-            self._proposals.batching.tick()
         self._liveness.tick(core)
         core.tick()
         self._release.tell(core)
@@ -607,7 +605,6 @@ class RaftActor(Actor):
         self._reads.leader_changed(self._info)
         self._metrics.led(before, self._info)
         self._feed.hand_over()
-        self._proposals.batching.reset()
         self._log.info(
             "leadership changed",
             term=state.term,

@@ -34,14 +34,13 @@ When something dies
 Files
     service           requests and the node's news    gateway           what both protocols' cores offer
     batching          mutations → proposals           native            the native protocol
-    batch_wait        waits for a larger batch        etcd              the etcd API
+    quota             refuses writes to a full store  etcd              the etcd API
     read_rounds       reads → ReadIndex               transport         gRPC and HTTP
     read_server       reads in bounded slices         auth              callers, permissions, limits
     leader_questions  keep-alive, time-to-live        audit             who did what; slow requests
     member_changes    changes of the members          routing           checks and routes each request
     maintenance       status, snapshots, ...          destinations      the parts that routes lead to
     watches           the watch streams of both protocols, and of locks and elections
-    quota             refuses what a full store cannot take
     fencing           secrets of sessions, ids of their writes
     gate              holds what the member may not answer yet; confirms refusals
     write_check       whether clients can write, by their outcomes or by a probe

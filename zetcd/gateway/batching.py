@@ -1,9 +1,8 @@
 """Turns many mutations into few proposals, and one answer back into many.
 
 Requests collect until `ProposalQueue.take` is called, once per turn of the actor. While fewer than
-``batches_inflight_max`` proposals are unanswered, whatever has collected leaves at once, or as soon
-as those are there who usually follow the last answers (`BatchWait`); then it waits and the batches
-grow: the slower the cluster, the larger the batch.
+``batches_inflight_max`` proposals are unanswered, whatever has collected leaves at once. Otherwise it waits
+for an answer, and the batches grow: the slower the cluster, the larger the batch.
 
 With nobody to lead, requests of the native protocol are refused: its clients ask another member. Those of etcd's
 do not repeat what writes, so it waits here, as in etcd, until there is a leader or its time is up.
@@ -27,7 +26,6 @@ import msgspec
 
 from zetcd.apply.batch_execution import error_body
 from zetcd.errors import NoLeader, RequestTooManyRequests, UserEmpty, ZetcdError, error_of
-from zetcd.gateway.batch_wait import BatchWait
 from zetcd.gateway.fencing import fence_of, write_ids_of
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Pending, Replies, begun_nothing
@@ -120,7 +118,6 @@ class ProposalQueue:
         options: GatewayOptions,
         replies: Replies,
         ask_again: AskAgain,
-        wait: BatchWait,
         *,
         awaits_leader: bool = False,
     ) -> None:
@@ -130,7 +127,6 @@ class ProposalQueue:
             options: of the gateway.
             replies: take what became of each request.
             ask_again: takes a request that nobody was named for and that apply wanted a user for.
-            wait: that of the rounds of reads.
             awaits_leader: let requests wait until there is a leader, as etcd does, instead of refusing them.
         """
         self._replies = replies
@@ -150,7 +146,6 @@ class ProposalQueue:
         self._large_bytes = 0
         self._batches: dict[int, _Batch] = {}
         self._slots_used = 0
-        self._wait = wait
         self._awaits_leader = awaits_leader
         self._has_leader = False
         #: Monotonic seconds until which nothing is proposed, 0 = it may be at once.
@@ -182,7 +177,6 @@ class ProposalQueue:
         self._waiting_bytes += size
         if size > _SMALL_BYTES:
             self._large_bytes += size
-        self._wait.arrived()
 
     @property
     def is_backed_up(self) -> bool:
@@ -195,8 +189,6 @@ class ProposalQueue:
         if self._is_held(now):
             return proposals
         self._again_at = 0.0
-        if self._wait.is_expected(len(self._waiting), now) and not self._is_full():
-            return proposals
         while self._waiting and self._slots_used < self._batches_inflight_max:
             pendings, has_callers = self._take_batch()
             if pendings:
@@ -207,22 +199,13 @@ class ProposalQueue:
         """Whether nothing may leave, because nobody would take it."""
         return self._awaits_leader and (not self._has_leader or now < self._again_at)
 
-    def _is_full(self) -> bool:
-        """Whether what waits fills a batch."""
-        return (
-            len(self._waiting) >= self._batch_requests_max
-            or self._waiting_bytes >= self._batch_bytes_max
-        )
-
     def wake_at(self) -> float:
         """Return when `take` has something to do, infinity = never without input."""
         if self._awaits_leader and not self._has_leader:
             return float("inf")
         if not self._waiting or self._slots_used >= self._batches_inflight_max:
             return float("inf")
-        if self._again_at or self._is_full():
-            return self._again_at
-        return self._wait.leave_at(len(self._waiting))
+        return self._again_at
 
     def _take_batch(self) -> tuple[list[Pending], bool]:
         """Take as many requests as fit in one batch, or a physical compaction alone; not those that were cancelled.
@@ -324,7 +307,7 @@ class ProposalQueue:
         batch = self._batches.get(batch_id)
         return [] if batch is None else batch.pendings
 
-    def results(self, results: ApplyResults, now: float) -> None:
+    def results(self, results: ApplyResults) -> None:
         """Hand the results of a batch to those who wait for them."""
         self.results_count += 1
         pendings = self._remove(results.batch_id)
@@ -332,7 +315,6 @@ class ProposalQueue:
             return
         if pendings[-1].is_open and len(results.errors) < len(pendings):
             self.written_count += 1
-        self._wait.answered(len(pendings), now - pendings[-1].started)
         assert len(pendings) == len(results.bodies), "a batch has one result for each request"
         if not results.errors:
             answer = self._replies.answer_encoded

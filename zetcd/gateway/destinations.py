@@ -107,9 +107,7 @@ class Destinations:
         self.admission = admission
         self.rounds = rounds
         ask_again = admission.ask_again
-        self.proposals = ProposalQueue(
-            options, replies, ask_again, rounds.wait, awaits_leader=awaits_leader
-        )
+        self.proposals = ProposalQueue(options, replies, ask_again, awaits_leader=awaits_leader)
         self.questions = LeaderQuestions(replies, ask_again, rounds.add)
         self.reads = ReadServer(
             options, replies, gate, admission.guard, admission.limits.budgets.of_read

@@ -247,9 +247,7 @@ class Routing:
             checks.check_versions(pending.request, self._to.members)
         if self._to.members.write_refusal:
             raise CannotEncrypt(self._to.members.write_refusal)
-        if self._limits.is_active and not self._limits.admit_write(pending):
-            self._to.rounds.turned_away()
-        else:
+        if not self._limits.is_active or self._limits.admit_write(pending):
             self._to.proposals.add(pending)
 
     def _range(self, pending: Pending) -> None:

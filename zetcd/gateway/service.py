@@ -196,8 +196,8 @@ class Service:
             self.audit.admit(pending.request)
         if self.limits.is_active and not self.limits.admit(pending):
             # It is refused a little later.
-            self._to.rounds.turned_away()
-        elif self.identity.is_enabled and self.guard.must_ask(pending.request):
+            return
+        if self.identity.is_enabled and self.guard.must_ask(pending.request):
             self.admission.admit(pending)
         elif self.limits.is_active:
             # If the step is repeated, the request must not count towards a limit again.
@@ -227,7 +227,7 @@ class Service:
             if self.limits.is_active:
                 pendings = self._to.proposals.pendings_of(message.batch_id)
                 self.limits.written.applied(pendings, message, now)
-            self._to.proposals.results(message, now)
+            self._to.proposals.results(message)
         elif type(message) is ReadIndexResult:
             self._on_read_index(message, now)
         elif type(message) is ApplyReached:

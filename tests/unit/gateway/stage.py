@@ -11,7 +11,6 @@ from tests.doubles.backend import MemoryBackend
 from zetcd.apply import Applier, ApplierOptions
 from zetcd.apply.tables import Identity, initialise
 from zetcd.config.sections import GatewayConfig
-from zetcd.gateway.batch_wait import WINDOW_SECONDS
 from zetcd.gateway.native.gateway import GatewayReady, NativeGateway
 from zetcd.gateway.options import GatewayOptions
 from zetcd.lease import Lessor
@@ -254,7 +253,7 @@ class Stage:
     def confirm(self) -> None:
         """Let a read round pass, as a refusal needs one; nothing is committed."""
         self.turn()
-        self.turn(WINDOW_SECONDS)
+        self.turn()
         self.confirm_reads()
         self.turn()
         self.reach()
@@ -267,7 +266,7 @@ class Stage:
     def settle(self) -> None:
         """Let the node answer until nothing is left to do."""
         for _ in range(20):
-            self.turn(WINDOW_SECONDS / 4)
+            self.turn(0.001)
             self.commit()
             self.confirm_reads()
             self.reach()

@@ -31,7 +31,6 @@ from zetcd.errors import (
     ZetcdError,
 )
 from zetcd.gateway import batching
-from zetcd.gateway.batch_wait import WINDOW_SECONDS
 from zetcd.messages.base import Message
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.cluster import (
@@ -440,22 +439,19 @@ def test_reads_of_a_turn_share_a_round_and_later_ones_wait_for_the_next(stage: S
     stage.turn()
     assert all(isinstance(stage.answer(each), RangeResponse) for each in early)
     assert not stage.has_answer(late)
-    # Another one usually follows such answers: it waits for that one, but not for long.
-    assert not stage.taken(ReadIndex)
-    stage.turn(WINDOW_SECONDS)
     assert stage.confirm_reads() == 1
     stage.turn()
     assert isinstance(stage.answer(late), RangeResponse)
 
 
-def test_a_write_and_a_read_that_follow_answers_leave_together(stage: Stage) -> None:
+def test_a_write_and_a_read_that_follow_answers_leave_at_once(stage: Stage) -> None:
     for _ in range(2):
         stage.request(RangeRequest(b"a"))
     stage.turn()
     stage.confirm_reads()
     stage.turn()
     stage.request_and_turn(PutRequest(b"a"))
-    assert not stage.to_raft
+    assert [type(each) for each in stage.to_raft] == [Propose]
     stage.request_and_turn(RangeRequest(b"a"))
     assert [type(each) for each in stage.to_raft] == [Propose, ReadIndex]
 

@@ -310,7 +310,7 @@ def test_who_may_not_make_a_request_takes_nothing_from_its_prefix() -> None:
     assert stage.error(second).number == RateLimited.number
 
 
-def test_the_others_do_not_wait_for_the_company_of_who_is_refused(stage: Stage) -> None:
+def test_the_others_do_not_wait_for_a_refused_request(stage: Stage) -> None:
     limit(stage, Limit(prefix=b"/a/", requests=1))
     for _ in range(2):
         stage.request(PutRequest(b"/a/1"))
