@@ -30,6 +30,7 @@ from zetcd.actors.raft.peers import Peers
 from zetcd.actors.raft.proposals import Proposals
 from zetcd.actors.raft.reads import Reads
 from zetcd.actors.raft.setting import error_number, raft_options
+from zetcd.actors.raft.ticker import Ticker
 from zetcd.actors.raft.versions import PeerVersions
 from zetcd.actors.run import ActorSetting
 from zetcd.config import Config
@@ -196,14 +197,13 @@ class RaftActor(Actor):
         self._info = LeaderInfo(0, 0, Role.FOLLOWER, serves_from=None)
         self._proposals = Proposals(self.mailbox, config)
         self._liveness = LivenessCheck(self.mailbox, config)
-        self._tick_seconds = config.raft_tick_seconds()
-        self._next_tick = self.clock.now() + self._tick_seconds
+        self._ticker = Ticker(config.raft_tick_seconds(), self.clock.now())
         self._metrics = RaftMetrics(self._node_id, config.election_timeout / 1000)
         self._health = HealthExchange(config, self._peers, links)
         self._route = AnswerRoute(setting, links)
         self._changes = MemberChanges(config, self._peers, links, self._route)
         self._reads = Reads(setting, links, self._route, self._metrics)
-        self._feed = ApplyFeed(self.mailbox, self._tick_seconds)
+        self._feed = ApplyFeed(self.mailbox, self._ticker.seconds)
         self._stop_at = self._no_successor_at = 0.0
         self._release = RaftLogRelease(lambda release: self.mailbox.send(WAL, release))
         #: Where peers fetch this member's checkpoints; empty = its snapshot actor is not there.
@@ -245,6 +245,16 @@ class RaftActor(Actor):
 
     # --- the loop ---------------------------------------------------------------------------------
 
+    def receive(self, now: float) -> None:
+        """Do the ticks that were slept through, and then take the messages of the neighbours."""
+        core, slept = self._core, self._ticker.take_slept(now)
+        if core is not None and slept:
+            for _ in range(slept):
+                self._tick(core, 0.0)
+            if now < self._ticker.due_at:
+                self._after_ticks(core, now)
+        super().receive(now)
+
     def handle(self, sender: Address, message: Message, now: float) -> None:
         """Step the core with one message of a neighbour."""
         kind = type(message)
@@ -269,28 +279,32 @@ class RaftActor(Actor):
         return now >= self._no_successor_at + 2 * self._config.heartbeat_interval / 1000
 
     def _advance_core(self, core: RawNode, now: float) -> None:
-        if now >= self._next_tick:
-            self._tick(core, now)
+        ticker = self._ticker
+        if now >= ticker.due_at:
+            self._tick(core, ticker.take_due(now))
+            self._after_ticks(core, now)
         self._proposals.advance(core, now)
         has_more = True
         while has_more:
             ready = core.ready()
             self._perform(ready)
             has_more = ready.has_more
+        ticker.idle_ticks = 0 if self.is_draining else core.idle_ticks()
 
     def wait_seconds(self, now: float) -> float:
-        """Return the seconds until the next tick."""
+        """Return the seconds until the next tick at which something is due."""
         if self._core is None:
             return 1.0
-        return max(0.0, self._next_tick - now)
+        return max(0.0, self._ticker.wake_at() - now)
 
-    def _tick(self, core: RawNode, now: float) -> None:
-        """Advance the logical clock by one, however late: a paused process must not count its pause as silence."""
-        self._metrics.ticked(now - self._next_tick)
-        self._next_tick = max(self._next_tick + self._tick_seconds, now)
+    def _tick(self, core: RawNode, late_seconds: float) -> None:
+        self._metrics.ticked(late_seconds)
         self._feed.tick()
         self._liveness.tick(core)
         core.tick()
+
+    def _after_ticks(self, core: RawNode, now: float) -> None:
+        """Tell the others what has changed since the last time."""
         self._release.tell(core)
         self._report_health(core, now)
         self._history_log.check(core, now)
@@ -457,7 +471,7 @@ class RaftActor(Actor):
         self._tell_standing(with_standing(self._info, self._core))
         # Free the tail: the core holds it now.
         self._wal_state = None
-        self._next_tick = self.clock.now() + self._tick_seconds
+        self._ticker = Ticker(self._ticker.seconds, self.clock.now())
         self._log.info(
             "raft started",
             term=wal.hard_state.term,
@@ -654,7 +668,7 @@ class RaftActor(Actor):
         """Return term, role, leader, cursors and heartbeat jitter for `zetcd status`."""
         if self._core is None:
             return (("role", "starting"),)
-        facts = self._metrics.facts(self._core.status(), self._tick_seconds)
+        facts = self._metrics.facts(self._core.status(), self._ticker.seconds)
         if self._core.wants_snapshot:
             facts = (*facts, ("wants_snapshot", "true"))
         return tuple(sorted((*facts, *self._new_log.facts(self._core))))

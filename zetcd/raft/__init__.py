@@ -55,6 +55,7 @@ Where to find what
     `refill`       a snapshot for a member that has its log, and no store
     `lone_member`  what leaves one member alone when the others are lost
     `fitness`      could this member lead, with its disk and its apply; `liveness`  do wal and apply answer
+    `idle`         for how many ticks nothing is due
     `priority`     which of the fit members should lead
 
 Sources

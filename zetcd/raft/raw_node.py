@@ -15,6 +15,7 @@ from zetcd.raft import (
     fitness,
     follower,
     history,
+    idle,
     log_hold,
     persistence,
     proposal,
@@ -80,6 +81,10 @@ class RawNode:
     def tick(self) -> None:
         """Advance the logical clock by one tick."""
         tick(self._raft)
+
+    def idle_ticks(self) -> int:
+        """Return how many of the next ticks may be done late, as long as no input comes."""
+        return idle.idle_ticks(self._raft)
 
     def propose(self, proposals: Sequence[tuple[EntryType, bytes]]) -> RefusalReason | None:
         """Append ``proposals`` to the log, all or none, or forward them to the leader.

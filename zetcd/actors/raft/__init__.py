@@ -3,6 +3,7 @@
 How it works
     setting         the options that the core gets from the configuration
     proposals       what is proposed: one call of the core a turn
+    ticker          when the clock ticks, and how long an idle member sleeps
     deferred        proposals of followers that the leader cannot append now
     reads           reads and lease questions, which wait until a quorum has confirmed the leader
     apply_feed      when committed entries go to apply
